@@ -41,11 +41,11 @@ func parseClientMatch(list []string) (ClientMatch, error) {
 		if !ok || strings.Contains(pattern, "=") || !slices.Contains(clientProperties, property) {
 			return nil, fmt.Errorf("Illegal client matching pattern: %s", e)
 		}
-		pattern = strings.TrimSpace(pattern)
-		if _, err := regexp.Compile(pattern); err != nil {
+		p, err := CompilePattern(strings.TrimSpace(pattern))
+		if err != nil {
 			return nil, fmt.Errorf("Illegal client matching pattern: %s", e)
 		}
-		m[property] = regexp.MustCompile("^(?:" + pattern + ")$")
+		m[property] = p.re
 	}
 	return m, nil
 }

@@ -36,6 +36,7 @@ func TestClientMatchSelects(t *testing.T) {
 		"": true, "client_id=app-.*": true, "client_id=app": false, "client_id=pp-7": false, "client_id=a|app-7": true, "client_id=app-7|b": true,
 		"client_id=app-.,client_software_name=.*java": true, "client_id=app-.,client_software_name=librdkafka": false,
 		"client_instance_id=.*": false, "client_source_port=.*": true, "client_id=b,client_id=app-7": true,
+		`client_id=\Qapp-7`: true, `client_id=\Qapp-.`: false,
 	} {
 		m, err := ParseClientMatch(match)
 		if err != nil {

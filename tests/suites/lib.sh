@@ -135,12 +135,28 @@ record() { local line="$1 $2${3:+  # ${3:0:300}}"; echo "$line" >>"$OUT/steps"; 
 # step NAME COMMAND...: passes when COMMAND, a function that runs under set -e, does; status 77 skips. What it printed is in the log.
 step() {
   local name=$1 rc; shift; wanted "$name" || return 0
+  mkdir -p "$(dirname "$OUT/$name")"
   (set -e; "$@") >"$OUT/$name.log" 2>&1 </dev/null; rc=$?
   case $rc in
     0) record PASS "$name";;
     77) record SKIP "$name" "$(tail -1 "$OUT/$name.log")";;
     *) record FAIL "$name"; tail -12 "$OUT/$name.log" | cut -c1-400 | sed 's/^/    | /' >&2;;
   esac
+}
+
+# equal GOT WANT: fails, and prints both, if they differ.
+equal() { [ "$1" = "$2" ] || { printf 'got:  %s\nwant: %s\n' "$1" "$2" >&2; return 1; }; }
+
+# prints WANT COMMAND...: fails unless COMMAND succeeds with this output.
+prints() { local got; got=$("${@:2}") && equal "$got" "$1"; }
+
+# eventually SECONDS COMMAND...: repeats COMMAND until it succeeds. set -e is off inside COMMAND.
+eventually() {
+  local deadline=$((SECONDS + $1))
+  until "${@:2}"; do
+    [ $SECONDS -lt $deadline ] || { echo "not within $1 s: ${*:2}" >&2; return 1; }
+    sleep 0.5
+  done
 }
 
 # collect PREFIX LOG: takes over the 'PASS|FAIL|SKIP step  # reason' lines of standard input; the others go to the log.

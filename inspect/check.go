@@ -98,7 +98,9 @@ func Check(fsys vfs.FS, dir string, o CheckOptions) (CheckReport, error) {
 	c.readCheckpoints()
 	c.readMetadata(entries)
 	partitions := c.sort(entries)
-	c.total = c.logBytes(partitions)
+	for _, p := range partitions {
+		c.total += logBytes(fsys, filepath.Join(dir, p.name))
+	}
 	c.checkPartitions(partitions)
 	c.checkMissing(partitions)
 	c.report.Bytes = c.done.Load()
@@ -194,16 +196,12 @@ func (c *checker) sort(entries []fs.DirEntry) (partitions []found) {
 	return partitions
 }
 
-func (c *checker) logBytes(partitions []found) (total int64) {
-	for _, p := range partitions {
-		entries, err := c.fsys.ReadDir(filepath.Join(c.dir, p.name))
-		if err != nil {
-			continue // the check of the partition tells
-		}
-		for _, e := range entries {
-			if st, err := e.Info(); err == nil && filepath.Ext(e.Name()) == log.ExtLog {
-				total += st.Size()
-			}
+// logBytes returns the size of a partition's segments. Errors are left to the partition's check.
+func logBytes(fsys vfs.FS, dir string) (total int64) {
+	entries, _ := fsys.ReadDir(dir)
+	for _, e := range entries {
+		if st, err := e.Info(); err == nil && filepath.Ext(e.Name()) == log.ExtLog {
+			total += st.Size()
 		}
 	}
 	return total

@@ -49,6 +49,9 @@ type ImportOptions struct {
 	TopicConfigs map[string]string
 	// Tell gets lines about what is going to be done, and what isn't.
 	Tell func(line string)
+	// Progress, if not nil, is called with the bytes of segments processed so far. With Copy each
+	// byte counts twice: when it is checked and when it is copied.
+	Progress func(done, total int64)
 }
 
 // Imported is what an import did, or would do.
@@ -98,6 +101,8 @@ type importer struct {
 	journal journal
 	records int64
 
+	done, total int64 // for Progress
+
 	releases []func() // give the sources back
 }
 
@@ -125,6 +130,11 @@ func Import(ctx context.Context, fsys vfs.FS, o ImportOptions) (Imported, error)
 	}
 	if resumed {
 		o.Tell("an import was interrupted, it is finished first")
+		for _, dir := range m.dirs {
+			for _, p := range m.partitions(dir) {
+				m.total += logBytes(fsys, p.From)
+			}
+		}
 	} else if err := m.plan(); err != nil {
 		return Imported{}, err
 	}
@@ -136,6 +146,13 @@ func Import(ctx context.Context, fsys vfs.FS, o ImportOptions) (Imported, error)
 		return done, nil
 	}
 	return done, m.execute(ctx, resumed)
+}
+
+// advance reports n more bytes as processed.
+func (m *importer) advance(n int64) {
+	if m.done += n; m.o.Progress != nil && n > 0 {
+		m.o.Progress(m.done, m.total)
+	}
 }
 
 // refuse is an error that explains itself.
@@ -162,6 +179,7 @@ func (m *importer) execute(ctx context.Context, resumed bool) error {
 	if err := m.bring(holdings); err != nil {
 		return errors.Join(err, m.takeBack())
 	}
+	m.advance(m.total - m.done) // partitions that were in place already
 	if err := m.register(ctx, holdings); err != nil {
 		return errors.Join(err, m.takeBack())
 	}

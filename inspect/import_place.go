@@ -10,10 +10,14 @@ import (
 	"syscall"
 
 	"oncelog/internal/vfs"
+	"oncelog/log"
 )
 
 // stagingPrefix begins the name of a copy that isn't whole yet. Brokers pass over names that begin with a dot.
 const stagingPrefix = ".import-"
+
+// copyStep is the number of bytes copied between two progress reports.
+const copyStep = 16 << 20
 
 // place gets one directory to its place; if it is there already that has been done before.
 func (m *importer) place(p *plannedPartition) error {
@@ -83,7 +87,17 @@ func (m *importer) copyFile(from, to string) error {
 	if err != nil {
 		return err
 	}
-	if _, err = io.Copy(out, in); err == nil {
+	var src io.Reader = in
+	if f := in.OS(); f != nil {
+		src = f // lets the kernel do the copying
+	}
+	for err == nil {
+		var n int64
+		if n, err = io.CopyN(out, src, copyStep); filepath.Ext(from) == log.ExtLog {
+			m.advance(n)
+		}
+	}
+	if isEnd(err) {
 		err = out.Sync()
 	}
 	return errors.Join(err, out.Close())

@@ -44,6 +44,14 @@ func (m *importer) plan() error {
 	if err != nil {
 		return err
 	}
+	for _, s := range sources {
+		for _, name := range s.names {
+			m.total += logBytes(m.fsys, filepath.Join(s.dir, name))
+		}
+	}
+	if m.o.Copy && !m.o.DryRun {
+		m.total *= 2
+	}
 	byTopic := map[string][]arrival{}
 	m.journal.Copy, m.journal.Clean = m.o.Copy, true
 	if image != nil {
@@ -156,6 +164,8 @@ func looksLikePartition(entries []fs.DirEntry) bool {
 // openSource locks a directory, so that no broker uses it meanwhile, and reads what it says of all its partitions.
 func (m *importer) openSource(s *source) (release func(), err error) {
 	s.checker = &checker{fsys: m.fsys, dir: s.dir, nodeID: -1}
+	before := m.done
+	s.checker.o.Progress = func(done, _ int64) { m.advance(before + done - m.done) }
 	if release, err = s.checker.lock(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrImport, err)
 	}

@@ -484,3 +484,22 @@ func TestImportCrashes(t *testing.T) {
 		}
 	}
 }
+
+func TestImportReportsProgress(t *testing.T) {
+	size := check(t, filepath.Join(goldenDir, "txn", "data"), CheckOptions{}).Bytes +
+		check(t, filepath.Join(goldenDir, "epochs", "data"), CheckOptions{}).Bytes
+	for copies, want := range map[bool]int64{false: size, true: 2 * size} {
+		m := newImporting(t, "txn", "epochs")
+		m.o.Copy = copies
+		var last int64
+		m.o.Progress = func(done, total int64) {
+			if done <= last || done-last > size/2 || total != want {
+				t.Errorf("copy %v: %d of %d after %d, want a total of %d", copies, done, total, last, want)
+			}
+			last = done
+		}
+		if m.mustRun(); last != want {
+			t.Errorf("copy %v: ended at %d of %d", copies, last, want)
+		}
+	}
+}

@@ -110,7 +110,7 @@ func (s *Set) advance() {
 		}
 	}
 	each(slices.Values(lags[:n]), syncsAtOnce, func(l lag) { _ = l.p.sync(true) }) // it logs its error
-	s.logged(s.checkpointPoints)()
+	s.shared.points.do()
 }
 
 // writeOut has the disk write most of what the next sync is to make durable, one partition after the other and without holding up appends. An error takes

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"runtime/debug"
 	"sync"
 	"time"
@@ -297,10 +298,12 @@ func (c *cleaner) cleanOnce(ctx context.Context, p *Partition, d dirty, now time
 	}
 	attrs := []any{"topic", p.topic, "partition", p.index, "clean", end, "keys", run.keys.count, "read", run.read, "written", run.written,
 		"size", p.log.Size(), "took", took.Round(time.Millisecond)}
+	level := slog.LevelDebug
 	if run.keyless > 0 {
+		level = slog.LevelInfo // records were dropped that no newer one replaces
 		attrs = append(attrs, "without key", run.keyless)
 	}
-	p.shared.logger.Info("cleaned", attrs...)
+	p.shared.logger.Log(ctx, level, "cleaned", attrs...)
 	return end, nil
 }
 

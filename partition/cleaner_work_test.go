@@ -24,7 +24,7 @@ func cleanerNode(t *testing.T, settings []string, topic ...string) *node {
 		"cleanup.policy", "compact", "internal.segment.bytes", "600"}, topic...)...)}
 	var err error
 	n.Set, err = OpenSet(Options{FS: n.fsys, Dir: "/data", NodeID: 1, Config: brokerConfig(t, settings...), Registerer: prometheus.NewRegistry(),
-		TopicConfig: func(string) *config.Topic { return n.topic }, Logger: slog.New(slog.NewTextHandler(n.logs, nil))}, time.Now())
+		TopicConfig: func(string) *config.Topic { return n.topic }, Logger: slog.New(slog.NewTextHandler(n.logs, &slog.HandlerOptions{Level: slog.LevelDebug}))}, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}

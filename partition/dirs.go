@@ -29,6 +29,8 @@ type Dirs struct {
 	failed func(left [][16]byte)
 	logger *slog.Logger
 
+	startup Startup // immutable once all are open
+
 	open   chan struct{}  // closed once all are open, or given up
 	probes sync.WaitGroup // of directories that may have failed
 
@@ -84,6 +86,8 @@ func OpenDirs(o Options, paths []string, now time.Time) (*Dirs, error) {
 			}
 		}
 	}
+	began := time.Now()
+	o.loading = &loading{progress: o.Progress}
 	var opening sync.WaitGroup
 	for i, dir := range d.dirs {
 		if dir.failure() == nil {
@@ -91,6 +95,8 @@ func OpenDirs(o Options, paths []string, now time.Time) (*Dirs, error) {
 		}
 	}
 	opening.Wait()
+	d.startup = o.loading.summary
+	d.startup.Took = time.Since(began)
 	if err := d.take(); err != nil {
 		close(d.open)
 		d.endProbes()

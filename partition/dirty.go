@@ -108,7 +108,7 @@ func (p *Partition) firstDirty(cfg *config.Topic) int64 {
 		return start
 	case c.mu.cleaned < start, c.mu.cleaned > end:
 		if !cfg.CleanupDelete || c.mu.cleaned > end {
-			p.shared.logger.Warn("the cleaner begins anew at the log start", "topic", p.topic, "partition", p.index, "start", start, "checkpoint", c.mu.cleaned)
+			p.shared.logger.Debug("the cleaner begins anew at the log start", "topic", p.topic, "partition", p.index, "start", start, "checkpoint", c.mu.cleaned)
 		}
 		c.mu.cleaned = start
 	}

@@ -87,7 +87,7 @@ func tryOpen(t testing.TB, fsys vfs.FS, dir string, topic *config.Topic) (*node,
 	var err error
 	n.Set, err = OpenSet(Options{
 		FS: fsys, Dir: dir, NodeID: 1, RaftDir: "raft", Config: brokerConfig(t), TopicConfig: func(string) *config.Topic { return topic },
-		Logger: slog.New(slog.NewTextHandler(n.logs, nil)), BrokerEpoch: func() int64 { return 7 },
+		Logger: slog.New(slog.NewTextHandler(n.logs, &slog.HandlerOptions{Level: slog.LevelDebug})), BrokerEpoch: func() int64 { return 7 },
 	}, n.now)
 	if err == nil {
 		t.Cleanup(n.Abandon)

@@ -3,6 +3,7 @@ package partition
 import (
 	"bytes"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"oncelog/internal/vfs"
@@ -100,7 +101,7 @@ func (p *Partition) retain(now time.Time) (err error) {
 			return p.fail(err)
 		}
 	}
-	p.shared.logger.Info("removed segments", "topic", p.topic, "partition", p.index, "segments", len(removed), "start", base)
+	p.shared.logger.Info("retention removed segments", "topic", p.topic, "partition", p.index, "segments", len(removed), "start", base)
 	if err := p.trimmedLocked(); err != nil {
 		return p.storageErrorLocked(err)
 	}
@@ -183,14 +184,15 @@ func (p *Partition) unlinkLater(r log.Removed) {
 	})
 }
 
-// logged is a checkpoint whose error is told: the next one tries again, with a new file. The directory may have failed as a whole.
+// logged is a checkpoint whose error is logged, once until it succeeds again: the next one tries
+// with a new file. The directory may have failed as a whole.
 func (s *Set) logged(checkpoint func() error) func() {
+	var failing atomic.Bool
 	return func() {
 		err := checkpoint()
-		if err == nil {
-			return
+		if repeated := failing.Swap(err != nil); err != nil && !repeated {
+			s.shared.logger.Error("checkpoint is not written", "dir", s.dir, "err", err)
 		}
-		s.shared.logger.Error("checkpoint is not written", "dir", s.dir, "err", err)
 		if s.shared.failed != nil && isStorageError(err) && !noSpace(err) {
 			s.shared.failed()
 		}

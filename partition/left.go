@@ -101,7 +101,7 @@ func (s *Set) readSegments() map[key]*leftSegments {
 	sum, rows, _ := bytes.Cut(rest, []byte("\n"))
 	tie, err := s.tie(rows)
 	if string(head) != "1" || err != nil || string(sum) != fmt.Sprintf("%08x", tie) {
-		s.shared.logger.Info("what the last stop left isn't known", "dir", s.dir, "file", segmentsFile)
+		s.shared.logger.Debug("what the last stop left isn't known", "dir", s.dir, "file", segmentsFile)
 		return nil
 	}
 	left := map[key]*leftSegments{}
@@ -196,12 +196,12 @@ func (x *txnIndex) counts() (map[int64]int, error) {
 }
 
 // openLeft opens the partition and compares it with what a clean stop left, if that is known. A loss stays known.
-func (p *Partition) openLeft(r log.Recovery, left *leftSegments, highWatermark int64, now time.Time) error {
+func (p *Partition) openLeft(r log.Recovery, left *leftSegments, highWatermark int64, task *loadTask, now time.Time) error {
 	if left == nil {
-		return p.open(r, highWatermark, now)
+		return p.open(r, highWatermark, task, now)
 	}
 	r.Segments = left.segments
-	err := p.open(r, highWatermark, now)
+	err := p.open(r, highWatermark, task, now)
 	if errors.Is(err, log.ErrLost) {
 		return p.holdDamage(err)
 	}

@@ -12,20 +12,27 @@ import (
 	"oncelog/protocol"
 )
 
-// tell logs what the opening of a log found and did.
-func (p *Partition) tell(r log.Report) {
+// tell logs what the opening of a log found and did. What a killed process ordinarily leaves is
+// logged at debug level; damage and the loss of checkpointed offsets are not.
+func (p *Partition) tell(r log.Report, known log.Recovery, highWatermark int64) {
 	logger := p.shared.logger.With("topic", p.topic, "partition", p.index)
 	for _, x := range r.Rebuilt {
 		logger.Warn("index is rebuilt", "segment", x.Base, "cause", x.Cause)
 	}
 	if n := len(r.Scanned) - len(r.Rebuilt); n > 0 && p.log.End() > 0 {
-		logger.Info("recovered segments", "segments", n, "end", p.log.End())
+		logger.Debug("recovered segments", "segments", n, "end", p.log.End())
 	}
-	if c := r.Cut; c != nil && len(c.Kept) > 0 {
+	reached := max(known.RecoveryPoint, highWatermark)
+	switch c := r.Cut; {
+	case c != nil && len(c.Kept) > 0:
 		logger.Error("cut off the end of the log, what is whole behind the damage is kept",
 			"offset", c.Offset, "cause", c.Cause, "records", c.Records, "batches", c.Batches, "files", c.Kept, "dir", p.dir)
-	} else if c != nil {
+	case c != nil && c.Cause == nil && !known.Clean && c.Offset >= reached:
+		logger.Debug("cut off the end of the log", "offset", c.Offset, "bytes", c.Bytes)
+	case c != nil:
 		logger.Warn("cut off the end of the log", "offset", c.Offset, "bytes", c.Bytes, "cause", c.Cause)
+	case p.log.End() < reached:
+		logger.Warn("records are lost: the log ends below its checkpoint", "end", p.log.End(), "checkpoint", reached)
 	}
 	if r.Reset {
 		logger.Warn("the log ended below its start, it begins anew", "start", p.log.Start())
@@ -147,6 +154,6 @@ func (s *Set) nameAgain(p *Partition, id protocol.UUID, cfg *config.Topic, now t
 		return nil, err
 	}
 	s.shared.logger.Warn("partition.metadata is written anew from the cluster's metadata", "topic", p.topic, "partition", p.index, "id", id)
-	s.loadPartition(entry{p.key()}, cfg, s.checkpoints.kept, now)
+	s.loadPartition(entry{key: p.key()}, cfg, s.checkpoints.kept, now)
 	return s.Get(p.topic, p.index), nil
 }

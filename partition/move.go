@@ -214,7 +214,7 @@ func (m *move) open(s *Set, highWatermark int64, now time.Time) *Partition {
 	p.compaction.mu.known, p.compaction.mu.cleaned = old.compaction.mu.known, old.compaction.mu.cleaned
 	old.compaction.mu.Unlock()
 	r := log.Recovery{Clean: true, RecoveryPoint: old.log.End(), LogStart: old.log.Start(), AllowGaps: true}
-	if err := p.open(r, highWatermark, now); err != nil {
+	if err := p.open(r, highWatermark, nil, now); err != nil {
 		_ = p.fail(fmt.Errorf("load: %w", err))
 	}
 	return p

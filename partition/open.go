@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -14,16 +15,12 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"oncelog/config"
 	"oncelog/internal/vfs"
 	"oncelog/log"
 )
-
-// progressEvery is after how many loaded partitions a line tells of it.
-const progressEvery = 1000
 
 // checkpoints are the offsets that a log directory keeps for its partitions.
 type checkpoints struct {
@@ -93,7 +90,10 @@ func newSet(o Options, c *claim, now time.Time) *Set {
 }
 
 // entry is a partition's directory to load.
-type entry struct{ key }
+type entry struct {
+	key
+	task *loadTask
+}
 
 // load reads the directory.
 func (s *Set) load(o Options, now time.Time) error {
@@ -107,21 +107,24 @@ func (s *Set) load(o Options, now time.Time) error {
 	s.left = s.readSegments()
 	kept := s.readCheckpoints()
 	s.checkpoints.kept = kept
-	if len(entries) > 0 {
-		s.shared.logger.Info("loading partitions", "dir", s.dir, "partitions", len(entries), "clean", s.clean)
-	}
 	topicConfig := o.TopicConfig
 	if topicConfig == nil {
 		defaults := o.Config.Topic(nil)
 		topicConfig = func(string) *config.Topic { return defaults }
 	}
-	var loaded atomic.Int64
+	loading := cmp.Or(o.loading, &loading{progress: o.Progress})
+	for i, e := range entries {
+		work := int64(openCost)
+		if !s.clean && o.Progress != nil {
+			work += s.bytesToRecover(e.key, kept.recovery[e.key])
+		}
+		entries[i].task = loading.plan(work)
+	}
 	each(slices.Values(entries), s.workers(), func(e entry) {
 		s.loadPartition(e, topicConfig(e.topic), kept, now)
-		if n := loaded.Add(1); n%progressEvery == 0 {
-			s.shared.logger.Info("loading partitions", "dir", s.dir, "loaded", n, "of", len(entries))
-		}
+		e.task.advance(e.task.remaining)
 	})
+	loading.count(s)
 	s.left = nil // most of it is of no use any more
 	for _, dir := range leftovers {
 		s.removeLater(filepath.Join(s.dir, dir), o.Config.Int("log.segment.delete.delay.ms"))
@@ -156,6 +159,7 @@ func (s *Set) scan(raftDir string) (entries []entry, leftovers []string, err err
 	if err != nil {
 		return nil, nil, err
 	}
+	var unused []string
 	for _, d := range list {
 		name := d.Name()
 		if !d.IsDir() || strings.HasPrefix(name, ".") {
@@ -173,10 +177,14 @@ func (s *Set) scan(raftDir string) (entries []entry, leftovers []string, err err
 		case deleteSuffix:
 			leftovers = append(leftovers, name)
 		case straySuffix, futureSuffix:
-			s.shared.logger.Warn("directory is left alone", "dir", s.dir, "name", name)
+			unused = append(unused, name)
 		default:
 			entries = append(entries, entry{key: key{topic, index}})
 		}
+	}
+	if len(unused) > 0 {
+		s.shared.logger.Warn("unused -stray or -future directories take up space: remove them, or import a stray one",
+			"dir", s.dir, "count", len(unused), "first", unused[0])
 	}
 	return entries, leftovers, nil
 }
@@ -246,7 +254,7 @@ func (s *Set) loadPartition(e entry, cfg *config.Topic, kept checkpoints, now ti
 		err = p.openLeft(log.Recovery{
 			Clean: s.clean, RecoveryPoint: kept.recovery[e.key], LogStart: kept.start[e.key],
 			AllowGaps: cfg.CleanupCompact || compacted,
-		}, s.leftOf(e.key), kept.highWatermark[e.key], now)
+		}, s.leftOf(e.key), kept.highWatermark[e.key], e.task, now)
 	}
 	if err != nil {
 		p.unloaded = noSpace(err)
@@ -258,7 +266,7 @@ func (s *Set) loadPartition(e entry, cfg *config.Topic, kept checkpoints, now ti
 // loadAgain loads a partition that could not be loaded for want of space.
 func (s *Set) loadAgain(p *Partition, cfg *config.Topic, now time.Time) *Partition {
 	s.forget(p)
-	s.loadPartition(entry{p.key()}, cfg, s.checkpoints.kept, now)
+	s.loadPartition(entry{key: p.key()}, cfg, s.checkpoints.kept, now)
 	return s.Get(p.topic, p.index)
 }
 
@@ -277,7 +285,7 @@ func (s *Set) removeNameless(k key, dir string, cause error) bool {
 	if err != nil || !empty {
 		return false
 	}
-	s.shared.logger.Warn("removing a partition without records and metadata", "topic", k.topic, "partition", k.index, "err", cause)
+	s.shared.logger.Debug("removing a partition without records and metadata", "topic", k.topic, "partition", k.index, "err", cause)
 	if err := s.shared.fsys.RemoveAll(dir); err != nil {
 		s.shared.logger.Error("partition without metadata is left", "topic", k.topic, "partition", k.index, "err", err)
 	}
@@ -286,7 +294,7 @@ func (s *Set) removeNameless(k key, dir string, cause error) bool {
 
 // open opens the log and what belongs to it. After a crash the producers' state is rebuilt at once, else when it is first
 // needed.
-func (p *Partition) open(r log.Recovery, highWatermark int64, now time.Time) (err error) {
+func (p *Partition) open(r log.Recovery, highWatermark int64, task *loadTask, now time.Time) (err error) {
 	opened := false
 	defer func() {
 		if v := recover(); v != nil {
@@ -299,14 +307,15 @@ func (p *Partition) open(r log.Recovery, highWatermark int64, now time.Time) (er
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	rec := newRecovery(p, r.RecoveryPoint)
-	r.Replay = rec
+	r.Replay, rec.task = rec, task
 	o := log.Options{Files: p.shared.files, Settings: segmentSettings(p.cfg.Load())}
 	l, report, err := log.Open(p.shared.fsys, p.dir, o, r, now)
 	if err != nil {
 		return err
 	}
 	p.log, opened = l, true
-	p.tell(report)
+	p.tell(report, r, highWatermark)
+	task.opened(report)
 	for _, removed := range report.Removed {
 		p.unlinkLater(removed)
 	}

@@ -16,6 +16,7 @@ import (
 // snapshot that the recovery point vouches for.
 type recovery struct {
 	p     *Partition
+	task  *loadTask
 	point int64 // by the checkpoint
 	table *idempotence.Table
 	base  int64 // of the first segment; -1 as long as nothing has begun
@@ -44,6 +45,11 @@ func (r *recovery) Begin(l *log.Log, others []string, from int64) error {
 	p.log = l
 	p.mu.snapshots = offsetsOf(others, extSnapshot)
 	base := floorBase(l, from)
+	for _, s := range l.Segments() {
+		if s.Base == base {
+			r.task.advance(s.Size) // the segment ends where the scan begins
+		}
+	}
 	if next := r.point + 1; next > base {
 		whole, err := r.whole(next, slices.Contains(offsetsOf(others, extWindow), next))
 		if err == nil && !whole {
@@ -110,6 +116,7 @@ func (r *recovery) begin(base, from int64) error {
 
 // Batch takes a batch in.
 func (r *recovery) Batch(segment int64, h *protocol.BatchHeader, b protocol.Batch) error {
+	r.task.scan(int64(h.Size))
 	if r.pending >= 0 {
 		r.p.snapshotLocked(r.pending)
 		r.pending = -1

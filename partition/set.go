@@ -46,8 +46,13 @@ type Options struct {
 	DirectoryFailed func(left [][16]byte)
 	Logger          *slog.Logger          // nil logs nothing
 	Registerer      prometheus.Registerer // nil for no metrics
+	// Progress, if not nil, is called while partitions are loaded, one call at a time. The unit is
+	// an estimate of work, so only the ratio has a meaning. total grows until every log directory
+	// has been listed.
+	Progress func(done, total int64)
 
-	failed func() // told when a partition fails for its storage; nil if nobody wants to know
+	loading *loading // shared by the directories of a node; nil for a set on its own
+	failed  func()   // told when a partition fails for its storage; nil if nobody wants to know
 }
 
 // Set is the replicas in one log directory. Its goroutine does what is due later: checkpoints, retention, the expiry of
@@ -215,7 +220,12 @@ func (s *Set) putAside(p *Partition, suffix string) error {
 	if err := s.shared.fsys.Rename(p.dir, renamed); err != nil && !isNotExist(err) {
 		return fmt.Errorf("%w: %w", kerr.KafkaStorageError, err)
 	}
-	s.shared.logger.Info("partition is put aside", "topic", p.topic, "partition", p.index, "dir", filepath.Base(renamed))
+	level := slog.LevelInfo
+	if suffix == deleteSuffix {
+		level = slog.LevelDebug
+	}
+	s.shared.logger.Log(context.Background(), level, "partition is put aside",
+		"topic", p.topic, "partition", p.index, "dir", filepath.Base(renamed))
 	s.shared.points.ring(&s.shared.schedule)
 	s.shared.highWatermarks.ring(&s.shared.schedule)
 	if p.compaction.wasCleaned() {

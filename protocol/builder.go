@@ -141,7 +141,7 @@ func appendBlob(dst, b []byte) []byte {
 // grows beyond maxBytes (ErrTooLarge). The header stays but for the codec, the size, the CRC and the last offset delta: records get the offset deltas
 // 0,1,2…. b should have passed Walk; limit is Walk's.
 func (b Batch) Rebuild(dst []byte, codec Codec, level int, limit int64, maxBytes int) (Batch, error) {
-	c, err := b.cursor()
+	c, err := b.cursor(fromLog)
 	if err != nil {
 		return nil, err
 	}

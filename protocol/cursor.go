@@ -29,13 +29,13 @@ var (
 	errStructure = fmt.Errorf("%w: record structure", ErrInvalid)
 )
 
-func (b Batch) cursor() (cursor, error) {
+func (b Batch) cursor(from origin) (cursor, error) {
 	codec := b.Header().Codec()
 	payload := b[BatchHeaderLen:]
 	if codec == CodecNone {
 		return cursor{buf: payload, end: len(payload)}, nil
 	}
-	d, err := newDecoder(codec, payload)
+	d, err := newDecoder(codec, payload, from)
 	if err != nil {
 		return cursor{}, err
 	}

@@ -8,39 +8,47 @@ import (
 	"io"
 	"sync"
 
-	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/snappy"
-	"github.com/klauspost/compress/zstd"
-	"github.com/pierrec/lz4/v4"
 )
 
-// Limits of what decoding may hold in memory, whatever the bytes claim.
+// snappyExpansion bounds what a snappy block may claim: three bytes of it copy 64 at most.
+const snappyExpansion = 22
+
+// origin selects the framings that a decoder accepts; see "Compression" in the package comment.
+type origin int8
+
 const (
-	// zstdStreamWindow is the largest window that is decoded as a stream; each such decoder keeps at most about this much.
-	zstdStreamWindow = 8 << 20
-	// zstdWholeMax is how much a frame with a larger window may decode to; such frames (compression levels above 19) are decoded in
-	// one piece that grows with its content, one at a time.
-	zstdWholeMax = 64 << 20
-	// snappyExpansion bounds what a snappy block may claim: three bytes of it copy 64 at most.
-	snappyExpansion = 22
+	fromLog    origin = iota // whatever Kafka or any release of this broker may have appended
+	fromClient               // only what Kafka's Java client can read
+)
+
+// A FramingError describes a payload that its codec's own library may read but Kafka's Java client
+// cannot. Its text is meant for the producer. It is returned wrapped in ErrDecompress.
+type FramingError string
+
+func (e FramingError) Error() string { return string(e) }
+
+var (
+	errFrameHeader = errors.New("invalid frame header")
+	errChecksum    = errors.New("checksum mismatch")
 )
 
 // decoder reads the decompressed bytes of a payload. free gives it back to its pool; it is not used afterwards.
 type decoder interface {
 	io.Reader
-	reset(src []byte) error
+	reset(src []byte, from origin) error
 	free()
 }
 
 var (
 	gzipReaders   = sync.Pool{New: func() any { return new(gzipDecoder) }}
 	snappyReaders = sync.Pool{New: func() any { return new(snappyDecoder) }}
-	lz4Readers    = sync.Pool{New: func() any { return &lz4Decoder{r: lz4.NewReader(nil)} }}
-	zstdReaders   = sync.Pool{New: newZstdDecoder}
+	lz4Readers    = sync.Pool{New: func() any { return new(lz4Decoder) }}
+	zstdReaders   = sync.Pool{New: func() any { return new(zstdDecoder) }}
 )
 
 // newDecoder returns a decoder of src from a pool; errors are of ErrDecompress.
-func newDecoder(c Codec, src []byte) (decoder, error) {
+func newDecoder(c Codec, src []byte, from origin) (decoder, error) {
 	var d decoder
 	switch c {
 	case CodecGzip:
@@ -54,47 +62,11 @@ func newDecoder(c Codec, src []byte) (decoder, error) {
 	default:
 		return nil, fmt.Errorf("%w: codec %d", ErrDecompress, c)
 	}
-	if err := d.reset(src); err != nil {
+	if err := d.reset(src, from); err != nil {
 		d.free()
 		return nil, fmt.Errorf("%w: %s: %w", ErrDecompress, c, err)
 	}
 	return d, nil
-}
-
-type gzipDecoder struct {
-	src bytes.Reader
-	r   gzip.Reader
-}
-
-func (d *gzipDecoder) reset(src []byte) error {
-	d.src.Reset(src)
-	return d.r.Reset(&d.src)
-}
-
-func (d *gzipDecoder) Read(p []byte) (int, error) { return d.r.Read(p) }
-
-func (d *gzipDecoder) free() {
-	d.src.Reset(nil)
-	gzipReaders.Put(d)
-}
-
-type lz4Decoder struct {
-	src bytes.Reader
-	r   *lz4.Reader
-}
-
-func (d *lz4Decoder) reset(src []byte) error {
-	d.src.Reset(src)
-	d.r.Reset(&d.src)
-	return nil
-}
-
-func (d *lz4Decoder) Read(p []byte) (int, error) { return d.r.Read(p) }
-
-func (d *lz4Decoder) free() {
-	d.src.Reset(nil)
-	d.r.Reset(&d.src)
-	lz4Readers.Put(d)
 }
 
 // xerialMagic begins a payload in the block framing of Java's snappy library; a raw block has none.
@@ -107,17 +79,18 @@ var errSnappyBlock = errors.New("invalid block")
 // snappyDecoder reads both framings: xerial's blocks, and one raw block.
 type snappyDecoder struct {
 	src    []byte // blocks to come
+	from   origin
 	framed bool
 	block  []byte // decoded, the whole buffer
 	pos    int    // read of block
 }
 
-func (d *snappyDecoder) reset(src []byte) error {
+func (d *snappyDecoder) reset(src []byte, from origin) error {
 	d.framed = bytes.HasPrefix(src, xerialMagic) && len(src) >= xerialHeaderLen
 	if d.framed {
 		src = src[xerialHeaderLen:]
 	}
-	d.src, d.block, d.pos = src, d.block[:0], 0
+	d.src, d.from, d.block, d.pos = src, from, d.block[:0], 0
 	return nil
 }
 
@@ -140,15 +113,11 @@ func (d *snappyDecoder) next() error {
 	block := d.src
 	d.src = nil
 	if d.framed {
-		if bytes.HasPrefix(block, xerialMagic) { // streams can be put behind each other
-			if len(block) < xerialHeaderLen {
-				return io.ErrUnexpectedEOF
-			}
-			d.src = block[xerialHeaderLen:]
-			return nil
+		if bytes.HasPrefix(block, xerialMagic[:4]) {
+			return d.nextStream(block)
 		}
 		if len(block) < 4 {
-			return io.ErrUnexpectedEOF
+			return io.EOF // Java ignores a partial block length
 		}
 		n := binary.BigEndian.Uint32(block)
 		if uint64(n) > uint64(len(block)-4) {
@@ -168,76 +137,27 @@ func (d *snappyDecoder) next() error {
 	return err
 }
 
+// nextStream reads the header of a concatenated stream. Java checks the version only here, and
+// treats a damaged magic number as the end of the payload.
+func (d *snappyDecoder) nextStream(src []byte) error {
+	switch {
+	case len(src) < xerialHeaderLen:
+		return io.ErrUnexpectedEOF
+	case !bytes.HasPrefix(src, xerialMagic):
+		return io.EOF
+	case d.from == fromClient && int32(binary.BigEndian.Uint32(src[len(xerialMagic):])) < 1:
+		return FramingError("snappy stream has a version below 1; write version 1")
+	}
+	d.src = src[xerialHeaderLen:]
+	return nil
+}
+
 func (d *snappyDecoder) free() {
 	d.src = nil
 	if cap(d.block) > maxPooled {
 		d.block = nil
 	}
 	snappyReaders.Put(d)
-}
-
-// zstdDecoder decodes a stream of small windows, or a frame with a large one as a whole.
-type zstdDecoder struct {
-	src   bytes.Reader
-	r     *zstd.Decoder
-	whole *bytes.Reader // the decoded frame with the large window
-}
-
-func newZstdDecoder() any {
-	r, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(zstdStreamWindow))
-	if err != nil {
-		panic(err) // the options are constants
-	}
-	return &zstdDecoder{r: r}
-}
-
-var (
-	// zstdWholeTurn is held while a frame with a large window is decoded.
-	zstdWholeTurn = make(chan struct{}, 1)
-	zstdWhole     = sync.OnceValue(func() *zstd.Decoder {
-		r, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxMemory(zstdWholeMax), zstd.WithDecoderMaxWindow(128<<20))
-		if err != nil {
-			panic(err) // the options are constants
-		}
-		return r
-	})
-)
-
-func (d *zstdDecoder) reset(src []byte) error {
-	var h zstd.Header
-	if err := h.Decode(src); err != nil {
-		return err
-	}
-	window := h.WindowSize
-	if h.SingleSegment {
-		window = h.FrameContentSize
-	}
-	if window <= zstdStreamWindow {
-		d.src.Reset(src)
-		return d.r.Reset(&d.src)
-	}
-	zstdWholeTurn <- struct{}{}
-	content, err := zstdWhole().DecodeAll(src, nil)
-	<-zstdWholeTurn
-	if err != nil {
-		return err
-	}
-	d.whole = bytes.NewReader(content)
-	return nil
-}
-
-func (d *zstdDecoder) Read(p []byte) (int, error) {
-	if d.whole != nil {
-		return d.whole.Read(p)
-	}
-	return d.r.Read(p)
-}
-
-func (d *zstdDecoder) free() {
-	d.whole = nil
-	d.src.Reset(nil)
-	_ = d.r.Reset(nil)
-	zstdReaders.Put(d)
 }
 
 // Decompress returns what src, compressed with c, is compressed from; CodecNone gives src itself. Content of more than limit bytes is ErrTooLarge,
@@ -249,7 +169,7 @@ func Decompress(src []byte, c Codec, limit int) ([]byte, error) {
 		}
 		return src, nil
 	}
-	d, err := newDecoder(c, src)
+	d, err := newDecoder(c, src, fromClient)
 	if err != nil {
 		return nil, err
 	}

@@ -38,7 +38,17 @@
 //
 // Invariant: a Batch that SplitBatch or AppendBatch returned is at least BatchHeaderLen long and its length field fits its slice.
 //
+// # Compression
+//
+// Libraries do the block compression. The framing around the blocks is read here, because each
+// library accepts a different set of frames than Kafka does. Batch.WalkProduced accepts what Kafka's
+// Java client can read, so that no appended batch stops a consumer. All other readers accept
+// whatever Kafka or any release of this broker may have appended, such as linked lz4 blocks.
+// testdata/kafka-4.4-forms.txt lists the forms with Kafka's answer to each.
+//
 // # Concurrency
 //
 // Values are owned by one goroutine, but Client, which any number may use. Decoders, encoders and windows come from pools.
+// Reading a zstd batch with a large window may block until another reader is closed (zstd.go), so a
+// goroutine must not read two batches at once.
 package protocol

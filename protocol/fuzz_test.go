@@ -15,6 +15,9 @@ func FuzzBatch(f *testing.F) {
 	for _, b := range batches {
 		f.Add([]byte(b))
 	}
+	for _, form := range forms(f) {
+		f.Add([]byte(form.batch))
+	}
 	f.Fuzz(func(t *testing.T, src []byte) {
 		b, _, err := SplitBatch(src)
 		if err != nil {
@@ -27,6 +30,9 @@ func FuzzBatch(f *testing.F) {
 		}
 		const limit = 1 << 20
 		walk := b.Walk(limit, nil)
+		if b.WalkProduced(limit, nil) == nil && walk != nil {
+			t.Fatalf("accepted from a client, but unreadable in a log: %v", walk)
+		}
 		r := b.Records(limit)
 		n := int32(0)
 		for r.Next() {

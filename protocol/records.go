@@ -39,7 +39,7 @@ func (b Batch) Records(limit int64) *RecordReader {
 		r.err = fmt.Errorf("%w: %d records", ErrInvalid, r.left)
 		return r
 	}
-	if r.c, r.err = b.cursor(); r.err == nil && r.c.src == nil {
+	if r.c, r.err = b.cursor(fromLog); r.err == nil && r.c.src == nil {
 		r.limit = math.MaxInt64
 	}
 	return r

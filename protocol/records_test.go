@@ -69,7 +69,7 @@ func TestRecordsSurviveEveryCodecAndLevel(t *testing.T) {
 				t.Fatal(codec, level, err)
 			}
 			n := 0
-			err = b.Walk(1<<20, func(i RecordInfo) error {
+			err = b.WalkProduced(1<<20, func(i RecordInfo) error {
 				want := records[n]
 				if i.Index != n || i.TimestampDelta != want.TimestampDelta || i.OffsetDelta != want.OffsetDelta || i.NullKey != (want.Key == nil) {
 					t.Fatalf("%v %+v, want %+v", codec, i, want)

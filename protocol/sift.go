@@ -48,7 +48,7 @@ type Sifting struct {
 // epoch, and of the records those that are kept, with their timestamps. Without any it is the header alone, as Kafka leaves it: not
 // compressed, without a delete horizon, the base timestamp -1. It streams: a record of any size takes constant memory.
 func (b Batch) Sift(dst []byte, s Sifting) (Batch, error) {
-	c, err := b.cursor()
+	c, err := b.cursor(fromLog)
 	if err != nil {
 		return nil, err
 	}

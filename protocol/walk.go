@@ -20,17 +20,23 @@ type RecordInfo struct {
 // (max.decompressed.message.bytes). Errors: ErrInvalid for what a record cannot be, more records than the header counts or less, and
 // lengths beyond limit; ErrDecompress for a payload that its codec cannot read.
 func (b Batch) Walk(limit int64, visit func(RecordInfo) error) error {
-	return b.walk(limit, nil, visit)
+	return b.walk(fromLog, limit, nil, visit)
+}
+
+// WalkProduced is Walk for a batch that is not in a log yet. It also rejects, with ErrDecompress,
+// the framings that Kafka's Java client cannot read.
+func (b Batch) WalkProduced(limit int64, visit func(RecordInfo) error) error {
+	return b.walk(fromClient, limit, nil, visit)
 }
 
 // WalkKeys is Walk without a limit for one record; id is that of the key of the record that visit is shown, if it isn't null.
 func (b Batch) WalkKeys(visit func(r RecordInfo, id *KeyID) error) error {
 	var id KeyID
-	return b.walk(math.MaxInt32, &id, func(r RecordInfo) error { return visit(r, &id) })
+	return b.walk(fromLog, math.MaxInt32, &id, func(r RecordInfo) error { return visit(r, &id) })
 }
 
-func (b Batch) walk(limit int64, id *KeyID, visit func(RecordInfo) error) error {
-	c, err := b.cursor()
+func (b Batch) walk(from origin, limit int64, id *KeyID, visit func(RecordInfo) error) error {
+	c, err := b.cursor(from)
 	if err != nil {
 		return err
 	}
@@ -42,6 +48,9 @@ func (b Batch) walk(limit int64, id *KeyID, visit func(RecordInfo) error) error 
 		info := RecordInfo{Index: i}
 		if id != nil || !c.usual(&info, limit) {
 			if err := c.walk(&info, limit, id); err != nil {
+				if d, ok := c.src.(*lz4Decoder); ok && err == errPremature && d.stoppedEarly() {
+					err = fmt.Errorf("%w: %w", ErrDecompress, errLZ4Frames)
+				}
 				return fmt.Errorf("record %d: %w", i, err)
 			}
 		}
@@ -59,6 +68,9 @@ func (c *cursor) atEnd() error {
 	more, err := c.rest()
 	if err != nil {
 		return err
+	}
+	if d, ok := c.src.(*lz4Decoder); ok && d.visible == c.offset() {
+		return nil // Kafka appends a batch without looking beyond its first frame
 	}
 	if more {
 		return fmt.Errorf("%w: bytes behind the last record", ErrInvalid)

@@ -31,6 +31,8 @@ import (
 //
 // Where we differ: null records are INVALID_RECORD, where Kafka never answers. A transactional batch without a producer id
 // is INVALID_RECORD, where Kafka appends it and knows nothing of its transaction.
+// A payload that Kafka's Java client cannot decompress is INVALID_RECORD, where Kafka mostly answers
+// UNKNOWN_SERVER_ERROR; if its framing is the cause, the message says what to change.
 
 const produceKey = 0
 
@@ -470,6 +472,9 @@ func (p *produce) fail(row *produceRow, err error, logStart int64) {
 	p.server.metrics.produceError(out.ErrorCode)
 	if m, ok := errors.AsType[*messageError](err); ok {
 		out.ErrorMessage = &m.message
+	}
+	if framing, ok := errors.AsType[protocol.FramingError](err); ok {
+		out.ErrorMessage = new(framing.Error())
 	}
 	if records, ok := errors.AsType[*partition.RecordErrors](err); ok {
 		out.ErrorMessage = &records.Message

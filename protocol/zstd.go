@@ -1,0 +1,194 @@
+package protocol
+
+import (
+	"io"
+	"math/bits"
+	"runtime"
+	"sync"
+	"weak"
+
+	"github.com/klauspost/compress/zstd"
+)
+
+// A zstd decoder allocates the window that a frame declares, and a streaming encoder declares its
+// level's window however little it writes. No match reaches back beyond the start of its frame, so
+// each frame is decoded with a window just large enough for its content. Frames that really need a
+// large window wait for their turn, which bounds memory for any number of connections.
+const (
+	zstdSmallWindow  = 2 << 20   // the default level's; never waits
+	zstdMediumWindow = 8 << 20   // level 19's; one frame per processor, at least 4
+	zstdMaxWindow    = 128 << 20 // level 22's, and the limit of libzstd; one frame at a time
+
+	zstdBlockMax     = 128 << 10 // content of one block
+	zstdWindowOffset = 5         // of the window descriptor in a frame (RFC 8878, 3.1.1.1)
+)
+
+const (
+	errZstdWindow     FramingError = "zstd window exceeds 128 MiB; compress with a window log of at most 27"
+	errZstdDictionary FramingError = "zstd frame names a dictionary; compress without one"
+)
+
+var (
+	zstdSmall       = sync.Pool{New: func() any { return newZstdReader() }}
+	zstdMedium      = sync.Pool{New: func() any { return newZstdReader() }}
+	zstdMediumTurns = make(chan struct{}, max(4, runtime.GOMAXPROCS(0))) // senders block when full
+
+	// zstdLarge is guarded by zstdLargeTurn. A pool would keep one window for each processor; a weak
+	// pointer keeps one in all, until the first collection that finds it idle.
+	zstdLarge     weak.Pointer[zstd.Decoder]
+	zstdLargeTurn sync.Mutex
+)
+
+func newZstdReader() *zstd.Decoder {
+	r, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true),
+		zstd.WithDecoderMaxWindow(zstdMaxWindow))
+	if err != nil {
+		panic(err) // the options are constants
+	}
+	return r
+}
+
+// acquireZstdReader blocks until a window of that size may be used.
+func acquireZstdReader(window uint64) *zstd.Decoder {
+	switch {
+	case window <= zstdSmallWindow:
+		return zstdSmall.Get().(*zstd.Decoder)
+	case window <= zstdMediumWindow:
+		zstdMediumTurns <- struct{}{}
+		return zstdMedium.Get().(*zstd.Decoder)
+	}
+	zstdLargeTurn.Lock()
+	r := zstdLarge.Value()
+	if r == nil {
+		r = newZstdReader()
+		zstdLarge = weak.Make(r)
+	}
+	return r
+}
+
+func releaseZstdReader(r *zstd.Decoder, window uint64) {
+	_ = r.Reset(nil) // fails only after Close
+	switch {
+	case window <= zstdSmallWindow:
+		zstdSmall.Put(r)
+	case window <= zstdMediumWindow:
+		zstdMedium.Put(r)
+		<-zstdMediumTurns
+	default:
+		zstdLargeTurn.Unlock()
+	}
+}
+
+// zstdFrame reads as the bytes of one frame, with the window descriptor replaced.
+type zstdFrame struct {
+	data       []byte
+	pos        int
+	window     uint64 // needed to decode it, in bytes
+	descriptor byte   // 0 keeps the frame's own
+}
+
+func (f *zstdFrame) Read(p []byte) (int, error) {
+	if f.pos == len(f.data) {
+		return 0, io.EOF
+	}
+	n := copy(p, f.data[f.pos:])
+	if i := zstdWindowOffset - f.pos; f.descriptor != 0 && 0 <= i && i < n {
+		p[i] = f.descriptor
+	}
+	f.pos += n
+	return n, nil
+}
+
+// scanZstdFrame returns the first frame of src. It reads only the frame and block headers.
+func scanZstdFrame(src []byte, from origin) (f zstdFrame, err error) {
+	var h zstd.Header
+	if err := h.Decode(src); err != nil {
+		return f, err
+	}
+	end, content := uint64(h.HeaderSize)+uint64(h.SkippableSize), uint64(0) // content is an upper bound
+	for last := h.Skippable; !last; {
+		if end+3 > uint64(len(src)) {
+			return f, io.ErrUnexpectedEOF
+		}
+		header := uint64(src[end]) | uint64(src[end+1])<<8 | uint64(src[end+2])<<16
+		in, out := header>>3, header>>3
+		switch header >> 1 & 3 {
+		case 1: // one repeated byte
+			in = 1
+		case 2: // compressed
+			out = zstdBlockMax
+		}
+		last, end, content = header&1 != 0, end+3+in, content+out
+	}
+	if h.HasCheckSum {
+		end += 4
+	}
+	f.window = h.WindowSize
+	if h.SingleSegment {
+		f.window = h.FrameContentSize
+	} else if log := bits.Len64(max(content, zstdBlockMax) - 1); 1<<log < f.window {
+		f.window, f.descriptor = 1<<log, byte(log-10)<<3
+	}
+	switch {
+	case end > uint64(len(src)):
+		return f, io.ErrUnexpectedEOF
+	case h.FrameContentSize > content:
+		return f, zstd.ErrFrameSizeMismatch
+	case h.DictionaryID != 0:
+		return f, errZstdDictionary
+	case f.window > zstdMaxWindow, from == fromClient && h.WindowSize > zstdMaxWindow:
+		return f, errZstdWindow
+	}
+	f.data = src[:end]
+	return f, nil
+}
+
+// zstdDecoder reads concatenated zstd frames, skippable ones included.
+type zstdDecoder struct {
+	src   []byte // the frames after the current one
+	from  origin
+	frame zstdFrame
+	r     *zstd.Decoder // acquired for frame.window, or nil
+	err   error
+}
+
+func (d *zstdDecoder) reset(src []byte, from origin) error {
+	d.src, d.from = src, from
+	return d.next()
+}
+
+// next starts the next frame.
+func (d *zstdDecoder) next() (err error) {
+	d.release()
+	if d.frame, err = scanZstdFrame(d.src, d.from); err != nil {
+		return err
+	}
+	d.src = d.src[len(d.frame.data):]
+	d.r = acquireZstdReader(d.frame.window)
+	return d.r.Reset(&d.frame)
+}
+
+func (d *zstdDecoder) Read(p []byte) (n int, err error) {
+	for n == 0 && d.err == nil && len(p) > 0 {
+		if n, d.err = d.r.Read(p); d.err != io.EOF || len(d.src) == 0 {
+			continue
+		}
+		if d.err = d.next(); d.err == io.ErrUnexpectedEOF && d.from == fromLog {
+			d.err = io.EOF // Kafka overlooks some truncated frames after the last record
+		}
+	}
+	return n, d.err
+}
+
+func (d *zstdDecoder) release() {
+	if d.r != nil {
+		releaseZstdReader(d.r, d.frame.window)
+		d.r = nil
+	}
+}
+
+func (d *zstdDecoder) free() {
+	d.release()
+	*d = zstdDecoder{}
+	zstdReaders.Put(d)
+}

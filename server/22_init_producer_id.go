@@ -25,7 +25,8 @@ import (
 // before), v5 TRANSACTION_ABORTABLE.
 //
 // Where we differ: Kafka answers CONCURRENT_TRANSACTIONS to all that meets a transaction whose markers are being
-// written. Here the request waits a moment for the end of that.
+// written. Here the request waits a moment for the end of that. When the epochs ran out, Kafka gives
+// the new producer id to one retry and fences the next; here every retry gets it.
 
 func (s *Server) handleInitProducerID(r *request) pending {
 	req := r.body.(*kmsg.InitProducerIDRequest)

@@ -21,7 +21,9 @@ import (
 // id where the epochs ran out; an abort of nothing is no error there.
 //
 // Where we differ: Kafka answers once the decision is made. Here the answer waits a moment for the end of the
-// transaction, so that the client's next one doesn't meet it.
+// transaction, so that the client's next one doesn't meet it. A v5 commit of a transaction that the
+// coordinator has aborted is PRODUCER_FENCED, as in earlier versions; Kafka 4.4.0 answers
+// INVALID_TXN_STATE (KAFKA-20785).
 
 func (s *Server) handleEndTxn(r *request) pending {
 	req := r.body.(*kmsg.EndTxnRequest)

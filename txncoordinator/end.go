@@ -50,6 +50,10 @@ func (t *txn) judgeEndBumping(r EndTxn) error {
 		return nil // abort of nothing, which still raises the epoch
 	case t.endedBy(r.Commit):
 		return errRepeated
+	case r.Commit:
+		// The coordinator aborted the transaction. Applications recover from being fenced, while
+		// INVALID_TXN_STATE is fatal to them (KAFKA-20785).
+		return kerr.ProducerFenced
 	}
 	return kerr.InvalidTxnState
 }

@@ -48,7 +48,8 @@ func (m *Machine) InitProducerID(now time.Time, to coordinator.Token, r InitProd
 		})
 	}
 	expected := r.Expected
-	if expected != NoProducer && t.epoch != noEpoch && expected.ID != t.producerID &&
+	retry := t.raisedFrom != nil && *t.raisedFrom == expected
+	if !retry && expected != NoProducer && t.epoch != noEpoch && expected.ID != t.producerID &&
 		!(expected.ID == t.previousProducerID && exhausted(expected.Epoch)) {
 		return to.Fail(kerr.ProducerFenced)
 	}
@@ -63,10 +64,23 @@ func (m *Machine) InitProducerID(now time.Time, to coordinator.Token, r InitProd
 	next := t.metadata
 	next.state, next.partitions, next.startMillis, next.nextProducerID = Empty, nil, -1, noProducerID
 	next.timeoutMillis = r.TimeoutMillis
-	if err := m.raise(t, &next, expected); err != nil {
-		return to.Fail(err)
+	if !retry {
+		if err := m.raise(t, &next, expected); err != nil {
+			return to.Fail(err)
+		}
 	}
-	out := m.transition(t, next, now)
+	var out coordinator.Output
+	if next.producerID == t.producerID && next.epoch == t.epoch {
+		out = m.record(t, next, now) // keeps previousProducerID for the next retry
+	} else {
+		out = m.transition(t, next, now)
+	}
+	if expected != NoProducer && m.o.Settings().TransactionVersion == 0 {
+		out.Next = []coordinator.Step{func(time.Time) coordinator.Output {
+			t.raisedFrom = new(expected)
+			return coordinator.Output{}
+		}}
+	}
 	out.Replies = []coordinator.Reply{{To: to, Value: Producer{next.producerID, next.epoch}}}
 	return out
 }

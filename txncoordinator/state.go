@@ -65,6 +65,9 @@ type txn struct {
 	unmarked Partitions
 	waiters  []*waiter
 	scan     *timer // when timeout or expiry may be due next
+	// raisedFrom is the producer that InitProducerId expected, if that request wrote the last record.
+	// It identifies retries at transaction.version 0, whose records omit the previous id and epoch.
+	raisedFrom *Producer
 }
 
 // completing tells whether the transaction is decided and not yet complete.
@@ -127,7 +130,7 @@ func (m *Machine) Replay(offset int64, r coordinator.Record) error {
 	m.counts[t.state]--
 	m.counts[next.state]++
 	t.metadata = next
-	t.unmarked = nil
+	t.unmarked, t.raisedFrom = nil, nil
 	if t.completing() {
 		t.unmarked = t.partitions
 	}
@@ -175,6 +178,11 @@ func (m *Machine) transition(t *txn, next metadata, now time.Time) coordinator.O
 		panic(fmt.Sprintf("transactional id %q: no way from %v to %v", t.id, t.state, next.state))
 	}
 	next.previousProducerID = t.producerID
+	return m.record(t, next, now)
+}
+
+// record appends next as the state of t.
+func (m *Machine) record(t *txn, next metadata, now time.Time) coordinator.Output {
 	next.updateMillis = now.UnixMilli()
 	var out coordinator.Output
 	out.Batch.Records = []coordinator.KeyValue{{

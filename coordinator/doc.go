@@ -19,6 +19,11 @@
 // Effects are delivered at least once over the life of the log (Recover emits them again), so whoever gets them must
 // bear a repetition.
 //
+// # Time
+//
+// The time that an operation gets has a wall and a monotonic reading. Dates in records come from
+// the first; timeouts and waits are measured with the second, usually through a Clock.
+//
 // # Concurrency
 //
 // One goroutine at a time works on a shard: the caller of Do if nobody else is at it, so that an operation on an idle

@@ -244,7 +244,7 @@ func (m *Machine) remove(g *group, gone *member, out *coordinator.Output) {
 
 // touch notes a sign of life of a member.
 func (m *Machine) touch(now time.Time, alive *member) {
-	m.timers.start(&alive.session, millis(now)+int64(alive.sessionTimeoutMillis))
+	m.startTimer(&alive.session, now, int64(alive.sessionTimeoutMillis))
 }
 
 // stopTimers ends all that a group waits for.

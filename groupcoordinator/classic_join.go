@@ -154,7 +154,7 @@ func (m *Machine) joinNew(g *group, now time.Time, j *joinRequest, out *coordina
 		g.pendingJoin = map[string]*timer{}
 	}
 	g.pendingJoin[id] = t
-	m.timers.start(t, millis(now)+int64(j.SessionTimeoutMillis))
+	m.startTimer(t, now, int64(j.SessionTimeoutMillis))
 	j.reply(refuseJoin(id, kerr.MemberIDRequired), out)
 }
 
@@ -183,7 +183,7 @@ func (m *Machine) admit(g *group, now time.Time, j *joinRequest, id string, out 
 	}
 	m.add(g, n)
 	g.park(n, j.to, out)
-	m.timers.start(&n.session, millis(now)+newMemberJoinTimeoutMillis)
+	m.startTimer(&n.session, now, newMemberJoinTimeoutMillis)
 	m.rebalance(g, now, "a member joins", out)
 }
 

@@ -37,14 +37,14 @@ func (m *Machine) prepareRebalance(g *group, now time.Time, why string, out *coo
 	if first {
 		delay := int64(m.settings.InitialRebalanceDelayMillis)
 		g.delayLeft = max(g.rebalanceTimeoutMillis()-delay, 0)
-		m.timers.start(&g.joinTimer, millis(now)+delay)
+		m.startTimer(&g.joinTimer, now, delay)
 		return
 	}
 	if g.allJoined() {
 		m.completeJoin(g, now, out)
 		return
 	}
-	m.timers.start(&g.joinTimer, millis(now)+g.rebalanceTimeoutMillis())
+	m.startTimer(&g.joinTimer, now, g.rebalanceTimeoutMillis())
 }
 
 // joinedMaybe ends the join phase if all are there. The initial delay always runs to its end.
@@ -61,7 +61,7 @@ func (m *Machine) joinTimeOver(g *group, now time.Time, out *coordinator.Output)
 		delay := min(int64(m.settings.InitialRebalanceDelayMillis), g.delayLeft)
 		g.newMember = false
 		g.delayLeft = max(g.delayLeft-int64(m.settings.InitialRebalanceDelayMillis), 0)
-		m.timers.start(&g.joinTimer, millis(now)+delay)
+		m.startTimer(&g.joinTimer, now, delay)
 		return
 	}
 	m.completeJoin(g, now, out)
@@ -77,7 +77,7 @@ func (m *Machine) completeJoin(g *group, now time.Time, out *coordinator.Output)
 	}
 	if !g.electLeader() {
 		// Only static members are left and none of them is here: wait for them, or for their sessions to end.
-		m.timers.start(&g.joinTimer, millis(now)+g.rebalanceTimeoutMillis())
+		m.startTimer(&g.joinTimer, now, g.rebalanceTimeoutMillis())
 		g.extendable = false
 		return
 	}
@@ -104,7 +104,7 @@ func (m *Machine) completeJoin(g *group, now time.Time, out *coordinator.Output)
 	}
 	generation := g.generation
 	g.syncTimer.fire = func(now time.Time, out *coordinator.Output) { m.syncTimeOver(g, generation, now, out) }
-	m.timers.start(&g.syncTimer, millis(now)+g.rebalanceTimeoutMillis())
+	m.startTimer(&g.syncTimer, now, g.rebalanceTimeoutMillis())
 }
 
 // electLeader makes the first member that joined the leader if the present one did not. It gives false if there are

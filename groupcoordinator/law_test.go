@@ -182,6 +182,7 @@ func (m *Machine) replayForTest(t *testing.T, group string, p int32) {
 func TestTimersFireInOrder(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	var h timerHeap
+	clock := coordinator.StartClock(epoch0)
 	timers := make([]timer, 50)
 	for now := int64(1); now < 3000; now++ {
 		tm := &timers[r.IntN(len(timers))]
@@ -200,8 +201,8 @@ func TestTimersFireInOrder(t *testing.T) {
 			if timers[i].running() && timers[i].at <= now {
 				t.Fatalf("missed %d at %d", timers[i].at, now)
 			}
-			if timers[i].running() && h.next().UnixMilli() > timers[i].at {
-				t.Fatalf("next is %d, one is due at %d", h.next().UnixMilli(), timers[i].at)
+			if timers[i].running() && clock.Millis(h.next(clock)) > timers[i].at {
+				t.Fatalf("next is %d, one is due at %d", clock.Millis(h.next(clock)), timers[i].at)
 			}
 		}
 	}

@@ -125,7 +125,7 @@ func inBatches(records []coordinator.KeyValue, to coordinator.Token, answer any)
 // armSweep lets the next look for expired offsets come, unless it is on its way.
 func (m *Machine) armSweep(now time.Time) {
 	if !m.sweep.running() {
-		m.timers.start(&m.sweep, millis(now)+m.settings.RetentionCheckMillis)
+		m.startTimer(&m.sweep, now, m.settings.RetentionCheckMillis)
 	}
 }
 
@@ -144,7 +144,7 @@ func (m *Machine) expireOffsets(now time.Time, out *coordinator.Output) {
 			m.log.Info("removing a group without offsets", "group", id)
 		}
 		if room <= 0 {
-			m.timers.start(&m.sweep, millis(now)) // the rest of them directly after these
+			m.startTimer(&m.sweep, now, 0) // the rest of them directly after these
 			break
 		}
 	}

@@ -300,7 +300,7 @@ func (h *harness) soft() string {
 		g := h.m.groups[id]
 		fmt.Fprintf(&b, "group %s %v generation %d type %q protocol %s leader %s since %d\n", id, g.state, g.generation, g.protocolType, quoted(g.protocol), g.leader, g.since-millis(epoch0))
 		for _, id := range sortedKeys(g.pendingJoin) {
-			fmt.Fprintf(&b, "  expected %s until %d\n", id, g.pendingJoin[id].at-millis(epoch0))
+			fmt.Fprintf(&b, "  expected %s until %d\n", id, millis(h.m.clock.Time(g.pendingJoin[id].at))-millis(epoch0))
 		}
 		for _, n := range g.order {
 			fmt.Fprintf(&b, "  member %s instance %s", n.id, quoted(n.instanceID))
@@ -317,15 +317,15 @@ func (h *harness) soft() string {
 				b.WriteString(" owes a sync")
 			}
 			if n.session.running() {
-				fmt.Fprintf(&b, " until %d", n.session.at-millis(epoch0))
+				fmt.Fprintf(&b, " until %d", millis(h.m.clock.Time(n.session.at))-millis(epoch0))
 			}
 			b.WriteString("\n")
 		}
 		if g.joinTimer.running() {
-			fmt.Fprintf(&b, "  join phase until %d\n", g.joinTimer.at-millis(epoch0))
+			fmt.Fprintf(&b, "  join phase until %d\n", millis(h.m.clock.Time(g.joinTimer.at))-millis(epoch0))
 		}
 		if g.syncTimer.running() {
-			fmt.Fprintf(&b, "  syncs until %d\n", g.syncTimer.at-millis(epoch0))
+			fmt.Fprintf(&b, "  syncs until %d\n", millis(h.m.clock.Time(g.syncTimer.at))-millis(epoch0))
 		}
 	}
 	return b.String()

@@ -48,4 +48,5 @@ const (
 	batchBytesMax = 512 << 10
 )
 
+// millis returns the date for a record. Timers use Machine.clock.
 func millis(now time.Time) int64 { return now.UnixMilli() }

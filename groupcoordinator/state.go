@@ -24,9 +24,9 @@ type Machine struct {
 	open map[int64]map[*group]struct{}
 
 	// Soft state.
-	running bool // Recover was called: groups have soft state
-	timers  timerHeap
-	sweep   timer // looks for expired offsets; runs while there are groups
+	clock  coordinator.Clock // started by Recover
+	timers timerHeap
+	sweep  timer // looks for expired offsets; runs while there are groups
 }
 
 // New makes the empty machine of a partition that is led from epoch on.
@@ -194,7 +194,7 @@ func (m *Machine) removeIfUnused(g *group) {
 
 // Recover gives all groups their soft state after the load.
 func (m *Machine) Recover(now time.Time) coordinator.Output {
-	m.running = true
+	m.clock = coordinator.StartClock(now)
 	var out coordinator.Output
 	for _, id := range m.groupIDs() {
 		g := m.groups[id]
@@ -207,13 +207,13 @@ func (m *Machine) Recover(now time.Time) coordinator.Output {
 }
 
 // Deadline is when Tick is wanted next.
-func (m *Machine) Deadline() time.Time { return m.timers.next() }
+func (m *Machine) Deadline() time.Time { return m.timers.next(m.clock) }
 
 // Tick fires the timers that are due.
 func (m *Machine) Tick(now time.Time) coordinator.Output {
 	var out coordinator.Output
 	for size := 0; size < batchBytesMax; {
-		t := m.timers.due(millis(now))
+		t := m.timers.due(m.clock.Millis(now))
 		if t == nil {
 			break
 		}

@@ -13,13 +13,22 @@ import (
 // sorts by key, which may lie before the time, and Tick moves a timer whose key has passed to where it belongs. So a
 // timer costs the heap something once per period and not once per heartbeat.
 type timer struct {
-	at    int64 // milliseconds since 1970; zero while it doesn't run
+	on    bool
+	at    int64 // on the machine's clock
 	key   int64 // ≤ at
 	index int   // in the heap, while it runs
 	fire  func(now time.Time, out *coordinator.Output)
 }
 
-func (t *timer) running() bool { return t.at != 0 }
+func (t *timer) running() bool { return t.on }
+
+// delayMaxMillis is about 35 years. It keeps deadlines within the range of a time.Duration.
+const delayMaxMillis = 1 << 40
+
+// startTimer sets t to fire after a delay.
+func (m *Machine) startTimer(t *timer, now time.Time, delayMillis int64) {
+	m.timers.start(t, m.clock.Millis(now)+min(delayMillis, delayMaxMillis))
+}
 
 type timerHeap []*timer
 
@@ -49,7 +58,7 @@ func (h *timerHeap) Pop() any {
 func (h *timerHeap) start(t *timer, atMillis int64) {
 	switch {
 	case !t.running():
-		t.at, t.key = atMillis, atMillis
+		t.on, t.at, t.key = true, atMillis, atMillis
 		heap.Push(h, t)
 	case atMillis < t.key:
 		t.at, t.key = atMillis, atMillis
@@ -62,7 +71,7 @@ func (h *timerHeap) start(t *timer, atMillis int64) {
 // stop keeps t from firing.
 func (h *timerHeap) stop(t *timer) {
 	if t.running() {
-		t.at = 0
+		t.on = false
 		heap.Remove(h, t.index)
 	}
 }
@@ -85,9 +94,9 @@ func (h *timerHeap) due(nowMillis int64) *timer {
 }
 
 // next is when due is worth asking again; zero if never.
-func (h timerHeap) next() time.Time {
+func (h timerHeap) next(c coordinator.Clock) time.Time {
 	if len(h) == 0 {
 		return time.Time{}
 	}
-	return time.UnixMilli(h[0].key)
+	return c.Time(h[0].key)
 }

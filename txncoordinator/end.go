@@ -117,10 +117,10 @@ func (m *Machine) complete(t *txn, now time.Time) coordinator.Output {
 	if t.nextProducerID != noProducerID {
 		next.producerID, next.epoch, next.nextProducerID = t.nextProducerID, 0, noProducerID
 	}
-	began := t.updateMillis
+	began := t.updated
 	out := m.transition(t, next, now)
 	out.Next = []coordinator.Step{func(now time.Time) coordinator.Output {
-		m.o.Metrics.completed(next.state, now.UnixMilli()-began)
+		m.o.Metrics.completed(next.state, m.clock.Millis(now)-began)
 		return m.wake(t)
 	}}
 	out.Failed = func(error) []coordinator.Reply {

@@ -8,14 +8,14 @@ import (
 
 // schedule sets the timer for what may be due next for t: the timeout of its open transaction, or its expiry. Both are
 // looked for in fixed intervals, as in Kafka. A timer that is set too early is only looked at in vain.
-func (m *Machine) schedule(t *txn) { m.scheduleAfter(t, m.base) }
+func (m *Machine) schedule(t *txn) { m.scheduleAfter(t, 0) }
 
-// scheduleAfter does so for the intervals after a time.
-func (m *Machine) scheduleAfter(t *txn, after time.Time) {
-	if m.base.IsZero() {
+// scheduleAfter does so for the intervals after a reading of the clock.
+func (m *Machine) scheduleAfter(t *txn, after int64) {
+	if !m.clock.Started() {
 		return // still loading; Recover does it
 	}
-	var due int64 // milliseconds since 1970
+	var due int64
 	var interval time.Duration
 	s := m.o.Settings()
 	switch t.state {
@@ -23,15 +23,14 @@ func (m *Machine) scheduleAfter(t *txn, after time.Time) {
 		if t.timeoutMillis == noTimeout {
 			return
 		}
-		due, interval = t.startMillis+int64(t.timeoutMillis)+1, s.TimeoutInterval
+		due, interval = t.started+int64(t.timeoutMillis)+1, s.TimeoutInterval
 	case Empty, CompleteCommit, CompleteAbort:
-		due, interval = t.updateMillis+s.Expiration.Milliseconds(), s.ExpirationInterval
+		due, interval = t.updated+s.Expiration.Milliseconds(), s.ExpirationInterval
 	default:
 		return
 	}
-	interval = max(interval, time.Millisecond)
-	target := max(time.UnixMilli(due).Sub(m.base), after.Sub(m.base)+1, 1)
-	at := m.base.Add((target + interval - 1) / interval * interval)
+	every := max(interval.Milliseconds(), 1)
+	at := m.clock.Time((max(due, after+1) + every - 1) / every * every)
 	if t.scan != nil && t.scan.index >= 0 {
 		if !at.Before(t.scan.at) {
 			return
@@ -43,9 +42,9 @@ func (m *Machine) scheduleAfter(t *txn, after time.Time) {
 
 // look does what is due for t: it aborts a transaction that timed out, and forgets an id that was not used for long.
 func (m *Machine) look(t *txn, now time.Time) coordinator.Output {
-	m.scheduleAfter(t, now) // also for the next try, should this one fail
+	m.scheduleAfter(t, m.clock.Millis(now)) // also for the next try, should this one fail
 	switch {
-	case t.timedOut(now):
+	case m.timedOut(t, now):
 		out, err := m.fence(t, now)
 		if err != nil {
 			return coordinator.Output{} // no producer id in reserve; next time
@@ -59,11 +58,11 @@ func (m *Machine) look(t *txn, now time.Time) coordinator.Output {
 	return coordinator.Output{}
 }
 
-func (t *txn) timedOut(now time.Time) bool {
-	return t.state == Ongoing && t.timeoutMillis != noTimeout && t.startMillis+int64(t.timeoutMillis) < now.UnixMilli()
+func (m *Machine) timedOut(t *txn, now time.Time) bool {
+	return t.state == Ongoing && t.timeoutMillis != noTimeout && t.started+int64(t.timeoutMillis) < m.clock.Millis(now)
 }
 
 func (m *Machine) expired(t *txn, now time.Time) bool {
 	return t.state != Ongoing && !t.completing() &&
-		t.updateMillis <= now.UnixMilli()-m.o.Settings().Expiration.Milliseconds()
+		t.updated <= m.clock.Millis(now)-m.o.Settings().Expiration.Milliseconds()
 }

@@ -54,7 +54,7 @@ type Filter struct {
 func (m *Machine) List(now time.Time, to coordinator.Token, f Filter) coordinator.Output {
 	var rows []kmsg.ListTransactionsResponseTransactionState
 	for _, t := range m.sorted() {
-		if !f.selects(t, now) {
+		if !f.selects(t, m.ageMillis(t, now)) {
 			continue
 		}
 		row := kmsg.NewListTransactionsResponseTransactionState()
@@ -66,14 +66,23 @@ func (m *Machine) List(now time.Time, to coordinator.Token, f Filter) coordinato
 	return to.Reply(rows)
 }
 
-func (f *Filter) selects(t *txn, now time.Time) bool {
+// ageMillis returns the time since t's last transaction began. Without one the start is the date
+// -1, so the id passes for old, as in Kafka.
+func (m *Machine) ageMillis(t *txn, now time.Time) int64 {
+	if t.startMillis < 0 {
+		return now.UnixMilli() - t.startMillis
+	}
+	return m.clock.Millis(now) - t.started
+}
+
+func (f *Filter) selects(t *txn, ageMillis int64) bool {
 	switch {
 	case f.States != nil && !f.States[t.state]:
 		return false
 	case f.ProducerIDs != nil && !f.ProducerIDs[t.producerID]:
 		return false
-	case f.LongerThan >= 0 && now.UnixMilli()-t.startMillis <= f.LongerThan.Milliseconds():
-		return false // one that never began has start -1, and so passes for old, as in Kafka
+	case f.LongerThan >= 0 && ageMillis <= f.LongerThan.Milliseconds():
+		return false
 	case f.ID != nil && !f.ID(t.id):
 		return false
 	}
@@ -91,7 +100,7 @@ func (m *Machine) Summarize(now time.Time, to coordinator.Token) coordinator.Out
 	s := Summary{States: m.counts}
 	if m.counts[Ongoing] > 0 {
 		for _, t := range m.txns {
-			if start := time.UnixMilli(t.startMillis); t.state == Ongoing && (s.OldestStart.IsZero() || start.Before(s.OldestStart)) {
+			if start := m.clock.Time(t.started); t.state == Ongoing && (s.OldestStart.IsZero() || start.Before(s.OldestStart)) {
 				s.OldestStart = start
 			}
 		}

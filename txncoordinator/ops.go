@@ -38,7 +38,7 @@ func (m *Machine) InitProducerID(now time.Time, to coordinator.Token, r InitProd
 		t = m.add(r.TransactionalID)
 		t.producerID = id
 		t.timeoutMillis = r.TimeoutMillis
-		t.updateMillis = now.UnixMilli()
+		t.updateMillis, t.updated = now.UnixMilli(), m.clock.Millis(now)
 		m.schedule(t)
 	}
 	if t.completing() {

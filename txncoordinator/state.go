@@ -65,6 +65,8 @@ type txn struct {
 	unmarked Partitions
 	waiters  []*waiter
 	scan     *timer // when timeout or expiry may be due next
+	// started and updated are startMillis and updateMillis on the machine's clock.
+	started, updated int64
 	// raisedFrom is the producer that InitProducerId expected, if that request wrote the last record.
 	// It identifies retries at transaction.version 0, whose records omit the previous id and epoch.
 	raisedFrom *Producer
@@ -98,7 +100,9 @@ type Machine struct {
 	txns   map[string]*txn
 	timers timers
 	counts [CompleteAbort + 1]int
-	base   time.Time // scans for timeouts and expiry happen at whole intervals after it
+	clock  coordinator.Clock // started by Recover; scans happen at whole intervals on it
+	// recorded is the clock's reading when the newest record was made, which Replay sees next.
+	recorded int64
 }
 
 // New makes an empty machine.
@@ -129,6 +133,10 @@ func (m *Machine) Replay(offset int64, r coordinator.Record) error {
 	}
 	m.counts[t.state]--
 	m.counts[next.state]++
+	t.updated = m.recorded
+	if t.state != Ongoing && !t.completing() {
+		t.started = m.recorded
+	}
 	t.metadata = next
 	t.unmarked, t.raisedFrom = nil, nil
 	if t.completing() {
@@ -156,9 +164,10 @@ func (m *Machine) forget(t *txn) {
 
 // Recover implements coordinator.Machine: what was decided and not completed is completed now.
 func (m *Machine) Recover(now time.Time) coordinator.Output {
-	m.base = now
+	m.clock = coordinator.StartClock(now)
 	var out coordinator.Output
 	for _, t := range m.sorted() {
+		t.started, t.updated = m.clock.Loaded(t.startMillis), m.clock.Loaded(t.updateMillis)
 		m.schedule(t)
 		if !t.completing() {
 			continue
@@ -183,7 +192,7 @@ func (m *Machine) transition(t *txn, next metadata, now time.Time) coordinator.O
 
 // record appends next as the state of t.
 func (m *Machine) record(t *txn, next metadata, now time.Time) coordinator.Output {
-	next.updateMillis = now.UnixMilli()
+	next.updateMillis, m.recorded = now.UnixMilli(), m.clock.Millis(now)
 	var out coordinator.Output
 	out.Batch.Records = []coordinator.KeyValue{{
 		Key:   encodeKey(t.id),

@@ -63,6 +63,9 @@ type classic struct {
 	delayLeft  int64
 	syncTimer  timer // ends the wait for SyncGroup of the members that owe one
 
+	// warned is set from a failed append of assignments, which members retry at once, until one succeeds.
+	warned bool
+
 	// subscribed are the topics that the members of this generation read, if that is known.
 	subscribed        map[string]struct{}
 	subscriptionKnown bool

@@ -67,7 +67,7 @@ func (m *Machine) leave(g *group, l *kmsg.LeaveGroupRequestMember, out *coordina
 	if err := g.checkMember(l.MemberID, l.InstanceID); err != nil {
 		return err
 	}
-	m.log.Info("a member leaves a group", "group", g.id, "member", l.MemberID, "reason", value(l.Reason))
+	m.log.Debug("a member leaves a group", "group", g.id, "member", l.MemberID, "reason", value(l.Reason))
 	m.remove(g, g.members[l.MemberID], out)
 	return nil
 }

@@ -31,7 +31,7 @@ func (m *Machine) prepareRebalance(g *group, now time.Time, why string, out *coo
 	}
 	first := g.state == stateEmpty
 	g.moveTo(statePreparingRebalance, now)
-	m.log.Info("preparing to rebalance a group", "group", g.id, "generation", g.generation, "members", len(g.order), "reason", why)
+	m.log.Debug("preparing to rebalance a group", "group", g.id, "generation", g.generation, "members", len(g.order), "reason", why)
 	g.joinTimer.fire = func(now time.Time, out *coordinator.Output) { m.joinTimeOver(g, now, out) }
 	g.extendable, g.newMember = first, false
 	if first {
@@ -87,7 +87,7 @@ func (m *Machine) completeJoin(g *group, now time.Time, out *coordinator.Output)
 		g.protocol = nil
 		g.subscribe()
 		g.moveTo(stateEmpty, now)
-		m.log.Info("group is empty", "group", g.id, "generation", g.generation)
+		m.log.Debug("group is empty", "group", g.id, "generation", g.generation)
 		g.store(out, ownAssignment)
 		return
 	}
@@ -95,7 +95,7 @@ func (m *Machine) completeJoin(g *group, now time.Time, out *coordinator.Output)
 	g.protocol = &chosen
 	g.subscribe()
 	g.moveTo(stateCompletingRebalance, now)
-	m.log.Info("group has a new generation", "group", g.id, "generation", g.generation, "members", len(g.order), "protocol", chosen)
+	m.log.Debug("group has a new generation", "group", g.id, "generation", g.generation, "members", len(g.order), "protocol", chosen)
 	for _, n := range g.order {
 		g.answerJoin(n, g.joined(n), out)
 		m.touch(now, n)
@@ -173,7 +173,7 @@ func (m *Machine) sessionEnded(g *group, n *member, now time.Time, out *coordina
 	if !n.isNew && (n.joinParked() || n.syncParked()) {
 		return
 	}
-	m.log.Info("removing a member that was not heard of", "group", g.id, "member", n.id)
+	m.log.Debug("removing a member that was not heard of", "group", g.id, "member", n.id)
 	m.remove(g, n, out)
 	m.rebalance(g, now, "the session of a member ended", out)
 }

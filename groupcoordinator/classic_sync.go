@@ -92,7 +92,8 @@ func (m *Machine) assign(g *group, now time.Time, r *kmsg.SyncGroupRequest, out 
 // becomeStable gives the members the assignments that were just stored.
 func (m *Machine) becomeStable(g *group, now time.Time, out *coordinator.Output) {
 	g.moveTo(stateStable, now)
-	m.log.Info("group is stable", "group", g.id, "generation", g.generation, "members", len(g.order))
+	g.warned = false
+	m.log.Debug("group is stable", "group", g.id, "generation", g.generation, "members", len(g.order))
 	for i, n := range g.order {
 		n.assignment = g.stored.members[i].assignment
 		if answerSync(n, g.synced(n), out) {
@@ -103,6 +104,11 @@ func (m *Machine) becomeStable(g *group, now time.Time, out *coordinator.Output)
 
 // assignFailed tells the members that the assignments are lost, and makes them join again.
 func (m *Machine) assignFailed(g *group, now time.Time, err error) []coordinator.Reply {
+	if !g.warned {
+		g.warned = true
+		m.log.Warn("group cannot store its assignments; check the disk, and max.message.bytes of __consumer_offsets",
+			"group", g.id, "members", len(g.order), "error", err)
+	}
 	var replies []coordinator.Reply
 	for _, n := range g.order {
 		if n.syncParked() {

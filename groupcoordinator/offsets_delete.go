@@ -141,7 +141,7 @@ func (m *Machine) expireOffsets(now time.Time, out *coordinator.Output) {
 			tombstone := groupTombstone(id)
 			out.Batch.Records = append(out.Batch.Records, tombstone)
 			room -= recordSize(tombstone)
-			m.log.Info("removing a group without offsets", "group", id)
+			m.log.Debug("removing a group without offsets", "group", id)
 		}
 		if room <= 0 {
 			m.startTimer(&m.sweep, now, 0) // the rest of them directly after these

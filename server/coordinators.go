@@ -280,7 +280,7 @@ func (s *Server) writeRemoteMarkers(ctx context.Context, broker int32, req *kmsg
 	defer cancel()
 	resp, err := s.peers.request(ctx, broker, req)
 	if err != nil {
-		s.log.Info("other broker did not take transaction markers", slog.Int("broker", int(broker)), slog.Any("error", err))
+		s.log.Debug("other broker did not take transaction markers", slog.Int("broker", int(broker)), slog.Any("error", err))
 		return nil, err
 	}
 	return resp.(*kmsg.WriteTxnMarkersResponse), nil

@@ -118,17 +118,20 @@ var lz4Writers = sync.Pool{New: func() any { return &lz4Encoder{Writer: lz4.NewW
 
 type lz4Encoder struct{ *lz4.Writer }
 
-// lz4Levels are the levels from 1 on; all above are taken as the last.
-var lz4Levels = [...]lz4.CompressionLevel{lz4.Fast, lz4.Level1, lz4.Level2, lz4.Level3, lz4.Level4, lz4.Level5, lz4.Level6, lz4.Level7, lz4.Level8, lz4.Level9}
+// lz4Level returns the library's level for one of Kafka's. Kafka uses the fast compressor at its
+// default level. At the others liblz4 tries about 2^(level-1) matches; our library tries at least 512.
+func lz4Level(level int) lz4.CompressionLevel {
+	if level <= 1 || level == defaultLZ4Level {
+		return lz4.Fast
+	}
+	return lz4.Level1 << min(max(level-10, 0), 8)
+}
 
 func newLZ4Encoder(level int) (encoder, error) {
-	if level == 0 {
-		level = defaultLZ4Level
-	}
 	e := lz4Writers.Get().(*lz4Encoder)
 	e.Reset(nil)
 	// Java's reader wants independent blocks, and its writer makes blocks of 64 KiB without checksums.
-	return e, e.Apply(lz4.CompressionLevelOption(lz4Levels[min(max(level-1, 0), len(lz4Levels)-1)]),
+	return e, e.Apply(lz4.CompressionLevelOption(lz4Level(level)),
 		lz4.BlockSizeOption(lz4.Block64Kb), lz4.ChecksumOption(false), lz4.ConcurrencyOption(1))
 }
 

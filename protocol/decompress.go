@@ -138,13 +138,13 @@ func (d *snappyDecoder) next() error {
 }
 
 // nextStream reads the header of a concatenated stream. Java checks the version only here, and
-// treats a damaged magic number as the end of the payload.
+// passes over a damaged magic number reliably only at the end of the payload.
 func (d *snappyDecoder) nextStream(src []byte) error {
 	switch {
 	case len(src) < xerialHeaderLen:
 		return io.ErrUnexpectedEOF
-	case !bytes.HasPrefix(src, xerialMagic):
-		return io.EOF
+	case d.from == fromClient && len(src) > xerialHeaderLen && !bytes.HasPrefix(src, xerialMagic):
+		return errFrameHeader
 	case d.from == fromClient && int32(binary.BigEndian.Uint32(src[len(xerialMagic):])) < 1:
 		return FramingError("snappy stream has a version below 1; write version 1")
 	}

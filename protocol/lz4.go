@@ -1,7 +1,6 @@
 package protocol
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -240,26 +239,35 @@ const (
 	lz4MatchLimit   = 12 // its last match starts at least so far from its end
 )
 
-// lz4EndSuspect reports, in constant time, whether block needs lz4EndValid, which costs about half
-// as much as decoding. It takes the common suffix of block and content for the final literals. That
-// exposes faulty encoders, but not a block whose content was made to imitate its encoding.
+// lz4EndSuspect reports, in constant time, whether block needs the second pass of lz4EndValid. It
+// recognizes literals by their being equal in block and content. That exposes faulty encoders, but
+// not a block whose last five bytes of content imitate their encoding.
 func lz4EndSuspect(block, content []byte, blockMax int) bool {
-	const enough = lz4MatchLimit - lz4MinMatch
-	n := 0
-	for n < min(enough, len(block), len(content)) && block[len(block)-1-n] == content[len(content)-1-n] {
-		n++
-	}
-	if n < lz4LastLiterals {
+	same := commonSuffix(block, content, lz4MatchLimit)
+	if same < lz4LastLiterals {
 		return true
 	}
-	end := len(content) - n // of the last match
-	if end-lz4MinMatch <= blockMax-lz4MatchLimit {
-		return false
+	// Look for the two tokens of every ending whose match starts too late for a full block.
+	margin := len(content) - (blockMax - lz4MatchLimit)
+	for last := lz4LastLiterals - 1; last <= same; last++ {
+		for match := lz4MinMatch; match+last < margin && int(block[len(block)-1-last]>>4) == last; match++ {
+			before := block[:len(block)-last-3] // the match's token and literals end here
+			for n := range commonSuffix(before, content[:len(content)-last-match], 15) + 1 {
+				if n == 15 || int(before[len(before)-1-n]) == n<<4|(match-lz4MinMatch) {
+					return true
+				}
+			}
+		}
 	}
-	// A match that starts too late is short, so its offset directly precedes the final token.
-	source := content[:max(end-int(binary.LittleEndian.Uint16(block[len(block)-n-3:])), 0)]
-	return bytes.HasSuffix(source, content[end-lz4MinMatch:end]) &&
-		!bytes.HasSuffix(source, content[blockMax-lz4MatchLimit:end])
+	return false
+}
+
+// commonSuffix returns the length of the common suffix of a and b, or limit if that is less.
+func commonSuffix(a, b []byte, limit int) (n int) {
+	for n < min(limit, len(a), len(b)) && a[len(a)-1-n] == b[len(b)-1-n] {
+		n++
+	}
+	return n
 }
 
 // lz4EndValid reports whether block keeps the margins that liblz4 requires at the end of its input

@@ -1,0 +1,27 @@
+package protocol
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/pierrec/lz4/v4"
+)
+
+// Frames of many blocks, with checksums over every length of input, read back as they were written.
+func TestLZ4ReadsTheLibrarysFrames(t *testing.T) {
+	text := plain(t, CodecNone, events(4000)...)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(text[60_000:140_000]) // an uncompressed block
+	for i := range 40 {
+		for _, content := range [][]byte{text[:i], text[i:]} {
+			var frame bytes.Buffer
+			w := lz4.NewWriter(&frame)
+			_ = w.Apply(lz4.BlockSizeOption(lz4.Block64Kb<<(i%4*2)), lz4.BlockChecksumOption(true))
+			_, _ = w.Write(content)
+			_ = w.Close()
+			if got, err := Decompress(frame.Bytes(), CodecLZ4, len(content)); err != nil || !bytes.Equal(got, content) {
+				t.Errorf("%d bytes read as %d: %v", len(content), len(got), err)
+			}
+		}
+	}
+}

@@ -1,0 +1,234 @@
+package tools
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"net"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/protocol"
+)
+
+// How long a tool waits for a broker that cannot be reached.
+const (
+	// queryWait lets a health check fail within its own time limit, commonly 5 s.
+	queryWait = 3 * time.Second
+	// changeWait is Kafka's default. Init containers rely on it while the broker starts.
+	changeWait = time.Minute
+)
+
+// dialTimeout lets a bootstrap list get past an address that drops packets.
+const dialTimeout = 3 * time.Second
+
+// client holds one connection per broker. It is owned by one goroutine.
+type client struct {
+	bootstrap []string
+	clientID  string
+	wait      time.Duration // for how long retry repeats an operation
+	timeout   time.Duration // of one request
+	backoff   time.Duration
+	waiting   func(error) // if not nil, called when an operation has failed for queryWait
+
+	conns   map[string]*conn // by address
+	brokers map[int32]string // addresses, from the latest metadata
+}
+
+type conn struct {
+	*protocol.Client
+	apis []kmsg.ApiVersionsResponseApiKey
+}
+
+// networkError is a failure to reach a broker or to get its response.
+type networkError struct{ error }
+
+// connect sets up the client of an administrative tool. Connections are opened on first use.
+func (c *command) connect(wait time.Duration) error {
+	return c.connectWith(c.properties("command-config", ""), "adminclient-1", wait)
+}
+
+// connectWith sets up the client from p, whose other keys the caller has already read.
+func (c *command) connectWith(p *properties, clientID string, wait time.Duration) error {
+	p.choice("security.protocol", "PLAINTEXT")
+	c.client = &client{
+		clientID: p.text("client.id", clientID),
+		wait:     p.duration("default.api.timeout.ms", wait),
+		timeout:  p.duration("request.timeout.ms", 30*time.Second),
+		backoff:  p.duration("retry.backoff.ms", 100*time.Millisecond),
+		waiting:  func(err error) { c.notef("Still trying: %v", err) },
+		conns:    map[string]*conn{},
+	}
+	servers := cmp.Or(c.value("bootstrap-server"), p.text("bootstrap.servers", ""))
+	for server := range strings.FieldsSeq(strings.ReplaceAll(servers, ",", " ")) {
+		if _, address, ok := strings.Cut(server, "://"); ok {
+			server = address
+		}
+		_, port, _ := net.SplitHostPort(server)
+		if _, err := strconv.ParseUint(port, 10, 16); err != nil {
+			p.failf("Invalid url in bootstrap.servers: %s (expected HOST:PORT)", server)
+		}
+		c.bootstrap = append(c.bootstrap, server)
+	}
+	if c.bootstrap == nil {
+		p.failf("--bootstrap-server must be specified")
+	}
+	return c.finish(p)
+}
+
+func (c *client) close() {
+	for _, conn := range c.conns {
+		conn.Close()
+	}
+}
+
+// dial returns the connection to address, and opens it if there is none.
+func (c *client) dial(ctx context.Context, address string) (*conn, error) {
+	if conn := c.conns[address]; conn != nil {
+		return conn, nil
+	}
+	socket, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", address)
+	if err != nil {
+		return nil, networkError{err}
+	}
+	ctx, cancel := context.WithTimeout(ctx, min(c.timeout, max(c.wait, queryWait)))
+	defer cancel()
+	pc := protocol.NewClient(socket, c.clientID)
+	req := kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "oncelog-tools", ClientSoftwareVersion: kafkaVersion}
+	resp, err := req.RequestWith(ctx, pc)
+	if err == nil {
+		err = codeError(resp.ErrorCode, nil)
+	}
+	if err != nil {
+		pc.Close()
+		return nil, networkError{fmt.Errorf("%s does not answer as a PLAINTEXT Kafka listener: %w", address, err)}
+	}
+	c.conns[address] = &conn{pc, resp.ApiKeys}
+	return c.conns[address], nil
+}
+
+// maxVersion returns the last version of an API whose fields this package fills. Later ones
+// identify topics by id or take several groups.
+func maxVersion(key kmsg.Key) int16 {
+	switch key {
+	case kmsg.Produce, kmsg.Fetch:
+		return 12
+	case kmsg.OffsetCommit:
+		return 9
+	case kmsg.OffsetFetch:
+		return 7
+	case kmsg.DeleteTopics:
+		return 5
+	case kmsg.FindCoordinator:
+		return 3
+	case kmsg.OffsetDelete:
+		return 0
+	}
+	return math.MaxInt16
+}
+
+// negotiate sets the highest version of req that both sides support.
+func (c *conn) negotiate(req kmsg.Request) error {
+	for _, api := range c.apis {
+		version := min(api.MaxVersion, req.MaxVersion(), maxVersion(kmsg.Key(req.Key())))
+		if api.ApiKey == req.Key() && version >= api.MinVersion {
+			req.SetVersion(version)
+			return nil
+		}
+	}
+	return failure{"The broker does not support " + kmsg.NameForKey(req.Key()), kerr.UnsupportedVersion}
+}
+
+// endpoint sends requests to one address, without retries.
+type endpoint struct {
+	client  *client
+	address string
+}
+
+func (c *client) at(address string) endpoint { return endpoint{c, address} }
+
+// Request implements kmsg.Requestor.
+func (e endpoint) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	conn, err := e.client.dial(ctx, e.address)
+	if err != nil {
+		return nil, err
+	}
+	if err := conn.negotiate(req); err != nil {
+		return nil, err
+	}
+	timeout := e.client.timeout
+	switch req := req.(type) {
+	case *kmsg.JoinGroupRequest:
+		timeout += time.Duration(req.RebalanceTimeoutMillis) * time.Millisecond
+	case *kmsg.FetchRequest:
+		timeout += time.Duration(req.MaxWaitMillis) * time.Millisecond
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	resp, err := conn.Request(ctx, req)
+	if err != nil {
+		conn.Close()
+		delete(e.client.conns, e.address)
+		return nil, networkError{fmt.Errorf("%s request to %s: %w", kmsg.NameForKey(req.Key()), e.address, err)}
+	}
+	return resp, nil
+}
+
+// Request sends req to the first bootstrap server that answers, with retries.
+func (c *client) Request(ctx context.Context, req kmsg.Request) (resp kmsg.Response, err error) {
+	err = c.retry(ctx, func() (err error) {
+		for range c.bootstrap {
+			if resp, err = c.at(c.bootstrap[0]).Request(ctx, req); !transient(err) {
+				break
+			}
+			c.bootstrap = append(c.bootstrap[1:], c.bootstrap[0])
+		}
+		return err
+	})
+	return resp, err
+}
+
+// transient reports whether an operation that failed with err may succeed when it is repeated.
+func transient(err error) bool {
+	return errors.As(err, new(networkError)) || kerr.IsRetriable(err) && !errors.Is(err, kerr.UnknownTopicOrPartition)
+}
+
+// retry repeats op while it fails with a transient error, for up to c.wait. Its own error is not
+// transient, so nested calls do not multiply the wait.
+func (c *client) retry(ctx context.Context, op func() error) error {
+	start, waiting := time.Now(), c.waiting
+	for {
+		err := op()
+		switch elapsed := time.Since(start); {
+		case err != nil && ctx.Err() != nil:
+			return ctx.Err()
+		case !transient(err):
+			return err
+		case elapsed >= c.wait && errors.As(err, new(networkError)):
+			return failf("Timed out waiting for a node assignment: %v", err)
+		case elapsed >= c.wait:
+			return failf("Timed out after %v: %v", c.wait, err)
+		case elapsed >= queryWait && waiting != nil:
+			waiting(err)
+			waiting = nil
+		}
+		if err := pause(ctx, c.backoff); err != nil {
+			return err
+		}
+	}
+}
+
+// pause sleeps for d or until ctx ends.
+func pause(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err()
+}

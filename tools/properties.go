@@ -1,0 +1,90 @@
+package tools
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"oncelog/config"
+)
+
+// properties are the settings of a client, reader or formatter. Reading a key removes it, so what
+// is left at the end had no effect. The first error is kept for command.finish.
+type properties struct {
+	values map[string]string
+	err    error
+}
+
+// properties reads the file named by one option, then the key=value pairs of another.
+func (c *command) properties(fileOption, pairOption string) *properties {
+	p := &properties{values: map[string]string{}}
+	if c.has(fileOption) {
+		text, readErr := os.ReadFile(c.value(fileOption))
+		values, parseErr := config.ClientProperties(string(text))
+		if err := cmp.Or(readErr, parseErr); err != nil {
+			p.err = fmt.Errorf("--%s: %w", fileOption, err)
+		}
+		maps.Copy(p.values, values)
+	}
+	for _, pair := range c.values(pairOption) {
+		key, value, _ := strings.Cut(pair, "=")
+		p.values[key] = value
+	}
+	return p
+}
+
+// finish returns the first error of p, and warns of unread keys. These are no error because one
+// file commonly serves several kinds of client.
+func (c *command) finish(p *properties) error {
+	if p.err == nil && len(p.values) > 0 {
+		c.notef("Warning: these properties have no effect in this tool: %s", strings.Join(sortedKeys(p.values), ", "))
+	}
+	return p.err
+}
+
+func (p *properties) failf(format string, args ...any) {
+	p.err = cmp.Or(p.err, usagef(format, args...))
+}
+
+func (p *properties) text(key, missing string) string {
+	value, ok := p.values[key]
+	if !ok {
+		return missing
+	}
+	delete(p.values, key)
+	return value
+}
+
+// choice returns which of the choices key is set to, ignoring case. The first is the default.
+func (p *properties) choice(key string, choices ...string) string {
+	value := strings.TrimSpace(p.text(key, choices[0]))
+	for _, choice := range choices {
+		if strings.EqualFold(value, choice) {
+			return choice
+		}
+	}
+	p.failf("%s=%s is not supported; use %s", key, value, strings.Join(choices, " or "))
+	return choices[0]
+}
+
+func (p *properties) number(key string, missing int32) int32 {
+	value := strings.TrimSpace(p.text(key, fmt.Sprint(missing)))
+	n, err := strconv.ParseUint(value, 10, 31)
+	if err != nil {
+		p.failf("Invalid value %s for configuration %s: expected a number from 0 to 2147483647", value, key)
+	}
+	return int32(n)
+}
+
+func (p *properties) duration(key string, missing time.Duration) time.Duration {
+	return time.Duration(p.number(key, millis(missing))) * time.Millisecond
+}
+
+func millis(d time.Duration) int32 { return int32(d.Milliseconds()) }
+
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

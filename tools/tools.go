@@ -1,0 +1,114 @@
+package tools
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+)
+
+// kafkaVersion is the release whose tools these follow. Scripts choose options by it.
+const kafkaVersion = "4.4.0"
+
+type tool struct {
+	name  string
+	help  string
+	words int // the most arguments it takes that are not options
+	run   func(context.Context, *command) error
+}
+
+var all = []tool{
+	{"kafka-topics", topicsHelp, 0, runTopics},
+}
+
+const commonHelp = `
+Common options:
+  --bootstrap-server HOST:PORT   the brokers to connect to, comma-separated
+  --command-config FILE          client properties
+  --version                      print the Kafka version that the tool follows
+  -h, --help                     print this help
+`
+
+// Names returns the names of the tools, without ".sh".
+func Names() []string {
+	return mapSlice(all, func(t tool) string { return t.name })
+}
+
+// Run runs the named tool until it is done or ctx ends, and returns its exit code. A Read of stdin
+// that blocks may outlast the call.
+func Run(ctx context.Context, name string, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
+	i := slices.IndexFunc(all, func(t tool) bool { return t.name == name })
+	if i < 0 {
+		fmt.Fprintf(stderr, "unknown tool %q\n", name)
+		return 1
+	}
+	c := &command{stdin: stdin, stdout: bufio.NewWriterSize(stdout, 64<<10), stderr: stderr}
+	err := c.run(ctx, all[i], args)
+	if c.client != nil {
+		c.close()
+	}
+	switch err = cmp.Or(err, c.stdout.Flush()); {
+	case err == nil:
+		return 0
+	case errors.Is(err, context.Canceled):
+		return 130 // as a shell reports an interrupt
+	case isUsage(err):
+		c.notef("%v\nSee %s --help.", err, name)
+	case !errors.Is(err, errReported):
+		c.notef("%s", withException(err))
+	}
+	return 1
+}
+
+// command is one run of a tool.
+type command struct {
+	options
+	*client // nil before connect
+	stdin   io.Reader
+	stdout  *bufio.Writer
+	stderr  io.Writer
+}
+
+func (c *command) run(ctx context.Context, t tool, args []string) (err error) {
+	if len(args) == 0 {
+		fmt.Fprint(c.stderr, t.help)
+		return errReported
+	}
+	c.options, err = parseOptions(t.help, args)
+	switch {
+	case err != nil:
+		return err
+	case c.has("help") || args[0] == "help":
+		c.printf("%s", t.help)
+		return nil
+	case c.has("version"):
+		c.printf("%s\n", kafkaVersion)
+		return nil
+	case len(c.words) > t.words && t.words > 0:
+		return usagef("unrecognized argument: '%s'", c.words[t.words])
+	case len(c.words) > t.words:
+		// Kafka's tools accept stray words, so working scripts contain them.
+		c.notef("Warning: these arguments belong to no option and have no effect: %q", c.words)
+	}
+	return t.run(ctx, c)
+}
+
+// printf writes to standard output. Write errors are sticky, and Run reports them.
+func (c *command) printf(format string, args ...any) { fmt.Fprintf(c.stdout, format, args...) }
+
+// notef writes a line to standard error, after everything printed so far.
+func (c *command) notef(format string, args ...any) {
+	_ = c.stdout.Flush()
+	fmt.Fprintf(c.stderr, format+"\n", args...)
+}
+
+func mapSlice[T, U any](in []T, f func(T) U) []U {
+	out := make([]U, len(in))
+	for i, v := range in {
+		out[i] = f(v)
+	}
+	return out
+}

@@ -92,6 +92,9 @@ func Open(o Options) (*Controller, error) {
 		o.Stores = openStores
 	}
 	stores, err := o.Stores(o.Dir, o.Logger)
+	if _, named := errors.AsType[*DamageError](err); named {
+		return nil, err
+	}
 	if err != nil {
 		return nil, fmt.Errorf("metadata in %s: %w", o.Dir, err)
 	}

@@ -132,7 +132,7 @@ func TestSnapshotTakesThePlaceOfTheLog(t *testing.T) {
 	if err := c.voter.raft.Snapshot().Error(); err != nil {
 		t.Fatal(err)
 	}
-	s := c.voter.stores.Log.(*store)
+	s := c.voter.stores.Stable.(*store)
 	last, _ := s.LastIndex()
 	if err := s.DeleteRange(1, last); err != nil {
 		t.Fatal(err)

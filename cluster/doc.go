@@ -39,8 +39,11 @@
 // the machine: half of the metadata is worse than none. What a bbolt value of the log looks like is told at encodeLog.
 //
 // Crash safety: an entry is there once the transaction of StoreLogs has been committed (the meta page of bbolt); until then nobody has been told.
-// A snapshot is there once raft has renamed its directory; the entries before it are dropped after that. A start reads the newest snapshot
-// and folds the entries behind it. Each entry has a CRC, and a store is read whole before it is opened to be written: damage stops the start.
+// A snapshot is there once raft has renamed its directory; the entries up to the older snapshot are
+// dropped after that. A start restores the newest intact snapshot and folds the entries behind it.
+//
+// Neither bbolt nor raft reads a file before it is verified (pages.go, verify.go, snapshots.go). The
+// outcome is the complete metadata or a DamageError, which Salvage and Rebuild resolve.
 //
 // # Invariants
 //

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +25,7 @@ const (
 const (
 	snapshotInterval  = 2 * time.Minute
 	snapshotThreshold = 2048 // entries
-	trailingLogs      = 256  // entries kept behind a snapshot
+	trailingLogs      = 256  // the least entries kept; see fallbackLog
 )
 
 // voter is this node as the only voter of its metadata.
@@ -60,9 +61,27 @@ func openVoter(nodeID int32, machine raft.FSM, stores Stores, logger hclog.Logge
 		v.raft, err = raft.NewRaft(conf, machine, stores.Log, stores.Stable, stores.Snapshots, v.self)
 	}
 	if err != nil {
-		return nil, errors.Join(err, v.close())
+		return nil, errors.Join(v.cause(err), v.close())
 	}
 	return v, nil
+}
+
+// isLoneVoter reports whether c is a configuration that openVoter bootstraps.
+func isLoneVoter(c raft.Configuration) bool {
+	if len(c.Servers) != 1 {
+		return false
+	}
+	s := c.Servers[0]
+	return s.Suffrage == raft.Voter && s.ID != "" && string(s.ID) == string(s.Address)
+}
+
+// cause returns the failed write behind an error of raft, which reports one as text or as lost
+// leadership. Without one it returns err.
+func (v *voter) cause(err error) error {
+	if s, ok := v.stores.Stable.(*store); ok {
+		return cmp.Or(s.writeError(), err)
+	}
+	return err
 }
 
 // elect makes the voter lead and waits until the image holds all that was committed before. It returns the term.
@@ -80,11 +99,11 @@ func (v *voter) elect(ctx context.Context) (term uint64, err error) {
 		select {
 		case <-v.raft.LeaderCh():
 		case <-ctx.Done():
-			return 0, fmt.Errorf("election: %w", ctx.Err())
+			return 0, v.cause(fmt.Errorf("election: %w", ctx.Err()))
 		}
 	}
 	if err := v.raft.Barrier(electionWait).Error(); err != nil {
-		return 0, fmt.Errorf("barrier: %w", err)
+		return 0, v.cause(fmt.Errorf("barrier: %w", err))
 	}
 	return v.raft.CurrentTerm(), nil
 }
@@ -97,7 +116,7 @@ func (v *voter) close() error {
 	return errors.Join(err, v.self.Close(), v.nudge.Close(), v.stores.Close())
 }
 
-// raftLogger hands raft's log lines to slog, one level down: what raft says of elections and snapshots matters to who looks for it.
+// raftLogger passes raft's log lines to slog. Only its errors concern an operator.
 func raftLogger(logger *slog.Logger) hclog.Logger {
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "raft", Level: hclog.Off, Output: io.Discard})
 	l.RegisterSink(sink{logger})
@@ -108,10 +127,7 @@ type sink struct{ logger *slog.Logger }
 
 func (s sink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	to := slog.LevelDebug
-	switch level {
-	case hclog.Warn:
-		to = slog.LevelInfo
-	case hclog.Error:
+	if level == hclog.Error && msg != "failed to commit logs" { // the controller reports that one
 		to = slog.LevelError
 	}
 	s.logger.Log(context.Background(), to, "raft: "+msg, args...)

@@ -1,128 +1,95 @@
 package cluster
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/crc64"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 
 	"github.com/hashicorp/raft"
-	"go.etcd.io/bbolt"
 )
 
-// HasMetadata tells whether a metadata directory has been used by a controller.
+// HasMetadata reports whether a controller has committed anything in a metadata directory. What an
+// interrupted first start leaves does not count; damaged metadata does.
 func HasMetadata(dir string) (bool, error) {
-	_, err := os.Stat(filepath.Join(dir, storeFile))
+	if checkPresent(dir) != nil {
+		return true, nil
+	}
+	f, err := os.Open(filepath.Join(dir, storeFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
-	return err == nil, err
+	if err != nil {
+		return false, err
+	}
+	defer f.Close()
+	found := errors.New("found")
+	_, err = verifyStore(f, func(l *raft.Log) error {
+		if l.Type == raft.LogCommand {
+			return found
+		}
+		return nil
+	})
+	if errors.Is(err, found) || isDamage(err) {
+		return true, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	snapshots, err := verifySnapshots(dir)
+	return len(snapshots) > 0, err
 }
 
 // ReadImage gives the image that a metadata directory holds, whose controller isn't running, and changes nothing. Everything in raft's log
 // counts as committed, which it is where this node votes alone.
-func ReadImage(dir string) (im *Image, err error) {
-	err = guarded(func() (err error) {
-		im, err = readImage(dir)
-		return err
-	})
+func ReadImage(dir string) (*Image, error) {
+	im, _, err := Verify(dir)
 	return im, err
 }
 
-func readImage(dir string) (*Image, error) {
-	db, err := bbolt.Open(filepath.Join(dir, storeFile), 0o644, &bbolt.Options{ReadOnly: true, Timeout: storeLockTimeout})
+// Verify is like ReadImage and also describes damage that loses nothing and that Open mends. For
+// other damage the error is a *DamageError.
+func Verify(dir string) (im *Image, warnings []string, err error) {
+	if err := checkPresent(dir); err != nil {
+		return nil, nil, err
+	}
+	f, err := openLocked(filepath.Join(dir, storeFile), os.O_RDONLY)
 	if err != nil {
-		return nil, fmt.Errorf("metadata in %s: %w", dir, err)
+		return nil, nil, err
 	}
-	defer db.Close()
-	board := newBoard()
-	machine := &fsm{board: board}
-	if err := restoreNewest(machine, filepath.Join(dir, "snapshots")); err != nil {
-		return nil, fmt.Errorf("metadata in %s: %w", dir, err)
+	defer f.Close()
+	snapshots, err := verifySnapshots(dir)
+	if err != nil {
+		return nil, nil, err
 	}
-	if err := db.View(func(tx *bbolt.Tx) error { return replayLog(machine, tx) }); err != nil {
-		return nil, fmt.Errorf("metadata in %s: %w", dir, err)
+	base := snapshots.intact(0)
+	machine, err := base.restore()
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s: %w", base.dir, err)
 	}
-	return board.image.Load(), nil
-}
-
-// replayLog folds the entries of raft's log behind what the machine has.
-func replayLog(machine *fsm, tx *bbolt.Tx) error {
-	return eachEntry(tx, func(l *raft.Log) error {
-		if int64(l.Index) <= machine.board.image.Load().Index || l.Type != raft.LogCommand {
-			return nil
-		}
-		if err, ok := machine.Apply(l).(error); ok && !errors.Is(err, errStaleTerm) {
-			return err
+	summary, err := verifyStore(f, func(l *raft.Log) error {
+		if l.Index > base.index && l.Type == raft.LogCommand {
+			machine.Apply(l) // a failure is reported below, unless damage explains it
 		}
 		return nil
 	})
-}
-
-// snapshotMeta is what raft's snapshot store says of a snapshot.
-type snapshotMeta struct {
-	Index, Term uint64
-	Size        int64
-	CRC         []byte
-}
-
-// restoreNewest gives the machine the newest snapshot, if there is one.
-func restoreNewest(machine *fsm, dir string) error {
-	entries, err := os.ReadDir(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
 	if err != nil {
-		return err
+		return nil, nil, blame(f.Name(), err)
 	}
-	var newest snapshotMeta
-	name := ""
-	for _, e := range entries {
-		if !e.IsDir() || strings.HasSuffix(e.Name(), ".tmp") {
-			continue
-		}
-		data, err := os.ReadFile(filepath.Join(dir, e.Name(), "meta.json"))
-		var m snapshotMeta
-		if err == nil {
-			err = json.Unmarshal(data, &m)
-		}
-		if err != nil {
-			return fmt.Errorf("snapshot %s: %w", e.Name(), err)
-		}
-		if name == "" || m.Term > newest.Term || m.Term == newest.Term && m.Index > newest.Index {
-			newest, name = m, e.Name()
+	if err := summary.checkComplete(dir, snapshots); err != nil {
+		return nil, nil, err
+	}
+	if err := machine.broken(); err != nil {
+		return nil, nil, fmt.Errorf("%s: %w", f.Name(), err)
+	}
+	if len(summary.corrected) > 0 {
+		warnings = append(warnings, f.Name()+": a bit of a meta page is flipped; the next start corrects it")
+	}
+	for _, s := range snapshots {
+		if s.damage != nil {
+			warnings = append(warnings, fmt.Sprintf("%s: %v; the next start does without this snapshot", s.damage.File, s.damage.Err))
 		}
 	}
-	if name == "" {
-		return nil
-	}
-	return restoreSnapshot(machine, filepath.Join(dir, name, "state.bin"), newest)
-}
-
-func restoreSnapshot(machine *fsm, name string, m snapshotMeta) error {
-	f, err := os.Open(name)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	sum := crc64.New(crc64.MakeTable(crc64.ECMA))
-	if _, err := io.Copy(sum, f); err != nil {
-		return err
-	}
-	if !slices.Equal(sum.Sum(nil), m.CRC) {
-		return fmt.Errorf("%s: checksum %x, should be %x: %w", name, sum.Sum(nil), m.CRC, errCorrupt)
-	}
-	if _, err := f.Seek(0, io.SeekStart); err != nil {
-		return err
-	}
-	return machine.Restore(struct {
-		io.Reader
-		io.Closer
-	}{f, io.NopCloser(nil)})
+	return machine.board.image.Load(), warnings, nil
 }

@@ -62,8 +62,8 @@ func TestReadImage(t *testing.T) {
 	if err := os.WriteFile(snapshots[0], []byte("damaged"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := ReadImage(dir); !errors.Is(err, errCorrupt) {
-		t.Error(err)
+	if im, warnings, err := Verify(dir); err != nil || len(warnings) != 1 || describe(im) != want {
+		t.Error("the log does not stand in for the only snapshot:", warnings, err)
 	}
 }
 

@@ -1,16 +1,18 @@
 package cluster
 
 import (
-	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io/fs"
 	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -50,6 +52,8 @@ var (
 // so, and ends the store: all later writes fail with the same error.
 type store struct {
 	db      *bbolt.DB
+	file    *os.File     // db's, which closes it
+	opened  storeSummary // the file as it was found
 	lone    bool
 	logger  *slog.Logger
 	closing chan struct{} // closed by close
@@ -58,6 +62,7 @@ type store struct {
 	set         map[string][]byte // stable values, the ones not yet on disk too
 	unwritten   map[string][]byte // what of set is not on disk
 	err         error             // the failure that ended it
+	writeErr    error             // of the last write
 	reserve     reserve
 	first, last uint64 // indexes in the log, 0 if it is empty
 }
@@ -67,101 +72,101 @@ func openStores(dir string, logger *slog.Logger) (Stores, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return Stores{}, err
 	}
+	if err := checkPresent(dir); err != nil {
+		return Stores{}, err
+	}
 	s, err := openStore(filepath.Join(dir, storeFile), true, logger)
 	if err != nil {
 		return Stores{}, err
 	}
-	snapshots, err := raft.NewFileSnapshotStoreWithLogger(dir, snapshotsRetain, raftLogger(logger))
+	snapshots, err := openSnapshots(dir, s.opened, logger)
 	if err != nil {
 		return Stores{}, errors.Join(err, s.close())
 	}
-	return Stores{Log: s, Stable: s, Snapshots: snapshots, Room: s.room, Err: s.failure, Close: s.close}, nil
+	if s.last == 0 {
+		delete(s.set, keyTerm) // raft would take the term of an interrupted bootstrap for a finished one
+	}
+	return Stores{Log: fallbackLog{s}, Stable: s, Snapshots: snapshots, Room: s.room, Err: s.failure, Close: s.close}, nil
 }
 
+// openStore verifies a store file and opens it. A file without a committed transaction is replaced.
 func openStore(name string, lone bool, logger *slog.Logger) (*store, error) {
-	_, statErr := os.Stat(name)
-	if statErr == nil {
-		if err := checkStore(name); err != nil {
-			return nil, fmt.Errorf("%s: %w", name, err)
-		}
+	file, err := openLocked(name, os.O_RDWR|os.O_CREATE)
+	if err != nil {
+		return nil, err
+	}
+	found, err := verifyStore(file, nil)
+	if err != nil {
+		return nil, errors.Join(blame(name, err), file.Close())
+	}
+	if err := mendStore(file, found, logger); err != nil {
+		return nil, errors.Join(err, file.Close())
 	}
 	db, err := bbolt.Open(name, 0o644, &bbolt.Options{
+		OpenFile:        func(string, int, os.FileMode) (*os.File, error) { return file, nil },
 		Timeout:         storeLockTimeout,
 		NoFreelistSync:  true,
 		FreelistType:    bbolt.FreelistMapType,
 		InitialMmapSize: storeInitialSize,
 	})
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", name, err)
+		return nil, fileError(name, err)
 	}
-	s := &store{db: db, lone: lone, logger: logger, closing: make(chan struct{}), set: map[string][]byte{}, unwritten: map[string][]byte{}}
+	s := &store{
+		db: db, file: file, opened: found, lone: lone, logger: logger, closing: make(chan struct{}),
+		set: map[string][]byte{}, unwritten: map[string][]byte{}, first: found.first, last: found.last,
+	}
+	maps.Copy(s.set, found.stable)
 	s.reserve.name = filepath.Join(filepath.Dir(name), reserveFile)
-	if errors.Is(statErr, os.ErrNotExist) {
-		err = errors.Join(syncDir(filepath.Dir(name)), syncDir(filepath.Dir(filepath.Dir(name))))
-	}
-	if err == nil {
-		err = db.View(s.load)
-	}
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("%s: %w", name, err), db.Close())
-	}
-	if err := s.reserve.take(); err != nil {
-		s.logger.Warn("no room for the metadata's reserve", slog.Any("error", err))
+	if err := s.reserve.take(); diskFull(err) {
+		s.logger.Debug("no room for the metadata's reserve", slog.Any("error", err)) // room reports it
+	} else if err != nil {
+		return nil, errors.Join(err, db.Close())
 	}
 	return s, nil
 }
 
-// checkStore reads a store whole, so that damage is an error that says so, and not found by bbolt while it works.
-func checkStore(name string) error {
-	return guarded(func() error {
-		db, err := bbolt.Open(name, 0o644, &bbolt.Options{ReadOnly: true, Timeout: storeLockTimeout})
-		if err != nil {
+// mendStore prepares a verified file for bbolt.
+func mendStore(file *os.File, found storeSummary, logger *slog.Logger) error {
+	if dir := filepath.Dir(file.Name()); found.blank {
+		// The empty snapshot directory goes first: beside it a short file counts as damaged.
+		if err := os.Remove(filepath.Join(dir, snapshotsDir)); errors.Is(err, fs.ErrExist) {
+			return blame(file.Name(), corruptf("it is empty although there are snapshots"))
+		} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		defer db.Close()
-		return db.View(func(tx *bbolt.Tx) error {
-			if b := tx.Bucket(bucketStable); b != nil {
-				err := b.ForEach(func(k, v []byte) error {
-					_, _ = bytes.Clone(k), bytes.Clone(v) // they can be read
-					return nil
-				})
-				if err != nil {
-					return err
-				}
-			}
-			return eachEntry(tx, func(*raft.Log) error { return nil })
-		})
-	})
+		if err := errors.Join(syncDir(dir), syncDir(filepath.Dir(dir))); err != nil {
+			return err
+		}
+		return file.Truncate(0)
+	}
+	for at, m := range found.corrected {
+		logger.Warn("correcting a flipped bit in the metadata; nothing is lost, but check the disk", slog.String("file", file.Name()))
+		if _, err := file.WriteAt(m[:], at); err != nil {
+			return err
+		}
+		if err := file.Sync(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// eachEntry reads the log's entries, which follow each other without a gap.
-func eachEntry(tx *bbolt.Tx, do func(*raft.Log) error) error {
-	err := tx.ForEach(func(name []byte, b *bbolt.Bucket) error {
-		if b == nil || !bytes.Equal(name, bucketLog) && !bytes.Equal(name, bucketStable) {
-			return fmt.Errorf("%q is no part of it: %w", name, errCorrupt)
-		}
-		return nil
-	})
-	if err != nil {
+// fileError adds the file's name to an error of bbolt, and restores the errno that bbolt reduces to
+// text when it grows the file.
+func fileError(name string, err error) error {
+	if _, named := errors.AsType[*fs.PathError](err); err == nil || named {
 		return err
 	}
-	b := tx.Bucket(bucketLog)
-	if b == nil {
-		return nil
+	for _, errno := range []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.EFBIG, syscall.EIO, syscall.EROFS, syscall.EPERM, syscall.EACCES} {
+		if strings.HasSuffix(err.Error(), ": "+errno.Error()) {
+			return &fs.PathError{Op: "grow", Path: name, Err: errno}
+		}
 	}
-	last := uint64(0)
-	return b.ForEach(func(k, v []byte) error {
-		index := indexOf(k)
-		if index == 0 || last > 0 && index != last+1 {
-			return fmt.Errorf("log entry %d behind %d: %w", index, last, errCorrupt)
-		}
-		last = index
-		var l raft.Log
-		if err := decodeLog(v, index, &l); err != nil {
-			return fmt.Errorf("log entry %d: %w", index, err)
-		}
-		return do(&l)
-	})
+	if errors.Is(err, errCorrupt) {
+		return blame(name, err)
+	}
+	return fmt.Errorf("%s: %w", name, err)
 }
 
 // guarded calls what reads a bbolt file that may be damaged: its pages point to each other, and wherever they shouldn't.
@@ -169,7 +174,7 @@ func guarded(read func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if v := recover(); v != nil {
-			err = fmt.Errorf("damaged file: %w: %v", errCorrupt, v)
+			err = corruptf("%v", v)
 		}
 	}()
 	return read()
@@ -196,6 +201,13 @@ func (s *store) failure() error {
 	return s.err
 }
 
+// writeError returns the error of the last write.
+func (s *store) writeError() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return cmp.Or(s.err, s.writeErr)
+}
+
 func syncDir(name string) error {
 	d, err := os.Open(name)
 	if err != nil {
@@ -204,29 +216,12 @@ func syncDir(name string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// load reads what is small enough to be kept in memory.
-func (s *store) load(tx *bbolt.Tx) error {
-	if b := tx.Bucket(bucketLog); b != nil {
-		k, _ := b.Cursor().First()
-		s.first = indexOf(k)
-		k, _ = b.Cursor().Last()
-		s.last = indexOf(k)
-	}
-	if b := tx.Bucket(bucketStable); b != nil {
-		return b.ForEach(func(k, v []byte) error {
-			s.set[string(k)] = append([]byte(nil), v...)
-			return nil
-		})
-	}
-	return nil
-}
-
 func (s *store) close() error {
 	close(s.closing)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var err error
-	if len(s.unwritten) > 0 && s.err == nil {
+	if len(s.unwritten) > 0 && s.err == nil && (s.writeErr == nil || !s.lone) {
 		err = s.updateLocked(func(*bbolt.Tx) error { return nil })
 	}
 	return errors.Join(err, s.db.Close())
@@ -242,6 +237,7 @@ func (s *store) updateLocked(change func(*bbolt.Tx) error) error {
 		s.logger.Error("no space left, metadata is written to its reserve", slog.Any("error", err))
 		err = s.tryLocked(change)
 	}
+	s.writeErr = err
 	switch {
 	case err == nil:
 		clear(s.unwritten)
@@ -253,20 +249,37 @@ func (s *store) updateLocked(change func(*bbolt.Tx) error) error {
 }
 
 func (s *store) tryLocked(change func(*bbolt.Tx) error) error {
-	return s.db.Update(func(tx *bbolt.Tx) error {
-		if len(s.unwritten) > 0 {
-			b, err := tx.CreateBucketIfNotExists(bucketStable)
-			if err != nil {
-				return err
-			}
-			for k, v := range s.unwritten {
-				if err := b.Put([]byte(k), v); err != nil {
-					return err
-				}
-			}
+	// Not db.Update: after a panic it walks the damaged tree in a goroutine that nothing guards.
+	return fileError(s.file.Name(), guarded(func() error {
+		tx, err := s.db.Begin(true)
+		if err != nil {
+			return err
 		}
-		return change(tx)
-	})
+		defer tx.Rollback()
+		if err := change(tx); err != nil {
+			return err
+		}
+		stable := maps.Clone(s.set)
+		maps.Copy(stable, s.unwritten)
+		if err := writeStable(tx, stable); err != nil {
+			return err
+		}
+		return tx.Commit()
+	}))
+}
+
+// logBounds returns the indexes of the first and the last entry.
+func logBounds(tx *bbolt.Tx) (first, last uint64) {
+	b := tx.Bucket(bucketLog)
+	if b == nil {
+		return 0, 0
+	}
+	lo, _ := b.Cursor().First()
+	if lo == nil {
+		return 0, 0
+	}
+	hi, _ := b.Cursor().Last()
+	return indexOf(lo), indexOf(hi)
 }
 
 // diskFull tells the failures that leave the file as it was.
@@ -351,10 +364,7 @@ func (s *store) DeleteRange(lo, hi uint64) error {
 				return err
 			}
 		}
-		k, _ := b.Cursor().First()
-		first = indexOf(k)
-		k, _ = b.Cursor().Last()
-		last = indexOf(k)
+		first, last = logBounds(tx)
 		return nil
 	})
 	if err == nil {

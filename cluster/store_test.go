@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"syscall"
 	"testing"
@@ -174,7 +173,7 @@ func TestBrokenStoreIsTold(t *testing.T) {
 	told := make(chan error, 1)
 	c := mustOpen(t, Options{Dir: t.TempDir(), Failed: func(err error) { told <- err }, Stores: func(dir string, l *slog.Logger) (Stores, error) {
 		stores, err := openStores(dir, l)
-		s = stores.Log.(*store)
+		s = stores.Stable.(*store)
 		return stores, err
 	}})
 	mustRegister(t, c, 1)
@@ -196,55 +195,6 @@ func TestBrokenStoreIsTold(t *testing.T) {
 	}
 	if err := c.Close(); err != nil && !errors.Is(err, syscall.EIO) {
 		t.Error(err)
-	}
-}
-
-// TestDamagedStoreIsAnError: a flipped bit anywhere in the file costs nothing, or is an error that says what it is; nobody gets other metadata.
-// In one of the two pages at the front it is taken for a transaction that a loss of power has torn, as it can't be told from one.
-func TestDamagedStoreIsAnError(t *testing.T) {
-	dir := t.TempDir()
-	c := mustOpen(t, Options{Dir: dir})
-	mustRegister(t, c, 1)
-	for i := range 20 {
-		if code := createCodes(c, t.Context(), fmt.Sprint("topic-", i))[0]; code != 0 {
-			t.Fatal(code)
-		}
-	}
-	want := describe(c.Image())
-	mustClose(t, c)
-	name := filepath.Join(dir, storeFile)
-	good, err := os.ReadFile(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	f, err := os.OpenFile(name, os.O_RDWR, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	refused := 0
-	for at := 2 * os.Getpagesize(); at < len(good); at += 5 {
-		if good[at] == 0 && at%64 != 0 { // most of the file is empty
-			continue
-		}
-		if _, err := f.WriteAt([]byte{good[at] ^ 1<<(at%8)}, int64(at)); err != nil {
-			t.Fatal(err)
-		}
-		im, err := ReadImage(dir)
-		if err != nil {
-			refused++
-		} else if im.ControllerID = 1; describe(im) != want {
-			t.Fatalf("byte %d: other metadata\n%s", at, describe(im))
-		}
-		if errCheck := checkStore(name); err != nil && errors.Is(err, errCorrupt) && errCheck == nil {
-			t.Errorf("byte %d: %v, and it would be opened", at, err)
-		}
-		if _, err := f.WriteAt(good[at:at+1], int64(at)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if refused < 100 {
-		t.Errorf("only %d refused", refused)
 	}
 }
 

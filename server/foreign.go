@@ -28,7 +28,8 @@ func MetadataDir(cfg *config.Broker) string {
 	return filepath.Join(cfg.LogDirs()[0], metadataFolder)
 }
 
-// refuseForeign keeps the broker from starting on what Kafka left and nobody has taken over: all partitions would be put aside as strays.
+// refuseForeign keeps the broker from starting on partitions without metadata, because Kafka wrote
+// them or the metadata is lost: all of them would be put aside as strays.
 func (s *Server) refuseForeign(context.Context) error {
 	exists := func(name string) (bool, error) {
 		_, err := s.fs.Stat(name)
@@ -44,20 +45,26 @@ func (s *Server) refuseForeign(context.Context) error {
 	if interrupted {
 		return fmt.Errorf("an import into %s was interrupted: run \"broker import\" to finish it", s.logDir())
 	}
+	if s.stores != nil {
+		return nil
+	}
+	if ours, err := cluster.HasMetadata(s.raftDir()); err != nil || ours {
+		return err
+	}
+	var refusal error
 	for _, dir := range s.static.LogDirs() {
-		kafkas, err := exists(filepath.Join(dir, partition.KafkaMetadataDir))
-		if err != nil || !kafkas || s.stores != nil {
-			return err
-		}
-		ours, err := cluster.HasMetadata(s.raftDir())
-		if err != nil {
-			return err
-		}
-		if !ours {
-			return fmt.Errorf("%s holds the metadata of Apache Kafka and none of Oncelog: take its topics over with \"broker import %s\"", dir, dir)
+		entries, _ := s.fs.ReadDir(dir) // opening the directory reports the error
+		for _, e := range entries {
+			if e.Name() == partition.KafkaMetadataDir {
+				return fmt.Errorf("%s holds the metadata of Apache Kafka and none of Oncelog: take its topics over with \"broker import %s\"", dir, dir)
+			}
+			if _, _, suffix, ok := partition.ParseDirName(e.Name()); ok && suffix == "" && e.IsDir() && refusal == nil {
+				refusal = fmt.Errorf("%s holds partitions, but %s is missing or empty: check log.dirs and metadata.log.dir; if the file is lost, %s",
+					dir, filepath.Join(s.raftDir(), "metadata.db"), cluster.RepairAdvice)
+			}
 		}
 	}
-	return nil
+	return refusal
 }
 
 // knownCluster is the cluster that the metadata is of. It is asked for only if a log directory has no meta.properties, which are made anew then, and is

@@ -1,0 +1,106 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// inChild runs the calling test in a process of its own and reports whether this is that process.
+func inChild(t *testing.T) bool {
+	if os.Getenv("ONCELOG_TEST_CHILD") != "" {
+		return true
+	}
+	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
+	cmd.Env = append(os.Environ(), "ONCELOG_TEST_CHILD=1")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return false
+}
+
+func startAndStop(t *testing.T, dir string, life byte) error {
+	c, err := Open(Options{NodeID: 1, Dir: dir, Config: testConfig(t), Logger: discard})
+	if err != nil {
+		return err
+	}
+	_, err = c.Register(t.Context(), Registration{BrokerID: 1, ClusterID: "c", Incarnation: [16]byte{life}})
+	return errors.Join(err, c.Close())
+}
+
+func TestFileSizeLimitIsReported(t *testing.T) {
+	if !inChild(t) {
+		return
+	}
+	var usual syscall.Rlimit
+	noError(t, syscall.Getrlimit(syscall.RLIMIT_FSIZE, &usual))
+	for _, limit := range []uint64{0, 100, 4096, 8192, 12288, 16384, 500_000} {
+		dir := t.TempDir()
+		for life := range byte(2) { // a first start, then a later one
+			noError(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &syscall.Rlimit{Cur: limit, Max: usual.Max}))
+			err := startAndStop(t, dir, 2*life)
+			noError(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &usual))
+			if err == nil && life > 0 && limit > 12288 {
+				continue // free pages below the limit sufficed
+			}
+			if !errors.Is(err, syscall.EFBIG) || !strings.Contains(err.Error(), dir) {
+				t.Errorf("limit %d, start %d: %v", limit, life, err)
+			}
+			noError(t, startAndStop(t, dir, 2*life+1))
+		}
+	}
+}
+
+func TestQuotaCountsAsFullDisk(t *testing.T) {
+	if err := fileError("f", fmt.Errorf("file resize error: %s", syscall.EDQUOT)); !diskFull(err) {
+		t.Error(err)
+	}
+}
+
+func TestStartAfterFullDisk(t *testing.T) {
+	disk := smallDisk(t, 5)
+	dir, spare := filepath.Join(disk, "raft"), filepath.Join(disk, "spare")
+	for pages := range 10 {
+		noError(t, errors.Join(os.RemoveAll(dir), os.WriteFile(spare, make([]byte, pages*4096), 0o644)))
+		free := fillDisk(t, disk)
+		noError(t, os.Remove(spare))
+		for range 2 {
+			if err := startAndStop(t, dir, 1); !errors.Is(err, syscall.ENOSPC) {
+				t.Errorf("%d free pages: %v", pages, err)
+			}
+		}
+		free()
+		noError(t, startAndStop(t, dir, 2))
+	}
+}
+
+func TestUnwritableDirectoryIsErrPermission(t *testing.T) {
+	if !inChild(t) {
+		return
+	}
+	if os.Geteuid() == 0 {
+		t.Setenv("TMPDIR", "/tmp")
+		if err := syscall.Seteuid(65534); err != nil {
+			t.Skip("root ignores permissions: ", err)
+		}
+		t.Cleanup(func() { noError(t, syscall.Seteuid(0)) })
+	}
+	used, _ := usedDir(t)
+	empty := t.TempDir()
+	for _, tt := range []struct{ dir, locked string }{
+		{filepath.Join(empty, "raft"), empty}, {empty, empty},
+		{used, used}, {used, filepath.Join(used, storeFile)}, {used, filepath.Join(used, snapshotsDir)},
+	} {
+		noError(t, os.Chmod(tt.locked, 0o555))
+		if err := startAndStop(t, tt.dir, 2); !errors.Is(err, fs.ErrPermission) || strings.Contains(err.Error(), RepairAdvice) {
+			t.Errorf("%s: %v", tt.locked, err)
+		}
+		noError(t, os.Chmod(tt.locked, 0o755))
+	}
+}

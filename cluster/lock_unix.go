@@ -1,0 +1,29 @@
+//go:build linux || darwin
+
+package cluster
+
+import (
+	"errors"
+	"os"
+	"syscall"
+	"time"
+)
+
+// lockFile locks a file that was opened with flag until it is closed.
+func lockFile(f *os.File, flag int) error {
+	how := syscall.LOCK_EX
+	if flag == os.O_RDONLY {
+		how = syscall.LOCK_SH
+	}
+	retry, timeout := time.Tick(storeLockTimeout/20), time.After(storeLockTimeout)
+	for {
+		if err := syscall.Flock(int(f.Fd()), how|syscall.LOCK_NB); !errors.Is(err, syscall.EWOULDBLOCK) {
+			return err
+		}
+		select {
+		case <-retry:
+		case <-timeout:
+			return errors.New("locked by another process (is the broker running?)")
+		}
+	}
+}

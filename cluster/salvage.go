@@ -1,0 +1,203 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/hashicorp/raft"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Names that Rebuild uses in the metadata directory.
+const (
+	rebuildDir    = "repair.tmp"
+	repairedFile  = storeFile + ".repaired"
+	damagedPrefix = "damaged-"
+)
+
+// Salvage returns what can still be read of damaged metadata: the newest intact snapshot and every
+// later entry with a valid checksum. complete reports that nothing is missing. It changes nothing.
+func Salvage(dir string) (im *Image, complete bool, err error) {
+	var snapshots snapshotSet
+	file, err := openLocked(filepath.Join(dir, repairedFile), os.O_RDONLY)
+	if errors.Is(err, fs.ErrNotExist) {
+		if snapshots, err = verifySnapshots(dir); err != nil {
+			return nil, false, err
+		}
+		file, err = openLocked(filepath.Join(dir, storeFile), os.O_RDONLY)
+	}
+	found := salvagedLog{entries: map[uint64]*raft.Log{}}
+	if err == nil {
+		err = errors.Join(found.scan(file), file.Close())
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, false, err
+	}
+	base := snapshots.intact(0)
+	machine, err := base.restore()
+	if err != nil {
+		return nil, false, fmt.Errorf("%s: %w", base.dir, err)
+	}
+	im, complete, err = found.replay(machine.board.image.Load(), base.index)
+	if err != nil {
+		return nil, false, err
+	}
+	return im, complete && im.ClusterID != "" && (len(snapshots) == 0 || found.last >= snapshots[0].index), nil
+}
+
+// salvagedLog holds the entries found in a damaged store file.
+type salvagedLog struct {
+	entries map[uint64]*raft.Log
+	last    uint64 // the index that the log ended with; 0 if that is in doubt
+}
+
+// scan searches every page regardless of the tree: free pages hold earlier copies of many entries.
+func (s *salvagedLog) scan(file *os.File) error {
+	st, err := file.Stat()
+	if err != nil {
+		return err
+	}
+	f := &pageFile{r: file, size: st.Size(), pageSize: int64(os.Getpagesize())}
+	if f.readMeta() == nil {
+		buckets, _ := f.buckets() // damage leaves no seal to be found
+		if _, sealed, _ := f.readStable(buckets[string(bucketStable)]); sealed != nil {
+			s.last = sealed.Last
+		}
+	}
+	for id := range uint64(f.size / f.pageSize) {
+		p, err := f.page(id)
+		if isDamage(err) {
+			p, err = f.read(int64(id)*f.pageSize, f.pageSize) // perhaps only the header is wrong
+		}
+		if err == nil {
+			s.collect(p)
+			if e, _ := p.element(0); string(e.key) == string(bucketLog) && e.inlinePage() != nil {
+				s.collect(e.inlinePage())
+			}
+		} else if !isDamage(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+// collect adds the entries of what may be a leaf of the log.
+func (s *salvagedLog) collect(p page) {
+	indexAt := func(i int) uint64 {
+		e, _ := p.element(max(i, 0))
+		return indexOf(e.key)
+	}
+	for i := range min(p.count(), len(p)/elementSize) {
+		e, _ := p.element(i)
+		// The checksum does not cover the index, so a neighbour has to confirm it.
+		index := indexOf(e.key)
+		if index == 0 || p.count() > 1 && indexAt(i-1) != index-1 && indexAt(i+1) != index+1 {
+			continue
+		}
+		l := new(raft.Log)
+		if decodeLog(e.value, index, l) != nil || e.value[0] != logEntryVersion {
+			continue
+		}
+		// An index is used again, in a later term, after a write has failed.
+		if other := s.entries[index]; other == nil || other.Term < l.Term {
+			s.entries[index] = l
+		} else if other.Term == l.Term && !slices.Equal(other.Data, l.Data) {
+			s.last = 0
+		}
+	}
+}
+
+// replay applies the entries after index at. It skips records that depend on a lost entry.
+func (s *salvagedLog) replay(im *Image, at uint64) (_ *Image, complete bool, err error) {
+	complete = true
+	for _, index := range slices.Sorted(maps.Keys(s.entries)) {
+		if index <= at || s.last > 0 && index > s.last {
+			continue
+		}
+		complete, at = complete && index == at+1, index
+		l := s.entries[index]
+		if l.Type != raft.LogCommand {
+			continue
+		}
+		term, records, err := decodeEntry(l.Data)
+		if err != nil {
+			return nil, false, fmt.Errorf("metadata entry %d is of a newer release: %w", index, err)
+		}
+		if term != l.Term {
+			continue
+		}
+		for _, rec := range records {
+			if next, err := im.replay(int64(index), []record{rec}); err == nil {
+				im = next
+			} else {
+				complete = false
+			}
+		}
+	}
+	return im, complete && at == s.last, nil
+}
+
+// Rebuild replaces the metadata in o.Dir by the topics of a and everything else that salvaged holds
+// except brokers, which register again. It returns the directory that the old files were moved to.
+//
+// The commit point is the rename to repairedFile. While that file exists Open fails and Salvage
+// reads nothing else, so an interrupted repair can be run again.
+func Rebuild(ctx context.Context, o Options, salvaged *Image, a Adoption) (kept string, err error) {
+	dir := o.Dir
+	o.Dir = filepath.Join(dir, rebuildDir)
+	// The new store needs the room of the reserve for its own.
+	if err := errors.Join(os.RemoveAll(o.Dir), os.RemoveAll(filepath.Join(dir, reserveFile))); err != nil {
+		return "", err
+	}
+	defer os.RemoveAll(o.Dir)
+	c, err := Open(o)
+	if err != nil {
+		return "", err
+	}
+	err = c.do(ctx, func(d *decider) (records []record) {
+		if salvaged.ClusterID == "" {
+			records = d.format(a.ClusterID)
+		}
+		return append(records, slices.DeleteFunc(salvaged.records(), isOfTopicOrBroker)...)
+	})
+	if err == nil {
+		err = c.Adopt(ctx, a)
+	}
+	if err := errors.Join(err, c.Close()); err != nil {
+		return "", err
+	}
+	if kept, err = os.MkdirTemp(dir, damagedPrefix); err != nil {
+		return "", err
+	}
+	for _, move := range [][2]string{
+		{filepath.Join(o.Dir, storeFile), filepath.Join(dir, repairedFile)},
+		{filepath.Join(dir, storeFile), filepath.Join(kept, storeFile)},
+		{filepath.Join(dir, snapshotsDir), filepath.Join(kept, snapshotsDir)},
+		{filepath.Join(o.Dir, snapshotsDir), filepath.Join(dir, snapshotsDir)},
+		{filepath.Join(dir, repairedFile), filepath.Join(dir, storeFile)},
+	} {
+		if err := os.Rename(move[0], move[1]); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return "", err
+		}
+		if err := errors.Join(syncDir(kept), syncDir(dir)); err != nil {
+			return "", err
+		}
+	}
+	return kept, syncDir(filepath.Dir(dir))
+}
+
+func isOfTopicOrBroker(rec record) bool {
+	switch rec := rec.(type) {
+	case topicRecord, brokerRecord:
+		return true
+	case configRecord:
+		return rec.resource == kmsg.ConfigResourceTypeTopic
+	}
+	return false
+}

@@ -1,0 +1,192 @@
+package cluster
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc64"
+	"io"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/raft"
+)
+
+// The layout of raft's snapshot store.
+const (
+	snapshotsDir      = "snapshots"
+	snapshotMetaFile  = "meta.json"
+	snapshotStateFile = "state.bin"
+	unfinishedSuffix  = ".tmp"
+
+	maxSnapshotMetaBytes = 1 << 20
+)
+
+// storedSnapshot is a snapshot on disk. The zero value stands for the empty image before entry 1.
+type storedSnapshot struct {
+	dir         string
+	term, index uint64       // from the name of dir
+	damage      *DamageError // nil if it is intact
+}
+
+// snapshotSet lists snapshots, the newest first.
+type snapshotSet []storedSnapshot
+
+// intact returns the nth newest intact snapshot, counted from 0, or the zero value.
+func (set snapshotSet) intact(n int) storedSnapshot {
+	for _, s := range set {
+		if s.damage == nil {
+			if n--; n < 0 {
+				return s
+			}
+		}
+	}
+	return storedSnapshot{}
+}
+
+// verifySnapshots reads all snapshots of a metadata directory.
+func verifySnapshots(dir string) (snapshotSet, error) {
+	entries, err := os.ReadDir(filepath.Join(dir, snapshotsDir))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	var set snapshotSet
+	for _, e := range entries {
+		s := storedSnapshot{dir: filepath.Join(dir, snapshotsDir, e.Name())}
+		if _, err := fmt.Sscanf(e.Name(), "%d-%d-%d\n", &s.term, &s.index, new(int64)); err != nil || !e.IsDir() {
+			continue
+		}
+		if err := s.verify(); err != nil && !errors.As(err, &s.damage) {
+			return nil, err
+		}
+		set = append(set, s)
+	}
+	slices.SortFunc(set, func(a, b storedSnapshot) int { return cmp.Compare(b.index, a.index) })
+	return set, nil
+}
+
+// verify checks both files. meta.json has no checksum, but all that raft uses of it is redundant.
+func (s storedSnapshot) verify() error {
+	var m struct {
+		raft.SnapshotMeta
+		CRC []byte
+	}
+	err := s.read(snapshotMetaFile, func(f *os.File) error {
+		if err := json.NewDecoder(io.LimitReader(f, maxSnapshotMetaBytes)).Decode(&m); err != nil {
+			return corruptf("%v", err)
+		}
+		if m.Version != raft.SnapshotVersionMax || m.ID != filepath.Base(s.dir) || m.Term != s.term || m.Index != s.index {
+			return corruptf("it does not match the name of its directory")
+		}
+		if !isLoneVoter(m.Configuration) || m.ConfigurationIndex != 1 {
+			return corruptf("invalid list of voters")
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return s.read(snapshotStateFile, func(f *os.File) error {
+		sum := crc64.New(crc64.MakeTable(crc64.ECMA))
+		n, err := io.Copy(sum, f)
+		if err == nil && (n != m.Size || !bytes.Equal(sum.Sum(nil), m.CRC)) {
+			err = corruptf("its size or checksum is not that in %s", snapshotMetaFile)
+		}
+		return err
+	})
+}
+
+func (s storedSnapshot) read(file string, do func(*os.File) error) error {
+	name := filepath.Join(s.dir, file)
+	f, err := os.Open(name)
+	if err == nil {
+		defer f.Close()
+		err = do(f)
+	} else if errors.Is(err, fs.ErrNotExist) {
+		err = corruptf("the file is missing")
+	}
+	return blame(name, err)
+}
+
+// restore returns a state machine that holds the snapshot's image.
+func (s storedSnapshot) restore() (*fsm, error) {
+	machine := &fsm{board: newBoard()}
+	if s.dir == "" {
+		return machine, nil
+	}
+	f, err := os.Open(filepath.Join(s.dir, snapshotStateFile))
+	if err != nil {
+		return nil, err
+	}
+	return machine, machine.Restore(f)
+}
+
+// prune removes unfinished and damaged snapshots, so that raft neither restores them nor retains them
+// in place of an intact one. The metadata must be complete without them.
+func (set snapshotSet) prune(dir string, logger *slog.Logger) error {
+	entries, err := os.ReadDir(filepath.Join(dir, snapshotsDir))
+	for _, e := range entries {
+		if strings.HasSuffix(e.Name(), unfinishedSuffix) {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, snapshotsDir, e.Name())))
+		}
+	}
+	for _, s := range set {
+		if s.damage != nil {
+			logger.Warn("removing a damaged metadata snapshot; nothing is lost, but check the disk",
+				slog.String("file", s.damage.File), slog.Any("error", s.damage.Err))
+			err = errors.Join(err, os.RemoveAll(s.dir))
+		}
+	}
+	return err
+}
+
+// openSnapshots opens raft's snapshot store if it makes complete metadata together with the log.
+func openSnapshots(dir string, log storeSummary, logger *slog.Logger) (raft.SnapshotStore, error) {
+	set, err := verifySnapshots(dir)
+	if err != nil {
+		return nil, err
+	}
+	if err := log.checkComplete(dir, set); err != nil {
+		return nil, err
+	}
+	// Raft takes the same steps, but drops the errno.
+	if err := os.MkdirAll(filepath.Join(dir, snapshotsDir), 0o755); err != nil {
+		return nil, err
+	}
+	if err := os.WriteFile(filepath.Join(dir, snapshotsDir, "probe"+unfinishedSuffix), nil, 0o644); err != nil {
+		return nil, err
+	}
+	if err := set.prune(dir, logger); err != nil {
+		return nil, err
+	}
+	return raft.NewFileSnapshotStoreWithLogger(dir, snapshotsRetain, raftLogger(logger))
+}
+
+// fallbackLog is a store that keeps the entries since the older snapshot, so that the metadata
+// survives the loss of either snapshot.
+type fallbackLog struct{ *store }
+
+// DeleteRange limits the compaction that raft requests after a snapshot.
+func (l fallbackLog) DeleteRange(lo, hi uint64) error {
+	if last, _ := l.LastIndex(); hi >= last {
+		return l.store.DeleteRange(lo, hi) // a truncation
+	}
+	set, err := verifySnapshots(filepath.Dir(l.file.Name()))
+	if hi = min(hi, set.intact(1).index); err != nil || hi < lo {
+		return err
+	}
+	// Compaction makes bbolt read pages that may have been on disk for months.
+	l.mu.Lock()
+	_, err = verifyStore(l.file, nil)
+	l.mu.Unlock()
+	if err != nil {
+		return blame(l.file.Name(), err)
+	}
+	return l.store.DeleteRange(lo, hi)
+}

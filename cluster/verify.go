@@ -1,0 +1,226 @@
+package cluster
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"maps"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+
+	"github.com/hashicorp/raft"
+	"go.etcd.io/bbolt"
+)
+
+// RepairAdvice ends every error that a repair of the metadata resolves.
+const RepairAdvice = `run "broker repair" with the broker's settings (--config, --set) to rebuild the metadata and keep all records`
+
+// DamageError reports a file without which the metadata cannot be read completely.
+type DamageError struct {
+	File string
+	Err  error
+}
+
+func (e *DamageError) Error() string { return fmt.Sprintf("%s: %v; %s", e.File, e.Err, RepairAdvice) }
+func (e *DamageError) Unwrap() error { return e.Err }
+
+// isDamage distinguishes bad content and bad sectors from errors such as a missing permission.
+func isDamage(err error) bool { return errors.Is(err, errCorrupt) || errors.Is(err, syscall.EIO) }
+
+// blame attributes err to a file if it is damage.
+func blame(file string, err error) error {
+	if isDamage(err) {
+		return &DamageError{file, err}
+	}
+	return err
+}
+
+// Keys in the stable bucket.
+const (
+	keySeal = "Bounds"
+	keyTerm = "CurrentTerm" // raft's
+)
+
+// seal is written by every transaction. Free pages hold older versions of the tree, so a damaged
+// page reference can lead to a log that is well-formed but lacks its newest entries.
+type seal struct {
+	Tx, First, Last uint64
+	Stable          uint32 // checksum of the other stable values
+}
+
+const sealSize = 32 // with its own checksum
+
+func sumStable(values map[string][]byte) uint32 {
+	var b []byte
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		b = appendString(appendString(b, key), string(values[key]))
+	}
+	return crc32.Checksum(b, castagnoli)
+}
+
+// writeStable ends a transaction with the stable values and the seal.
+func writeStable(tx *bbolt.Tx, values map[string][]byte) error {
+	bucket, err := tx.CreateBucketIfNotExists(bucketStable)
+	if err != nil {
+		return err
+	}
+	for key, value := range values {
+		if err := bucket.Put([]byte(key), value); err != nil {
+			return err
+		}
+	}
+	first, last := logBounds(tx)
+	b, err := binary.Append(nil, binary.BigEndian, seal{uint64(tx.ID()), first, last, sumStable(values)})
+	if err != nil {
+		return err
+	}
+	return bucket.Put([]byte(keySeal), binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli)))
+}
+
+// readStable returns the stable values and the seal, which is nil if the last transaction wrote none.
+func (f *pageFile) readStable(bucket element) (map[string][]byte, *seal, error) {
+	values := map[string][]byte{}
+	err := f.each(bucket, func(e element) error {
+		values[string(e.key)] = bytes.Clone(e.value)
+		return nil
+	})
+	b, sealed := values[keySeal]
+	if delete(values, keySeal); err != nil || !sealed {
+		return values, nil, err
+	}
+	if len(b) != sealSize || crc32.Checksum(b[:sealSize-4], castagnoli) != binary.BigEndian.Uint32(b[sealSize-4:]) {
+		return nil, nil, corruptf("the log's bounds have a wrong checksum")
+	}
+	var s seal
+	if _, err := binary.Decode(b, binary.BigEndian, &s); err != nil || s.Tx != f.meta.tx() {
+		return values, nil, err
+	}
+	return values, &s, nil
+}
+
+// storeSummary describes a store file that has been verified.
+type storeSummary struct {
+	blank       bool   // no transaction was ever committed
+	first, last uint64 // 0 if the log is empty
+	lastTerm    uint64
+	stable      map[string][]byte
+	corrected   map[int64]metaPage // meta pages to write back, by offset
+}
+
+// verifyStore reads a store file whole and calls do, if not nil, for each entry.
+func verifyStore(file *os.File, do func(*raft.Log) error) (storeSummary, error) {
+	st, err := file.Stat()
+	if err != nil {
+		return storeSummary{}, err
+	}
+	f := &pageFile{r: file, size: st.Size()}
+	err = f.readMeta()
+	if f.meta.tx() <= initialTx {
+		interrupted := errors.Is(err, errCorrupt) && f.size <= int64(initialPages*os.Getpagesize())
+		if err == nil || interrupted && !wasInitialized(filepath.Dir(file.Name())) {
+			return storeSummary{blank: true}, nil
+		}
+	}
+	if err != nil {
+		return storeSummary{}, err
+	}
+	return f.verify(do)
+}
+
+func (f *pageFile) verify(do func(*raft.Log) error) (storeSummary, error) {
+	s := storeSummary{corrected: f.corrected}
+	buckets, err := f.buckets()
+	if err != nil {
+		return s, err
+	}
+	for name := range buckets {
+		if name != string(bucketLog) && name != string(bucketStable) {
+			return s, corruptf("unknown bucket %.20q", name)
+		}
+	}
+	var sealed *seal
+	if s.stable, sealed, err = f.readStable(buckets[string(bucketStable)]); err != nil {
+		return s, err
+	}
+	err = f.each(buckets[string(bucketLog)], func(e element) error {
+		index := indexOf(e.key)
+		if index == 0 || s.last > 0 && index != s.last+1 {
+			return corruptf("log entry %d follows %d", index, s.last)
+		}
+		var l raft.Log
+		if err := decodeLog(e.value, index, &l); err != nil {
+			return corruptf("log entry %d has a wrong checksum or version", index)
+		}
+		if s.last, s.lastTerm = index, l.Term; s.first == 0 {
+			s.first = index
+		}
+		if do == nil {
+			return nil
+		}
+		return do(&l)
+	})
+	switch {
+	case err != nil || sealed == nil:
+	case s.first != sealed.First || s.last != sealed.Last:
+		err = corruptf("it has the log entries %d to %d instead of %d to %d", s.first, s.last, sealed.First, sealed.Last)
+	case sumStable(s.stable) != sealed.Stable:
+		err = corruptf("term and vote have a wrong checksum")
+	}
+	return s, err
+}
+
+// wasInitialized reports whether dir once had a complete store file: the snapshot directory is
+// created only after that file is durable.
+func wasInitialized(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, snapshotsDir))
+	return err == nil
+}
+
+// checkPresent returns an error if the store file is lost or about to be replaced.
+func checkPresent(dir string) error {
+	name := filepath.Join(dir, storeFile)
+	if _, err := os.Stat(filepath.Join(dir, repairedFile)); err == nil {
+		return blame(name, corruptf("a repair was interrupted"))
+	}
+	if _, err := os.Stat(name); errors.Is(err, fs.ErrNotExist) && wasInitialized(dir) {
+		return blame(name, corruptf("the file is missing"))
+	}
+	return nil
+}
+
+// checkComplete returns an error unless the newest intact snapshot and the log of dir together hold
+// every entry that was committed.
+func (s storeSummary) checkComplete(dir string, snapshots snapshotSet) error {
+	name := filepath.Join(dir, storeFile)
+	base := snapshots.intact(0).index
+	term := indexOf(s.stable[keyTerm])
+	switch {
+	case len(snapshots) > 0 && s.last < snapshots[0].index:
+		return blame(name, corruptf("the log ends at entry %d, before the snapshot of entry %d", s.last, snapshots[0].index))
+	case term < s.lastTerm || term > math.MaxInt32:
+		return blame(name, corruptf("the term is %d, that of the last entry %d", term, s.lastTerm))
+	case s.first <= base+1:
+		return nil
+	case len(snapshots) > 0 && snapshots[0].damage != nil:
+		return snapshots[0].damage
+	}
+	return blame(filepath.Join(dir, snapshotsDir), corruptf("no snapshot holds the entries %d to %d", base+1, s.first-1))
+}
+
+// openLocked opens a store file with the lock that bbolt takes: shared for reading, else exclusive.
+func openLocked(name string, flag int) (*os.File, error) {
+	f, err := os.OpenFile(name, flag, 0o644)
+	if err != nil {
+		return nil, err
+	}
+	if err := lockFile(f, flag); err != nil {
+		return nil, errors.Join(fmt.Errorf("%s: %w", name, err), f.Close())
+	}
+	return f, nil
+}

@@ -1,0 +1,249 @@
+package inspect
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/cluster"
+	"oncelog/config"
+	"oncelog/internal/vfs"
+	"oncelog/partition"
+	"oncelog/protocol"
+)
+
+// lostEpochs is added to leader epochs when entries are lost. Starts raise the epochs without a trace
+// in the partitions, and running clients ignore metadata with a lower epoch than they have seen.
+const lostEpochs = 100_000
+
+// maxMissingPartitions bounds the empty partitions that the number in a directory's name may imply.
+const maxMissingPartitions = 100_000
+
+// RepairOptions configure Repair. All fields but DryRun and Progress are required.
+type RepairOptions struct {
+	Config      *config.Broker
+	MetadataDir string
+	DryRun      bool                    // change nothing
+	Tell        func(line string)       // receives the report
+	Progress    func(done, total int64) // bytes read of the current log directory
+}
+
+// repairer holds the state of one repair.
+type repairer struct {
+	o        RepairOptions
+	importer *importer  // for its journal and the settings of internal topics
+	dirs     []*checker // the log directories, locked
+	salvaged *cluster.Image
+	topics   map[string]*cluster.AdoptedTopic
+	adoption cluster.Adoption
+}
+
+// Repair rebuilds the damaged or lost metadata of a stopped broker from what can still be read of it
+// and from the partitions, which it does not change. It leaves intact metadata alone.
+func Repair(ctx context.Context, fsys vfs.FS, o RepairOptions) error {
+	r := &repairer{o: o, importer: &importer{fsys: fsys, o: ImportOptions{Config: o.Config}, dirs: o.Config.LogDirs()}}
+	nodeID := int32(o.Config.Int("node.id"))
+	for _, dir := range o.Config.LogDirs() {
+		c := &checker{fsys: fsys, dir: dir, nodeID: -1, o: CheckOptions{MetadataDir: o.MetadataDir, Progress: o.Progress}}
+		release, err := c.lock()
+		if err != nil {
+			return err
+		}
+		defer release()
+		if p, err := partition.ReadProperties(fsys, dir); err == nil {
+			if p.NodeID != nodeID {
+				return fmt.Errorf("%s belongs to node %d, but node.id is %d: pass the broker's settings", dir, p.NodeID, nodeID)
+			}
+			r.adoption.ClusterID, c.directoryID = p.ClusterID, p.DirectoryID
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		r.dirs = append(r.dirs, c)
+	}
+	if needed, err := r.needed(); err != nil || !needed {
+		return err
+	}
+	if err := r.plan(nodeID); err != nil {
+		return err
+	}
+	if o.DryRun {
+		o.Tell(fmt.Sprintf("would rebuild the metadata with %d topics", len(r.topics)))
+		return nil
+	}
+	kept, err := cluster.Rebuild(ctx, cluster.Options{
+		NodeID: nodeID, Dir: o.MetadataDir, Config: o.Config, Logger: slog.New(slog.DiscardHandler),
+	}, r.salvaged, r.adoption)
+	if err == nil {
+		o.Tell(fmt.Sprintf("rebuilt the metadata with %d topics; what was left of the old is in %s", len(r.topics), kept))
+	}
+	return err
+}
+
+// needed reports whether the metadata is damaged or lost.
+func (r *repairer) needed() (bool, error) {
+	has, err := cluster.HasMetadata(r.o.MetadataDir)
+	if err != nil {
+		return false, err
+	}
+	if has {
+		_, err := cluster.ReadImage(r.o.MetadataDir)
+		if damage, ok := errors.AsType[*cluster.DamageError](err); ok {
+			r.o.Tell(fmt.Sprintf("%s: %v", damage.File, damage.Err))
+			return true, nil
+		}
+		if err == nil {
+			r.o.Tell(fmt.Sprintf("the metadata in %s is complete, nothing to repair", r.o.MetadataDir))
+		}
+		return false, err
+	}
+	for _, c := range r.dirs {
+		if there, _ := exists(c.fsys, filepath.Join(c.dir, partition.KafkaMetadataDir)); there {
+			return false, fmt.Errorf("%s holds the metadata of Apache Kafka: run \"broker import %[1]s\"", c.dir)
+		}
+		other := filepath.Join(c.dir, metadataFolder)
+		if there, _ := cluster.HasMetadata(other); there {
+			return false, fmt.Errorf("the metadata is in %s, not in %s: set metadata.log.dir=%s", other, r.o.MetadataDir, c.dir)
+		}
+	}
+	r.o.Tell("there is no metadata in " + r.o.MetadataDir)
+	return true, nil
+}
+
+// plan decides what the new metadata holds.
+func (r *repairer) plan(nodeID int32) error {
+	im, complete, err := cluster.Salvage(r.o.MetadataDir)
+	if err != nil {
+		return err
+	}
+	r.salvaged, r.topics = im, map[string]*cluster.AdoptedTopic{}
+	for t := range im.Topics() {
+		topic := r.newTopic(t.Name, t.ID)
+		for _, p := range t.Partitions {
+			topic.Partitions = append(topic.Partitions, cluster.AdoptedPartition{LeaderEpoch: p.LeaderEpoch + 1, Directory: p.Directory(nodeID)})
+		}
+	}
+	if complete {
+		r.o.Tell("every metadata entry was recovered, nothing is lost")
+	} else if err := r.replaceLost(); err != nil {
+		return err
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.topics)) {
+		r.adoption.Topics = append(r.adoption.Topics, *r.topics[name])
+	}
+	return nil
+}
+
+func (r *repairer) newTopic(name string, id [16]byte) *cluster.AdoptedTopic {
+	t := &cluster.AdoptedTopic{Name: name, ID: id, Configs: map[string]string{}}
+	maps.Copy(t.Configs, r.salvaged.Config(kmsg.ConfigResourceTypeTopic, name))
+	r.topics[name] = t
+	return t
+}
+
+// replaceLost makes up for lost entries with what the partitions show and with safe values.
+func (r *repairer) replaceLost() error {
+	// Producers may hold ids that no partition has seen. The clock is ahead of them all, also of
+	// those handed out after an earlier repair.
+	r.adoption.NextProducerID = time.Now().UnixMicro()
+	r.adoption.ClusterID = cmp.Or(r.adoption.ClusterID, protocol.NewUUID().String())
+	if _, err := r.importer.readJournal(); err != nil {
+		return err
+	}
+	identified := map[string]string{}
+	for _, c := range r.dirs {
+		entries, err := c.fsys.ReadDir(c.dir)
+		if err != nil {
+			return err
+		}
+		c.readCheckpoints()
+		partitions := c.sort(entries)
+		for _, p := range partitions {
+			c.total += logBytes(c.fsys, filepath.Join(c.dir, p.name))
+		}
+		for _, p := range partitions {
+			if err := r.addPartition(c, p, identified); err != nil {
+				return err
+			}
+		}
+	}
+	for _, t := range r.importer.journal.Topics {
+		delete(r.topics, t.Name) // finishing the interrupted import adds it
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.topics)) {
+		r.secure(r.topics[name])
+	}
+	r.o.Tell("metadata entries may be lost: check topic and broker settings, quotas and SCRAM users; a deleted topic may be back, empty")
+	r.o.Tell("retention is off for all topics (retention.ms=-1, retention.bytes=-1) until you set or delete both with kafka-configs --alter")
+	return nil
+}
+
+// addPartition reads a partition for its leader epoch. Damage in it is left to the broker's recovery.
+// identified maps topics to the directory that their id was taken from.
+func (r *repairer) addPartition(c *checker, p found, identified map[string]string) error {
+	dir := filepath.Join(c.dir, p.name)
+	t := r.topics[p.topic]
+	if t == nil {
+		t = r.newTopic(p.topic, protocol.NewUUID())
+	}
+	if id, err := partition.ReadTopicID(c.fsys, dir); err == nil {
+		if other := identified[p.topic]; other != "" && id != t.ID {
+			return fmt.Errorf("%s and %s have different topic ids: move the one of the deleted topic out of the log directory", other, dir)
+		}
+		if id != t.ID && r.salvaged.Topic(p.topic) != nil {
+			clear(t.Configs) // the topic was deleted and created again
+			t.Partitions = nil
+		}
+		t.ID, identified[p.topic] = id, dir
+	} else if errors.Is(err, fs.ErrPermission) {
+		return err
+	}
+	if int(p.index)-len(t.Partitions) > maxMissingPartitions {
+		return fmt.Errorf("%s has an implausible partition number: move it out of the log directory", dir)
+	}
+	growTopic(t, int(p.index)+1)
+	a := arrival{place: p, check: newPartitionCheck(c, p)}
+	a.check.run()
+	known := &t.Partitions[p.index]
+	known.LeaderEpoch, known.Directory = max(known.LeaderEpoch, a.nextEpoch(nil)), c.directoryID
+	r.adoption.NextProducerID = max(r.adoption.NextProducerID, a.check.maxProducer+1)
+	return nil
+}
+
+func growTopic(t *cluster.AdoptedTopic, partitions int) {
+	t.Partitions = append(t.Partitions, make([]cluster.AdoptedPartition, max(0, partitions-len(t.Partitions)))...)
+}
+
+// secure reports a topic and turns its retention off, since a lost entry may have extended it.
+func (r *repairer) secure(t *cluster.AdoptedTopic) {
+	var settings []string
+	for _, key := range slices.Sorted(maps.Keys(t.Configs)) {
+		settings = append(settings, key+"="+t.Configs[key])
+	}
+	note := ""
+	if cluster.IsInternal(t.Name) {
+		r.importer.internalConfigs(t.Name, t.Configs)
+		// The number of partitions decides where a group or a transactional id is looked up.
+		if key := partitionSettings[t.Name]; r.o.Config.Int(key) != int64(len(t.Partitions)) {
+			note = fmt.Sprintf("; %s is %d: unless that was changed, directories are missing", key, r.o.Config.Int(key))
+		}
+	} else {
+		t.Configs["retention.ms"], t.Configs["retention.bytes"] = "-1", "-1"
+		// The broker's default may be compaction.
+		t.Configs["cleanup.policy"] = cmp.Or(t.Configs["cleanup.policy"], "delete")
+		note = "; now retention.ms=-1 retention.bytes=-1 cleanup.policy=" + t.Configs["cleanup.policy"]
+	}
+	for i := range t.Partitions {
+		t.Partitions[i].LeaderEpoch += lostEpochs
+	}
+	r.o.Tell(fmt.Sprintf("topic %s: %d partitions; last known settings: %s%s", t.Name, len(t.Partitions), cmp.Or(strings.Join(settings, " "), "none"), note))
+}

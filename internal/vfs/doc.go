@@ -12,6 +12,8 @@
 //	create, rename,      durable after FS.SyncDir of the directory. Until then any of them may be missing, in any
 //	remove, mkdir        order, whether or not the file itself was synced. A rename is atomic: the old name or the
 //	                     new one, never both or neither.
+//	failed writeback     is reported once to each File that was open at the time, and to no other
+//	                     (Mem.FailWriteback). Sync the File that was written to.
 //	SIGKILL              loses nothing that a system call has returned for.
 //
 // # Testing with it

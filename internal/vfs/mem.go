@@ -35,6 +35,7 @@ type node struct {
 	data, durable      []byte
 	dirty              bool
 	dirtyFrom, sizeMin int64
+	writebackErrors    int
 
 	// A directory's entries now, and as of the last SyncDir. Nil for a file.
 	entries, durableEntries map[string]*node
@@ -164,7 +165,7 @@ func (m *Mem) OpenFile(name string, flag int, _ fs.FileMode) (File, error) {
 			return nil, pathError("open", name, err)
 		}
 	}
-	return &memFile{m: m, n: n, name: name, flag: flag}, nil
+	return &memFile{m: m, n: n, name: name, flag: flag, errorsSeen: n.writebackErrors}, nil
 }
 
 // Rename implements FS.

@@ -17,6 +17,8 @@ type memFile struct {
 	flag   int
 	pos    int64 // of Read and Write; not for concurrent use
 	closed atomic.Bool
+
+	errorsSeen int // of n.writebackErrors; guarded by m.mu
 }
 
 func (f *memFile) Name() string { return f.name }
@@ -145,14 +147,16 @@ func (f *memFile) Sync() error {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()
 	f.n.sync()
-	return nil
+	return f.writebackErrorLocked("sync")
 }
 
 func (f *memFile) WriteOut(int64, int64) error {
 	if f.closed.Load() {
 		return pathError("write out", f.name, fs.ErrClosed)
 	}
-	return nil
+	f.m.mu.Lock()
+	defer f.m.mu.Unlock()
+	return f.writebackErrorLocked("write out")
 }
 
 func (f *memFile) Stat() (fs.FileInfo, error) {

@@ -27,8 +27,25 @@ func (f osFile) WriteOut(from, to int64) error {
 		// The disk's errors are told once: a Sync that follows would know nothing of them.
 		err := call(from, min(to-from, writeOutBytes), unix.SYNC_FILE_RANGE_WAIT_BEFORE|unix.SYNC_FILE_RANGE_WRITE|unix.SYNC_FILE_RANGE_WAIT_AFTER)
 		if err != nil {
+			f.dropCache()
 			return &fs.PathError{Op: "write out", Path: f.Name(), Err: err}
 		}
 	}
 	return nil
+}
+
+func (f osFile) Sync() error {
+	err := f.File.Sync()
+	if err != nil {
+		f.dropCache()
+	}
+	return err
+}
+
+// dropCache evicts the file's clean pages, as far as possible. Linux marks pages clean when their
+// writeback fails, so the next recovery would verify data that is not on the disk.
+func (f osFile) dropCache() {
+	if raw, err := f.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { _ = unix.Fadvise(int(fd), 0, 0, unix.FADV_DONTNEED) })
+	}
 }

@@ -41,10 +41,11 @@
 // and swapped whole; a segment's end is published with a version, readers of which try again while it is being changed;
 // index entries that readers see never change. A reader that meets a segment which was replaced or removed
 // meanwhile begins again with the present list. A Slice keeps its file open until Release. Sync runs beside the writer
-// and excludes truncation. Locks, in this order: Log.replacing, Log.syncing, then at most one of Log.settling, Log.moving,
-// Log.loading and Files.mu.
+// and excludes truncation. Locks, in this order: Log.replacing, Log.syncing, sidecars.mu, then at most one of
+// Log.settling, Log.moving, Log.loading, handle.syncing and Files.mu.
 //
 // Open files are in a Files cache that all logs of a replica set share. An idle log has none, and little memory.
+// The cache never closes a file with unsynced writes, which would lose its writeback error.
 //
 // # Crash safety
 //
@@ -69,7 +70,8 @@
 //     doesn't matter that the old one isn't durable before the new one gets batches.
 //
 // Sync (up to an offset)
-//  1. fsync of the .log of each segment below the offset that isn't durable, and of the indexes of all but the last.
+//  1. fsync of the sidecars, of the .log of each segment below the offset that isn't durable,
+//     and of the indexes of all but the last.
 //  2. fsync of the directory if it changed.
 //  3. The recovery point moves.
 //     Commit point: 2. An error fails the log for good; nothing is tried again.

@@ -1,7 +1,9 @@
 package log
 
 import (
+	"maps"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -10,7 +12,8 @@ import (
 
 // Files is a cache of open files that the logs of a replica set share: a file is opened when it is needed and
 // closed when the cache is full or nobody used it for a while. The bound is soft: a file that is in use at the
-// moment stays open. Safe for concurrent use; using a file that is open takes no lock.
+// moment stays open. A file with unsynced writes is synced before it is closed (see KeepUnsynced).
+// Safe for concurrent use; using a file that is open takes no lock.
 type Files struct {
 	fs  vfs.FS
 	max int
@@ -19,7 +22,12 @@ type Files struct {
 		sync.Mutex
 		open []*handle
 		hand int // where the next search for a victim begins
+
+		kept     map[*handle]struct{} // evicted from open with unsynced writes, and still usable
+		keptMax  int
+		flushers int
 	}
+	flushing sync.WaitGroup
 }
 
 // NewFiles makes a cache that keeps about max files open, at least 1.
@@ -27,7 +35,9 @@ func NewFiles(fsys vfs.FS, max int) *Files {
 	if max < 1 {
 		max = 1
 	}
-	return &Files{fs: fsys, max: max}
+	c := &Files{fs: fsys, max: max}
+	c.mu.kept = map[*handle]struct{}{}
+	return c
 }
 
 // A handle is an open file with its users counted; the cache is one of them. It is closed by the last to leave.
@@ -36,7 +46,10 @@ type handle struct {
 	users atomic.Int32
 	used  atomic.Bool // since the cache last looked
 	home  *file
-	slot  int // in Files.mu.open, guarded by Files.mu
+	slot  int // in Files.mu.open, or -1 if kept; guarded by Files.mu
+
+	dirty   atomic.Bool // written to since the last Sync began
+	syncing sync.Mutex
 }
 
 // enter makes the caller a user, unless the last one has left already.
@@ -52,8 +65,7 @@ func (h *handle) enter() bool {
 	}
 }
 
-// leave ends one use. Closing a file that was only read, or whose writes are the page cache's by now, has no
-// error worth knowing: durability is what Sync says.
+// leave ends one use. The error of Close is of no interest: the file is synced, or was dropped.
 func (h *handle) leave() {
 	if h.users.Add(-1) == 0 {
 		h.File.Close()
@@ -66,6 +78,7 @@ type file struct {
 	ext     string
 	stage   atomic.Uint32 // of a rewriting; stageFinal for all files but those of a segment that is about to replace others
 	current atomic.Pointer[handle]
+	failed  atomic.Pointer[error]
 }
 
 // The stages of a file that Rewrite makes, and what its name ends with.
@@ -105,7 +118,8 @@ func (x *file) acquire(flag int) (*handle, error) {
 	return x.segment.log.files.open(x, flag)
 }
 
-// drop takes the file out of the cache; it is closed when its users have left.
+// drop takes the file out of the cache; it is closed when its users have left. It is not synced,
+// so this is for files that are clean, removed or given up.
 func (x *file) drop() {
 	c := x.segment.log.files
 	c.mu.Lock()
@@ -163,13 +177,13 @@ func (c *Files) add(x *file, f vfs.File) *handle {
 	x.current.Store(h)
 	victim := c.victimLocked()
 	c.mu.Unlock()
-	if victim != nil {
-		victim.leave()
+	if victim != nil && !c.tryClose(victim) {
+		c.makeRoom()
 	}
 	return h
 }
 
-// victimLocked takes out a file that is not in use, by the clock algorithm, if there are too many.
+// victimLocked moves an unused file from open to kept, by the clock algorithm, if there are too many.
 func (c *Files) victimLocked() *handle {
 	if len(c.mu.open) <= c.max {
 		return nil
@@ -180,7 +194,8 @@ func (c *Files) victimLocked() *handle {
 		}
 		h := c.mu.open[c.mu.hand]
 		if h.users.Load() == 1 && !h.used.Swap(false) {
-			c.removeLocked(h)
+			c.unlistLocked(h)
+			h.slot, c.mu.kept[h] = -1, struct{}{}
 			return h
 		}
 		c.mu.hand++
@@ -190,43 +205,79 @@ func (c *Files) victimLocked() *handle {
 
 // removeLocked takes a handle out of the cache. The caller leaves it in the cache's stead, off the lock.
 func (c *Files) removeLocked(h *handle) {
+	c.unlistLocked(h)
+	h.home.current.CompareAndSwap(h, nil)
+}
+
+func (c *Files) unlistLocked(h *handle) {
+	if h.slot < 0 {
+		delete(c.mu.kept, h)
+		return
+	}
 	last := len(c.mu.open) - 1
 	c.mu.open[h.slot] = c.mu.open[last]
 	c.mu.open[h.slot].slot = h.slot
 	c.mu.open[last] = nil
 	c.mu.open = c.mu.open[:last]
-	h.home.current.CompareAndSwap(h, nil)
 }
 
-// CloseIdle closes the files that nobody has used since the last call, and says how many that were.
-func (c *Files) CloseIdle() int {
-	return c.closeWhere(func(h *handle) bool { return !h.used.Swap(false) && h.users.Load() == 1 })
+// tryClose closes a file of the cache unless it is in use or has unsynced writes.
+func (c *Files) tryClose(h *handle) bool {
+	c.mu.Lock()
+	closing := h.home.current.Load() == h && !h.mustSync() && h.users.CompareAndSwap(1, 0)
+	if closing && h.mustSync() { // a writer came and left between the two checks
+		h.users.Store(1)
+		closing = false
+	}
+	if closing {
+		c.removeLocked(h)
+	}
+	c.mu.Unlock()
+	if closing {
+		h.File.Close()
+	}
+	return closing
+}
+
+// CloseIdle closes the files that nobody has used since the last call, and returns their number.
+// It syncs those with unsynced writes first, one at a time, so it may block for long.
+func (c *Files) CloseIdle() (closed int) {
+	var dirty []*handle
+	for _, h := range c.handles() {
+		switch {
+		case h.used.Swap(false):
+		case c.tryClose(h):
+			closed++
+		default:
+			dirty = append(dirty, h)
+		}
+	}
+	for _, h := range dirty {
+		if !h.used.Load() && h.users.CompareAndSwap(1, 2) && c.syncAndClose(h) {
+			closed++
+		}
+	}
+	return closed
 }
 
 // Close closes all files, those in use when their users leave. The logs that share the cache are closed before.
 func (c *Files) Close() {
-	c.closeWhere(func(*handle) bool { return true })
+	c.KeepUnsynced(0) // no more flushers start
+	for _, h := range c.handles() {
+		h.home.drop()
+	}
+	c.flushing.Wait()
 }
 
-func (c *Files) closeWhere(idle func(*handle) bool) int {
-	var victims []*handle
+func (c *Files) handles() []*handle {
 	c.mu.Lock()
-	for i := len(c.mu.open) - 1; i >= 0; i-- {
-		if h := c.mu.open[i]; idle(h) {
-			c.removeLocked(h)
-			victims = append(victims, h)
-		}
-	}
-	c.mu.Unlock()
-	for _, h := range victims {
-		h.leave()
-	}
-	return len(victims)
+	defer c.mu.Unlock()
+	return slices.AppendSeq(slices.Clone(c.mu.open), maps.Keys(c.mu.kept))
 }
 
 // Open is the number of files in the cache.
 func (c *Files) Open() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return len(c.mu.open)
+	return len(c.mu.open) + len(c.mu.kept)
 }

@@ -19,6 +19,9 @@ type Log struct {
 	dir   string
 	files *Files
 
+	onFailure func(error) // may be nil
+	sidecars  sidecars
+
 	// Invariant: segments[i].base < segments[i+1].base; there is at least one, the last is the active one.
 	// The slice is immutable and swapped whole.
 	segments atomic.Pointer[[]*segment]

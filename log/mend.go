@@ -65,5 +65,5 @@ func (l *Log) mend(s *segment) error {
 	if found.size < s.size.Load() {
 		return fmt.Errorf("%s at %d: %w", s.data.path(), found.size, cause)
 	}
-	return errors.Join(s.times.sync(), s.offsets.sync(), l.syncDir())
+	return errors.Join(l.syncFile(&s.times.file), l.syncFile(&s.offsets.file), l.syncDir())
 }

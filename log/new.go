@@ -9,7 +9,7 @@ import (
 // New makes the log of a directory that holds none, beginning at an offset. Nothing is written, and the directory need not
 // be there, before Begin or the first Append: the partition may be one of thousands that are made and not used for long.
 func New(fsys vfs.FS, dir string, o Options, offset int64, now time.Time) *Log {
-	l := &Log{fs: fsys, dir: dir, files: o.Files, settings: o.Settings.withDefaults(), unbegun: true}
+	l := &Log{fs: fsys, dir: dir, files: o.Files, onFailure: o.OnFailure, settings: o.Settings.withDefaults(), unbegun: true}
 	if l.files == nil {
 		l.files = NewFiles(fsys, defaultFiles)
 	}

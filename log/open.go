@@ -26,7 +26,7 @@ const defaultFiles = 64
 // ErrUnsupportedMagic: the log has a segment of an old message format. ErrCorrupt: what the owner says is durable
 // can't be read; ErrLost: it isn't there. Nothing has been changed then.
 func Open(fsys vfs.FS, dir string, o Options, r Recovery, now time.Time) (*Log, Report, error) {
-	l := &Log{fs: fsys, dir: dir, files: o.Files, settings: o.Settings.withDefaults()}
+	l := &Log{fs: fsys, dir: dir, files: o.Files, onFailure: o.OnFailure, settings: o.Settings.withDefaults()}
 	if l.files == nil {
 		l.files = NewFiles(fsys, defaultFiles)
 	}

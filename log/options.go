@@ -42,6 +42,9 @@ type Options struct {
 	// Files is the cache of open files, shared by all logs of a replica set. Nil is a cache for this log alone.
 	Files    *Files
 	Settings Settings
+	// OnFailure, if not nil, is called when the log fails because Files could not sync one of its
+	// files. Any user of the cache may call it, so it must not take the owner's lock.
+	OnFailure func(error)
 }
 
 // Recovery is what the owner knows of a log's state on disk when it opens it.

@@ -6,7 +6,6 @@ import (
 	"hash/crc32"
 	"io"
 	"math"
-	"os"
 
 	"oncelog/internal/vfs"
 	"oncelog/protocol"
@@ -130,11 +129,12 @@ func (o *opener) recoverSegment(s *segment, scan, first, last bool) (found exten
 		}
 		return found, nil, nil
 	}
-	f, err := o.log.fs.OpenFile(s.data.path(), os.O_RDONLY, 0)
+	f, err := s.data.acquire(0)
 	if err != nil {
 		return found, nil, err
 	}
-	defer f.Close()
+	defer s.closeClean()
+	defer f.leave()
 	if err := s.checkMagic(f); err != nil {
 		return found, nil, err
 	}
@@ -166,6 +166,9 @@ func (o *opener) recoverSegment(s *segment, scan, first, last bool) (found exten
 		tell = func(h *protocol.BatchHeader, b protocol.Batch) error { return o.recovery.Replay.Batch(s.base, h, b) }
 	}
 	found, cause, err = s.scan(f, from, int64(o.log.settings.IndexIntervalBytes), tell)
+	if scan && found.next > o.recovery.RecoveryPoint {
+		f.dirty.Store(true) // what a killed process wrote may still await writeback
+	}
 	if err == nil && cause != nil && !scan && !last {
 		err = fmt.Errorf("%s below the recovery point: %w", s.data.path(), cause)
 	}
@@ -200,7 +203,6 @@ func broken(err error) bool {
 // readEnd finds the end of a segment that was closed, from its last index entry on.
 func (s *segment) readEnd(f vfs.File) (extent, error) {
 	e := s.extent()
-	defer s.drop()
 	from, ok, err := s.offsets.last()
 	if err != nil {
 		return e, err
@@ -307,8 +309,9 @@ func (w *walker) checkNext() (protocol.BatchHeader, protocol.Batch, error) {
 // writeIndexes puts down the indexes of a scanned segment. Those of a trusted one, or of a trusted part, must be durable before it counts
 // as indexed: the .index, which its owner looks for, comes last.
 func (o *opener) writeIndexes(s *segment, trusted bool) error {
-	defer s.drop()
+	defer s.closeClean()
 	if trusted && s.offsets.exists {
+		s.offsets.drop()
 		if err := o.log.fs.Remove(s.offsets.path()); err != nil {
 			return err
 		}

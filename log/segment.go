@@ -101,6 +101,15 @@ func (s *segment) drop() {
 	}
 }
 
+// closeClean closes the segment's files that have no unsynced writes.
+func (s *segment) closeClean() {
+	for _, f := range s.files() {
+		if h := f.current.Load(); h != nil {
+			s.log.files.tryClose(h)
+		}
+	}
+}
+
 // locate gives the place and the size of the batch that find finds. It knows the last one without reading.
 func (s *segment) locate(h *handle, offset int64, e extent) (pos, size int64, ok bool, err error) {
 	if e.tailSize > 0 && offset >= e.tail && offset < e.next {

@@ -33,6 +33,9 @@ const (
 func (l *Log) syncTo(upTo int64, indexes indexSync) error {
 	l.syncing.Lock()
 	defer l.syncing.Unlock()
+	if err := l.syncSidecars(); err != nil {
+		return err
+	}
 	point, err := l.flush(upTo, indexes)
 	if err == nil {
 		raise(&l.recovered, point)
@@ -225,5 +228,8 @@ func (l *Log) Abandon() {
 	}
 	for _, s := range *l.segments.Load() {
 		s.drop()
+	}
+	for _, x := range l.sidecars.take() {
+		x.drop()
 	}
 }

@@ -114,7 +114,8 @@ func (l *Log) cut(old *segment, offset int64, now time.Time) error {
 			return err
 		}
 		entries[k] = last + 1
-		if err := x.flush(); err != nil {
+		// The new segment takes over the files, but not their descriptors.
+		if err := errors.Join(x.flush(), x.syncIfOpen()); err != nil {
 			return err
 		}
 	}

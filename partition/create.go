@@ -45,8 +45,8 @@ func (s *Set) Create(topic string, id [16]byte, index int32, cfg *config.Topic, 
 		return nil, fmt.Errorf("%w: %w", kerr.KafkaStorageError, err)
 	}
 	p := s.newPartition(topic, id, index, cfg)
-	p.log = log.New(s.shared.fsys, p.dir, log.Options{Files: s.shared.files, Settings: segmentSettings(cfg)}, 0, now)
-	p.txns = openTxnIndex(s.shared.fsys, p.dir, nil)
+	p.log = log.New(s.shared.fsys, p.dir, p.logOptions(), 0, now)
+	p.txns = openTxnIndex(s.shared.fsys, p.log, nil)
 	p.mu.table = idempotence.New() // nothing is to be loaded, so that nobody who only looks waits for the files to be made
 	p.loaded.Store(true)
 	s.add(p)
@@ -194,10 +194,10 @@ func (p *Partition) settleLocked() error {
 	if err := p.makeLocked(); err != nil {
 		return p.storageErrorLocked(err)
 	}
-	err := syncFile(p.shared.fsys, filepath.Join(p.dir, partitionMetadataFile))
-	if err == nil {
-		err = p.shared.fsys.SyncDir(p.dir)
+	if err := syncMetadata(p.shared.fsys, p.dir, p.id); err != nil {
+		return p.storageErrorLocked(err)
 	}
+	err := p.shared.fsys.SyncDir(p.dir)
 	if err == nil {
 		err = p.shared.parent.sync(p.mu.change)
 	}

@@ -146,7 +146,7 @@ func agree(fsys vfs.FS, paths []string, cluster string, nodeID int32) (failed ma
 }
 
 func (d *Dirs) openOne(dir *directory, o Options, first bool, now time.Time) {
-	o.Dir = dir.path
+	o.Dir, o.dirs = dir.path, len(d.dirs)
 	if !first {
 		o.RaftDir = ""
 	}

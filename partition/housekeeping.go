@@ -22,8 +22,10 @@ func (s *Set) planHousekeeping() {
 }
 
 func (s *Set) closeIdleFiles(time.Time) {
-	s.shared.files.CloseIdle()
-	s.shared.schedule.after(idleFiles, s.closeIdleFiles)
+	s.idle.add(func() { // its fsyncs must not hold up the schedule
+		s.shared.files.CloseIdle()
+		s.shared.schedule.after(idleFiles, s.closeIdleFiles)
+	})
 }
 
 func (s *Set) housekeep(now time.Time) {

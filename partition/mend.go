@@ -147,10 +147,10 @@ func (s *Set) nameAgain(p *Partition, id protocol.UUID, cfg *config.Topic, now t
 	if err := s.shared.fsys.Rename(name, name+badSuffix); err != nil && !isNotExist(err) {
 		return nil, err
 	}
-	if err := writeMetadata(s.shared.fsys, p.dir, id); err != nil {
+	if err := syncMetadata(s.shared.fsys, p.dir, id); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(syncFile(s.shared.fsys, name), s.shared.fsys.SyncDir(p.dir)); err != nil {
+	if err := s.shared.fsys.SyncDir(p.dir); err != nil {
 		return nil, err
 	}
 	s.shared.logger.Warn("partition.metadata is written anew from the cluster's metadata", "topic", p.topic, "partition", p.index, "id", id)

@@ -51,17 +51,19 @@ func writeMetadata(fsys vfs.FS, dir string, topicID protocol.UUID) error {
 	if err != nil {
 		return err
 	}
-	_, err = f.WriteAt([]byte("version: 0\ntopic_id: "+topicID.String()), 0)
+	_, err = f.WriteAt(formatMetadata(topicID), 0)
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err
 	}
 	return fsys.Rename(name+tmpSuffix, name)
 }
 
-func syncFile(fsys vfs.FS, name string) error {
-	f, err := fsys.OpenFile(name, os.O_RDWR, 0)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
+// syncMetadata writes partition.metadata anew, to be durable once dir is synced. Syncing the file
+// of writeMetadata would not do: it has been closed, so a writeback error may have been lost.
+func syncMetadata(fsys vfs.FS, dir string, topicID protocol.UUID) error {
+	return vfs.ReplaceFile(fsys, filepath.Join(dir, partitionMetadataFile), formatMetadata(topicID))
+}
+
+func formatMetadata(topicID protocol.UUID) []byte {
+	return []byte("version: 0\ntopic_id: " + topicID.String())
 }

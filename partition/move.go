@@ -42,6 +42,7 @@ type move struct {
 	dir    string            // of the copy
 	files  map[string]copied // by name
 	active string            // the name of the last segment, of the last pass
+	clean  bool              // the replica has been closed in order
 
 	bytes, end atomic.Int64 // what has been copied, and the log's end when the last pass began
 }
@@ -152,9 +153,11 @@ func (m *move) swap(from *Set, now time.Time) (*Partition, error) {
 	if err == nil && !clean {
 		err = errors.New("it could not be closed in order")
 	}
-	if err == nil {
-		_, err = m.pass(context.Background(), false)
+	if err != nil {
+		return m.afterFailedClose(from, err, highWatermark, now), err
 	}
+	m.clean = true
+	_, err = m.pass(context.Background(), false)
 	var moved *Partition
 	if err == nil {
 		moved, err = m.settle(highWatermark, now)
@@ -164,7 +167,7 @@ func (m *move) swap(from *Set, now time.Time) (*Partition, error) {
 	}
 	old := filepath.Join(from.dir, suffixedName(p.topic, p.index, deleteSuffix))
 	if err = from.shared.fsys.Rename(p.dir, old); err == nil {
-		err = from.shared.fsys.SyncDir(from.dir)
+		err = from.shared.parent.sync(from.shared.parent.changed())
 	}
 	if err != nil {
 		return moved, moved.fail(fmt.Errorf("its old directory %s is in the way: %w", p.dir, err))
@@ -183,8 +186,14 @@ func (m *move) settle(highWatermark int64, now time.Time) (*Partition, error) {
 	if err := m.to.forgetPredecessor(m.p.key()); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(fsys.SyncDir(m.dir), fsys.Rename(m.dir, name), fsys.SyncDir(m.to.dir)); err != nil {
+	if err := fsys.SyncDir(m.dir); err != nil {
 		return nil, err
+	}
+	if err := fsys.Rename(m.dir, name); err != nil {
+		return nil, err
+	}
+	if err := m.to.shared.parent.sync(m.to.shared.parent.changed()); err != nil {
+		return nil, errors.Join(err, fsys.Rename(name, m.dir))
 	}
 	moved := m.open(m.to, highWatermark, now)
 	if err := moved.Err(); err != nil {
@@ -206,14 +215,35 @@ func (m *move) reopen(from *Set, dir string, highWatermark int64, now time.Time)
 	return p
 }
 
-// open opens the partition's directory in a set, which has just been closed in order, or is a copy of one that has.
-func (m *move) open(s *Set, highWatermark int64, now time.Time) *Partition {
+// afterFailedClose puts back a replica whose files cannot be trusted as those of a clean stop. It
+// is recovered if it only lacked space, and offline otherwise.
+func (m *move) afterFailedClose(from *Set, cause error, highWatermark int64, now time.Time) *Partition {
+	old := m.p.log
+	defer old.Abandon()
+	if noSpace(cause) && old.Failed() == nil {
+		return m.reopen(from, m.p.dir, highWatermark, now)
+	}
+	p := m.successor(from)
+	p.log = old // for the checkpoints
+	_ = p.fail(cause)
+	from.add(p)
+	return p
+}
+
+// successor returns the partition that takes the replica's place in a set, not opened yet.
+func (m *move) successor(s *Set) *Partition {
 	old := m.p
 	p := s.newPartition(old.topic, old.id, old.index, old.cfg.Load())
 	old.compaction.mu.Lock()
 	p.compaction.mu.known, p.compaction.mu.cleaned = old.compaction.mu.known, old.compaction.mu.cleaned
 	old.compaction.mu.Unlock()
-	r := log.Recovery{Clean: true, RecoveryPoint: old.log.End(), LogStart: old.log.Start(), AllowGaps: true}
+	return p
+}
+
+// open opens the partition's directory in a set, which has just been closed, or is a copy of one that has.
+func (m *move) open(s *Set, highWatermark int64, now time.Time) *Partition {
+	old, p := m.p, m.successor(s)
+	r := log.Recovery{Clean: m.clean, RecoveryPoint: old.log.RecoveryPoint(), LogStart: old.log.Start(), AllowGaps: true}
 	if err := p.open(r, highWatermark, nil, now); err != nil {
 		_ = p.fail(fmt.Errorf("load: %w", err))
 	}

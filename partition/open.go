@@ -59,15 +59,18 @@ func OpenSet(o Options, now time.Time) (*Set, error) {
 }
 
 func newSet(o Options, c *claim, now time.Time) *Set {
+	cached, unsynced := openFiles(vfs.OpenFilesMax(), o.dirs)
 	s := &Set{
 		shared: &shared{
 			fsys: o.FS, logger: o.Logger, nodeID: c.NodeID, opened: now, failed: o.failed,
-			files: log.NewFiles(o.FS, openFiles()), schedule: schedule{planned: make(chan struct{}, 1)},
+			files: log.NewFiles(o.FS, cached), schedule: schedule{planned: make(chan struct{}, 1)},
 			making: crew{limit: runtime.GOMAXPROCS(0)}, syncs: crew{limit: syncsAtOnce}, parent: dirSync{fsys: o.FS, dir: o.Dir},
 			advancer: newAdvancer(),
 		},
 		dir: o.Dir, claim: c, registerer: o.Registerer, brokerEpoch: o.BrokerEpoch, previous: -1,
+		idle: crew{limit: 1},
 	}
+	s.shared.files.KeepUnsynced(unsynced)
 	if o.Logger == nil {
 		s.shared.logger = slog.New(slog.DiscardHandler)
 	}
@@ -308,8 +311,7 @@ func (p *Partition) open(r log.Recovery, highWatermark int64, task *loadTask, no
 	defer p.mu.Unlock()
 	rec := newRecovery(p, r.RecoveryPoint)
 	r.Replay, rec.task = rec, task
-	o := log.Options{Files: p.shared.files, Settings: segmentSettings(p.cfg.Load())}
-	l, report, err := log.Open(p.shared.fsys, p.dir, o, r, now)
+	l, report, err := log.Open(p.shared.fsys, p.dir, p.logOptions(), r, now)
 	if err != nil {
 		return err
 	}
@@ -370,12 +372,12 @@ func (p *Partition) adopt(r log.Report, rec *recovery) error {
 				p.mu.within = []int64{offset}
 			}
 		default:
-			errs = append(errs, remove(p.shared.fsys, p.path(offset, extSnapshot)))
+			errs = append(errs, p.removeAside(offset, extSnapshot))
 		}
 	}
 	for _, offset := range offsetsOf(r.Others, extWindow) {
 		if !slices.Contains(p.mu.snapshots, offset) {
-			errs = append(errs, remove(p.shared.fsys, p.path(offset, extWindow)))
+			errs = append(errs, p.removeAside(offset, extWindow))
 		}
 	}
 	var txns []int64
@@ -386,7 +388,7 @@ func (p *Partition) adopt(r log.Report, rec *recovery) error {
 			errs = append(errs, remove(p.shared.fsys, p.path(base, extTxnIndex)))
 		}
 	}
-	p.txns = openTxnIndex(p.shared.fsys, p.dir, txns)
+	p.txns = openTxnIndex(p.shared.fsys, p.log, txns)
 	p.mu.made, p.mu.durable, p.mu.change = true, p.log.End() > 0, p.shared.parent.changed()
 	p.mu.unstableFloor = p.log.Start()
 	return errors.Join(append(errs, p.adoptEpochs())...)

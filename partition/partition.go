@@ -69,7 +69,6 @@ type Partition struct {
 		sync.Mutex
 		table     *idempotence.Table // nil until it is first needed
 		snapshots []int64            // offsets of the snapshot files, ascending
-		unsynced  []string           // files that have to be synced before the recovery point moves over them
 		// unstableFloor is where a transaction counts as beginning that began below the log start: the base of the batch that holds the
 		// log start (Kafka's way).
 		unstableFloor int64
@@ -269,6 +268,13 @@ func (p *Partition) setConfig(cfg *config.Topic) {
 	}
 	p.publishLocked()
 	p.catchUpLocked()
+}
+
+func (p *Partition) logOptions() log.Options {
+	return log.Options{
+		Files: p.shared.files, Settings: segmentSettings(p.cfg.Load()),
+		OnFailure: func(err error) { _ = p.fail(err) },
+	}
 }
 
 // segmentSettings are a topic's settings that concern its segments.

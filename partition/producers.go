@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -182,10 +181,10 @@ func (p *Partition) snapshotLocked(offset int64) {
 	snapshot := p.mu.table.AppendSnapshot(nil)
 	err := error(nil)
 	if producers, _ := p.mu.table.Len(); producers > 0 {
-		err = p.writeAside(p.path(offset, extWindow), p.mu.table.AppendWindows(nil, snapshot))
+		err = p.writeAside(offset, extWindow, p.mu.table.AppendWindows(nil, snapshot))
 	}
 	if err == nil {
-		err = p.writeAside(p.path(offset, extSnapshot), snapshot)
+		err = p.writeAside(offset, extSnapshot, snapshot)
 	}
 	if err != nil {
 		p.shared.logger.Warn("producer snapshot is not written", "topic", p.topic, "partition", p.index, "offset", offset, "err", err)
@@ -214,23 +213,28 @@ func (p *Partition) snapshotAtEndLocked() {
 }
 
 // writeAside writes a file that is synced before the recovery point passes over it, and that a checksum guards until then.
-func (p *Partition) writeAside(name string, data []byte) error {
-	f, err := p.shared.fsys.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
+func (p *Partition) writeAside(offset int64, ext string, data []byte) error {
+	err := p.log.WriteSidecar(offset, ext, func(f vfs.File) error {
+		if _, err := f.WriteAt(data, 0); err != nil {
+			return err
+		}
+		return f.Truncate(int64(len(data)))
+	})
 	if err != nil {
-		return err
+		return errors.Join(err, p.removeAside(offset, ext))
 	}
-	_, err = f.WriteAt(data, 0)
-	if err = errors.Join(err, f.Close()); err != nil {
-		return errors.Join(err, remove(p.shared.fsys, name))
-	}
-	p.mu.unsynced = append(p.mu.unsynced, name)
 	return nil
+}
+
+func (p *Partition) removeAside(offset int64, ext string) error {
+	p.log.ForgetSidecar(offset, ext)
+	return remove(p.shared.fsys, p.path(offset, ext))
 }
 
 // dropSnapshot removes a snapshot.
 func (p *Partition) dropSnapshot(offset int64) error {
 	p.mu.snapshots = slices.DeleteFunc(p.mu.snapshots, func(o int64) bool { return o == offset })
-	return errors.Join(remove(p.shared.fsys, p.path(offset, extSnapshot)), remove(p.shared.fsys, p.path(offset, extWindow)))
+	return errors.Join(p.removeAside(offset, extSnapshot), p.removeAside(offset, extWindow))
 }
 
 // mendTxnIndex builds the index of aborted transactions of a segment anew if the file can't be right.

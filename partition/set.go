@@ -23,11 +23,20 @@ import (
 	"oncelog/protocol"
 )
 
-// maxOpenFiles is how many segment files a set keeps open at most. Slices that are being sent come on top.
-const maxOpenFiles = 1024
+const (
+	// maxOpenFiles is the size of a set's cache of open files. Slices that are being sent come on top.
+	maxOpenFiles = 1024
+	// maxUnsyncedFiles is how many more a set keeps open because they have unsynced writes.
+	maxUnsyncedFiles = 1 << 16
+)
 
-// openFiles is that within what the process may have: half of it is for connections and what else there is.
-func openFiles() int { return max(16, min(maxOpenFiles, vfs.OpenFilesMax()/2)) }
+// openFiles fits both numbers into the process's limit on descriptors. The log directories share
+// one half of it; the other is for connections and everything else.
+func openFiles(limit, dirs int) (cached, unsynced int) {
+	share := max(16, limit/2/max(1, dirs))
+	cached = min(maxOpenFiles, share/2)
+	return cached, min(maxUnsyncedFiles, share-cached)
+}
 
 // Options are what a set needs of its node.
 type Options struct {
@@ -51,6 +60,7 @@ type Options struct {
 	// has been listed.
 	Progress func(done, total int64)
 
+	dirs    int      // log directories of the node; 0 for a set on its own
 	loading *loading // shared by the directories of a node; nil for a set on its own
 	failed  func()   // told when a partition fails for its storage; nil if nobody wants to know
 }
@@ -85,6 +95,7 @@ type Set struct {
 	points, marks, cleaned checkpointing
 	cleanedWritten         bool // guarded by cleaned
 
+	idle    crew // closes idle files
 	stop    context.CancelFunc
 	stopped sync.WaitGroup
 }
@@ -257,9 +268,11 @@ func (s *Set) removeLater(dir string, delayMs int64) {
 func (s *Set) Close() error {
 	s.halt()
 	var unclean atomic.Bool
+	var failed atomic.Pointer[error]
 	each(s.All(), max(s.workers(), syncsAtOnce), func(p *Partition) {
 		clean, err := p.close()
 		if err != nil {
+			failed.CompareAndSwap(nil, &err)
 			s.shared.logger.Error("partition is not closed in order", "topic", p.topic, "partition", p.index, "err", err)
 		}
 		if !clean {
@@ -270,7 +283,10 @@ func (s *Set) Close() error {
 	if err == nil && !unclean.Load() {
 		err = errors.Join(s.saveSegments(), s.markClean())
 	}
-	s.shared.files.Close()
+	s.closeFiles()
+	if first := failed.Load(); first != nil {
+		err = errors.Join(*first, err)
+	}
 	return errors.Join(err, s.claim.release())
 }
 
@@ -285,8 +301,13 @@ func (s *Set) Abandon() {
 		}
 		p.mu.Unlock()
 	}
-	s.shared.files.Close()
+	s.closeFiles()
 	_ = s.claim.release()
+}
+
+func (s *Set) closeFiles() {
+	s.shared.files.Close()
+	s.idle.close() // it has nothing left to sync
 }
 
 // errClosed is the answer of a partition whose set was closed.
@@ -320,12 +341,9 @@ func (p *Partition) close() (clean bool, err error) {
 		}
 		p.snapshotAtEndLocked()
 	}
-	end, files := p.log.End(), p.takeUnsyncedLocked()
+	end := p.log.End()
 	p.mu.Unlock()
 	if err = p.saveEpochs(end); err == nil {
-		err = p.syncFiles(files)
-	}
-	if err == nil {
 		err = p.log.Close() // it syncs the log
 	} else {
 		p.log.Abandon() // the recovery point stays below what is not on disk

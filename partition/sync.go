@@ -117,12 +117,10 @@ func (p *Partition) sync(advance bool) (err error) {
 	}
 	full := noSpace(err)
 	switch {
+	case err == nil && advance:
+		err = p.log.Advance(end, written)
 	case err == nil:
-		if err = p.syncFiles(p.takeUnsynced()); err == nil && advance {
-			err = p.log.Advance(end, written)
-		} else if err == nil {
-			err = p.log.Sync(end)
-		}
+		err = p.log.Sync(end)
 	case full:
 		err = errors.Join(err, p.log.Flush(end))
 		full = p.log.Failed() == nil
@@ -155,32 +153,5 @@ func (p *Partition) saveEpochs(end int64) error {
 	}
 	p.log.DirChanged()
 	p.savedEpochs = e
-	return nil
-}
-
-func (p *Partition) takeUnsynced() []string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.takeUnsyncedLocked()
-}
-
-// takeUnsyncedLocked gives the files that have to be synced before the recovery point moves to the log's end.
-func (p *Partition) takeUnsyncedLocked() []string {
-	files := append(p.mu.unsynced, p.txns.takeUnsynced()...)
-	p.mu.unsynced = nil
-	return files
-}
-
-// syncFiles syncs files; the sync of the log that follows syncs the directory. Files that are gone need not be synced.
-func (p *Partition) syncFiles(names []string) error {
-	if len(names) == 0 {
-		return nil
-	}
-	for _, name := range names {
-		if err := syncFile(p.shared.fsys, name); err != nil && !isNotExist(err) {
-			return err
-		}
-	}
-	p.log.DirChanged()
 	return nil
 }

@@ -358,7 +358,12 @@ func TestIdlePartitionBecomesDurable(t *testing.T) {
 
 // TestOpenFilesAreWithinTheLimit of the process, whatever it is.
 func TestOpenFilesAreWithinTheLimit(t *testing.T) {
-	if n, limit := openFiles(), vfs.OpenFilesMax(); n > maxOpenFiles || n > max(16, limit/2) || n < 16 {
-		t.Errorf("%d open files, the process may have %d", n, limit)
+	for _, limit := range []int{256, 1024, 20_000, 1 << 30} {
+		for dirs := 1; dirs <= 8; dirs++ {
+			cached, unsynced := openFiles(limit, dirs)
+			if cached < 8 || cached > maxOpenFiles || unsynced < cached || dirs*(cached+unsynced) > limit/2 {
+				t.Errorf("%d + %d files in each of %d directories, the process may have %d", cached, unsynced, dirs, limit)
+			}
+		}
 	}
 }

@@ -24,12 +24,11 @@ const maxTxnIndexBytes = math.MaxInt32
 // One goroutine at a time changes it (the partition's lock); readers may come at any time.
 type txnIndex struct {
 	fsys vfs.FS
-	dir  string
+	log  *log.Log
 
 	mu struct {
 		sync.Mutex
 		segments []txnSegment // ascending by base
-		unsynced []string     // files that were written to and not synced
 		// expected is how many entries the segments' files have where they are as a clean stop left them; nil: not known. It is
 		// used once, by check.
 		expected map[int64]int
@@ -46,8 +45,8 @@ type txnSegment struct {
 }
 
 // openTxnIndex takes over the files of the given segments.
-func openTxnIndex(fsys vfs.FS, dir string, bases []int64) *txnIndex {
-	x := &txnIndex{fsys: fsys, dir: dir}
+func openTxnIndex(fsys vfs.FS, l *log.Log, bases []int64) *txnIndex {
+	x := &txnIndex{fsys: fsys, log: l}
 	slices.Sort(bases)
 	for _, base := range bases {
 		x.mu.segments = append(x.mu.segments, txnSegment{base: base})
@@ -66,7 +65,7 @@ func (x *txnIndex) expect(entries map[int64]int) {
 }
 
 func (x *txnIndex) path(base int64) string {
-	return filepath.Join(x.dir, log.FileName(base, extTxnIndex))
+	return filepath.Join(x.log.Dir(), log.FileName(base, extTxnIndex))
 }
 
 // add takes in the transaction whose abort marker was appended to the segment at base. An error of the write leaves the entry in
@@ -185,9 +184,6 @@ func (x *txnIndex) flush() error {
 		if i, ok := x.findLocked(s.base); ok {
 			x.mu.segments[i].written = len(s.entries)
 		}
-		if name := x.path(s.base); !slices.Contains(x.mu.unsynced, name) {
-			x.mu.unsynced = append(x.mu.unsynced, name)
-		}
 		x.mu.Unlock()
 	}
 	return nil
@@ -198,12 +194,10 @@ func (x *txnIndex) write(s txnSegment) error {
 	for _, a := range s.entries[s.written:] {
 		data = a.Append(data)
 	}
-	f, err := x.fsys.OpenFile(x.path(s.base), os.O_WRONLY|os.O_CREATE, 0o644)
-	if err != nil {
+	return x.log.WriteSidecar(s.base, extTxnIndex, func(f vfs.File) error {
+		_, err := f.WriteAt(data, int64(s.written)*controlmarkers.EntrySize)
 		return err
-	}
-	_, err = f.WriteAt(data, int64(s.written)*controlmarkers.EntrySize)
-	return errors.Join(err, f.Close())
+	})
 }
 
 func (x *txnIndex) findLocked(base int64) (int, bool) {
@@ -222,6 +216,7 @@ func (x *txnIndex) replace(base int64, entries controlmarkers.Index) error {
 	}
 	x.mu.Unlock()
 	if found {
+		x.log.ForgetSidecar(base, extTxnIndex)
 		if err := remove(x.fsys, x.path(base)); err != nil {
 			return err
 		}
@@ -239,6 +234,7 @@ func (x *txnIndex) remake(base int64, entries controlmarkers.Index) error {
 	for _, a := range entries {
 		data = a.Append(data)
 	}
+	x.log.ForgetSidecar(base, extTxnIndex)
 	if err := vfs.WriteFileAtomic(x.fsys, x.path(base), data); err != nil {
 		return err
 	}
@@ -274,19 +270,13 @@ func (x *txnIndex) resume(base, below int64, entries controlmarkers.Index) error
 	}
 	// The part that stays is durable, and is not touched.
 	if n < len(had) {
-		f, err := x.fsys.OpenFile(x.path(base), os.O_WRONLY, 0)
-		if err != nil {
-			return err
-		}
-		if err := errors.Join(f.Truncate(int64(n)*controlmarkers.EntrySize), f.Close()); err != nil {
+		cut := func(f vfs.File) error { return f.Truncate(int64(n) * controlmarkers.EntrySize) }
+		if err := x.log.WriteSidecar(base, extTxnIndex, cut); err != nil {
 			return err
 		}
 	}
 	x.mu.Lock()
 	x.mu.segments[i] = txnSegment{base: base, entries: append(had[:n:n], entries...), loaded: true, written: n}
-	if name := x.path(base); n < len(had) && !slices.Contains(x.mu.unsynced, name) {
-		x.mu.unsynced = append(x.mu.unsynced, name)
-	}
 	x.mu.Unlock()
 	return x.flush()
 }
@@ -377,15 +367,6 @@ func (x *txnIndex) collectFile(dst []controlmarkers.Aborted, base, from, to int6
 		}
 	}
 	return dst, false, nil
-}
-
-// takeUnsynced gives the files that have to be synced; who takes them does it.
-func (x *txnIndex) takeUnsynced() []string {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	names := x.mu.unsynced
-	x.mu.unsynced = nil
-	return names
 }
 
 // remove is Remove for a file that may be gone already.

@@ -1,0 +1,91 @@
+package log
+
+import (
+	"os"
+	"slices"
+	"sync"
+
+	"oncelog/internal/vfs"
+)
+
+// sidecars are the owner's files in the log's directory that were written since the last sync.
+type sidecars struct {
+	mu    sync.Mutex
+	files []*file
+}
+
+func (s *sidecars) findLocked(offset int64, ext string) int {
+	return slices.IndexFunc(s.files, func(x *file) bool { return x.segment.base == offset && x.ext == ext })
+}
+
+func (s *sidecars) take() []*file {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	files := s.files
+	s.files = nil
+	return files
+}
+
+// WriteSidecar opens or creates a file of the owner's, such as a snapshot, and passes it to write,
+// which must not close or retain it. The file is synced before the recovery point next moves, and
+// a writeback error fails the log. The caller must hold the owner's lock.
+func (l *Log) WriteSidecar(offset int64, ext string, write func(vfs.File) error) error {
+	if err := l.writable(); err != nil {
+		return err
+	}
+	s := &l.sidecars
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	i := s.findLocked(offset, ext)
+	if i < 0 {
+		i = len(s.files)
+		s.files = append(s.files, &file{segment: &segment{log: l, base: offset}, ext: ext})
+	}
+	h, err := s.files[i].acquire(os.O_CREATE)
+	if err != nil {
+		return err
+	}
+	defer h.leave()
+	return write(h)
+}
+
+// ForgetSidecar closes a file of WriteSidecar without syncing it. The owner calls it when it removes
+// or replaces the file, so that later writes do not go to the old one.
+func (l *Log) ForgetSidecar(offset int64, ext string) {
+	s := &l.sidecars
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if i := s.findLocked(offset, ext); i >= 0 {
+		s.files[i].drop()
+		s.files = slices.Delete(s.files, i, i+1)
+	}
+}
+
+// syncSidecars syncs and closes the sidecars. The caller must hold syncing, and syncs the directory.
+func (l *Log) syncSidecars() error {
+	err := l.writable()
+	for _, x := range l.sidecars.take() {
+		l.dirDirty.Store(true)
+		if err == nil {
+			if err = x.syncIfOpen(); err != nil {
+				err = l.fail("fsync of "+x.path(), err)
+			}
+		}
+		x.drop()
+	}
+	return err
+}
+
+// syncIfOpen syncs the file unless the cache has synced and closed it already.
+func (x *file) syncIfOpen() error {
+	c := x.segment.log.files
+	c.mu.Lock() // enter may fail spuriously during tryClose
+	h := x.current.Load()
+	open := h != nil && h.enter()
+	c.mu.Unlock()
+	if !open {
+		return x.failure()
+	}
+	defer h.leave()
+	return h.Sync()
+}

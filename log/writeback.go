@@ -1,0 +1,130 @@
+package log
+
+// The kernel reliably reports a failed writeback only to descriptors that were open when it
+// happened, and to each only once. So a file with unsynced writes stays open until it has been
+// synced, and the first error of a sync is remembered beyond the life of the descriptor.
+
+const (
+	// flushersMax is the number of files that a cache syncs at once to free descriptors.
+	flushersMax = 32
+	// headroomMax is how many free places for unsynced files the flushers aim for at most.
+	headroomMax = 256
+)
+
+func (h *handle) WriteAt(p []byte, off int64) (int, error) {
+	n, err := h.File.WriteAt(p, off)
+	h.dirty.Store(true) // after the write, which a concurrent Sync may have missed
+	return n, err
+}
+
+func (h *handle) Truncate(size int64) error {
+	err := h.File.Truncate(size)
+	h.dirty.Store(true)
+	return err
+}
+
+func (h *handle) Sync() error {
+	return h.writeBack(func() error {
+		h.dirty.Store(false)
+		return h.File.Sync()
+	})
+}
+
+func (h *handle) WriteOut(from, to int64) error {
+	return h.writeBack(func() error { return h.File.WriteOut(from, to) })
+}
+
+// writeBack runs a call that consumes the descriptor's writeback error, unless the file has failed
+// already. Calls are serialized: of two concurrent ones only one would see the error.
+func (h *handle) writeBack(call func() error) error {
+	h.syncing.Lock()
+	defer h.syncing.Unlock()
+	if err := h.home.failure(); err != nil {
+		return err
+	}
+	err := call()
+	if err != nil {
+		h.home.failed.Store(new(err))
+	}
+	return err
+}
+
+// mustSync reports whether closing the handle could lose a writeback error.
+func (h *handle) mustSync() bool { return h.dirty.Load() && h.home.failure() == nil }
+
+// failure returns the first error of a sync of the file, or nil.
+func (x *file) failure() error {
+	if err := x.failed.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// KeepUnsynced lets up to n files with unsynced writes stay open in addition to the cache's size.
+// Near that limit files are synced and closed in the background. Beyond it, a caller that opens a
+// file first syncs another. The default is 0.
+func (c *Files) KeepUnsynced(n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mu.keptMax = n
+}
+
+// makeRoom follows the addition of a kept file and enforces the limit on them.
+func (c *Files) makeRoom() {
+	c.mu.Lock()
+	limit := c.mu.keptMax
+	target := limit - min(limit/4, headroomMax)
+	if target < limit && c.mu.flushers < min(len(c.mu.kept)-target, flushersMax) {
+		c.mu.flushers++
+		c.flushing.Go(func() {
+			for c.closeKept(target) {
+			}
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			c.mu.flushers--
+		})
+	}
+	c.mu.Unlock()
+	c.closeKept(limit)
+}
+
+// closeKept closes one kept file if there are more than limit, and reports whether it did.
+func (c *Files) closeKept(limit int) bool {
+	for h := c.enterKept(limit); h != nil; h = c.enterKept(limit) {
+		if c.syncAndClose(h) {
+			return true
+		}
+	}
+	return false
+}
+
+// enterKept enters an unused kept file if there are more than limit. The choice is random:
+// producers cycle through partitions, so the oldest file is the one that is needed next.
+func (c *Files) enterKept(limit int) *handle {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.mu.kept) > limit {
+		for h := range c.mu.kept {
+			if h.users.CompareAndSwap(1, 2) {
+				return h
+			}
+		}
+	}
+	return nil
+}
+
+// syncAndClose syncs a file if necessary, ends the caller's use of it, and closes it unless it is
+// in use or dirty again. It reports whether it closed the file.
+func (c *Files) syncAndClose(h *handle) bool {
+	if h.mustSync() {
+		// The output of a rewrite is not part of the log yet; its own sync returns the error.
+		x, l := h.home, h.home.segment.log
+		if err := h.Sync(); err != nil && x.stage.Load() == stageFinal && !x.segment.removed.Load() {
+			if err = l.fail("fsync of "+x.path(), err); l.onFailure != nil {
+				l.onFailure(err)
+			}
+		}
+	}
+	h.leave()
+	return c.tryClose(h)
+}

@@ -1,0 +1,102 @@
+package log
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+
+	"oncelog/internal/vfs"
+)
+
+func newLogs(t *testing.T, fsys vfs.FS, files *Files, n int) (logs []*Log) {
+	t.Helper()
+	for i := range n {
+		dir := fmt.Sprintf("/p/%d", i)
+		if err := fsys.MkdirAll(dir, 0o755); err != nil {
+			t.Fatal(err)
+		}
+		logs = append(logs, New(fsys, dir, Options{Files: files}, 0, clock))
+	}
+	return logs
+}
+
+// TestAppendsWaitOnlyAtTheDescriptorLimit blocks every fsync while more and more logs are written.
+func TestAppendsWaitOnlyAtTheDescriptorLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const cached, kept = 8, 100
+		disk := make(chan struct{})
+		fsys := vfs.Inject(newMem(t), func(op vfs.Op) error {
+			if op.Kind == vfs.OpSync {
+				<-disk
+			}
+			return nil
+		})
+		files := NewFiles(fsys, cached)
+		files.KeepUnsynced(kept)
+		defer files.Close()
+		logs, batch := newLogs(t, fsys, files, 1000), makeBatch(t, 0, 1, 1000, 100)
+		var appended atomic.Int32
+		go func() {
+			for _, l := range logs {
+				if _, err := l.Append(batch, clock); err != nil || files.Open() > cached+kept {
+					t.Errorf("%d files open, error %v", files.Open(), err)
+				}
+				appended.Add(1)
+			}
+		}()
+		synctest.Wait()
+		if n := appended.Load(); n != cached+kept {
+			t.Errorf("%d appends without an fsync, want %d", n, cached+kept)
+		}
+		close(disk)
+		synctest.Wait()
+		files.CloseIdle()
+		files.CloseIdle()
+		if n := appended.Load(); int(n) != len(logs) || files.Open() != 0 {
+			t.Errorf("%d appends, %d idle files open", n, files.Open())
+		}
+	})
+}
+
+// TestSyncReportsLossWhileFilesAreClosed races appends and syncs with eviction and idle closing.
+func TestSyncReportsLossWhileFilesAreClosed(t *testing.T) {
+	m := newMem(t)
+	files := NewFiles(m, 2)
+	files.KeepUnsynced(4)
+	defer files.Close()
+	var writers sync.WaitGroup
+	for _, l := range newLogs(t, m, files, 64) {
+		writers.Go(func() {
+			for offset := range int64(20) {
+				if _, err := l.Append(makeBatch(t, offset, 1, 1000, 100), clock); err != nil {
+					t.Error(err)
+				}
+				files.CloseIdle()
+			}
+			lost := m.FailWriteback(l.path(0, ExtLog))
+			files.CloseIdle()
+			if err := l.Sync(l.End()); errors.Is(err, syscall.EIO) != lost {
+				t.Errorf("lost: %v, Sync: %v", lost, err)
+			}
+		})
+	}
+	writers.Wait()
+}
+
+func TestTruncateReportsLostIndexEntries(t *testing.T) {
+	m := newMem(t)
+	l := newLogs(t, m, nil, 1)[0]
+	for offset := range int64(5) {
+		mustAppend(t, l, makeBatch(t, offset, 1, 1000, 100))
+	}
+	if _, err := l.WriteIndexes(); err != nil || !m.FailWriteback(l.path(0, ExtIndex)) {
+		t.Fatal("nothing was lost", err)
+	}
+	if _, err := l.TruncateTo(3, clock); !errors.Is(err, syscall.EIO) {
+		t.Error(err)
+	}
+}

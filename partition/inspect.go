@@ -46,7 +46,7 @@ func (p *Partition) inspect(b protocol.Batch, cfg *config.Topic, now int64, scra
 	if err := in.checkHeader(); err != nil {
 		return b, err
 	}
-	if err := b.Walk(recordLimit(cfg), in.record); err != nil {
+	if err := b.WalkProduced(recordLimit(cfg), in.record); err != nil {
 		return b, batchError(err)
 	}
 	if in.refused > 0 {

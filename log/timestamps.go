@@ -20,6 +20,19 @@ func (l *Log) LargestTimestamp(base int64) (int64, error) {
 	return segs[i].largestTimestamp()
 }
 
+// LargestKnownTimestamp returns the greatest timestamp, or -1, and the base of its segment. It does
+// no I/O, so it covers only the segments that were written, recovered or asked for their largest
+// timestamp since the log was opened.
+func (l *Log) LargestKnownTimestamp() (timestamp, base int64) {
+	timestamp = noTime
+	for _, s := range *l.segments.Load() {
+		if t := s.maxTime.Load(); t > timestamp {
+			timestamp, base = t, s.base
+		}
+	}
+	return timestamp, base
+}
+
 // FirstTimestamp is the greatest timestamp of the first batch in the segment at base, in ms; -1 if it has none, or no batch. Compaction
 // after a time goes by it. ErrOutOfRange when there is no such segment.
 func (l *Log) FirstTimestamp(base int64) (int64, error) {

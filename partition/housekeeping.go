@@ -77,6 +77,7 @@ func (p *Partition) retain(now time.Time) (err error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	defer p.warnOfFutureLocked(now)
 	segments := p.log.Segments()
 	n, err := p.expired(segments, now)
 	if err != nil || n == 0 {

@@ -20,6 +20,7 @@ var (
 	stableLagDesc = desc("last_stable_offset_lag", "Offsets between the last stable offset and the high watermark.")
 	openDesc      = desc("open_transactions", "Transactions without a marker yet.")
 	oldestDesc    = desc("oldest_open_transaction_seconds", "Age of the oldest open transaction, 0 without one.")
+	futureDesc    = desc("future_timestamp_seconds", "How far the greatest record timestamp lies in the future, which delays retention; else 0.")
 	offlineDesc   = desc("offline", "1 if the partition is offline because of an error of its storage.")
 )
 
@@ -31,7 +32,7 @@ func desc(name, help string) *prometheus.Desc {
 type collector struct{ s *Set }
 
 func (c collector) Describe(to chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{sizeDesc, startDesc, endDesc, watermarkDesc, stableDesc, stableLagDesc, openDesc, oldestDesc, offlineDesc} {
+	for _, d := range []*prometheus.Desc{sizeDesc, startDesc, endDesc, watermarkDesc, stableDesc, stableLagDesc, openDesc, oldestDesc, futureDesc, offlineDesc} {
 		to <- d
 	}
 	for _, d := range cleanerDescs {
@@ -56,6 +57,8 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 		open, oldest := p.OpenTransactions(now)
 		gauge(openDesc, float64(open))
 		gauge(oldestDesc, oldest.Seconds())
+		ahead, _ := p.futureMillis(now)
+		gauge(futureDesc, float64(ahead)/1000)
 	}
 }
 

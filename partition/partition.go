@@ -77,6 +77,7 @@ type Partition struct {
 		durable       bool  // so are the directory and partition.metadata
 		counted       int64 // log end as of the last append that flush.messages counted to
 		noSpace       bool  // the last write found the disk full, and that was logged
+		futureLogged  bool  // a timestamp in the future has been warned of
 		flushing      bool  // a flush by flush.ms is scheduled
 		touched       bool  // since the last housekeeping
 		// behind is how many bytes have been appended since the recovery point was last advanced, and would be read again.

@@ -1,0 +1,31 @@
+package partition
+
+import "time"
+
+// clockSkewMillis is how far a timestamp may be ahead of the broker's clock without a warning.
+const clockSkewMillis = 60_000
+
+// futureMillis returns how far the greatest known timestamp is ahead of now, or 0, and its segment.
+func (p *Partition) futureMillis(now time.Time) (ahead, segment int64) {
+	if p.log == nil {
+		return 0, 0
+	}
+	timestamp, segment := p.log.LargestKnownTimestamp()
+	return max(0, timestamp-now.UnixMilli()), segment
+}
+
+// warnOfFutureLocked warns of a timestamp that holds up retention by time. Kafka does so at every
+// retention check; here the warning is repeated only after the partition has been free of them.
+func (p *Partition) warnOfFutureLocked(now time.Time) {
+	cfg := p.cfg.Load()
+	switch ahead, segment := p.futureMillis(now); {
+	case ahead == 0 || !cfg.CleanupDelete || cfg.RetentionMs < 0:
+		p.mu.futureLogged = false
+	case ahead > clockSkewMillis && !p.mu.futureLogged:
+		p.mu.futureLogged = true
+		p.shared.logger.Warn("segment contains future timestamp(s), making it ineligible to be deleted: "+
+			"check the producers' clocks; retention.bytes or DeleteRecords can remove it",
+			"topic", p.topic, "partition", p.index, "segment", segment,
+			"timestamp", time.UnixMilli(now.UnixMilli()+ahead).UTC().Format(time.RFC3339))
+	}
+}

@@ -31,6 +31,9 @@ type InitProducerID struct {
 func (m *Machine) InitProducerID(now time.Time, to coordinator.Token, r InitProducerID) coordinator.Output {
 	t := m.txns[r.TransactionalID]
 	if t == nil {
+		if len(r.TransactionalID) > maxIDLen {
+			return to.Fail(kerr.InvalidRequest)
+		}
 		id, err := m.o.NextProducerID()
 		if err != nil {
 			return to.Fail(err)

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -11,6 +12,9 @@ import (
 
 // lastEpochTag is our own tagged field of the value: lastProducerEpoch. Kafka's are 0 to 3.
 const lastEpochTag = 100
+
+// maxIDLen is the most bytes of a transactional id that a key can hold.
+const maxIDLen = math.MaxInt16
 
 // errRecord is a record of __transaction_state that can't be understood.
 var errRecord = errors.New("invalid transaction record")
@@ -21,12 +25,13 @@ func encodeKey(id string) []byte {
 	return k.AppendTo(make([]byte, 0, 4+len(id)))
 }
 
-// decodeKey reads a key. It reports false for a key of another version, which is to be skipped.
+// decodeKey reads a key. It reports false for a key to be skipped: one of another version, or one
+// whose id has overflowed its length field, which existing logs may hold.
 func decodeKey(b []byte) (id string, ok bool, err error) {
 	if len(b) < 2 {
 		return "", false, fmt.Errorf("key of %d bytes: %w", len(b), errRecord)
 	}
-	if binary.BigEndian.Uint16(b) != 0 {
+	if binary.BigEndian.Uint16(b) != 0 || len(b) > 4+maxIDLen {
 		return "", false, nil
 	}
 	var k kmsg.TxnMetadataKey

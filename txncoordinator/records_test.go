@@ -207,3 +207,19 @@ func FuzzReplay(f *testing.F) {
 		}
 	})
 }
+
+// An id that does not fit into a key is refused. A log that has such a key loads, and the id that
+// the overflowed length would name is left alone.
+func TestOverlongID(t *testing.T) {
+	for _, n := range []int{1 << 15, 1<<16 + 1} {
+		c, id := newClocked(t), strings.Repeat("a", n)
+		out := c.m.InitProducerID(c.now, nobody, InitProducerID{id, 1000, NoProducer, 0})
+		if !out.Batch.Empty() || out.Replies[0].Err == nil {
+			t.Errorf("an id of %d bytes is accepted", n)
+		}
+		c.log = append(c.log, coordinator.Record{Key: encodeKey(id), Value: c.log[0].Value})
+		if c.restart(); len(c.m.txns) != 1 || c.m.txns["a"].state != Ongoing {
+			t.Errorf("an id of %d bytes changed the state", n)
+		}
+	}
+}

@@ -57,12 +57,19 @@ func (m *Machine) describe(id string, version int16) *kmsg.DescribeGroupsRespons
 // all. The answer is a []kmsg.ListGroupsResponseGroup, ascending.
 func (m *Machine) ListGroups(to coordinator.Token, states, types []string) coordinator.Output {
 	rows := []kmsg.ListGroupsResponseGroup{}
-	if len(types) > 0 && !containsFold(types, "classic") {
+	if len(types) > 0 && !slices.ContainsFunc(types, func(s string) bool { return isName(s, "classic") }) {
 		return to.Reply(rows)
+	}
+	var wanted [stateStable + 1]bool
+	for _, s := range states {
+		s = strings.TrimFunc(s, func(r rune) bool { return r <= ' ' }) // Kafka trims states, not types
+		for st := range wanted {
+			wanted[st] = wanted[st] || isName(s, state(st).String())
+		}
 	}
 	for _, id := range m.groupIDs() {
 		g := m.groups[id]
-		if g.kind != kindClassic || len(states) > 0 && !containsFold(states, g.state.String()) {
+		if g.kind != kindClassic || len(states) > 0 && !wanted[g.state] {
 			continue
 		}
 		row := kmsg.NewListGroupsResponseGroup()
@@ -75,9 +82,8 @@ func (m *Machine) ListGroups(to coordinator.Token, states, types []string) coord
 	return to.Reply(rows)
 }
 
-func containsFold(list []string, want string) bool {
-	return slices.ContainsFunc(list, func(s string) bool { return strings.EqualFold(s, want) })
-}
+// isName reports whether s is an ASCII name in any case. The lengths rule out Unicode folding.
+func isName(s, name string) bool { return len(s) == len(name) && strings.EqualFold(s, name) }
 
 // DeleteGroup deletes a group without members, and all its offsets; the answer is a *kmsg.DeleteGroupsResponseGroup.
 // Offsets of open transactions go too, and don't come back with the commit.

@@ -2,12 +2,12 @@ package server
 
 import (
 	"context"
-	"regexp"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/config"
 	"oncelog/coordinator"
 	"oncelog/txncoordinator"
 )
@@ -20,16 +20,21 @@ import (
 //   - Names of states that don't exist are told back and select nothing: if all are such, the answer is empty.
 //
 // Version notes: v1 adds the filter by duration (KIP-994), which an id that never began a transaction passes. v2 adds the
-// pattern, RE2, that must match the whole id; null and "" match all.
+// pattern, RE2, that must match the whole id; null and "" match all. A pattern beyond the limits
+// of config.CompilePattern is INVALID_REGULAR_EXPRESSION.
 
 func (s *Server) handleListTransactions(r *request) pending {
 	req := r.body.(*kmsg.ListTransactionsRequest)
 	resp := req.ResponseKind().(*kmsg.ListTransactionsResponse)
-	filter, unknown, err := listFilter(req)
-	if err != nil {
-		resp.ErrorCode = kerr.InvalidRegularExpression.Code
-		return answer(resp)
+	var pattern *config.Pattern
+	if expr := req.TransactionalIDPattern; req.Version >= 2 && expr != nil && *expr != "" {
+		var err error
+		if pattern, err = config.CompilePattern(*expr); err != nil {
+			resp.ErrorCode = kerr.InvalidRegularExpression.Code
+			return answer(resp)
+		}
 	}
+	filter, unknown := listFilter(req)
 	shards, more := s.txns.Shards()
 	if more {
 		resp.ErrorCode = kerr.CoordinatorLoadInProgress.Code
@@ -44,16 +49,26 @@ func (s *Server) handleListTransactions(r *request) pending {
 	}
 	return await(func(ctx context.Context) kmsg.Response {
 		for _, p := range waits {
-			if rows, err := p.Await(ctx); err == nil { // a partition that was lost in between is another broker's to tell
-				resp.TransactionStates = append(resp.TransactionStates, rows.([]kmsg.ListTransactionsResponseTransactionState)...)
+			rows, err := p.Await(ctx)
+			if err != nil {
+				continue // the partition moved to another broker, which lists its ids
+			}
+			// The pattern is matched outside the shard, so that a slow one delays no transaction.
+			for _, row := range rows.([]kmsg.ListTransactionsResponseTransactionState) {
+				if pattern != nil && ctx.Err() != nil {
+					return refusal(req, kerr.CoordinatorNotAvailable)
+				}
+				if pattern == nil || pattern.Match(row.TransactionalID) {
+					resp.TransactionStates = append(resp.TransactionStates, row)
+				}
 			}
 		}
 		return resp
 	})
 }
 
-// listFilter reads the filters of a request, and tells which of its states don't exist.
-func listFilter(req *kmsg.ListTransactionsRequest) (f txncoordinator.Filter, unknown []string, err error) {
+// listFilter returns the filters of a request except its pattern, and the states that don't exist.
+func listFilter(req *kmsg.ListTransactionsRequest) (f txncoordinator.Filter, unknown []string) {
 	f.LongerThan = -1
 	if req.Version >= 1 && req.DurationFilterMillis >= 0 {
 		f.LongerThan = time.Duration(min(req.DurationFilterMillis, int64(1<<63-1)/int64(time.Millisecond))) * time.Millisecond
@@ -82,11 +97,5 @@ func listFilter(req *kmsg.ListTransactionsRequest) (f txncoordinator.Filter, unk
 			f.ProducerIDs[id] = true
 		}
 	}
-	if req.Version >= 2 && req.TransactionalIDPattern != nil && *req.TransactionalIDPattern != "" {
-		if _, err := regexp.Compile(*req.TransactionalIDPattern); err != nil {
-			return f, nil, err
-		}
-		f.ID = regexp.MustCompile(`\A(?:` + *req.TransactionalIDPattern + `)\z`).MatchString
-	}
-	return f, unknown, nil
+	return f, unknown
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/protocol"
 )
 
 // Fetch sessions (KIP-227): a fetcher names its partitions once and then only
@@ -108,7 +110,7 @@ func (fs *fetchSessions) begin(f *fetch, req *kmsg.FetchRequest, now time.Time) 
 			fs.remove(id)
 		}
 		f.rows = targetsOf(f.rows[:0], req)
-		if epoch == sessionInitial {
+		if epoch == sessionInitial && cacheable(req) {
 			f.session = fs.create(f.rows, req, now)
 			if f.session != nil {
 				f.SessionID = f.session.id
@@ -128,13 +130,21 @@ func (fs *fetchSessions) begin(f *fetch, req *kmsg.FetchRequest, now time.Time) 
 		fs.remove(id)
 		return nil
 	}
-	if len(f.rows) > sessionPartitions {
+	if len(f.rows) > sessionPartitions || !cacheable(req) {
 		fs.remove(id)
 		return kerr.FetchSessionIDNotFound
 	}
 	f.session, f.SessionID, f.full = s, s.id, false
 	fs.touch(s, len(f.rows), now)
 	return nil
+}
+
+// cacheable reports whether a session may keep the topic names of req. The cache is bounded by a
+// count of partitions, which bounds its memory only while names are short.
+func cacheable(req *kmsg.FetchRequest) bool {
+	return !slices.ContainsFunc(req.Topics, func(t kmsg.FetchRequestTopic) bool {
+		return len(t.Topic) > protocol.MaxTopicNameLen
+	})
 }
 
 // shard gives the shard that an id belongs to.

@@ -123,7 +123,11 @@ func readSubscription(name string, values map[string]string) subscription {
 			s.metrics = append(s.metrics, metric)
 		}
 	}
-	s.match, _ = config.ParseClientMatch(values["match"])
+	var err error
+	if s.match, err = config.ParseClientMatch(values["match"]); err != nil {
+		// A stored pattern that does not compile here must not select every client.
+		return subscription{name: name, interval: telemetryIntervalMax}
+	}
 	return s
 }
 

@@ -169,7 +169,9 @@ func (b *Broker) Log() string {
 
 func (b *Broker) start(listen string) {
 	b.t.Helper()
-	args := append([]string{"--set", "listeners=PLAINTEXT://" + listen, "--set", "log.dirs=" + b.Dir(), "--set", "http.listener=127.0.0.1:0"}, b.args...)
+	// An empty file selects Kafka's defaults instead of those for a quick start.
+	args := append([]string{"--config", os.DevNull, "--set", "node.id=1",
+		"--set", "listeners=PLAINTEXT://" + listen, "--set", "log.dirs=" + b.Dir(), "--set", "http.listener=127.0.0.1:0"}, b.args...)
 	cmd := exec.Command(b.binary, args...)
 	cmd.Dir = b.dir
 	stderr, err := cmd.StderrPipe()

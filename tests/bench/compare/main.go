@@ -130,7 +130,8 @@ func (o options) contenders(ctx context.Context, dir string) ([]contender, error
 		if out, err := exec.CommandContext(ctx, "go", "build", "-o", name, "oncelog/cmd/broker").CombinedOutput(); err != nil {
 			return nil, fmt.Errorf("build the broker: %w\n%s", err, out)
 		}
-		ours = name + " --set listeners=PLAINTEXT://127.0.0.1:{port} --set log.dirs={dir}/data --set http.listener= {settings}"
+		// An empty file selects Kafka's defaults, which the peer has too.
+		ours = name + " --config /dev/null --set node.id=1 --set listeners=PLAINTEXT://127.0.0.1:{port} --set log.dirs={dir}/data --set http.listener= {settings}"
 	}
 	list := []contender{{"oncelog", ours, o.port}}
 	if kafka := os.Getenv("BENCH_KAFKA"); kafka != "" {

@@ -35,6 +35,8 @@ type Broker struct {
 	static, clusterDefault, perBroker map[string]string // canonical values of the layers
 	extraDefault, extraOwn            map[string]string // what the dynamic layers have besides: keys as in extra
 	listeners                         listeners
+	entries                           map[string]entry // where the static values come from
+	initialTopics                     []InitialTopic
 
 	plain atomic.Pointer[Topic] // of a topic without settings of its own; nil until somebody asked
 }
@@ -88,7 +90,7 @@ func (b *Broker) layers() []layer {
 // Keys that are read at start only, and values that are not allowed, change nothing.
 func (b *Broker) WithDynamic(clusterDefault, perBroker map[string]string) *Broker {
 	changed := &Broker{
-		static: b.static, extra: b.extra, listeners: b.listeners,
+		static: b.static, extra: b.extra, listeners: b.listeners, entries: b.entries, initialTopics: b.initialTopics,
 		clusterDefault: dynamic(clusterDefault, ClusterWide), perBroker: dynamic(perBroker, PerBroker),
 		extraDefault: inNoTable(clusterDefault), extraOwn: inNoTable(perBroker),
 	}

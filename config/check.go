@@ -26,7 +26,8 @@ type value struct {
 type rule struct {
 	allowed string // in words, after the name of the type
 	check   func(name string, v value) error
-	repeats bool // elements of a list may be named again; else they are left out
+	choices []string // the values or list elements allowed; nil if they can't be enumerated
+	repeats bool     // elements of a list may be named again; else they are left out
 }
 
 func invalid(name, text, reason string) error {
@@ -193,7 +194,7 @@ var gzipLevel = rule{allowed: "from 1 to 9, or -1", check: func(name string, v v
 
 func oneOf(values ...string) rule {
 	all := strings.Join(values, ", ")
-	return rule{allowed: "=one of " + all, check: func(name string, v value) error {
+	return rule{allowed: "=one of " + all, choices: values, check: func(name string, v value) error {
 		if !slices.Contains(values, v.text) {
 			return invalid(name, v.text, "String must be one of: "+all)
 		}
@@ -221,7 +222,7 @@ var nonEmpty = rule{allowed: "that is not empty", check: func(name string, v val
 // listOf allows an empty list, and elements of values, or any if there are no values.
 func listOf(values ...string) rule {
 	all := strings.Join(values, ", ")
-	r := rule{allowed: "of " + all, check: func(name string, v value) error {
+	r := rule{allowed: "of " + all, choices: values, check: func(name string, v value) error {
 		for _, e := range v.list {
 			switch {
 			case e == "":
@@ -320,6 +321,15 @@ var hostPort = rule{allowed: "=host:port, or nothing", check: func(name string, 
 	}
 	if err != nil {
 		return invalid(name, v.text, "Expected host:port")
+	}
+	return nil
+}}
+
+var clusterIDPattern = regexp.MustCompile(`^[\w.=+/-]{0,255}$`)
+
+var clusterID = rule{allowed: "=up to 255 letters, digits and _.=+/-", check: func(name string, v value) error {
+	if !clusterIDPattern.MatchString(v.text) {
+		return invalid(name, v.text, "Not a cluster id")
 	}
 	return nil
 }}

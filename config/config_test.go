@@ -12,7 +12,7 @@ func TestTablesAreWhole(t *testing.T) {
 		name string
 		defs []Def
 		want int
-	}{{"broker", BrokerDefs(), 350}, {"topic", TopicDefs(), 37}, {"group", GroupDefs(), 21}, {"client metrics", ClientMetricsDefs(), 3}, {"own", OwnDefs(), 2}} {
+	}{{"broker", BrokerDefs(), 350}, {"topic", TopicDefs(), 37}, {"group", GroupDefs(), 21}, {"client metrics", ClientMetricsDefs(), 3}, {"own", OwnDefs(), 5}} {
 		if len(c.defs) != c.want {
 			t.Errorf("%s: %d keys, want %d", c.name, len(c.defs), c.want)
 		}

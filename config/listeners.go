@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"net"
 	"regexp"
 	"slices"
 	"strconv"
@@ -20,6 +21,23 @@ type Listener struct {
 type listeners struct {
 	clients, controllers []Listener
 	advertised           []Listener
+	alternate            *Listener
+}
+
+// String returns the listener as it is written in a setting.
+func (l Listener) String() string { return l.Name + "://" + l.Address() }
+
+// Address returns host:port.
+func (l Listener) Address() string { return net.JoinHostPort(l.Host, strconv.Itoa(int(l.Port))) }
+
+// AlternateListener returns a second address for the only client listener. There is one if the
+// listener's port was taken from advertised.listeners, which may name the outer port of a mapping
+// to the default port. A server needs one of the two addresses.
+func (b *Broker) AlternateListener() (Listener, bool) {
+	if b.listeners.alternate == nil {
+		return Listener{}, false
+	}
+	return *b.listeners.alternate, true
 }
 
 // Listeners returns where clients are served. There is at least one.
@@ -53,9 +71,12 @@ var listenerPattern = regexp.MustCompile(`^(.+)://\[?([0-9a-zA-Z\-%._:]*)\]?:(\d
 const listenerForm = "NAME://host:port"
 
 // parseListeners reads the entries of a key; the protocols come later.
-func (b *Broker) parseListeners(key string) ([]Listener, error) {
+func parseListeners(key, list string) ([]Listener, error) {
 	var all []Listener
-	for _, entry := range b.List(key) {
+	for _, entry := range splitList(list, false) {
+		if entry == "" {
+			continue
+		}
 		m := listenerPattern.FindStringSubmatch(entry)
 		if m == nil {
 			return nil, &Error{Key: key, Value: entry, Reason: "not a listener", Allowed: listenerForm}
@@ -66,7 +87,7 @@ func (b *Broker) parseListeners(key string) ([]Listener, error) {
 		}
 		l := Listener{Name: strings.ToUpper(m[1]), Host: m[2], Port: int32(port)}
 		if named(all, l.Name) {
-			return nil, &Error{Key: key, Value: b.String(key), Reason: "listener " + l.Name + " stands in it twice", Allowed: "one entry of each name"}
+			return nil, &Error{Key: key, Value: list, Reason: "listener " + l.Name + " stands in it twice", Allowed: "one entry of each name"}
 		}
 		all = append(all, l)
 	}
@@ -75,7 +96,7 @@ func (b *Broker) parseListeners(key string) ([]Listener, error) {
 
 func (b *Broker) readListeners() (listeners, error) {
 	var r listeners
-	all, err := b.parseListeners("listeners")
+	all, err := parseListeners("listeners", b.String("listeners"))
 	if err != nil {
 		return r, err
 	}
@@ -133,7 +154,7 @@ func (b *Broker) controllerNames() []string {
 }
 
 func (b *Broker) readAdvertised(clients []Listener, controllers []string) ([]Listener, error) {
-	all, err := b.parseListeners("advertised.listeners")
+	all, err := parseListeners("advertised.listeners", b.String("advertised.listeners"))
 	if err != nil {
 		return nil, err
 	}
@@ -174,41 +195,4 @@ func (b *Broker) protocols() (map[string]string, error) {
 		protocols[strings.ToUpper(strings.TrimSpace(name))] = protocol
 	}
 	return protocols, nil
-}
-
-// Supported refuses, with one line, what this version cannot do and must not pretend to: security, tiered storage, and
-// clusters of several nodes.
-func (b *Broker) Supported() error {
-	for _, l := range slices.Concat(b.listeners.clients, b.listeners.controllers) {
-		if l.Protocol != plaintext {
-			return &Error{Key: "listeners", Value: l.Name, Reason: "security protocol " + l.Protocol + " is not supported yet", Allowed: plaintext}
-		}
-	}
-	if p := b.String("security.inter.broker.protocol"); p != plaintext {
-		return &Error{Key: "security.inter.broker.protocol", Value: p, Reason: "not supported yet", Allowed: plaintext}
-	}
-	if s := b.String("authorizer.class.name"); s != "" {
-		return &Error{Key: "authorizer.class.name", Value: s, Reason: "authorization is not supported yet", Allowed: "nothing"}
-	}
-	if b.Bool("remote.log.storage.system.enable") {
-		return &Error{Key: "remote.log.storage.system.enable", Value: "true", Reason: "tiered storage is not supported yet", Allowed: "false"}
-	}
-	return b.alone()
-}
-
-// alone refuses to be one node of several.
-func (b *Broker) alone() error {
-	if roles := b.List("process.roles"); len(roles) == 1 {
-		return &Error{Key: "process.roles", Value: roles[0], Reason: "clusters of several nodes are not supported yet", Allowed: "broker,controller"}
-	}
-	for _, voter := range b.List("controller.quorum.voters") {
-		if id, _, _ := splitVoter(voter); id != b.NodeID() {
-			return &Error{Key: "controller.quorum.voters", Value: b.String("controller.quorum.voters"), Reason: "clusters of several nodes are not supported yet",
-				Allowed: fmt.Sprintf("this node alone, %d@host:port", b.NodeID())}
-		}
-	}
-	if servers := b.List("controller.quorum.bootstrap.servers"); len(servers) > 1 {
-		return &Error{Key: "controller.quorum.bootstrap.servers", Value: strings.Join(servers, ","), Reason: "clusters of several nodes are not supported yet", Allowed: "this node alone"}
-	}
-	return nil
 }

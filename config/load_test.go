@@ -70,17 +70,22 @@ func TestTheLaterWins(t *testing.T) {
 }
 
 func TestNamesInTheEnvironment(t *testing.T) {
-	got := fromEnv([]string{"KAFKA_A_B=1", "KAFKA_A__B=2", "KAFKA_A___B_C=3", "KAFKA_LISTENER_NAME_EXTERNAL_SCRAM___SHA___256_SASL_JAAS_CONFIG=x=y", "KAFKA_=z", "OTHER=1", "KAFKA_EMPTY="})
-	want := map[string]string{"a.b": "1", "a_b": "2", "a-b.c": "3", "listener.name.external.scram-sha-256.sasl.jaas.config": "x=y", "empty": ""}
-	if !maps.Equal(got, want) {
-		t.Errorf("%v", got)
+	for name, want := range map[string]string{
+		"KAFKA_A_B": "a.b", "KAFKA_A__B": "a_b", "KAFKA_A___B_C": "a-b.c", "KAFKA_CFG_A_B": "a.b",
+		"KAFKA_LISTENER_NAME_EXTERNAL_SCRAM___SHA___256_SASL_JAAS_CONFIG": "listener.name.external.scram-sha-256.sasl.jaas.config",
+		"KAFKA_CFG_LISTENER_NAME_SASL_SSL_MAX_CONNECTIONS":                "listener.name.sasl_ssl.max.connections",
+		"KAFKA_": "", "OTHER": "",
+	} {
+		if got := new(loader).settingOf(name); got != want {
+			t.Errorf("%s is %q, want %q", name, got, want)
+		}
 	}
 }
 
 func TestReportNamesWhatHasNoEffect(t *testing.T) {
 	_, report, err := Load(LoadOptions{Set: []string{"num.io.threads=9", "zookeeper.connect=x", "b.c=1", "num.partitions=5", "listener.name.plaintext.ssl.keystore.location=/x", "log.index.size.max.bytes=4"}})
-	if err != nil || !slices.Equal(report.WithoutEffect, []string{"listener.name.plaintext.ssl.keystore.location", "num.io.threads"}) ||
-		!slices.Equal(report.Unknown, []string{"b.c", "zookeeper.connect"}) || len(report.Warnings) != 1 {
+	if err != nil || !slices.Equal(report.WithoutEffect, []string{"listener.name.plaintext.ssl.keystore.location", "num.io.threads", "zookeeper.connect"}) ||
+		!slices.Equal(report.Unknown, []string{"b.c"}) || len(report.Warnings) != 1 {
 		t.Errorf("%+v, %v", report, err)
 	}
 }
@@ -119,7 +124,7 @@ func TestWrongValuesAreOneLine(t *testing.T) {
 		{[]string{"http.listener=9644"}, "http.listener=9644: Expected host:port; allowed is host:port, or nothing"},
 		{[]string{"controller.quorum.voters=localhost:1"}, "controller.quorum.voters=localhost:1: Invalid configuration value for controller.quorum.voters. Each entry should be in the form `{id}@{host}:{port}`.; allowed is a list separated by commas of id@host:port"},
 		{[]string{"novalue"}, "--set=novalue: not a setting; allowed is key=value"},
-		{[]string{"broker.id=2"}, "broker.id=2: not the node.id, which is 1; allowed is the same value, or to leave it out"},
+		{[]string{"node.id=1", "broker.id=2"}, "broker.id=2: not the node.id, which is 1; allowed is the same value, or to leave it out"},
 		{[]string{"group.min.session.timeout.ms=5000000"}, "group.min.session.timeout.ms=5000000: greater than group.max.session.timeout.ms, which is 1800000"},
 		{[]string{"listeners=PLAINTEXT"}, "listeners=PLAINTEXT: not a listener; allowed is NAME://host:port"},
 		{[]string{"listeners=PLAINTEXT://:99999"}, "listeners=PLAINTEXT://:99999: port is out of range; allowed is 0 to 65535"},
@@ -128,7 +133,7 @@ func TestWrongValuesAreOneLine(t *testing.T) {
 		{[]string{"listeners=INSIDE://:1"}, "listeners=INSIDE://:1: no security protocol is defined for listener INSIDE; allowed is a name of listener.security.protocol.map"},
 		{[]string{"controller.listener.names=PLAINTEXT"}, "listeners=PLAINTEXT://127.0.0.1:9092: no listener for clients; allowed is at least one that is not in controller.listener.names"},
 		{[]string{"inter.broker.listener.name=X"}, "inter.broker.listener.name=X: no such listener; allowed is PLAINTEXT"},
-		{[]string{"advertised.listeners=X://h:1"}, "advertised.listeners=X://h:1: no listener is named X; allowed is the names of listeners: PLAINTEXT"},
+		{[]string{"listeners=PLAINTEXT://:1", "advertised.listeners=X://h:1"}, "advertised.listeners=X://h:1: no listener is named X; allowed is the names of listeners: PLAINTEXT"},
 		{[]string{"advertised.listeners=PLAINTEXT://0.0.0.0:1"}, "advertised.listeners=PLAINTEXT://0.0.0.0:1: clients cannot connect to 0.0.0.0; allowed is an address that can be routed"},
 		{[]string{"listener.security.protocol.map=A:B"}, "listener.security.protocol.map=A:B: not a protocol of a listener; allowed is NAME:PROTOCOL with one of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL"},
 	} {
@@ -222,11 +227,10 @@ func TestPropertiesAreJavas(t *testing.T) {
 
 func FuzzProperties(f *testing.F) {
 	f.Add("a=b\\\n c\n#x\n\\u0041:1")
+	f.Add("\ufeffexport KAFKA_PORT='1' # x\r\nlog.dirs=${a:b:c}\ncreate.topics=a:1:1:compact,delete")
+	f.Add("\xff\xfea\x00=\x00\x1c\x20")
 	f.Fuzz(func(t *testing.T, text string) {
-		props, err := parseProperties(text)
-		if err == nil {
-			_, _, err = resolve(props)
-		}
+		_, _, err := Load(LoadOptions{File: "-", Stdin: strings.NewReader(text)})
 		if err != nil && strings.Contains(err.Error(), "\n") {
 			t.Errorf("%q", err)
 		}
@@ -243,7 +247,7 @@ func FuzzValue(f *testing.F) {
 		_ = CheckTopic(key, value)
 		_ = CheckGroup(key, value)
 		_ = CheckClientMetrics(key, value)
-		if _, _, err := resolve(map[string]string{key: value}); err != nil && strings.Contains(err.Error(), "\n") {
+		if _, _, err := Load(LoadOptions{Set: []string{key + "=" + value}}); err != nil && strings.Contains(err.Error(), "\n") {
 			t.Errorf("%q", err)
 		}
 	})

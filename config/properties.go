@@ -1,65 +1,80 @@
 package config
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 )
 
-// parseProperties reads Java's .properties syntax: comments with # and !, keys ended by =, : or a blank, escapes (\t \n \r \f \uXXXX, \ before any
-// other character), and lines that go on behind a \ at their end. A key that comes again takes the later value.
+// blanks are the characters that Java's properties syntax skips.
+const blanks = " \t\f"
+
+var errEscape = errors.New(`\u needs four hexadecimal digits; write \\ for a backslash`)
+
+// line is a logical line of a properties file: continuations are joined, escapes are not resolved.
+type line struct {
+	number int // of its first physical line, from 1
+	text   string
+}
+
+// parseProperties reads text exactly as java.util.Properties does. Of two equal keys the later wins.
 func parseProperties(text string) (map[string]string, error) {
 	props := map[string]string{}
-	lines := logicalLines(text)
-	for _, line := range lines {
-		end := 0
-		for end < len(line) && !strings.ContainsRune("=: \t\f", rune(line[end])) {
-			if line[end] == '\\' {
-				end++
-			}
-			end++
-		}
-		end = min(end, len(line))
-		rest := strings.TrimLeft(line[end:], " \t\f")
-		if rest != "" && (rest[0] == '=' || rest[0] == ':') {
-			rest = strings.TrimLeft(rest[1:], " \t\f")
-		}
-		key, err := unescape(line[:end])
+	for _, l := range logicalLines(text) {
+		key, value, _ := splitProperty(l.text)
+		key, value, err := unescapePair(key, value)
 		if err != nil {
-			return nil, err
-		}
-		value, err := unescape(rest)
-		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("line %d: %w", l.number, err)
 		}
 		props[key] = value
 	}
 	return props, nil
 }
 
-// logicalLines drops blank lines and comments, and joins lines that go on.
-func logicalLines(text string) []string {
+// splitProperty cuts a line at the first unescaped =, : or blank. assigned reports whether = or :
+// separates key and value.
+func splitProperty(text string) (key, value string, assigned bool) {
+	end := 0
+	for end < len(text) && !strings.ContainsRune("=:"+blanks, rune(text[end])) {
+		if text[end] == '\\' {
+			end++
+		}
+		end++
+	}
+	end = min(end, len(text))
+	value = strings.TrimLeft(text[end:], blanks)
+	if assigned = value != "" && (value[0] == '=' || value[0] == ':'); assigned {
+		value = strings.TrimLeft(value[1:], blanks)
+	}
+	return text[:end], value, assigned
+}
+
+// logicalLines drops blank lines and comments, and joins lines that end with a backslash.
+func logicalLines(text string) []line {
 	text = strings.ReplaceAll(strings.ReplaceAll(text, "\r\n", "\n"), "\r", "\n")
-	var lines []string
-	open := false
-	for _, line := range strings.Split(text, "\n") {
-		line = strings.TrimLeft(line, " \t\f")
-		if !open && (line == "" || line[0] == '#' || line[0] == '!') {
+	var lines []line
+	var parts []string
+	for i, s := range strings.Split(text+"\n", "\n") {
+		s = strings.TrimLeft(s, blanks)
+		if parts == nil && (s == "" || s[0] == '#' || s[0] == '!') {
 			continue
 		}
-		slashes := len(line) - len(strings.TrimRight(line, `\`))
-		more := slashes%2 == 1
-		if more {
-			line = line[:len(line)-1]
+		if slashes := len(s) - len(strings.TrimRight(s, `\`)); slashes%2 == 1 {
+			parts = append(parts, s[:len(s)-1])
+			continue
 		}
-		if open {
-			lines[len(lines)-1] += line
-		} else {
-			lines = append(lines, line)
-		}
-		open = more
+		lines = append(lines, line{i + 1 - len(parts), strings.Join(parts, "") + s})
+		parts = nil
 	}
 	return lines
+}
+
+func unescapePair(key, value string) (k, v string, err error) {
+	if k, err = unescape(key); err == nil {
+		v, err = unescape(value)
+	}
+	return k, v, err
 }
 
 func unescape(s string) (string, error) {
@@ -86,11 +101,11 @@ func unescape(s string) (string, error) {
 			out.WriteByte('\f')
 		case 'u':
 			if i+4 >= len(s) {
-				return "", fmt.Errorf(`malformed \uxxxx in %q`, s)
+				return "", errEscape
 			}
 			n, err := strconv.ParseUint(s[i+1:i+5], 16, 16)
 			if err != nil {
-				return "", fmt.Errorf(`malformed \uxxxx in %q`, s)
+				return "", errEscape
 			}
 			out.WriteRune(rune(n))
 			i += 4

@@ -21,7 +21,7 @@ var brokerTableA = []Def{
 	{Name: "compression.lz4.level", Type: Int, Default: "9", check: between(1, 17), Scope: ClusterWide, Use: Used, Doc: "Level at which the broker itself compresses with lz4."},
 	{Name: "compression.type", Type: String, Default: "producer", check: oneOf("uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"), Scope: ClusterWide, Use: Used, Doc: "Codec in which batches are stored; producer keeps what was sent."},
 	{Name: "compression.zstd.level", Type: Int, Default: "3", check: between(-131072, 22), Scope: ClusterWide, Use: Used, Doc: "Level at which the broker itself compresses with zstd."},
-	{Name: "config.providers", Type: List, check: listOf(), Scope: ClusterWide, Doc: "Names of the sources that would resolve variables in configuration values."},
+	{Name: "config.providers", Type: List, check: listOf(), Scope: ClusterWide, Doc: "Names of the sources that resolve variables in static settings."},
 	{Name: "connection.failed.authentication.delay.ms", Type: Int, Default: "100", check: atLeast(0), ReadOnly: true, Doc: "How long a connection whose authentication failed stays open before it is closed."},
 	{Name: "connections.max.idle.ms", Type: Long, Default: "600000", ReadOnly: true, Use: Used, Doc: "A connection without traffic for this long is closed."},
 	{Name: "connections.max.reauth.ms", Type: Long, Default: "0", ReadOnly: true, Doc: "Longest life of an authenticated session before the client must authenticate again."},
@@ -182,6 +182,9 @@ var brokerTableA = []Def{
 	{Name: "log.roll.ms", Type: Long, NullDefault: true, Scope: ClusterWide, Use: Used, Doc: "Milliseconds after which a segment is rolled."},
 	{Name: "log.segment.bytes", Type: Int, Default: "1073741824", check: atLeast(1048576), Scope: ClusterWide, Use: Used, Doc: "Most bytes of a segment."},
 	{Name: "log.segment.delete.delay.ms", Type: Long, Default: "60000", check: atLeast(0), Scope: ClusterWide, Use: Used, Doc: "How long the files of a deleted segment stay on disk."},
+	{Name: "cluster.id", Type: String, check: clusterID, ReadOnly: true, Own: true, Use: Used, Doc: "Cluster id that new log directories are formatted with; empty means a random one."},
+	{Name: "create.topics", Type: String, ReadOnly: true, Own: true, Use: Used, Doc: "Topics to create at the start unless they exist, each as name:partitions:replicas[:cleanup.policy]."},
+	{Name: "create.topics.separator", Type: String, Default: ",", ReadOnly: true, Own: true, Use: Used, Doc: "What separates the entries of create.topics, besides white space."},
 	{Name: "http.listener", Type: String, Default: "127.0.0.1:9644", check: hostPort, ReadOnly: true, Own: true, Use: Used, Doc: "Address of the console, /metrics, /healthz and /readyz, as host:port; empty turns them off."},
 	{Name: "log.recovery.max.bytes", Type: Long, Default: "1073741824", check: atLeast(1), ReadOnly: true, Own: true, Use: Used, Doc: "Bytes of a log directory that are read again after a crash; logs are synced in the background before there are more."},
 }

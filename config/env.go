@@ -1,0 +1,170 @@
+package config
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+const (
+	envPrefix     = "KAFKA_"
+	bitnamiPrefix = "KAFKA_CFG_"
+)
+
+var (
+	envToKey = strings.NewReplacer("___", "-", "__", "_", "_", ".")
+	keyToEnv = strings.NewReplacer("-", "___", "_", "__", ".", "_")
+	// Bitnami's names cannot express an underscore, so it restores those of the protocols.
+	protocolNames = strings.NewReplacer(".sasl.ssl.", ".sasl_ssl.", ".sasl.plaintext.", ".sasl_plaintext.")
+)
+
+// keyOf returns the key that a variable stands for: KAFKA_FOO_BAR and KAFKA_CFG_FOO_BAR are foo.bar.
+func keyOf(name string) string {
+	if rest, ok := strings.CutPrefix(name, bitnamiPrefix); ok {
+		return protocolNames.Replace(lower(envToKey.Replace(rest)))
+	}
+	return lower(envToKey.Replace(strings.TrimPrefix(name, envPrefix)))
+}
+
+// spell returns key as it is written in the source of e.
+func (e entry) spell(key string) string {
+	if e.rank == fromEnv {
+		return envPrefix + strings.ToUpper(keyToEnv.Replace(key))
+	}
+	return key
+}
+
+// envAliases are the names that other images have for a setting.
+var envAliases = map[string]string{
+	"CLUSTER_ID":             "cluster.id",
+	"KAFKA_KRAFT_CLUSTER_ID": "cluster.id",
+	"CREATE_TOPICS":          "create.topics",
+	"KAFKA_ADVERTISED_HOST":  "advertised.host.name",
+	"ADVERTISED_HOST_NAME":   "advertised.host.name",
+	"ADVERTISED_HOST":        "advertised.host.name",
+	"ADV_HOST":               "advertised.host.name",
+	"ADVERTISED_PORT":        "advertised.port",
+}
+
+// envNotRead are variables of other images that are too ambiguous to read or that need a shell,
+// each with the key to set instead.
+var envNotRead = map[string]string{
+	"KAFKA_HOST":          "advertised.listeners",
+	"HOST_NAME":           "listeners",
+	"BROKER_ID":           "node.id",
+	"LOG_RETENTION_HOURS": "log.retention.hours",
+	"LOG_RETENTION_BYTES": "log.retention.bytes",
+	"NUM_PARTITIONS":      "num.partitions",
+	"AUTO_CREATE_TOPICS":  "auto.create.topics.enable",
+	"HOSTNAME_COMMAND":    "advertised.listeners",
+	"PORT_COMMAND":        "advertised.listeners",
+	"BROKER_ID_COMMAND":   "node.id",
+	"RACK_COMMAND":        "broker.rack",
+}
+
+var (
+	// envNoSetting matches the variables of start scripts, of programs that share an env file with
+	// the broker, and of Docker links.
+	envNoSetting = regexp.MustCompile(`^KAFKA_((.*_)?OPTS|DEBUG|HOME|VERSION|LOG|ENABLE_KRAFT|MOUNTED_CONF_DIR|` +
+		`(LOG4J|TOOLS_LOG4J|JMX|REST|CLUSTERS|CONNECT|UI|ENV)_.*|(.*_)?PORT_\d+_(TCP|UDP|SCTP).*|NAME|)$`)
+	// envUsers matches Bitnami's lists of users and their passwords.
+	envUsers = regexp.MustCompile(`^KAFKA_(CLIENT|INTER_BROKER|CONTROLLER)_(USER|PASSWORD)S?(_FILE)?$`)
+)
+
+// readEnv reads the environment by the conventions of the common Kafka images.
+func (l *loader) readEnv() error {
+	names := slices.Sorted(maps.Keys(l.env))
+	slices.SortStableFunc(names, func(a, b string) int { return envPrecedence(a) - envPrecedence(b) })
+	for _, name := range names {
+		if err := l.readVariable(name); err != nil {
+			return err
+		}
+	}
+	for _, name := range names {
+		if key := envNotRead[name]; key != "" && l.env[name] != "" && !l.given(key) {
+			l.warnf("%s is not read: set %s instead", name, entry{rank: fromEnv}.spell(key))
+		}
+	}
+	for _, name := range []string{"KAFKA_JMX_PORT", "JMX_PORT", "KAFKA_JMX_OPTS", "KAFKA_JMX_HOSTNAME"} {
+		if l.env[name] != "" {
+			l.warnf("%s: there is no JMX; read /metrics at the address of KAFKA_HTTP_LISTENER", name)
+			break
+		}
+	}
+	return nil
+}
+
+// envPrecedence orders variables that stand for the same key; the higher wins.
+func envPrecedence(name string) int {
+	switch {
+	case envAliases[strings.TrimSuffix(name, "_FILE")] != "":
+		return 0
+	case strings.HasPrefix(name, bitnamiPrefix):
+		return 1
+	}
+	return 2
+}
+
+func (l *loader) readVariable(name string) error {
+	key, value := l.settingOf(name), l.env[name]
+	// Compose turns an unset ${NAME:-} into an empty variable.
+	if bare, _ := unquote(value); key == "" || strings.TrimSpace(bare) == "" && key != "http.listener" {
+		return nil
+	}
+	e := entry{origin: name, rank: fromEnv}
+	if e.spell(key) == name {
+		l.literal[key] = value
+	}
+	if base, ok := strings.CutSuffix(name, "_FILE"); ok && !isDefined(key) && isDefined(l.settingOf(base)) {
+		path, _ := unquote(value)
+		text, err := readText(path)
+		if err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+		key, value = l.settingOf(base), strings.TrimRight(text, "\r\n")
+	}
+	e.value = unquoteValue(key, value)
+	if !strings.HasPrefix(name, envPrefix) && !plausible(key, e.value) {
+		l.warnf("%s is ignored: its value is not one for %s", name, e.spell(key))
+		return nil
+	}
+	if old := l.entries[key]; old.rank == fromEnv && old.value != e.value {
+		if closesDoor(key, old.value) && !closesDoor(key, e.value) {
+			return fmt.Errorf("%s asks for SASL or SSL and %s does not: remove one of them", old.origin, name)
+		}
+		l.warnf("%s is ignored, since %s is set too", old.origin, name)
+	}
+	l.entries[key] = e
+	return nil
+}
+
+// settingOf returns the key that a variable sets, or "" if it is not a setting.
+func (l *loader) settingOf(name string) string {
+	if key, ok := envAliases[name]; ok {
+		return key
+	}
+	if !strings.HasPrefix(name, envPrefix) || envNotRead[name] != "" || envNoSetting.MatchString(name) ||
+		envUsers.MatchString(name) || l.isServiceLink(name) {
+		return ""
+	}
+	return keyOf(name)
+}
+
+// isServiceLink reports whether Kubernetes set the variable for a service whose name begins with kafka.
+func (l *loader) isServiceLink(name string) bool {
+	if i := strings.LastIndex(name, "_SERVICE_"); i >= 0 && l.env[name[:i]+"_SERVICE_HOST"] != "" {
+		return true
+	}
+	return strings.HasSuffix(name, "_PORT") && strings.Contains(l.env[name], "://")
+}
+
+// plausible reports whether a variable without KAFKA_, which may belong to another program, has a
+// value that fits key.
+func plausible(key, value string) bool {
+	if key == "create.topics" {
+		return strings.Contains(value, ":")
+	}
+	return CheckBroker(key, value) == nil
+}

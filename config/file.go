@@ -1,0 +1,219 @@
+package config
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"regexp"
+	"strings"
+	"unicode"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// maxFileBytes bounds every file that a configuration is read from.
+const maxFileBytes = 4 << 20
+
+// readFile reads a properties file as people save it. Beyond Java's syntax it accepts other
+// encodings, quotes, comments behind values, and keys spelled as variables or in another case.
+func (l *loader) readFile(name string, r rank) error {
+	var raw []byte
+	var err error
+	if name == "-" && l.options.Stdin != nil {
+		name = "standard input"
+		raw, err = readBounded(name, l.options.Stdin)
+	} else {
+		raw, err = readBytes(name)
+	}
+	if err != nil {
+		return err
+	}
+	text := decode(raw)
+	if strings.ContainsRune(text, 0) || strings.HasPrefix(text, `{\rtf`) {
+		return fmt.Errorf("%s is not plain text: save it as UTF-8 with a key=value on each line", name)
+	}
+	literal, _ := parseProperties(string(raw)) // an error that matters comes again below
+	maps.Copy(l.literal, literal)
+	exact := map[string]bool{}
+	for _, line := range logicalLines(text) {
+		e := entry{origin: fmt.Sprintf("%s line %d", name, line.number), rank: r}
+		if err := l.readLine(line.text, e, exact); err != nil {
+			return fmt.Errorf("%s: %w", e.origin, err)
+		}
+	}
+	return nil
+}
+
+var (
+	// linePrefix is what precedes a setting in a shell script or a YAML list.
+	linePrefix = regexp.MustCompile(`^(export|-)[ \t]+`)
+	// comment starts at the beginning or behind a blank, so a#b and PLAINTEXT://host hold none.
+	comment = regexp.MustCompile(`(^|[\s\p{Zs}])(#|;|//(\s|$))`)
+)
+
+// readLine adds the setting of one line as e. exact holds the keys that the file has spelled as
+// Kafka does; another spelling never replaces them.
+func (l *loader) readLine(text string, e entry, exact map[string]bool) error {
+	text = linePrefix.ReplaceAllString(strings.TrimLeftFunc(text, invisible), "")
+	if text == "" || strings.ContainsRune("#!;", rune(text[0])) || strings.HasPrefix(text, "//") {
+		return nil
+	}
+	if whole, ok := unquote(text); ok {
+		text = whole
+	}
+	written, value, assigned := splitProperty(text)
+	written, err := unescape(strings.TrimFunc(written, invisible))
+	if err != nil {
+		return err
+	}
+	key := canonicalKey(written)
+	if !isSecret(key) {
+		value = unquoteValue(key, stripComment(value))
+	}
+	if e.value, err = unescape(value); err != nil {
+		return err
+	}
+	switch {
+	case key == written && isDefined(key):
+		exact[key] = true
+	case !assigned && !strings.ContainsAny(written, "._"), value == "" && !strings.Contains(written, "."):
+		l.warnf("%s: %.40q is not a setting and is ignored; begin a comment with #", e.origin, written)
+		return nil
+	case exact[key]:
+		l.warnf("%s: %s is ignored, since %s is set too", e.origin, written, key)
+		return nil
+	case key != written:
+		l.warnf("%s: %s is read as %s", e.origin, written, key)
+	}
+	l.entries[key] = e
+	return nil
+}
+
+// invisible reports whether r is white space or has no width, like a byte order mark.
+func invisible(r rune) bool { return unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) }
+
+// stripComment cuts a comment off the end of value, unless it lies within quotes around the value.
+func stripComment(value string) string {
+	value = strings.TrimFunc(value, invisible)
+	if !strings.ContainsFunc(value, unicode.IsSpace) {
+		return value
+	}
+	_, rest, _ := cutQuoted(value)
+	if at := comment.FindStringIndex(rest); at != nil {
+		value = value[:len(value)-len(rest)+at[0]]
+	}
+	return strings.TrimRightFunc(value, invisible)
+}
+
+// quotes maps an opening quotation mark to those that close it.
+var quotes = map[rune]string{'"': `"`, '\'': `'`, '`': "`", '“': "”“", '”': "”", '„': "“”", '‘': "’‘", '’': "’", '«': "»"}
+
+// cutQuoted splits s behind the quoted text that it begins with. Without one, rest is s.
+func cutQuoted(s string) (inner, rest string, ok bool) {
+	open, size := utf8.DecodeRuneInString(s)
+	end := strings.IndexAny(s[size:], quotes[open])
+	if end < 0 {
+		return "", s, false
+	}
+	_, closeSize := utf8.DecodeRuneInString(s[size+end:])
+	return s[size : size+end], s[size+end+closeSize:], true
+}
+
+// unquote removes one pair of quotes around s, and reports whether there was one.
+func unquote(s string) (string, bool) {
+	if inner, rest, ok := cutQuoted(strings.TrimSpace(s)); ok && rest == "" {
+		return inner, true
+	}
+	return s, false
+}
+
+// unquoteValue removes the quotes around a value or around the elements of a list. A secret may
+// consist of anything, so it stays as it is.
+func unquoteValue(key, value string) string {
+	d, _ := BrokerDef(key)
+	if d.Sensitive {
+		return value
+	}
+	if s, ok := unquote(value); ok || d.Type != List {
+		return s
+	}
+	list := splitList(value, true)
+	for i := range list {
+		list[i], _ = unquote(list[i])
+	}
+	return strings.Join(list, ",")
+}
+
+func isSecret(key string) bool {
+	d, _ := BrokerDef(key)
+	return d.Sensitive
+}
+
+func readBytes(name string) ([]byte, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return readBounded(name, f)
+}
+
+func readBounded(name string, r io.Reader) ([]byte, error) {
+	raw, err := io.ReadAll(io.LimitReader(r, maxFileBytes+1))
+	if len(raw) > maxFileBytes {
+		return nil, fmt.Errorf("%s is larger than %d MiB, too large for settings", name, maxFileBytes>>20)
+	}
+	return raw, err
+}
+
+func readText(name string) (string, error) {
+	raw, err := readBytes(name)
+	return decode(raw), err
+}
+
+func readProperties(name string) (map[string]string, error) {
+	text, err := readText(name)
+	if err != nil {
+		return nil, err
+	}
+	return parseProperties(text)
+}
+
+// windowsQuotes restores the quotation marks of Windows-1252, which are controls in ISO 8859-1.
+var windowsQuotes = strings.NewReplacer("\u0084", "„", "\u0091", "‘", "\u0092", "’", "\u0093", "“", "\u0094", "”")
+
+// decode returns raw as UTF-8 without a byte order mark. It reads UTF-16, UTF-8, and else
+// ISO 8859-1, which is Java's encoding of properties.
+func decode(raw []byte) string {
+	if order := utf16Order(raw); order != nil {
+		units := make([]uint16, len(raw)/2)
+		for i := range units {
+			units[i] = order.Uint16(raw[2*i:])
+		}
+		raw = []byte(string(utf16.Decode(units)))
+	}
+	if raw = bytes.TrimPrefix(raw, []byte("\ufeff")); utf8.Valid(raw) {
+		return string(raw)
+	}
+	runes := make([]rune, len(raw))
+	for i, b := range raw {
+		runes[i] = rune(b)
+	}
+	return windowsQuotes.Replace(string(runes))
+}
+
+// utf16Order recognizes UTF-16 by its byte order mark or by a first character that is ASCII.
+func utf16Order(raw []byte) binary.ByteOrder {
+	if len(raw) < 2 {
+		return nil
+	}
+	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
+		if first := order.Uint16(raw); first == 0xfeff || first < utf8.RuneSelf {
+			return order
+		}
+	}
+	return nil
+}

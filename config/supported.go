@@ -1,0 +1,96 @@
+package config
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// Supported refuses, with one line, what this version cannot do and must not pretend to: security, tiered storage, and
+// clusters of several nodes.
+func (b *Broker) Supported() error { return locate(b.supported(), b.entries) }
+
+func (b *Broker) supported() error {
+	for _, l := range slices.Concat(b.listeners.clients, b.listeners.controllers) {
+		if l.Protocol != plaintext {
+			return &Error{Key: "listeners", Value: l.Name, Reason: "security protocol " + l.Protocol + " is not supported yet, and the listener would be open to all", Allowed: plaintext}
+		}
+	}
+	if p := b.String("security.inter.broker.protocol"); p != plaintext {
+		return &Error{Key: "security.inter.broker.protocol", Value: p, Reason: "not supported yet", Allowed: plaintext}
+	}
+	if s := b.String("authorizer.class.name"); s != "" {
+		return &Error{Key: "authorizer.class.name", Value: s, Reason: "authorization is not supported yet", Allowed: "nothing"}
+	}
+	if b.Bool("remote.log.storage.system.enable") {
+		return &Error{Key: "remote.log.storage.system.enable", Value: "true", Reason: "tiered storage is not supported yet", Allowed: "false"}
+	}
+	return b.alone()
+}
+
+// alone refuses to be one node of several.
+func (b *Broker) alone() error {
+	if roles := b.List("process.roles"); len(roles) == 1 {
+		return &Error{Key: "process.roles", Value: roles[0], Reason: "clusters of several nodes are not supported yet", Allowed: "broker,controller"}
+	}
+	for _, voter := range b.List("controller.quorum.voters") {
+		if id, _, _ := splitVoter(voter); id != b.NodeID() {
+			return &Error{Key: "controller.quorum.voters", Value: b.String("controller.quorum.voters"), Reason: "clusters of several nodes are not supported yet",
+				Allowed: fmt.Sprintf("this node alone, %d@host:port", b.NodeID())}
+		}
+	}
+	if servers := b.List("controller.quorum.bootstrap.servers"); len(servers) > 1 {
+		return &Error{Key: "controller.quorum.bootstrap.servers", Value: strings.Join(servers, ","), Reason: "clusters of several nodes are not supported yet", Allowed: "this node alone"}
+	}
+	return nil
+}
+
+// replicaCounts are the keys whose value is a number of brokers.
+var replicaCounts = []string{
+	"default.replication.factor", "min.insync.replicas", "offsets.topic.replication.factor",
+	"transaction.state.log.replication.factor", "transaction.state.log.min.isr",
+	"share.coordinator.state.topic.replication.factor", "share.coordinator.state.topic.min.isr",
+}
+
+// Standalone returns the static configuration of b as a single node can honour it: one replica of
+// everything, and this node as the only controller. capped lists what was changed, as key=value
+// with the configured value.
+func (b *Broker) Standalone() (alone *Broker, capped []string) {
+	static, entries := maps.Clone(b.static), maps.Clone(b.entries)
+	limit := func(key, value string) {
+		capped = append(capped, key+"="+static[key])
+		e := entries[key]
+		e.origin += ", capped for a single node from " + static[key]
+		static[key], entries[key] = value, e
+	}
+	for _, key := range replicaCounts {
+		if b.IsSet(key) && b.Int(key) > 1 {
+			limit(key, "1")
+		}
+	}
+	if b.String("process.roles") == "broker" {
+		limit("process.roles", "broker,controller")
+	}
+	voters := b.List("controller.quorum.voters")
+	own := slices.DeleteFunc(slices.Clone(voters), func(voter string) bool {
+		id, _, _ := splitVoter(voter)
+		return id != b.NodeID()
+	})
+	if len(own) < len(voters) {
+		limit("controller.quorum.voters", strings.Join(own, ","))
+	}
+	if len(b.List("controller.quorum.bootstrap.servers")) > 1 {
+		limit("controller.quorum.bootstrap.servers", "")
+	}
+	alone = newBroker(static, b.extra)
+	alone.listeners, alone.entries = b.listeners, entries
+	for _, t := range b.initialTopics {
+		if t.Replicas > 1 {
+			capped = append(capped, fmt.Sprintf("create.topics=%s:%d:%d", t.Name, t.Partitions, t.Replicas))
+			t.Replicas = 1
+		}
+		alone.initialTopics = append(alone.initialTopics, t)
+	}
+	return alone, capped
+}

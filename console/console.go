@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"syscall"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -28,17 +29,22 @@ const (
 // Request asks the broker, at the request's version.
 type Request func(ctx context.Context, req kmsg.Request) (kmsg.Response, error)
 
-// Options are what a console gets. All but Logger are needed.
+// Options are what a console gets. Address, Request and Gatherer are needed.
 type Options struct {
 	Address  string // host:port to listen on; port 0 takes a free one
 	Request  Request
 	Gatherer prometheus.Gatherer // the broker's own metrics
 	Logger   *slog.Logger        // nil: slog.Default()
+
+	AnyPort bool   // take a free port if that of Address is in use
+	Version string // shown on the front page
 }
 
 // Console is the HTTP server.
 type Console struct {
 	address string
+	anyPort bool
+	version string
 	request Request
 	log     *slog.Logger
 	server  *http.Server
@@ -48,7 +54,7 @@ type Console struct {
 
 // New makes a console that does not listen yet.
 func New(o Options) *Console {
-	c := &Console{address: o.Address, request: o.Request, log: o.Logger, served: make(chan struct{})}
+	c := &Console{address: o.Address, anyPort: o.AnyPort, version: o.Version, request: o.Request, log: o.Logger, served: make(chan struct{})}
 	if c.log == nil {
 		c.log = slog.Default()
 	}
@@ -68,12 +74,21 @@ func (c *Console) routes(g prometheus.Gatherer) http.Handler {
 	mux.Handle("GET /metrics", promhttp.HandlerFor(g, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes, ErrorHandling: promhttp.ContinueOnError}))
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	mux.HandleFunc("GET /readyz", c.ready)
+	mux.HandleFunc("GET /v1/status/ready", c.ready) // what health checks for Redpanda call on this port
+	mux.HandleFunc("GET /{$}", c.index)
 	return mux
 }
 
 // Start listens and serves until Stop.
 func (c *Console) Start(ctx context.Context) error {
 	socket, err := new(net.ListenConfig).Listen(ctx, "tcp", c.address)
+	if c.anyPort && errors.Is(err, syscall.EADDRINUSE) {
+		host, _, _ := net.SplitHostPort(c.address)
+		if socket, err = new(net.ListenConfig).Listen(ctx, "tcp", net.JoinHostPort(host, "0")); err == nil {
+			c.log.Info("the default HTTP port is in use, a free one is taken; http.listener sets another",
+				"default", c.address, "address", socket.Addr().String())
+		}
+	}
 	if err != nil {
 		return fmt.Errorf("http.listener %s: %w", c.address, err)
 	}

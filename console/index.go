@@ -1,0 +1,43 @@
+package console
+
+import (
+	"context"
+	_ "embed"
+	"html"
+	"net"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// indexPage has placeholders in element content only. It is not an html/template, which would keep
+// the linker from dropping unused methods and add megabytes to the binary.
+//
+//go:embed index.html
+var indexPage string
+
+// index serves the front page.
+func (c *Console) index(w http.ResponseWriter, r *http.Request) {
+	ctx, cancel := context.WithTimeout(r.Context(), probeWithin)
+	defer cancel()
+	state, cluster, brokers := "ready", "", []string{}
+	if err := c.checkReady(ctx); err != nil {
+		state = "not ready: " + err.Error()
+	}
+	if resp, err := ask[*kmsg.DescribeClusterResponse](ctx, c.request, kmsg.NewPtrDescribeClusterRequest()); err == nil {
+		cluster = resp.ClusterID
+		for _, b := range resp.Brokers {
+			brokers = append(brokers, net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))))
+		}
+	}
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'")
+	strings.NewReplacer(
+		"{state}", html.EscapeString(state),
+		"{brokers}", html.EscapeString(strings.Join(brokers, ",")),
+		"{cluster}", html.EscapeString(cluster),
+		"{version}", html.EscapeString(c.version),
+	).WriteString(w, indexPage)
+}

@@ -6,11 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"net"
-	"os"
 	"path/filepath"
-	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -188,47 +185,6 @@ func (s *Server) endpoints() []cluster.Endpoint {
 		endpoints = append(endpoints, e)
 	}
 	return endpoints
-}
-
-// requestMemory is queued.max.request.bytes, or for -1 a quarter of the memory
-// that the process may use; never less than one request.
-func requestMemory(configured, largest int64) int64 {
-	if configured > 0 {
-		return max(configured, largest)
-	}
-	return max(memoryLimit()/4, largest)
-}
-
-// memoryLimit is the memory that the process may use, in bytes: the least of
-// GOMEMLIMIT, the control group's limit and the machine's memory.
-func memoryLimit() int64 {
-	limit := int64(4 << 30) // where nothing can be found out
-	if total := meminfoTotal(); total > 0 {
-		limit = total
-	}
-	for _, name := range []string{"/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"} {
-		if b, err := os.ReadFile(name); err == nil {
-			if n, err := strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64); err == nil && n > 0 {
-				limit = min(limit, n)
-			}
-		}
-	}
-	if n := debug.SetMemoryLimit(-1); n != math.MaxInt64 {
-		limit = min(limit, n)
-	}
-	return limit
-}
-
-func meminfoTotal() int64 {
-	b, err := os.ReadFile("/proc/meminfo")
-	if err != nil {
-		return 0
-	}
-	var kib int64
-	if _, err := fmt.Sscanf(string(b), "MemTotal: %d kB", &kib); err != nil {
-		return 0
-	}
-	return kib << 10
 }
 
 func splitAddr(a net.Addr) (host string, port int32) {

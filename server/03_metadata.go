@@ -162,11 +162,7 @@ func (s *Server) createNamed(names []string) {
 		if t.ErrorCode == 0 || t.ErrorCode == kerr.TopicAlreadyExists.Code {
 			continue
 		}
-		reason := kerr.ErrorForCode(t.ErrorCode).Error()
-		if t.ErrorMessage != nil {
-			reason = *t.ErrorMessage
-		}
-		s.log.Info("topic was not created automatically", slog.String("topic", t.Topic), slog.String("reason", reason))
+		s.log.Info("topic was not created automatically", slog.String("topic", t.Topic), slog.String("reason", creationError(t)))
 	}
 }
 

@@ -32,18 +32,26 @@ type listener struct {
 	protocol   string
 	controller bool // one of controller.listener.names
 	socket     net.Listener
+	alternate  net.Listener // nil, or a second socket; see config.Broker.AlternateListener
 	server     *Server
 	closing    sync.Once
 }
 
-func (l *listener) close() { l.closing.Do(func() { l.socket.Close() }) }
+func (l *listener) close() {
+	l.closing.Do(func() {
+		l.socket.Close()
+		if l.alternate != nil {
+			l.alternate.Close()
+		}
+	})
+}
 
 // accept takes connections until the socket is closed.
-func (l *listener) accept() {
+func (l *listener) accept(from net.Listener) {
 	s := l.server
 	pause := acceptPauseMin
 	for {
-		socket, err := l.socket.Accept()
+		socket, err := from.Accept()
 		if err == nil {
 			pause = acceptPauseMin
 			if !s.admit(l, socket) {
@@ -288,7 +296,10 @@ func (cs *connections) relieve() {
 func (s *Server) serve(context.Context) error {
 	s.conns.limit(s.cfg())
 	for _, l := range s.listeners {
-		s.running.Go(l.accept)
+		s.running.Go(func() { l.accept(l.socket) })
+		if l.alternate != nil {
+			s.running.Go(func() { l.accept(l.alternate) })
+		}
 	}
 	return nil
 }

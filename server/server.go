@@ -34,6 +34,9 @@ type Options struct {
 	RaftStores cluster.StoresFunc    // nil: on disk
 	Logger     *slog.Logger          // nil: slog.Default()
 	Registry   prometheus.Registerer // nil: no metrics leave the server
+
+	// Progress, if not nil, is called while Start loads the logs; see partition.Options.
+	Progress func(done, total int64)
 }
 
 // Server is one broker. Start and Stop are each called once.
@@ -47,6 +50,7 @@ type Server struct {
 	dial      func(ctx context.Context, network, address string) (net.Conn, error)
 	stores    cluster.StoresFunc
 	registry  prometheus.Registerer
+	progress  func(done, total int64)
 	metrics   *metrics
 	memory    *memory
 	large     *memory // see place
@@ -109,6 +113,7 @@ func New(o Options) (*Server, error) {
 		dial:     o.Dial,
 		stores:   o.RaftStores,
 		registry: o.Registry,
+		progress: o.Progress,
 		static:   o.Config,
 		nodeID:   int32(o.Config.Int("node.id")),
 		sessions: newFetchSessions(int(o.Config.Int("max.incremental.fetch.session.cache.slots"))),
@@ -165,7 +170,8 @@ func (s *Server) endpoint(r *request, b *cluster.Broker) (host string, port int3
 			continue
 		}
 		if e.Host == "" && b.ID == s.nodeID {
-			return s.localEndpoint(r, name)
+			host, port = s.localEndpoint(r, name)
+			return host, cmp.Or(e.Port, port)
 		}
 		return e.Host, e.Port
 	}
@@ -208,6 +214,9 @@ func (s *Server) Addrs() map[string]net.Addr {
 	}
 	return addrs
 }
+
+// Startup returns what Start found in the log directories, once it has returned.
+func (s *Server) Startup() partition.Startup { return s.replicas.Startup() }
 
 // Request serves a request from inside of the process, at the version it is set
 // to, as if it came by the first listener.

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -40,6 +41,7 @@ func (s *Server) steps() []step {
 		{"coordinators", s.openCoordinators, s.closeCoordinators},
 		{"registration", s.register, nil},
 		{"partitions", s.startReconciler, s.stopReconciler},
+		{"create.topics", s.createInitialTopics, nil},
 		{"connections", s.serve, s.stopServing},
 	}
 }
@@ -87,16 +89,20 @@ func (s *Server) openReplicas(context.Context) error {
 	s.replicas, err = partition.OpenDirs(partition.Options{
 		FS:          s.fs,
 		NodeID:      s.nodeID,
-		ClusterID:   known,
+		ClusterID:   cmp.Or(known, s.newClusterID()),
 		RaftDir:     s.raftDirName(),
 		BrokerEpoch: s.brokerEpoch.Load,
 		Config:      s.static,
 		TopicConfig: s.topicConfig,
 		Logger:      s.loggers.of(logReplicas),
 		Registerer:  s.registry,
+		Progress:    s.progress,
 
 		DirectoryFailed: s.directoryFailed,
 	}, s.static.LogDirs(), time.Now())
+	if id := s.static.String("cluster.id"); err == nil && id != "" && id != s.replicas.ClusterID() {
+		s.log.Warn("cluster.id is ignored: formatted data keep their id", "configured", id, "clusterId", s.replicas.ClusterID())
+	}
 	return err
 }
 
@@ -212,12 +218,20 @@ func (s *Server) openListeners(ctx context.Context) error {
 }
 
 func (s *Server) openListener(ctx context.Context, c config.Listener, controllers []string) (*listener, error) {
-	address := net.JoinHostPort(c.Host, strconv.Itoa(int(c.Port)))
-	socket, err := s.listen(ctx, "tcp", address)
-	if err != nil {
-		return nil, fmt.Errorf("%s://%s: %w", c.Name, address, err)
+	socket, err := s.listen(ctx, "tcp", c.Address())
+	l := &listener{name: c.Name, protocol: c.Protocol, server: s}
+	if alternate, ok := s.static.AlternateListener(); ok {
+		if second, secondErr := s.listen(ctx, "tcp", alternate.Address()); secondErr == nil && err == nil {
+			l.alternate = second
+		} else if secondErr == nil {
+			s.log.Warn("the advertised port is not available, the default one is used: set listeners", "error", err)
+			socket, err = second, nil
+		}
 	}
-	l := &listener{name: c.Name, protocol: c.Protocol, socket: socket, server: s}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", c, err)
+	}
+	l.socket = socket
 	for _, name := range controllers {
 		l.controller = l.controller || strings.EqualFold(name, c.Name)
 	}

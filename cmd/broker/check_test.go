@@ -46,7 +46,7 @@ func TestCheckCommand(t *testing.T) {
 		{"check --help", 0, "The exit code is", ""},
 	} {
 		var out, err strings.Builder
-		if code := run(strings.Fields(tt.args), nil, &out, &err); code != tt.code || !strings.Contains(out.String(), tt.out) || !strings.Contains(err.String(), tt.err) {
+		if code := (&process{name: "broker", stdout: &out, stderr: &err}).run(strings.Fields(tt.args)); code != tt.code || !strings.Contains(out.String(), tt.out) || !strings.Contains(err.String(), tt.err) {
 			t.Errorf("%s: code %d\n%.600s%s", tt.args, code, out.String(), err.String())
 		}
 		if strings.Contains(tt.args, "--quiet") && out.String() != "" {

@@ -21,7 +21,7 @@ func TestDumpCommand(t *testing.T) {
 		{"dump /nowhere/00000000000000000000.log", 1, "Dumping /nowhere", "no such file"},
 	} {
 		var out, err strings.Builder
-		if code := run(strings.Fields(tt.args), nil, &out, &err); code != tt.code || !strings.Contains(out.String(), tt.out) || !strings.Contains(err.String(), tt.err) {
+		if code := (&process{name: "broker", stdout: &out, stderr: &err}).run(strings.Fields(tt.args)); code != tt.code || !strings.Contains(out.String(), tt.out) || !strings.Contains(err.String(), tt.err) {
 			t.Errorf("%s: code %d\n%.300s%s", tt.args, code, out.String(), err.String())
 		}
 	}

@@ -1,40 +1,61 @@
 package main
 
-const help = `Oncelog is a message broker that Kafka clients use as if it were Apache Kafka, with exactly-once transactions.
+import (
+	"flag"
+	"fmt"
+	"strings"
+)
 
-    broker [serve] [flags]      run the broker until SIGINT or SIGTERM; one more, a second later, ends it at once
-    broker health [URL]         ask a running broker whether it is ready; exit code 0 means yes
-                                (default http://127.0.0.1:9644/readyz)
-    broker import DIR...        take over partitions that Apache Kafka wrote, with the broker stopped; broker import --help
-    broker check DIR            verify a log directory whole, with the broker stopped; broker check --help
-    broker dump FILE...         print files of a partition as Kafka's dump tool does; broker dump --help
-    broker --version            which build this is
-    broker --help               this text
+const (
+	helpWidth  = 80
+	helpColumn = 28 // where descriptions begin
+)
 
-Flags of serve:
-    --config FILE               read settings from a server.properties; Kafka's own files work
-    --set key=value             set one setting; repeatable
-    --log-level LEVEL           debug, info (default), warn or error; also ONCELOG_LOG_LEVEL
-    --log-format FORMAT         text (default) or json, on standard error; also ONCELOG_LOG_FORMAT
+func (p *process) printOverview() {
+	fmt.Fprint(p.stdout, "Oncelog is a Kafka-compatible message broker with exactly-once transactions.\n\n")
+	p.printCommands(commands())
+	p.printRow(p.name+" help COMMAND", "explain a command; the same as COMMAND --help")
+	p.printRow(p.name+" --version", "print the version in one line")
+	fmt.Fprintln(p.stdout)
+	p.printHelp(serveCommand)
+}
 
-Settings have Kafka's names. Later ones win: default, FILE, environment, --set. In the environment KAFKA_FOO_BAR=x is
-foo.bar=x (two underscores for one, three for a dash). Without --config the file is
+func (p *process) printCommands(cs []command) {
+	fmt.Fprintln(p.stdout, "Commands:")
+	for _, c := range cs {
+		p.printRow(p.name+" "+c.name, c.summary)
+	}
+}
 
-    listeners=PLAINTEXT://127.0.0.1:9092
-    log.dirs=./data
-    node.id=1
+func (p *process) printHelp(c command) {
+	fmt.Fprintf(p.stdout, "Usage: %s %s\n\n", p.name, strings.TrimSpace(c.name+" "+c.usage))
+	fmt.Fprintf(p.stdout, "%s%s.\n", strings.ToUpper(c.summary[:1]), c.summary[1:])
+	fs, _ := p.bind(c)
+	heading := "\nFlags:\n"
+	fs.VisitAll(func(f *flag.Flag) {
+		fmt.Fprint(p.stdout, heading)
+		heading = ""
+		value, usage := flag.UnquoteUsage(f)
+		p.printRow(strings.TrimSpace(dashed(f.Name)+" "+value), usage)
+	})
+	if c.details != "" {
+		fmt.Fprintf(p.stdout, "\n%s\n", strings.ReplaceAll(c.details, "PROGRAM", p.name))
+	}
+}
 
-and these matter most:
-    listeners                   where Kafka clients connect; port 0 takes a free one, the ready line says which
-    advertised.listeners        where clients are told to connect, if that is another address (containers, NAT)
-    log.dirs                    the folder for all data, or several; they are made and formatted by themselves
-    http.listener               where /metrics, /healthz and /readyz are (default 127.0.0.1:9644, empty for nowhere)
-    auto.create.topics.enable   whether a topic that a client asks for is created (default true)
-    num.partitions              partitions of such topics (default 1)
-
-Examples:
-    broker
-    broker --set listeners=PLAINTEXT://127.0.0.1:19092 --set log.dirs=/tmp/d --set http.listener=
-    broker --config /etc/kafka/server.properties --log-format json
-    KAFKA_LISTENERS=PLAINTEXT://:9092 KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://kafka.example.org:9092 broker
-`
+// printRow prints a term and its description, wrapped at helpWidth.
+func (p *process) printRow(term, description string) {
+	line := "    " + term
+	if len(line) > helpColumn-2 {
+		fmt.Fprintln(p.stdout, line)
+		line = ""
+	}
+	for _, word := range strings.Fields(description) {
+		if len(line)+1+len(word) > helpWidth {
+			fmt.Fprintln(p.stdout, line)
+			line = ""
+		}
+		line = fmt.Sprintf("%-*s %s", helpColumn-1, line, word)
+	}
+	fmt.Fprintln(p.stdout, line)
+}

@@ -14,10 +14,10 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func command(t *testing.T, env []string, args ...string) (code int, stdout, stderr string) {
+func execute(t *testing.T, env []string, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errs bytes.Buffer
-	code = run(args, env, &out, &errs)
+	code = (&process{name: "broker", env: env, stdin: strings.NewReader("num.partitions=3"), stdout: &out, stderr: &errs}).run(args)
 	return code, out.String(), errs.String()
 }
 
@@ -41,7 +41,7 @@ func TestCommandLine(t *testing.T) {
 		{args: "version", stdout: "oncelog "},
 		{args: "bogus", code: 2, stderr: `unknown command "bogus"`},
 		{args: "--bogus", code: 2, stderr: "-bogus"},
-		{args: "serve extra", code: 2, stderr: `unexpected argument "extra"`},
+		{args: "serve file extra", code: 2, stderr: `unexpected argument "extra"`},
 		{args: "--set num.partitions", code: 2, stderr: "not key=value"},
 		{args: "--log-level loud", code: 2, stderr: `log level "loud"`},
 		{env: []string{"ONCELOG_LOG_FORMAT=xml"}, code: 2, stderr: `log format "xml" is none of text, json`},
@@ -52,10 +52,25 @@ func TestCommandLine(t *testing.T) {
 		{args: "--set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", code: 1, stderr: "authorizer.class.name"},
 		{args: "--set listeners=SASL_PLAINTEXT://127.0.0.1:0", code: 1, stderr: "SASL_PLAINTEXT"},
 		{args: "--set remote.log.storage.system.enable=true", code: 1, stderr: "remote.log.storage.system.enable"},
+		{args: file + " --override num.partitions=0", code: 1, stderr: "num.partitions=0"},
+		{args: "config check " + file, code: 1, stderr: "line 1: num.partitions=zero"},
+		{args: "config check -", stdout: "num.partitions=3"},
+		{args: "config check - --set num.partition=1", stderr: "did you mean num.partitions?"},
+		{args: "config check --set min.insync.replicas=2", stdout: "capped for a single node from 2"},
+		{args: "config check --set listeners=SSL://:0", code: 1, stderr: "SSL"},
+		{args: "config get log.dirs - --set log.dir=/d", stdout: "/d\n"},
+		{args: "config get ssl.key.password --set ssl.key.password=x", stdout: "[hidden]"},
+		{args: "config get num.partition", code: 2, stderr: "did you mean num.partitions?"},
+		{args: "config chek", code: 2, stderr: "did you mean config check?"},
+		{args: "helth", code: 2, stderr: "did you mean health?"},
+		{args: "help helth", code: 2, stderr: "did you mean health?"},
+		{args: "check --lve", code: 2, stderr: "did you mean --live?"},
+		{args: "dump -- -a.log -b.log", code: 1, stderr: "-a.log"},
+		{args: "version", stdout: "formats:"},
 		{args: "health a b", code: 2, stderr: "at most one URL"},
 		{args: "health 127.0.0.1:1", code: 1, stderr: "not healthy"},
 	} {
-		code, stdout, stderr := command(t, test.env, strings.Fields(test.args)...)
+		code, stdout, stderr := execute(t, test.env, strings.Fields(test.args)...)
 		if code != test.code || !strings.Contains(stdout, test.stdout) || !strings.Contains(stderr, test.stderr) {
 			t.Errorf("%q %v: code %d\n%s%s", test.args, test.env, code, stdout, stderr)
 		}
@@ -74,12 +89,12 @@ func TestHealth(t *testing.T) {
 	defer s.Close()
 	defer http.DefaultClient.CloseIdleConnections()
 	for url, path := range map[string]string{s.URL: "/readyz", s.URL + "/healthz": "/healthz", strings.TrimPrefix(s.URL, "http://"): "/readyz"} {
-		if code, stdout, stderr := command(t, nil, "health", url); code != 0 || stdout != path+"\n" {
+		if code, stdout, stderr := execute(t, nil, "health", url); code != 0 || stdout != path+"\n" {
 			t.Errorf("%s: code %d %s%s", url, code, stdout, stderr)
 		}
 	}
 	status = http.StatusServiceUnavailable
-	if code, _, stderr := command(t, nil, "health", s.URL); code != 1 || !strings.Contains(stderr, "503") {
+	if code, _, stderr := execute(t, nil, "health", s.URL); code != 1 || !strings.Contains(stderr, "503") {
 		t.Errorf("code %d %s", code, stderr)
 	}
 }

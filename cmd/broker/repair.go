@@ -2,64 +2,47 @@ package main
 
 import (
 	"context"
-	"errors"
 	"flag"
-	"fmt"
-	"io"
 
-	"oncelog/config"
 	"oncelog/inspect"
 	"oncelog/internal/vfs"
 	"oncelog/server"
 )
 
-const repairHelp = `broker repair [flags] rebuilds damaged or lost metadata while the broker is
-stopped, from what can still be read of it and from the partitions. Records,
-transactions and group offsets stay as they are; the damaged files are kept.
+var repairCommand = command{
+	name:    "repair",
+	usage:   "[flags]",
+	summary: "rebuild damaged or lost metadata",
+	details: `The broker must be stopped; its settings are read as serve reads them. The
+metadata are rebuilt from what can still be read of them and from the
+partitions. Records, transactions and group offsets stay as they are, and the
+damaged files are kept.
 
 If metadata entries are lost, it turns retention off for every topic, so that a
-lost setting deletes no records, and prints each topic's last known settings.
+lost setting deletes no records, and prints each topic's last known settings.`,
+	setup: setupRepair,
+}
 
-    --config FILE      the broker's settings, as for serve; the environment
-                       counts, too
-    --set key=value    one setting of the broker; repeatable
-    --dry-run          only print what would be done
-`
-
-// repairCommand rebuilds the metadata.
-func repairCommand(args, env []string, stdout, stderr io.Writer) int {
+func setupRepair(p *process, fs *flag.FlagSet) func([]string) int {
+	var f configFlags
 	var o inspect.RepairOptions
-	load := config.LoadOptions{Env: env}
-	fs := flag.NewFlagSet("repair", flag.ContinueOnError)
-	fs.SetOutput(io.Discard)
-	fs.StringVar(&load.File, "config", "", "")
-	fs.Var((*settings)(&load.Set), "set", "")
-	fs.BoolVar(&o.DryRun, "dry-run", false, "")
-	rest, err := parseMixed(fs, args)
-	if errors.Is(err, flag.ErrHelp) {
-		fmt.Fprint(stdout, repairHelp)
+	f.define(fs)
+	fs.BoolVar(&o.DryRun, "dry-run", false, "only print what would be done")
+	return func(args []string) int {
+		if len(args) > 0 {
+			return p.misuse("unexpected argument %q: name a directory with --set log.dirs=DIR", args[0])
+		}
+		var err error
+		if o.Config, _, err = p.loadConfig(f); err != nil {
+			return p.fail(2, err)
+		}
+		bar, tell := p.beginChange("repairing")
+		o.MetadataDir, o.Progress, o.Tell = server.MetadataDir(o.Config), bar.show, tell
+		err = inspect.Repair(context.Background(), vfs.OS, o)
+		bar.clear()
+		if err != nil {
+			return p.fail(1, explainPermission(err, o.Config))
+		}
 		return 0
 	}
-	if err == nil && len(rest) > 0 {
-		err = fmt.Errorf("unexpected argument %q (name a directory with --set log.dirs=DIR)", rest[0])
-	}
-	if err == nil {
-		o.Config, _, err = config.Load(load)
-	}
-	if err != nil {
-		fmt.Fprintf(stderr, "broker: repair: %v, see broker repair --help\n", err)
-		return 2
-	}
-	bar := newProgressBar(stderr)
-	o.MetadataDir, o.Progress = server.MetadataDir(o.Config), bar.show
-	o.Tell = func(line string) {
-		bar.clear()
-		fmt.Fprintln(stdout, line)
-	}
-	if err := inspect.Repair(context.Background(), vfs.OS, o); err != nil {
-		bar.clear()
-		fmt.Fprintf(stderr, "broker: repair: %s\n", oneLine(err))
-		return 1
-	}
-	return 0
 }

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"cmp"
+	"flag"
 	"fmt"
 	"runtime"
 	"runtime/debug"
@@ -8,8 +10,24 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// version is what -ldflags "-X main.version=..." says; builds without it ask the build information.
-var version string
+// version and commit are set by -ldflags "-X main.version=..."; other builds use the build information.
+var version, commit string
+
+// dataFormat is the newest format of data directories, as docs/compatibility.md numbers them.
+const dataFormat = 1
+
+var versionCommand = command{
+	name:    "version",
+	summary: "print version, commit, Go release and formats",
+	setup: func(p *process, _ *flag.FlagSet) func([]string) int {
+		return func([]string) int {
+			_, revision := describe()
+			fmt.Fprintf(p.stdout, "%s\ncommit:   %s\ngo:       %s\n", versionLine(), cmp.Or(revision, "unknown"), runtime.Version())
+			fmt.Fprintf(p.stdout, "formats:  data directory %d, record batch 2\nprotocol: Apache Kafka %s\n", dataFormat, kafkaVersion)
+			return 0
+		}
+	},
+}
 
 // versionLine is what --version prints.
 func versionLine() string {
@@ -22,10 +40,10 @@ func versionLine() string {
 
 // describe gives the version and the revision of the sources, "" if that is not known.
 func describe() (v, revision string) {
-	v = version
+	v, revision = version, commit[:min(len(commit), 12)]
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
-		return orDevel(v), ""
+		return orDevel(v), revision
 	}
 	if v == "" && info.Main.Version != "(devel)" {
 		v = info.Main.Version

@@ -1,0 +1,168 @@
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"oncelog/config"
+)
+
+// command is a subcommand. Help, completion and the answers to mistakes are derived from it.
+type command struct {
+	name    string // one word or two
+	usage   string // the arguments; "" if it takes none
+	summary string
+	details string // wrapped at helpWidth; PROGRAM stands for the program's name
+
+	// setup defines the flags and returns the function that runs the command with the remaining
+	// arguments and returns its exit code.
+	setup func(*process, *flag.FlagSet) func(args []string) int
+}
+
+// commands returns the program's own commands, in the order of the help.
+func commands() []command {
+	return []command{serveCommand, healthCommand, configCheckCommand, configGetCommand, importCommand,
+		checkCommand, repairCommand, dumpCommand, toolsCommand(), completionCommand(), versionCommand}
+}
+
+// run returns the exit code: 0 for success, 1 for a failure, 2 for a command line that makes no sense.
+func (p *process) run(args []string) int {
+	if len(args) > 0 && isHelp(args[0]) {
+		if len(args) == 1 || isHelp(args[1]) || strings.HasPrefix(args[1], "-") {
+			p.printOverview()
+			return 0
+		}
+		args = append(slices.Clone(args[1:]), "--help")
+	}
+	if impliesServe(args) {
+		return p.execute(serveCommand, args)
+	}
+	args = slices.Concat([]string{strings.TrimSuffix(args[0], ".sh")}, args[1:])
+	if code, ok := p.runTool(args[0], args[1:]); ok {
+		return code
+	}
+	var group []command
+	for _, c := range slices.Concat(commands(), scriptCommands()) {
+		words := strings.Fields(c.name)
+		if slices.Equal(words, args[:min(len(words), len(args))]) {
+			p.command = c.name
+			return p.execute(c, args[len(words):])
+		}
+		if words[0] == args[0] {
+			group = append(group, c)
+		}
+	}
+	if group == nil {
+		return p.misuse("unknown command %q%s", args[0], didYouMean(args[0], commandWords()))
+	}
+	p.command = args[0]
+	switch {
+	case len(args) == 1:
+		return p.misuse("use %s", strings.Join(namesOf(group), " or "))
+	case isHelp(args[1]):
+		p.printCommands(group)
+		return 0
+	}
+	return p.misuse("unknown command %q%s", args[1], didYouMean(args[0]+" "+args[1], namesOf(group)))
+}
+
+func isHelp(arg string) bool { return slices.Contains([]string{"help", "--help", "-help", "-h"}, arg) }
+
+// impliesServe reports whether args begin with no command, but with a flag or a configuration file.
+func impliesServe(args []string) bool {
+	if len(args) == 0 || strings.HasPrefix(args[0], "-") {
+		return true
+	}
+	if slices.Contains(commandWords(), strings.TrimSuffix(args[0], ".sh")) {
+		return false
+	}
+	info, err := os.Stat(args[0])
+	return err == nil && !info.IsDir() || strings.ContainsAny(args[0], "./") && !strings.HasSuffix(args[0], ".sh")
+}
+
+func namesOf(cs []command) (names []string) {
+	for _, c := range cs {
+		names = append(names, c.name)
+	}
+	return names
+}
+
+// firstWords returns the first word of each command, once.
+func firstWords(cs []command) (words []string) {
+	for _, c := range cs {
+		words = append(words, strings.Fields(c.name)[0])
+	}
+	return slices.Compact(words)
+}
+
+// commandWords returns every word that a command can begin with.
+func commandWords() []string {
+	return slices.Concat(firstWords(commands()), []string{"help"}, toolNames())
+}
+
+func didYouMean(word string, candidates []string) string {
+	if meant := config.Nearest(word, candidates); meant != "" {
+		return ", did you mean " + meant + "?"
+	}
+	return ""
+}
+
+// bind returns the flags of c and the function that runs it.
+func (p *process) bind(c command) (*flag.FlagSet, func([]string) int) {
+	fs := flag.NewFlagSet(c.name, flag.ContinueOnError)
+	fs.SetOutput(io.Discard)
+	return fs, c.setup(p, fs)
+}
+
+func (p *process) execute(c command, args []string) int {
+	fs, run := p.bind(c)
+	args, err := parseMixed(fs, args)
+	switch {
+	case errors.Is(err, flag.ErrHelp):
+		p.printHelp(c)
+		return 0
+	case err != nil:
+		return p.misuse("%v", err)
+	case c.usage == "" && len(args) > 0:
+		return p.misuse("unexpected argument %q", args[0])
+	}
+	return run(args)
+}
+
+// parseMixed parses flags that may stand among the other arguments, which it returns.
+func parseMixed(fs *flag.FlagSet, args []string) (others []string, err error) {
+	var literal []string
+	if i := slices.Index(args, "--"); i >= 0 {
+		args, literal = args[:i], args[i+1:]
+	}
+	for len(args) > 0 {
+		if err := fs.Parse(args); err != nil {
+			if name, ok := strings.CutPrefix(err.Error(), "flag provided but not defined: -"); ok {
+				err = fmt.Errorf("unknown flag %s%s", dashed(name), didYouMean(dashed(name), flagNames(fs)))
+			}
+			return nil, err
+		}
+		if args = fs.Args(); len(args) > 0 {
+			others, args = append(others, args[0]), args[1:]
+		}
+	}
+	return append(others, literal...), nil
+}
+
+func flagNames(fs *flag.FlagSet) []string {
+	names := []string{"--help"}
+	fs.VisitAll(func(f *flag.Flag) { names = append(names, dashed(f.Name)) })
+	return names
+}
+
+func dashed(name string) string {
+	if len(name) == 1 {
+		return "-" + name
+	}
+	return "--" + name
+}

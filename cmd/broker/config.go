@@ -1,0 +1,148 @@
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"slices"
+	"strings"
+
+	"oncelog/config"
+)
+
+// settings collects repeated key=value flags.
+type settings []string
+
+func (s *settings) String() string { return strings.Join(*s, " ") }
+
+func (s *settings) Set(v string) error {
+	if !strings.Contains(v, "=") {
+		return errors.New("not key=value")
+	}
+	*s = append(*s, v)
+	return nil
+}
+
+// configFlags say where the broker's settings come from, besides the environment.
+type configFlags struct {
+	file string
+	set  settings
+}
+
+func (f *configFlags) define(fs *flag.FlagSet) {
+	fs.StringVar(&f.file, "config", "", "read settings from `FILE`, a server.properties, or - for standard input; also ONCELOG_CONFIG")
+	fs.Var(&f.set, "set", "set one `key=value`; repeatable")
+	fs.Var(&f.set, "override", "the same as --set `key=value`")
+}
+
+// takeFile takes the file from the arguments, as Kafka's start script does.
+func (f *configFlags) takeFile(args []string) error {
+	if len(args) > 0 && f.file == "" {
+		f.file, args = args[0], args[1:]
+	}
+	if len(args) > 0 {
+		return fmt.Errorf("unexpected argument %q", args[0])
+	}
+	return nil
+}
+
+// loadConfig returns the configuration that a broker would run with.
+func (p *process) loadConfig(f configFlags) (*config.Broker, config.Report, error) {
+	cfg, report, err := config.Load(config.LoadOptions{File: f.file, Env: p.env, Set: f.set, Stdin: p.stdin})
+	if err != nil {
+		return nil, report, err
+	}
+	cfg, capped := cfg.Standalone()
+	if len(capped) > 0 {
+		report.Warnings = append(report.Warnings, "this node runs alone, with one replica of everything "+
+			"and as its own controller; capped: "+strings.Join(capped, " "))
+	}
+	return cfg, report, nil
+}
+
+var configCheckCommand = command{
+	name:    "config check",
+	usage:   "[flags] [FILE|-]",
+	summary: "show which settings would be in force, and why",
+	details: `It reads file, environment and flags as serve does, and starts nothing.
+Warnings go to standard error. The exit code is 1 if serve would refuse the
+settings. Settings that were altered at run time are not shown.`,
+	setup: func(p *process, fs *flag.FlagSet) func([]string) int {
+		var f configFlags
+		f.define(fs)
+		all := fs.Bool("all", false, "show all defaults too")
+		return func(args []string) int {
+			if err := f.takeFile(args); err != nil {
+				return p.misuse("%v", err)
+			}
+			cfg, report, err := p.loadConfig(f)
+			if err == nil {
+				err = cfg.Supported()
+			}
+			if err != nil {
+				return p.fail(1, err)
+			}
+			also := []string{"listeners", "http.listener"}
+			if *all {
+				also = brokerKeys()
+			} else if !cfg.IsSet("log.dirs") {
+				also = append(also, "log.dir")
+			}
+			p.printConfig(cfg.Explain(also...), report)
+			return 0
+		}
+	},
+}
+
+func (p *process) printConfig(settings []config.Explanation, report config.Report) {
+	for _, s := range settings {
+		if !slices.Contains(report.WithoutEffect, s.Key) {
+			fmt.Fprintf(p.stdout, "%-44s # %s\n", s.Key+"="+s.Value, s.Origin)
+		}
+	}
+	for _, key := range report.WithoutEffect {
+		fmt.Fprintf(p.stdout, "# accepted without effect: %q\n", key)
+	}
+	for _, key := range report.Unknown {
+		fmt.Fprintf(p.stderr, "warning: unknown setting %q is ignored: %s\n", key, report.Hints[key])
+	}
+	for _, w := range report.Warnings {
+		fmt.Fprintln(p.stderr, "warning:", w)
+	}
+}
+
+var configGetCommand = command{
+	name:    "config get",
+	usage:   "KEY [flags] [FILE]",
+	summary: "print the value that one setting would have",
+	details: "It accepts the command line of serve. Secrets are not printed.",
+	setup: func(p *process, fs *flag.FlagSet) func([]string) int {
+		var f serveFlags
+		f.define(p, fs)
+		return func(args []string) int {
+			if len(args) == 0 {
+				return p.misuse("name a setting")
+			}
+			key := args[0]
+			if _, ok := config.BrokerDef(key); !ok {
+				return p.misuse("unknown setting %q%s", key, didYouMean(key, brokerKeys()))
+			}
+			if err := f.takeFile(args[1:]); err != nil {
+				return p.misuse("%v", err)
+			}
+			cfg, _, err := p.loadConfig(f.configFlags)
+			if err != nil {
+				return p.fail(1, err)
+			}
+			if key == "log.dirs" && !cfg.IsSet(key) {
+				key = "log.dir"
+			}
+			for _, s := range cfg.Explain(key) {
+				if s.Key == key {
+					fmt.Fprintln(p.stdout, s.Value)
+				}
+			}
+			return 0
+		}
+	},
+}

@@ -162,7 +162,8 @@ func (s *Server) createNamed(names []string) {
 		if t.ErrorCode == 0 || t.ErrorCode == kerr.TopicAlreadyExists.Code {
 			continue
 		}
-		s.log.Info("topic was not created automatically", slog.String("topic", t.Topic), slog.String("reason", creationError(t)))
+		s.log.Log(ctx, s.complaints.level(t.Topic), "topic was not created automatically",
+			slog.String("topic", t.Topic), slog.String("reason", creationError(t)))
 	}
 }
 

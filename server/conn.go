@@ -154,7 +154,8 @@ var errHangup = errors.New("connection closed by the broker")
 func (c *conn) logEnd(err error) {
 	if foreign, ok := errors.AsType[*protocolError](err); ok {
 		c.server.metrics.connectionsBad.Inc()
-		c.server.network.Warn("connection closed", slog.String("listener", c.listener.name), slog.String("client", c.remote),
+		c.server.network.Log(c.server.ctx, c.server.complaints.level(c.ip+foreign.Error()), "connection closed",
+			slog.String("listener", c.listener.name), slog.String("client", c.remote),
 			slog.String("reason", foreign.Error()))
 		return
 	}

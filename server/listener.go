@@ -81,7 +81,8 @@ func (s *Server) admit(l *listener, socket net.Conn) bool {
 	c := newConn(s, l, socket)
 	switch err := s.conns.add(s.ctx, c); {
 	case errors.Is(err, errTooManyFromIP):
-		s.network.Info("connection refused", slog.String("listener", l.name), slog.String("client", c.remote), slog.Any("error", err))
+		s.network.Log(s.ctx, s.complaints.level(c.ip+err.Error()), "connection refused",
+			slog.String("listener", l.name), slog.String("client", c.remote), slog.Any("error", err))
 		s.metrics.connectionsRefused.Inc()
 		socket.Close()
 		return true

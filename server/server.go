@@ -73,6 +73,7 @@ type Server struct {
 	listeners   []*listener
 
 	conns      connections
+	complaints logLimiter
 	wakeful    wakeful
 	processors processors
 	turns      atomic.Int64                  // of all connections, see crowd

@@ -1,0 +1,27 @@
+package server
+
+import (
+	"log/slog"
+	"strconv"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestRepeatedComplaintsWarnOncePerWindow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var l logLimiter
+		for _, keys := range []int{1, 3, 5 * logWindowKeys} {
+			warnings := 0
+			for i := range 1000 {
+				if l.level(strconv.Itoa(i%keys)) == slog.LevelWarn {
+					warnings++
+				}
+			}
+			if warnings != min(keys, logWindowKeys) {
+				t.Errorf("%d keys: %d warnings", keys, warnings)
+			}
+			time.Sleep(logWindow)
+		}
+	})
+}

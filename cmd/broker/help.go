@@ -15,7 +15,7 @@ func (p *process) printOverview() {
 	fmt.Fprint(p.stdout, "Oncelog is a Kafka-compatible message broker with exactly-once transactions.\n\n")
 	p.printCommands(commands())
 	p.printRow(p.name+" help COMMAND", "explain a command; the same as COMMAND --help")
-	p.printRow(p.name+" --version", "print the version in one line")
+	p.printRow(p.name+" --version", "print version and commit")
 	fmt.Fprintln(p.stdout)
 	p.printHelp(serveCommand)
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"flag"
 	"fmt"
 	"runtime"
@@ -21,9 +20,7 @@ var versionCommand = command{
 	summary: "print version, commit, Go release and formats",
 	setup: func(p *process, _ *flag.FlagSet) func([]string) int {
 		return func([]string) int {
-			_, revision := describe()
-			fmt.Fprintf(p.stdout, "%s\ncommit:   %s\ngo:       %s\n", versionLine(), cmp.Or(revision, "unknown"), runtime.Version())
-			fmt.Fprintf(p.stdout, "formats:  data directory %d, record batch 2\nprotocol: Apache Kafka %s\n", dataFormat, kafkaVersion)
+			fmt.Fprintf(p.stdout, "%s formats: data %d, record batch 2, Kafka %s\n", versionLine(), dataFormat, kafkaVersion)
 			return 0
 		}
 	},

@@ -57,6 +57,10 @@ func (p *process) loadConfig(f configFlags) (*config.Broker, config.Report, erro
 		report.Warnings = append(report.Warnings, "this node runs alone, with one replica of everything "+
 			"and as its own controller; capped: "+strings.Join(capped, " "))
 	}
+	if !cfg.IsSet("log.dirs") && !cfg.IsSet("log.dir") {
+		report.Warnings = append(report.Warnings, "log.dirs is not set: the data go to "+
+			cfg.String("log.dir")+", which the system may clear")
+	}
 	return cfg, report, nil
 }
 

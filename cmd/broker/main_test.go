@@ -54,7 +54,7 @@ func TestCommandLine(t *testing.T) {
 		{args: "--set remote.log.storage.system.enable=true", code: 1, stderr: "remote.log.storage.system.enable"},
 		{args: file + " --override num.partitions=0", code: 1, stderr: "num.partitions=0"},
 		{args: "config check " + file, code: 1, stderr: "line 1: num.partitions=zero"},
-		{args: "config check -", stdout: "num.partitions=3"},
+		{args: "config check -", stdout: "num.partitions=3", stderr: "log.dirs is not set"},
 		{args: "config check - --set num.partition=1", stderr: "did you mean num.partitions?"},
 		{args: "config check --set min.insync.replicas=2", stdout: "capped for a single node from 2"},
 		{args: "config check --set listeners=SSL://:0", code: 1, stderr: "SSL"},

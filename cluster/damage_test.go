@@ -158,6 +158,27 @@ func TestStalePageIsDetected(t *testing.T) {
 	}
 }
 
+// TestStalePageWithoutSealLosesNothing does the same to the file of a release that writes no seal.
+func TestStalePageWithoutSealLosesNothing(t *testing.T) {
+	good, want := usedDir(t)
+	data := bytes.ReplaceAll(fileContent(t, filepath.Join(good, storeFile)), []byte(keySeal), []byte("Absent"))
+	f := pagesOf(t, data)
+	buckets, err := f.buckets()
+	noError(t, err)
+	opened := 0
+	for id := range f.meta.pages() {
+		native.PutUint64(data[int(f.meta.root())*int(f.pageSize)+buckets["log"].at+len("log"):], id)
+		dir := copyOf(t, good)
+		noError(t, os.WriteFile(filepath.Join(dir, storeFile), data, 0o644))
+		if reopen(t, dir, want) == nil {
+			opened++
+		}
+	}
+	if opened < 2 {
+		t.Error("no stale page was rolled forward")
+	}
+}
+
 // TestBitFlips flips one bit in one of the files, ONCELOG_FLIPS times.
 func TestBitFlips(t *testing.T) {
 	good, want := usedDir(t)

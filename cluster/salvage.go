@@ -54,10 +54,11 @@ func Salvage(dir string) (im *Image, complete bool, err error) {
 // salvagedLog holds the entries found in a damaged store file.
 type salvagedLog struct {
 	entries map[uint64]*raft.Log
+	after   uint64 // entries up to this index are not wanted
 	last    uint64 // the index that the log ended with; 0 if that is in doubt
 }
 
-// scan searches every page regardless of the tree: free pages hold earlier copies of many entries.
+// scan reads the seal and the entries of a file.
 func (s *salvagedLog) scan(file *os.File) error {
 	st, err := file.Stat()
 	if err != nil {
@@ -70,6 +71,11 @@ func (s *salvagedLog) scan(file *os.File) error {
 			s.last = sealed.Last
 		}
 	}
+	return s.search(f)
+}
+
+// search reads every page regardless of the tree: free pages hold earlier copies of many entries.
+func (s *salvagedLog) search(f *pageFile) error {
 	for id := range uint64(f.size / f.pageSize) {
 		p, err := f.page(id)
 		if isDamage(err) {
@@ -97,7 +103,7 @@ func (s *salvagedLog) collect(p page) {
 		e, _ := p.element(i)
 		// The checksum does not cover the index, so a neighbour has to confirm it.
 		index := indexOf(e.key)
-		if index == 0 || p.count() > 1 && indexAt(i-1) != index-1 && indexAt(i+1) != index+1 {
+		if index <= s.after || p.count() > 1 && indexAt(i-1) != index-1 && indexAt(i+1) != index+1 {
 			continue
 		}
 		l := new(raft.Log)

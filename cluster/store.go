@@ -80,6 +80,9 @@ func openStores(dir string, logger *slog.Logger) (Stores, error) {
 		return Stores{}, err
 	}
 	snapshots, err := openSnapshots(dir, s.opened, logger)
+	if err == nil {
+		err = s.StoreLogs(s.opened.unlinked)
+	}
 	if err != nil {
 		return Stores{}, errors.Join(err, s.close())
 	}

@@ -106,8 +106,9 @@ func (f *pageFile) readStable(bucket element) (map[string][]byte, *seal, error) 
 
 // storeSummary describes a store file that has been verified.
 type storeSummary struct {
-	blank       bool   // no transaction was ever committed
-	first, last uint64 // 0 if the log is empty
+	blank       bool        // no transaction was ever committed
+	first, last uint64      // 0 if the log is empty
+	unlinked    []*raft.Log // the last entries, if the tree lacks them
 	lastTerm    uint64
 	stable      map[string][]byte
 	corrected   map[int64]metaPage // meta pages to write back, by offset
@@ -148,12 +149,12 @@ func (f *pageFile) verify(do func(*raft.Log) error) (storeSummary, error) {
 	if s.stable, sealed, err = f.readStable(buckets[string(bucketStable)]); err != nil {
 		return s, err
 	}
+	var l raft.Log
 	err = f.each(buckets[string(bucketLog)], func(e element) error {
 		index := indexOf(e.key)
 		if index == 0 || s.last > 0 && index != s.last+1 {
 			return corruptf("log entry %d follows %d", index, s.last)
 		}
-		var l raft.Log
 		if err := decodeLog(e.value, index, &l); err != nil {
 			return corruptf("log entry %d has a wrong checksum or version", index)
 		}
@@ -166,13 +167,33 @@ func (f *pageFile) verify(do func(*raft.Log) error) (storeSummary, error) {
 		return do(&l)
 	})
 	switch {
-	case err != nil || sealed == nil:
+	case err != nil:
+	case sealed == nil:
+		err = s.rollForward(f, &l, do)
 	case s.first != sealed.First || s.last != sealed.Last:
 		err = corruptf("it has the log entries %d to %d instead of %d to %d", s.first, s.last, sealed.First, sealed.Last)
 	case sumStable(s.stable) != sealed.Stable:
 		err = corruptf("term and vote have a wrong checksum")
 	}
 	return s, err
+}
+
+// rollForward adds the entries that follow last outside the tree of a file without a seal. Either a
+// damaged reference hides them or a crash interrupted their commit. A lone voter may keep both kinds.
+func (s *storeSummary) rollForward(f *pageFile, last *raft.Log, do func(*raft.Log) error) error {
+	found := salvagedLog{entries: map[uint64]*raft.Log{}, after: s.last}
+	err := found.search(f)
+	for err == nil && s.last > 0 {
+		l := found.entries[s.last+1]
+		if l == nil || l.Term < last.Term || l.Term > indexOf(s.stable[keyTerm]) || l.AppendedAt.Before(last.AppendedAt) {
+			break
+		}
+		s.last, s.lastTerm, s.unlinked = l.Index, l.Term, append(s.unlinked, l)
+		if do != nil {
+			err = do(l)
+		}
+	}
+	return err
 }
 
 // wasInitialized reports whether dir once had a complete store file: the snapshot directory is

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -154,6 +155,10 @@ func applyOps(k configKind, a *alteration, old map[string]string) (map[string]*s
 				list = k.defaultOf(o.key)
 			}
 			value := editList(list, *o.value, o.op == kmsg.IncrementalAlterConfigOpAppend)
+			if len(value) > math.MaxInt16 {
+				return nil, reject(kerr.InvalidConfig,
+					"The configuration value cannot be added because it exceeds the maximum value size of %d bytes.", math.MaxInt16)
+			}
 			changed[o.key] = &value
 		}
 	}

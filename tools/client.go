@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -39,6 +40,7 @@ type client struct {
 
 	conns   map[string]*conn // by address
 	brokers map[int32]string // addresses, from the latest metadata
+	leaders map[partition]int32
 }
 
 type conn struct {
@@ -64,6 +66,7 @@ func (c *command) connectWith(p *properties, clientID string, wait time.Duration
 		backoff:  p.duration("retry.backoff.ms", 100*time.Millisecond),
 		waiting:  func(err error) { c.notef("Still trying: %v", err) },
 		conns:    map[string]*conn{},
+		leaders:  map[partition]int32{},
 	}
 	servers := cmp.Or(c.value("bootstrap-server"), p.text("bootstrap.servers", ""))
 	for server := range strings.FieldsSeq(strings.ReplaceAll(servers, ",", " ")) {
@@ -80,6 +83,13 @@ func (c *command) connectWith(p *properties, clientID string, wait time.Duration
 		p.failf("--bootstrap-server must be specified")
 	}
 	return c.finish(p)
+}
+
+// fork returns a client with the same settings and its own connections, for another goroutine.
+func (c *client) fork() *client {
+	f := *c
+	f.bootstrap, f.conns, f.leaders, f.waiting = slices.Clone(c.bootstrap), map[string]*conn{}, map[partition]int32{}, nil
+	return &f
 }
 
 func (c *client) close() {

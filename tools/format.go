@@ -2,7 +2,9 @@ package tools
 
 import (
 	"fmt"
+	"math"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -20,7 +22,7 @@ func orNull(s *string) string {
 // joinAsHashMap joins key=value pairs in the order in which a Java HashMap of the given size
 // iterates over them. Kafka prints settings that way, and scripts compare whole lines.
 func joinAsHashMap(pairs []string, size int, separator string) string {
-	buckets := 16
+	buckets := 1
 	for size > buckets*3/4 {
 		buckets *= 2
 	}
@@ -34,4 +36,61 @@ func joinAsHashMap(pairs []string, size int, separator string) string {
 	}
 	slices.SortStableFunc(pairs, func(a, b string) int { return bucket(a) - bucket(b) })
 	return strings.Join(pairs, separator)
+}
+
+// javaFloat formats f as Java's Double.toString (64 bits) or Float.toString (32 bits) does.
+func javaFloat(f float64, bits int) string {
+	if math.IsNaN(f) || math.IsInf(f, 0) {
+		return strings.NewReplacer("+", "", "Inf", "Infinity").Replace(fmt.Sprint(f))
+	}
+	format := byte('E')
+	if abs := math.Abs(f); abs == 0 || abs >= 1e-3 && abs < 1e7 {
+		format = 'f'
+	}
+	s, exponent, _ := strings.Cut(strconv.FormatFloat(f, format, -1, bits), "E")
+	if !strings.Contains(s, ".") {
+		s += ".0"
+	}
+	if e, err := strconv.Atoi(exponent); err == nil {
+		s += fmt.Sprint("E", e)
+	}
+	return s
+}
+
+// column is a column of a table. It grows to fit its cells, unless its width is 0.
+type column struct {
+	title string
+	width int // the minimum; negative hides the column
+}
+
+// widthIf returns the width of a column that is shown only on a condition.
+func widthIf(shown bool, width int) int {
+	if shown {
+		return width
+	}
+	return -1
+}
+
+// printTable prints the titles and the rows. A row may omit cells at its end.
+func (c *command) printTable(separator string, columns []column, rows [][]any) {
+	rows = slices.Insert(rows, 0, mapSlice(columns, func(col column) any { return col.title }))
+	for _, row := range rows {
+		for i, cell := range row {
+			if columns[i].width > 0 {
+				columns[i].width = max(columns[i].width, len(fmt.Sprint(cell)))
+			}
+		}
+	}
+	for _, row := range rows {
+		var cells []string
+		for i, col := range columns {
+			if i == len(row) {
+				row = append(row, "")
+			}
+			if col.width >= 0 {
+				cells = append(cells, fmt.Sprintf("%-*v", col.width, row[i]))
+			}
+		}
+		c.printf("%s\n", strings.Join(cells, separator))
+	}
 }

@@ -88,3 +88,23 @@ func (p *properties) duration(key string, missing time.Duration) time.Duration {
 func millis(d time.Duration) int32 { return int32(d.Milliseconds()) }
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
+
+func (p *properties) flag(key string, missing bool) bool {
+	return p.choice(key, fmt.Sprint(missing), fmt.Sprint(!missing)) == "true"
+}
+
+// override sets key to the value of an option, if that was given.
+func (c *command) override(p *properties, key, option string) {
+	if c.has(option) {
+		p.values[key] = c.value(option)
+	}
+}
+
+// refuse fails on keys that would change the result if they were honored.
+func (p *properties) refuse(keys ...string) {
+	for _, key := range keys {
+		if p.text(key, "") != "" {
+			p.failf("The property %s is not supported", key)
+		}
+	}
+}

@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
+	"strings"
 )
 
 // kafkaVersion is the release whose tools these follow. Scripts choose options by it.
@@ -22,6 +24,16 @@ type tool struct {
 
 var all = []tool{
 	{"kafka-topics", topicsHelp, 0, runTopics},
+	{"kafka-broker-api-versions", apiVersionsHelp, 0, runAPIVersions},
+	{"kafka-cluster", clusterHelp, 1, runCluster},
+	{"kafka-metadata-quorum", quorumHelp, 1, runQuorum},
+	{"kafka-consumer-groups", groupsHelp, 0, runGroups},
+	{"kafka-configs", configsHelp, 0, runConfigs},
+	{"kafka-console-producer", producerHelp, 0, runProducer},
+	{"kafka-console-consumer", consumerHelp, 0, runConsumer},
+	{"kafka-get-offsets", getOffsetsHelp, 0, runGetOffsets},
+	{"cub", readyHelp, 3, runReady},
+	{"ub", readyHelp, 3, runReady},
 }
 
 const commonHelp = `
@@ -46,6 +58,7 @@ func Run(ctx context.Context, name string, args []string, stdin io.Reader, stdou
 		return 1
 	}
 	c := &command{stdin: stdin, stdout: bufio.NewWriterSize(stdout, 64<<10), stderr: stderr}
+	c.interactive = isDevice(stdin) && isDevice(stdout)
 	err := c.run(ctx, all[i], args)
 	if c.client != nil {
 		c.close()
@@ -70,6 +83,17 @@ type command struct {
 	stdin   io.Reader
 	stdout  *bufio.Writer
 	stderr  io.Writer
+
+	interactive bool // input and output are a terminal
+}
+
+func isDevice(stream any) bool {
+	f, ok := stream.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }
 
 func (c *command) run(ctx context.Context, t tool, args []string) (err error) {
@@ -88,7 +112,7 @@ func (c *command) run(ctx context.Context, t tool, args []string) (err error) {
 		c.printf("%s\n", kafkaVersion)
 		return nil
 	case len(c.words) > t.words && t.words > 0:
-		return usagef("unrecognized argument: '%s'", c.words[t.words])
+		return usagef("unrecognized command: '%s'", strings.Join(c.words, " "))
 	case len(c.words) > t.words:
 		// Kafka's tools accept stray words, so working scripts contain them.
 		c.notef("Warning: these arguments belong to no option and have no effect: %q", c.words)

@@ -1,0 +1,9 @@
+// Package tools tests the binary's Kafka tools against its broker.
+//
+// The transcripts in testdata were recorded from Kafka 4.4's tools and broker. To record them again:
+//
+//	BOOTSTRAP=host:port KAFKA_BIN=/opt/kafka/bin go test ./tests/tools -run Transcripts -record
+//
+// In a transcript, "$ " begins a shell command and "! " a text that its standard error must
+// contain. The other lines are recorded: standard output, and the exit code unless it is 0.
+package tools

@@ -1,0 +1,128 @@
+package tools
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"flag"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"oncelog/tests/brokertest"
+)
+
+var record = flag.Bool("record", false, "rewrite the transcripts")
+
+func TestMain(m *testing.M) { os.Exit(brokertest.Main(m.Run)) }
+
+// shell runs scripts in which "topics ..." is "kafka-topics.sh --bootstrap-server $B ...", and so
+// on. $P is a prefix for names that is unique on a shared broker.
+type shell struct {
+	t                     *testing.T
+	dir, prefix, preamble string
+}
+
+func newShell(t *testing.T, address string) *shell {
+	s := &shell{t: t, dir: t.TempDir(), prefix: "tl" + rand.Text()[:4]}
+	bin := cmp.Or(os.Getenv("KAFKA_BIN"), s.dir)
+	s.preamble = fmt.Sprintf("export LC_ALL=C PATH='%s':\"$PATH\" B=%s P=%s\n", bin, address, s.prefix)
+	links := []string{"cub", "ub"}
+	for _, name := range []string{"topics", "broker-api-versions", "cluster", "metadata-quorum",
+		"consumer-groups", "configs", "console-producer", "console-consumer", "get-offsets"} {
+		links = append(links, "kafka-"+name+".sh")
+		short := name[strings.LastIndex(name, "-")+1:]
+		s.preamble += fmt.Sprintf("%s() { kafka-%s.sh --bootstrap-server $B \"$@\"; }\n", short, name)
+	}
+	if bin == s.dir {
+		for _, link := range links {
+			must(t, os.Symlink(brokertest.Binary(t), filepath.Join(bin, link)))
+		}
+	}
+	return s
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (s *shell) command(script string) *exec.Cmd {
+	ctx, cancel := context.WithTimeout(s.t.Context(), 90*time.Second)
+	s.t.Cleanup(cancel)
+	cmd := exec.CommandContext(ctx, "sh", "-c", s.preamble+script)
+	cmd.Dir, cmd.WaitDelay = s.dir, 5*time.Second
+	cmd.Env = append(os.Environ(), "GORACE=atexit_sleep_ms=0")
+	return cmd
+}
+
+// run returns standard output, followed by the exit code unless it is 0, and standard error.
+func (s *shell) run(script string) (stdout, stderr string) {
+	var out, errOut strings.Builder
+	cmd := s.command(script)
+	cmd.Stdout, cmd.Stderr = &out, &errOut
+	if err := cmd.Run(); err != nil {
+		fmt.Fprintf(&out, "[%v]\n", err)
+	}
+	return out.String(), errOut.String()
+}
+
+func (s *shell) expect(script, want string) {
+	s.t.Helper()
+	if got, stderr := s.run(script); got != want {
+		s.t.Fatalf("%s\ngot  %q\nwant %q\n%s", script, got, want, stderr)
+	}
+}
+
+func startBroker(t *testing.T, settings ...string) (*brokertest.Broker, *shell) {
+	t.Parallel()
+	b := brokertest.Start(t, append(settings, "group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=1")...)
+	return b, newShell(t, b.Addr())
+}
+
+func TestTranscripts(t *testing.T) {
+	files, err := os.ReadDir("testdata")
+	must(t, err)
+	for _, file := range files {
+		t.Run(file.Name(), func(t *testing.T) { replay(t, filepath.Join("testdata", file.Name())) })
+	}
+}
+
+func replay(t *testing.T, file string) {
+	b, s := startBroker(t)
+	text, err := os.ReadFile(file)
+	must(t, err)
+	_, port, _ := net.SplitHostPort(b.Addr())
+	names := strings.NewReplacer(s.prefix, "prefix", port, "PORT.", "localhost", "127.0.0.1")
+	varying := regexp.MustCompile(`((?:TopicId|Cluster ?I[Dd]): +)[\w-]{22}|(HighWatermark: +|LeaderEpoch: +)\d+|\b\d{13}\b`)
+	var recorded strings.Builder
+	for _, want := range regexp.MustCompile(`(?m)^\$ `).Split(string(text), -1)[1:] {
+		script, rest, _ := strings.Cut(want, "\n")
+		stdout, stderr := s.run(script)
+		got := script + "\n"
+		for line := range strings.Lines(rest) {
+			if part, ok := strings.CutPrefix(line, "! "); ok {
+				got += line
+				if !strings.Contains(names.Replace(stderr), strings.TrimSpace(part)) {
+					t.Errorf("%s\nstandard error lacks %q:\n%.500s", script, part, stderr)
+				}
+			}
+		}
+		got += varying.ReplaceAllString(names.Replace(stdout), "$1$2*")
+		recorded.WriteString("$ " + got)
+		if got != want && !*record {
+			t.Errorf("got:\n%swant:\n%sstandard error:\n%s", got, want, stderr)
+		}
+	}
+	if *record {
+		must(t, os.WriteFile(file, []byte(recorded.String()), 0o644))
+	}
+}

@@ -1,0 +1,79 @@
+package tools
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const clusterHelp = `Usage: kafka-cluster COMMAND --bootstrap-server HOST:PORT
+
+Commands:
+  cluster-id                     print the id of the cluster
+  list-endpoints                 print the brokers
+  unregister                     remove the registration of a broker
+
+Options:
+  -b, --bootstrap-server LIST    the brokers to connect to, comma-separated
+  -c, --config, --command-config FILE
+                                 client properties
+  --include-fenced-brokers       with list-endpoints: also fenced brokers
+  -i, --id N                     with unregister: the broker
+  -h, --help                     print this help
+`
+
+func runCluster(ctx context.Context, c *command) error {
+	action, allowed := strings.Join(c.words, ""), ""
+	switch action {
+	case "cluster-id":
+	case "list-endpoints":
+		allowed = "include-fenced-brokers"
+	case "unregister":
+		return unregisterBroker(ctx, c)
+	default:
+		return usagef("invalid choice: '%s' (choose from 'cluster-id', 'list-endpoints', 'unregister')", action)
+	}
+	if err := cmp.Or(c.only(action, allowed), c.connect(queryWait)); err != nil {
+		return err
+	}
+	req := kmsg.NewDescribeClusterRequest()
+	req.IncludeFencedBrokers = c.has("include-fenced-brokers")
+	resp, err := req.RequestWith(ctx, c)
+	if err != nil {
+		return err
+	}
+	if err := codeError(resp.ErrorCode, resp.ErrorMessage); err != nil {
+		return err
+	}
+	if action == "cluster-id" {
+		c.printf("Cluster ID: %s\n", resp.ClusterID)
+		return nil
+	}
+	var rows [][]any
+	for _, b := range resp.Brokers {
+		state := "unfenced"
+		if b.IsFenced {
+			state = "fenced"
+		}
+		rows = append(rows, []any{b.NodeID, b.Host, b.Port, orNull(b.Rack), state, "broker"})
+	}
+	c.printTable(" ", []column{{"ID", 10}, {"HOST", 1}, {"PORT", 10}, {"RACK", 10}, {"STATE", 10}, {"ENDPOINT_TYPE", 15}}, rows)
+	return nil
+}
+
+func unregisterBroker(ctx context.Context, c *command) error {
+	if err := cmp.Or(c.require("id"), c.only("unregister", "id"), c.connect(changeWait)); err != nil {
+		return err
+	}
+	req := kmsg.UnregisterBrokerRequest{BrokerID: int32(c.number("id", 0))}
+	resp, err := req.RequestWith(ctx, c)
+	if err != nil {
+		return err
+	}
+	if resp.ErrorCode == 0 {
+		c.printf("Broker %d is no longer registered.\n", req.BrokerID)
+	}
+	return codeError(resp.ErrorCode, resp.ErrorMessage)
+}

@@ -1,0 +1,115 @@
+package tools
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"oncelog/protocol"
+)
+
+// formatter turns records into lines, as Kafka's DefaultMessageFormatter does.
+type formatter struct {
+	timestamp, partition, offset, epoch, headers, key, value bool
+
+	separator, lineSeparator, headersSeparator, null string
+
+	keyType, valueType, headerType deserializer
+}
+
+// deserializer is the type in the name of one of Kafka's deserializers, such as "Long".
+type deserializer string
+
+func newFormatter(p *properties) *formatter {
+	deserializerOf := func(key string) deserializer {
+		class := p.text(key, "String")
+		name := strings.TrimSuffix(strings.TrimPrefix(class, "org.apache.kafka.common.serialization."), "Deserializer")
+		known := []string{"String", "ByteArray", "UUID", "Short", "Integer", "Long", "Float", "Double"}
+		if !slices.Contains(known, name) {
+			p.failf("%s=%s is not supported; use Kafka's deserializer for one of %s", key, class, strings.Join(known, ", "))
+		}
+		return deserializer(name)
+	}
+	return &formatter{
+		timestamp:        p.flag("print.timestamp", false),
+		partition:        p.flag("print.partition", false),
+		offset:           p.flag("print.offset", false),
+		epoch:            p.flag("print.epoch", false),
+		headers:          p.flag("print.headers", false),
+		key:              p.flag("print.key", false),
+		value:            p.flag("print.value", true),
+		separator:        p.text("key.separator", "\t"),
+		lineSeparator:    p.text("line.separator", "\n"),
+		headersSeparator: p.text("headers.separator", ","),
+		null:             p.text("null.literal", "null"),
+		keyType:          deserializerOf("key.deserializer"),
+		valueType:        deserializerOf("value.deserializer"),
+		headerType:       deserializerOf("headers.deserializer"),
+	}
+}
+
+func (d deserializer) append(dst, data []byte) ([]byte, error) {
+	switch be := binary.BigEndian; {
+	case d == "String" || d == "ByteArray" || d == "UUID":
+		return append(dst, data...), nil
+	case d == "Short" && len(data) == 2:
+		return fmt.Append(dst, int16(be.Uint16(data))), nil
+	case d == "Integer" && len(data) == 4:
+		return fmt.Append(dst, int32(be.Uint32(data))), nil
+	case d == "Long" && len(data) == 8:
+		return fmt.Append(dst, int64(be.Uint64(data))), nil
+	case d == "Float" && len(data) == 4:
+		return append(dst, javaFloat(float64(math.Float32frombits(be.Uint32(data))), 32)...), nil
+	case d == "Double" && len(data) == 8:
+		return append(dst, javaFloat(math.Float64frombits(be.Uint64(data)), 64)...), nil
+	}
+	return dst, fmt.Errorf("%sDeserializer cannot read %d bytes", d, len(data))
+}
+
+// format returns the line for a record of batch h. It reuses the memory of buf.
+func (f *formatter) format(buf []byte, index int32, h *protocol.BatchHeader, r protocol.Record) (line []byte, err error) {
+	line = buf[:0]
+	number := func(wanted bool, label string, n int64) {
+		if wanted {
+			line = append(strconv.AppendInt(append(line, label...), n, 10), f.separator...)
+		}
+	}
+	field := func(d deserializer, data []byte, separator string) {
+		if data == nil {
+			line = append(line, f.null...)
+		} else if err == nil {
+			line, err = d.append(line, data)
+		}
+		line = append(line, separator...)
+	}
+	number(f.timestamp && !h.LogAppendTime(), "CreateTime:", h.Timestamp(r.TimestampDelta))
+	number(f.timestamp && h.LogAppendTime(), "LogAppendTime:", h.MaxTimestamp)
+	number(f.partition, "Partition:", int64(index))
+	number(f.offset, "Offset:", h.BaseOffset+int64(r.OffsetDelta))
+	number(f.epoch, "Epoch:", int64(h.LeaderEpoch))
+	if f.headers {
+		if len(r.Headers) == 0 {
+			line = append(line, "NO_HEADERS"...)
+		}
+		for i, header := range r.Headers {
+			if i > 0 {
+				line = append(line, f.headersSeparator...)
+			}
+			line = append(append(line, header.Key...), ':')
+			field(f.headerType, header.Value, "")
+		}
+		line = append(line, f.separator...)
+	}
+	if f.key {
+		field(f.keyType, r.Key, f.separator)
+	}
+	if f.value {
+		field(f.valueType, r.Value, f.separator)
+	} else if len(line) == 0 {
+		return line, err
+	}
+	return append(line[:len(line)-len(f.separator)], f.lineSeparator...), err
+}

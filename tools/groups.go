@@ -1,0 +1,283 @@
+package tools
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const groupsHelp = `Usage: kafka-consumer-groups --bootstrap-server HOST:PORT ACTION [OPTION]...
+
+Actions:
+  --list                         print the names of groups
+  --describe                     print offsets and lag, members or state
+  --delete                       delete inactive groups
+  --delete-offsets               delete a group's offsets for some topics
+  --reset-offsets                move the offsets of inactive groups
+
+Options:
+  --group GROUP...               the group to act on
+  --all-groups                   every consumer group
+  --topic TOPIC...               a topic, or some of its partitions: t:0,1
+  --state [STATES]               print the state; with --list, also a filter
+  --type [TYPES]                 with --list: print and filter by the type
+  --offsets                      with --describe: print offsets (the default)
+  --members                      with --describe: print members
+  --verbose                      with --describe: print more columns
+  --timeout MS                   how long to wait for the broker
+
+Options of --reset-offsets:
+  --all-topics                   every partition with a committed offset
+  --to-earliest                  to the start of the log
+  --to-latest                    to the end of the log
+  --to-current                   to the committed offset
+  --to-offset LONG               to this offset
+  --shift-by LONG                by this many offsets, forward or back
+  --to-datetime TIME             to YYYY-MM-DDThh:mm:ss.sss[ZONE] (default UTC)
+  --by-duration DURATION         to this long ago, as PnDTnHnMnS
+  --from-file FILE               to the offsets in a CSV file
+  --dry-run                      only print the new offsets (the default)
+  --execute                      commit the new offsets
+  --export                       print the new offsets as CSV
+` + commonHelp
+
+func runGroups(ctx context.Context, c *command) error {
+	actions := c.among("list describe delete reset-offsets delete-offsets")
+	if len(actions) != 1 {
+		return usagef("Command must include exactly one action: --list, --describe, --delete, --reset-offsets, --delete-offsets")
+	}
+	// Kafka accepts --all-groups and --all-topics where they state what happens anyway.
+	run, wait, allowed := listGroups, queryWait, "state type all-groups all-topics"
+	switch actions[0] {
+	case "describe":
+		run, allowed = describeGroups, "group all-groups all-topics offsets members state verbose"
+	case "delete":
+		run, wait, allowed = deleteGroups, changeWait, "group all-groups all-topics"
+	case "delete-offsets":
+		run, wait, allowed = deleteOffsets, changeWait, "group topic"
+	case "reset-offsets":
+		run, wait, allowed = resetOffsets, changeWait, "group all-groups topic all-topics dry-run execute export "+resetScenarios
+	}
+	if !c.has("list") && len(c.among("group all-groups")) != 1 {
+		return usagef("Option [%s] takes one of these options: [all-groups], [group]", actions[0])
+	}
+	p := c.properties("command-config", "")
+	c.override(p, "default.api.timeout.ms", "timeout")
+	if err := cmp.Or(c.only(actions[0], allowed+" timeout"), c.connectWith(p, "adminclient-1", wait)); err != nil {
+		return err
+	}
+	err := run(ctx, c)
+	if err == nil || isUsage(err) || ctx.Err() != nil {
+		return err
+	}
+	cause := withException(err)
+	if c.has("reset-offsets") {
+		cause = err.Error()
+	}
+	c.printf("\nError: Executing consumer group command failed due to %s\n", cause)
+	if !refused(err) {
+		return err
+	}
+	// Kafka exits with 0 here, and scripts under "set -e" depend on it.
+	c.notef("%s", withException(err))
+	return nil
+}
+
+// refused reports whether err is a broker's answer, as opposed to a failure to get one.
+func refused(err error) bool { return errors.As(err, new(*kerr.Error)) }
+
+// groups returns the groups that req selects on all brokers, sorted.
+func (c *client) groups(ctx context.Context, req kmsg.ListGroupsRequest) (groups []kmsg.ListGroupsResponseGroup, err error) {
+	err = c.retry(ctx, func() error {
+		groups = nil
+		if _, err := c.metadata(ctx, namedTopics()); err != nil {
+			return err
+		}
+		for _, address := range c.brokers {
+			resp, err := req.RequestWith(ctx, c.at(address))
+			if err != nil {
+				return err
+			}
+			if err := codeError(resp.ErrorCode, nil); err != nil {
+				return err
+			}
+			groups = append(groups, resp.Groups...)
+		}
+		return nil
+	})
+	slices.SortFunc(groups, func(a, b kmsg.ListGroupsResponseGroup) int { return cmp.Compare(a.Group, b.Group) })
+	return groups, err
+}
+
+func (c *client) consumerGroups(ctx context.Context, req kmsg.ListGroupsRequest) ([]kmsg.ListGroupsResponseGroup, error) {
+	groups, err := c.groups(ctx, req)
+	return slices.DeleteFunc(groups, func(g kmsg.ListGroupsResponseGroup) bool { return !isConsumer(g.ProtocolType) }), err
+}
+
+func isConsumer(protocolType string) bool { return protocolType == "" || protocolType == "consumer" }
+
+func groupID(g kmsg.ListGroupsResponseGroup) string { return g.Group }
+
+// selectGroups returns the groups named by --group or --all-groups, sorted.
+func selectGroups(ctx context.Context, c *command) ([]string, error) {
+	if c.has("group") {
+		return slices.Compact(slices.Sorted(slices.Values(c.values("group")))), nil
+	}
+	groups, err := c.consumerGroups(ctx, kmsg.ListGroupsRequest{})
+	return mapSlice(groups, groupID), err
+}
+
+// listFilter returns the items of an option's value, which must be among the valid ones.
+func listFilter(c *command, option string, valid ...string) ([]string, error) {
+	items := strings.Fields(strings.ReplaceAll(c.value(option), ",", " "))
+	for _, item := range items {
+		if !slices.ContainsFunc(valid, func(v string) bool { return strings.EqualFold(v, item) }) {
+			return nil, usagef("Invalid %s list '%s'. Valid %[1]ss are: %[3]s", option, c.value(option), strings.Join(valid, ", "))
+		}
+	}
+	return items, nil
+}
+
+func listGroups(ctx context.Context, c *command) error {
+	states, stateErr := listFilter(c, "state",
+		"Reconciling", "Assigning", "CompletingRebalance", "Stable", "Dead", "PreparingRebalance", "Empty")
+	types, typeErr := listFilter(c, "type", "Consumer", "Classic")
+	if err := cmp.Or(stateErr, typeErr); err != nil {
+		return err
+	}
+	groups, err := c.consumerGroups(ctx, kmsg.ListGroupsRequest{StatesFilter: states, TypesFilter: types})
+	if err != nil {
+		return err
+	}
+	if len(c.among("state type")) == 0 {
+		for _, g := range groups {
+			c.printf("%s\n", g.Group)
+		}
+		return nil
+	}
+	width := 15
+	var rows [][]any
+	for _, g := range groups {
+		width = max(width, len(g.Group))
+		kind := cmp.Or(g.GroupType, "unknown")
+		rows = append(rows, []any{g.Group, strings.ToUpper(kind[:1]) + kind[1:], g.GroupState})
+	}
+	c.printTable(" ", []column{{"GROUP", width + 10}, {"TYPE", widthIf(c.has("type"), 20)}, {"STATE", widthIf(c.has("state"), 20)}}, rows)
+	return nil
+}
+
+func deleteGroups(ctx context.Context, c *command) error {
+	ids, err := selectGroups(ctx, c)
+	if err != nil {
+		return err
+	}
+	var deleted, failed []string
+	for _, id := range ids {
+		err := c.group(id).do(ctx, func(to endpoint) error {
+			resp, err := (&kmsg.DeleteGroupsRequest{Groups: []string{id}}).RequestWith(ctx, to)
+			if err != nil || len(resp.Groups) == 0 {
+				return cmp.Or(err, errIncomplete)
+			}
+			return codeError(resp.Groups[0].ErrorCode, nil)
+		})
+		switch {
+		case err == nil:
+			deleted = append(deleted, "'"+id+"'")
+		case refused(err):
+			failed = append(failed, fmt.Sprintf("* Group '%s' could not be deleted due to: %s\n", id, withException(err)))
+		default:
+			return err
+		}
+	}
+	if failed == nil {
+		c.printf("Deletion of requested consumer groups (%s) was successful.\n", strings.Join(deleted, ", "))
+		return nil
+	}
+	c.printf("\nError: Deletion of some consumer groups failed:\n%s", strings.Join(failed, ""))
+	if deleted != nil {
+		c.printf("\nThese consumer groups were deleted successfully: %s\n", strings.Join(deleted, ", "))
+	}
+	return nil
+}
+
+// topicArgument returns the partitions that a value of --topic names: "t" or "t:0,1".
+func topicArgument(ctx context.Context, c *command, arg string) ([]partition, error) {
+	if topic, list, ok := strings.Cut(arg, ":"); ok {
+		indexes, err := parseIDs(list, ",")
+		return mapSlice(indexes, func(i int32) partition { return partition{topic, i} }), err
+	}
+	meta, err := c.metadata(ctx, namedTopics(arg))
+	if err != nil {
+		return nil, err
+	}
+	return partitionsOf(meta.Topics...), codeError(meta.Topics[0].ErrorCode, nil)
+}
+
+func deleteOffsets(ctx context.Context, c *command) error {
+	if len(c.values("group")) != 1 || !c.has("topic") {
+		return usagef("Option [delete-offsets] takes one [group] and at least one [topic]")
+	}
+	req := kmsg.OffsetDeleteRequest{Group: c.value("group")}
+	results := map[partition]error{}
+	var partitions []partition
+	for _, arg := range c.values("topic") {
+		named, err := topicArgument(ctx, c, arg)
+		if refused(err) {
+			results[partition{arg, -1}] = err
+		} else if err != nil {
+			return err
+		}
+		partitions = append(partitions, named...)
+	}
+	for topic, indexes := range byTopic(partitions) {
+		t := kmsg.OffsetDeleteRequestTopic{Topic: topic}
+		for _, i := range indexes {
+			t.Partitions = append(t.Partitions, kmsg.OffsetDeleteRequestTopicPartition{Partition: i})
+		}
+		req.Topics = append(req.Topics, t)
+	}
+	partial := false
+	err := c.group(req.Group).do(ctx, func(to endpoint) error {
+		resp, err := req.RequestWith(ctx, to)
+		if err != nil {
+			return err
+		}
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				results[partition{t.Topic, p.Partition}] = codeError(p.ErrorCode, nil)
+				partial = partial || p.ErrorCode != 0
+			}
+		}
+		return codeError(resp.ErrorCode, nil)
+	})
+	switch {
+	case refused(err):
+		c.printf("\nError: %v\n", err)
+		for _, p := range partitions {
+			results[p] = err
+		}
+	case err != nil:
+		return err
+	case partial:
+		c.printf("\nError: Encountered some partition-level error, see the follow-up details.\n")
+	default:
+		c.printf("Request succeeded for deleting offsets from group %s.\n", req.Group)
+	}
+	var rows [][]any
+	for _, p := range sortedPartitions(results) {
+		status := "Successful     "
+		if err := results[p]; err != nil {
+			status = "Error: " + withException(err)
+		}
+		rows = append(rows, []any{p.topic, orDash(p.index, p.index >= 0), status})
+	}
+	c.printf("\n")
+	c.printTable(" ", []column{{"TOPIC", 15}, {"PARTITION", 10}, {"STATUS         ", 0}}, rows)
+	return nil
+}

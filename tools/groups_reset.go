@@ -1,0 +1,211 @@
+package tools
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/csv"
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const resetScenarios = "to-offset shift-by to-earliest to-latest to-current to-datetime by-duration from-file"
+
+func resetOffsets(ctx context.Context, c *command) error {
+	if len(c.among(resetScenarios)) == 0 {
+		return usagef("Option '[reset-offsets]' requires one of the following scenarios: %s", resetScenarios)
+	}
+	if len(c.among("all-topics topic from-file")) == 0 {
+		return usagef("One of the reset scopes should be defined: --all-topics, --topic.")
+	}
+	timestamp, err := resetTime(c, time.Now())
+	err = cmp.Or(err, c.exclusive(resetScenarios), c.exclusive("dry-run execute"), c.exclusive("all-topics topic"))
+	if err != nil {
+		return err
+	}
+	if len(c.among("dry-run execute")) == 0 {
+		c.notef("WARN: No action will be performed as the --execute option is missing.")
+	}
+	ids, err := selectGroups(ctx, c)
+	if err != nil {
+		return err
+	}
+	var rows [][]any
+	for _, id := range ids {
+		g := c.group(id)
+		switch d, err := g.describe(ctx); {
+		case errors.Is(err, kerr.GroupIDNotFound):
+		case err != nil:
+			return err
+		case d.State != "Empty" && d.State != "Dead":
+			c.printf("\nError: Assignments can only be reset if the group '%s' is inactive, but the current state is %s.\n", id, d.State)
+			continue
+		}
+		plan, err := planReset(ctx, c, g, timestamp)
+		if err == nil && c.has("execute") {
+			err = g.commit(ctx, "", -1, plan)
+		}
+		if err != nil {
+			return err
+		}
+		for _, p := range sortedPartitions(plan) {
+			rows = append(rows, []any{id, p.topic, p.index, plan[p].offset})
+		}
+	}
+	if !c.has("export") {
+		c.printf("\n")
+		c.printTable(" ", []column{{"GROUP", 15}, {"TOPIC", 15}, {"PARTITION", 10}, {"NEW-OFFSET", 0}}, rows)
+		return nil
+	}
+	return csv.NewWriter(c.stdout).WriteAll(append(mapSlice(rows, func(row []any) []string {
+		if len(c.values("group")) == 1 {
+			row = row[1:]
+		}
+		return mapSlice(row, func(cell any) string { return fmt.Sprint(cell) })
+	}), nil))
+}
+
+// resetTime returns the ListOffsets timestamp for the scenario, latest if it has none.
+func resetTime(c *command, now time.Time) (int64, error) {
+	switch {
+	case c.has("to-earliest"):
+		return earliest, nil
+	case c.has("to-datetime"):
+		for _, zone := range []string{"", "Z07:00", "Z0700", "Z07"} {
+			if t, err := time.Parse("2006-01-02T15:04:05"+zone, c.value("to-datetime")); err == nil {
+				return max(0, t.UnixMilli()), nil
+			}
+		}
+		return 0, usagef("--to-datetime: '%s' is not of the form YYYY-MM-DDThh:mm:ss.sss", c.value("to-datetime"))
+	case c.has("by-duration"):
+		iso8601 := regexp.MustCompile(`(?i)^P(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+\.?\d*)S)?)?$`)
+		parts := iso8601.FindStringSubmatch(c.value("by-duration"))
+		if parts == nil || cmp.Or(parts[1:]...) == "" {
+			return 0, usagef("--by-duration: '%s' is not of the form PnDTnHnMnS", c.value("by-duration"))
+		}
+		timestamp := float64(now.UnixMilli())
+		for i, unit := range []time.Duration{24 * time.Hour, time.Hour, time.Minute, time.Second} {
+			n, _ := strconv.ParseFloat(parts[i+1], 64) // 0 if the part is absent
+			timestamp -= n * float64(unit.Milliseconds())
+		}
+		return int64(max(0, timestamp)), nil
+	}
+	return latest, nil
+}
+
+// planReset returns the new offsets of a group.
+func planReset(ctx context.Context, c *command, g *group, timestamp int64) (map[partition]position, error) {
+	current, partitions, err := resetScope(ctx, c, g)
+	if err != nil {
+		return nil, err
+	}
+	offsets := map[int64]map[partition]int64{earliest: nil, latest: nil, timestamp: nil}
+	for t := range offsets {
+		if offsets[t], err = c.listOffsets(ctx, partitions, t, readUncommitted); err != nil {
+			return nil, err
+		}
+	}
+	plan := map[partition]position{}
+	for _, p := range partitions {
+		if _, exists := c.leaders[p]; !exists {
+			return nil, failure{fmt.Sprintf(`The partitions "%s" do not exist`, p), kerr.UnknownTopicOrPartition}
+		}
+		start, hasStart := offsets[earliest][p]
+		end, hasEnd := offsets[latest][p]
+		if !hasStart || !hasEnd {
+			return nil, failf(`The partitions "%s" have no leader`, p)
+		}
+		offset, found := offsets[timestamp][p]
+		switch at, hasCurrent := current[p]; {
+		case c.has("to-current") && hasCurrent:
+			plan[p] = position{at.offset, -1}
+			continue
+		case c.has("to-offset"):
+			offset = c.number("to-offset", 0)
+		case c.has("from-file"):
+			offset = at.offset
+		case c.has("shift-by") && !hasCurrent:
+			return nil, usagef("Cannot shift offset for partition %s since there is no current committed offset", p)
+		case c.has("shift-by"):
+			offset = at.offset + min(c.number("shift-by", 0), math.MaxInt64-at.offset)
+		case !found:
+			if !c.has("export") { // the line would make the CSV unreadable
+				c.printf("\nWarn: Partition %d from topic %s is empty. Falling back to latest known offset.\n", p.index, p.topic)
+			}
+			offset = end
+		}
+		plan[p] = position{max(start, min(offset, end)), -1}
+		if plan[p].offset != offset {
+			c.notef("New offset (%d) is outside the log of topic partition %s. Value will be set to %d.", offset, p, plan[p].offset)
+		}
+	}
+	return plan, nil
+}
+
+// resetScope returns the offsets to start from, committed or in the file, and what to reset.
+func resetScope(ctx context.Context, c *command, g *group) (current map[partition]position, partitions []partition, err error) {
+	if c.has("from-file") {
+		if current, err = readResetFile(c.value("from-file"), g.id); err != nil {
+			return nil, nil, usagef("--from-file: %v", err)
+		}
+		if len(current) == 0 {
+			c.printf("\nError: No reset plan for group %s found.\n", g.id)
+		}
+		if c.has("topic") {
+			c.notef("Warning: --topic has no effect with --from-file.")
+		}
+		return current, sortedPartitions(current), nil
+	}
+	if current, err = g.committed(ctx, kmsg.OffsetFetchRequest{}); err != nil || c.has("all-topics") {
+		return current, sortedPartitions(current), err
+	}
+	for _, arg := range c.values("topic") {
+		named, err := topicArgument(ctx, c, arg)
+		if err != nil {
+			return nil, nil, err
+		}
+		partitions = append(partitions, named...)
+	}
+	return current, partitions, nil
+}
+
+// readResetFile returns a group's offsets from lines of [GROUP,]TOPIC,PARTITION,OFFSET.
+func readResetFile(name, group string) (map[partition]position, error) {
+	text, err := os.ReadFile(name)
+	if err != nil {
+		return nil, err
+	}
+	records, err := csv.NewReader(bytes.NewReader(text)).ReadAll()
+	if err != nil {
+		return nil, err
+	}
+	positions := map[partition]position{}
+	for _, r := range records {
+		malformed := fmt.Errorf("'%s' is not [GROUP,]TOPIC,PARTITION,OFFSET", strings.Join(r, ","))
+		if len(r) == 3 {
+			r = slices.Insert(r, 0, group)
+		}
+		if len(r) != 4 {
+			return nil, malformed
+		}
+		index, indexErr := strconv.ParseInt(strings.TrimSpace(r[2]), 10, 32)
+		offset, offsetErr := strconv.ParseInt(strings.TrimSpace(r[3]), 10, 64)
+		if indexErr != nil || offsetErr != nil {
+			return nil, malformed
+		}
+		if r[0] == group {
+			positions[partition{r[1], int32(index)}] = position{offset, -1}
+		}
+	}
+	return positions, nil
+}

@@ -1,0 +1,115 @@
+package tools
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/protocol"
+)
+
+const quorumHelp = `Usage: kafka-metadata-quorum --bootstrap-server HOST:PORT describe OPTION
+
+Options:
+  --status                       print a summary of the quorum
+  --replication                  print the progress of each node
+  --human-readable               with --replication: ages instead of timestamps
+` + commonHelp
+
+type replicaState = kmsg.DescribeQuorumResponseTopicPartitionReplicaState
+
+func runQuorum(ctx context.Context, c *command) error {
+	if action := strings.Join(c.words, ""); action != "describe" {
+		return usagef("invalid choice: '%s' (choose from 'describe')", action)
+	}
+	if len(c.among("status replication")) != 1 {
+		return usagef("One of --status or --replication must be specified with describe sub-command")
+	}
+	if err := cmp.Or(c.exclusive("human-readable status"), c.connect(queryWait)); err != nil {
+		return err
+	}
+	req := kmsg.DescribeQuorumRequest{Topics: []kmsg.DescribeQuorumRequestTopic{
+		{Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{Partition: 0}}},
+	}}
+	resp, err := req.RequestWith(ctx, c)
+	if err != nil {
+		return err
+	}
+	if len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
+		return cmp.Or(codeError(resp.ErrorCode, resp.ErrorMessage), errIncomplete)
+	}
+	q := resp.Topics[0].Partitions[0]
+	i := slices.IndexFunc(q.CurrentVoters, func(r replicaState) bool { return r.ReplicaID == q.LeaderID })
+	if q.ErrorCode != 0 || i < 0 {
+		return cmp.Or(codeError(q.ErrorCode, q.ErrorMessage), failf("The quorum has no leader."))
+	}
+	leader := q.CurrentVoters[i]
+	if c.has("replication") {
+		printReplication(c, leader, slices.Delete(q.CurrentVoters, i, i+1), q.Observers)
+		return nil
+	}
+	meta, err := c.metadata(ctx, namedTopics())
+	if err != nil {
+		return err
+	}
+	last := slices.MinFunc(q.CurrentVoters, func(a, b replicaState) int { return cmp.Compare(a.LogEndOffset, b.LogEndOffset) })
+	lagMillis := leader.LastCaughtUpTimestamp - last.LastCaughtUpTimestamp
+	if last.ReplicaID != leader.ReplicaID && last.LastCaughtUpTimestamp < 0 {
+		lagMillis = -1
+	}
+	c.printTable(" ", []column{{"ClusterId:", 23}, {orNull(meta.ClusterID), 0}}, [][]any{
+		{"LeaderId:", q.LeaderID},
+		{"LeaderEpoch:", q.LeaderEpoch},
+		{"HighWatermark:", q.HighWatermark},
+		{"MaxFollowerLag:", leader.LogEndOffset - last.LogEndOffset},
+		{"MaxFollowerLagTimeMs:", lagMillis},
+		{"CurrentVoters:", formatReplicas(q.CurrentVoters, resp.Nodes)},
+		{"CurrentObservers:", formatReplicas(q.Observers, resp.Nodes)},
+	})
+	return nil
+}
+
+func formatReplicas(replicas []replicaState, nodes []kmsg.DescribeQuorumResponseNode) string {
+	return "[" + strings.Join(mapSlice(replicas, func(r replicaState) string {
+		text := fmt.Sprintf(`{"id": %d`, r.ReplicaID)
+		if r.ReplicaDirectoryID != [16]byte{} {
+			text += fmt.Sprintf(`, "directoryId": "%s"`, protocol.UUID(r.ReplicaDirectoryID))
+		}
+		for _, n := range nodes {
+			if n.NodeID == r.ReplicaID && len(n.Listeners) > 0 {
+				endpoints := mapSlice(n.Listeners, func(l kmsg.DescribeQuorumResponseNodeListener) string {
+					return strconv.Quote(l.Name + "://" + hostPort(l.Host, int32(l.Port)))
+				})
+				text += `, "endpoints": [` + strings.Join(endpoints, ", ") + "]"
+			}
+		}
+		return text + "}"
+	}), ", ") + "]"
+}
+
+func printReplication(c *command, leader replicaState, followers, observers []replicaState) {
+	when := func(timestamp int64) any {
+		if timestamp >= 0 && c.has("human-readable") {
+			return fmt.Sprint(time.Now().UnixMilli()-timestamp, " ms ago")
+		}
+		return timestamp
+	}
+	var rows [][]any
+	add := func(status string, replicas ...replicaState) {
+		for _, r := range replicas {
+			rows = append(rows, []any{r.ReplicaID, protocol.UUID(r.ReplicaDirectoryID), r.LogEndOffset,
+				leader.LogEndOffset - r.LogEndOffset, when(r.LastFetchTimestamp), when(r.LastCaughtUpTimestamp), status})
+		}
+	}
+	add("Leader", leader)
+	add("Follower", followers...)
+	add("Observer", observers...)
+	c.printTable("\t", []column{{"NodeId", 1}, {"DirectoryId", 1}, {"LogEndOffset", 1}, {"Lag", 1},
+		{"LastFetchTimestamp", 1}, {"LastCaughtUpTimestamp", 1}, {"Status", 1}, {}}, rows)
+}

@@ -1,0 +1,58 @@
+package tools
+
+import (
+	"context"
+	"strconv"
+	"time"
+)
+
+const readyHelp = `Usage: cub|ub kafka-ready BROKERS SECONDS -b HOST:PORT
+       cub|ub zk-ready HOST:PORT SECONDS
+
+kafka-ready waits up to SECONDS until the cluster has at least BROKERS brokers.
+zk-ready succeeds without connecting, because Oncelog does not use ZooKeeper.
+
+Options:
+  -b, --bootstrap_broker_list, --bootstrap-servers, --bootstrap-server LIST
+                                 the brokers to connect to, comma-separated
+  -c, --config FILE              client properties
+  -s, --security, --security-protocol NAME
+                                 only PLAINTEXT
+  -h, --help                     print this help
+`
+
+func runReady(ctx context.Context, c *command) error {
+	switch {
+	case len(c.words) > 0 && c.words[0] != "kafka-ready" && c.words[0] != "zk-ready":
+		return usagef("invalid choice: '%s' (choose from 'kafka-ready', 'zk-ready')", c.words[0])
+	case len(c.words) != 3:
+		return usagef("expected kafka-ready BROKERS SECONDS or zk-ready HOST:PORT SECONDS")
+	case c.words[0] == "zk-ready":
+		c.notef("Oncelog does not use ZooKeeper; not waiting for %s.", c.words[1])
+		return nil
+	}
+	brokers, brokersErr := strconv.ParseUint(c.words[1], 10, 31)
+	seconds, secondsErr := strconv.ParseUint(c.words[2], 10, 31)
+	if brokersErr != nil || secondsErr != nil {
+		return usagef("BROKERS and SECONDS must be numbers, not '%s' and '%s'", c.words[1], c.words[2])
+	}
+	p := c.properties("config", "")
+	c.override(p, "security.protocol", "security-protocol")
+	if err := c.connectWith(p, "adminclient-1", 0); err != nil {
+		return err
+	}
+	deadline := time.Now().Add(time.Duration(seconds) * time.Second)
+	for {
+		c.wait = time.Until(deadline)
+		meta, err := c.metadata(ctx, namedTopics())
+		if err != nil || len(meta.Brokers) >= int(brokers) {
+			return err
+		}
+		if c.wait <= 0 {
+			return failf("Expected %d brokers but found only %d.", brokers, len(meta.Brokers))
+		}
+		if err := pause(ctx, c.backoff); err != nil {
+			return err
+		}
+	}
+}

@@ -3,10 +3,8 @@ package main
 import (
 	"flag"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 )
 
@@ -45,19 +43,22 @@ func write(page, suites, results string) error {
 		return err
 	}
 	before, rest, ok := strings.Cut(string(old), sectionBegin)
-	_, after, ok2 := strings.Cut(rest, sectionEnd)
+	previous, after, ok2 := strings.Cut(rest, sectionEnd)
 	if !ok || !ok2 {
 		return fmt.Errorf("%s has no section for clients", page)
 	}
-	return os.WriteFile(page, []byte(before+sectionBegin+section(all)+sectionEnd+after), 0o644)
+	return os.WriteFile(page, []byte(before+sectionBegin+section(all, previous)+sectionEnd+after), 0o644)
 }
 
 // suite is one of tests/suites with what happened in its last run and what happens on Apache Kafka.
 type suite struct {
-	name, about string
-	steps       []string          // of ours, in order
-	ours, kafka map[string]string // PASS, FAIL or SKIP of each step
-	exceptions  []exception
+	name, about  string
+	steps        []string          // of ours, in order
+	ours, kafka  map[string]string // PASS, FAIL or SKIP of each step
+	kafkaReasons map[string]string
+	exceptions   []exception
+	programs     []program
+	revision     string // of the broker that ran; empty if there are no usable results
 }
 
 func readSuites(folder, results string) ([]suite, error) {
@@ -83,38 +84,26 @@ func readSuites(folder, results string) ([]suite, error) {
 		}
 		first, _, _ := strings.Cut(string(text), "\n")
 		s.about = strings.TrimPrefix(first, "# ")
-		if _, s.kafka, err = readSteps(filepath.Join(folder, s.name, "expected.txt")); err != nil {
+		expected, err := readReport(filepath.Join(folder, s.name, "expected.txt"))
+		if err != nil {
 			return nil, err
 		}
-		s.steps, s.ours, err = readSteps(filepath.Join(results, s.name+".txt"))
-		if os.IsNotExist(err) {
-			fmt.Fprintf(os.Stderr, "%s has not run yet\n", s.name)
-		} else if err != nil {
+		s.kafka, s.kafkaReasons = expected.outcome, expected.reason
+		if s.programs, err = readPrograms(filepath.Join(folder, s.name, "programs.txt")); err != nil {
 			return nil, err
+		}
+		last, err := readReport(filepath.Join(results, s.name+".txt"))
+		if err != nil && !os.IsNotExist(err) {
+			return nil, err
+		}
+		if last.revision != "" && last.covers(expected) {
+			s.steps, s.ours, s.revision = last.steps, last.outcome, last.revision
+		} else {
+			fmt.Fprintf(os.Stderr, "%s keeps its rows: no run of all its parts on a known revision\n", s.name)
 		}
 		all = append(all, s)
 	}
 	return all, nil
-}
-
-// readSteps reads lines of 'PASS|FAIL|SKIP step  # reason'. The last of several of one step counts.
-func readSteps(file string) (steps []string, outcome map[string]string, err error) {
-	text, err := os.ReadFile(file)
-	if err != nil {
-		return nil, nil, err
-	}
-	outcome = map[string]string{}
-	for line := range strings.Lines(string(text)) {
-		f := strings.Fields(line)
-		if len(f) < 2 || f[0] != "PASS" && f[0] != "FAIL" && f[0] != "SKIP" {
-			continue
-		}
-		if _, ok := outcome[f[1]]; !ok {
-			steps = append(steps, f[1])
-		}
-		outcome[f[1]] = f[0]
-	}
-	return steps, outcome, nil
 }
 
 // tally counts the steps that also pass on Apache Kafka, and those of them that pass here.
@@ -130,39 +119,11 @@ func (t tally) String() string {
 	return fmt.Sprintf("%d of %d", t.pass, t.want)
 }
 
-func section(all []suite) string {
-	var b strings.Builder
-	b.WriteString(`## Clients, suites and frameworks
-
-Written by ` + "`tests/suites/run`" + ` and ` + "`go run ./tests/suites/matrix`" + `. Each step ran against Oncelog and is compared with Apache Kafka 4.4, on one node. Counted
-are the steps that pass on Apache Kafka; where fewer pass here, "18 of 20" says so and the exceptions below name them all.
-
-| Suite | What it is | Steps |
-|---|---|---|
-`)
-	for _, s := range all {
-		fmt.Fprintf(&b, "| %s | %s | %v |\n", s.name, s.about, s.count(""))
-	}
-	b.WriteString("\nThe programs that do the same with each client, by client and area:\n\n| Client |")
-	for _, a := range areas {
-		fmt.Fprintf(&b, " %s |", a.name)
-	}
-	b.WriteString("\n|---|" + strings.Repeat("---|", len(areas)) + "\n")
-	for _, s := range all {
-		for _, c := range s.clients() {
-			fmt.Fprintf(&b, "| %s |", c.name)
-			for _, a := range areas {
-				fmt.Fprintf(&b, " %v |", s.countArea(c.part, a.name))
-			}
-			b.WriteString("\n")
-		}
-	}
-	b.WriteString(exceptionTable(all))
-	return b.String()
-}
-
 // ran tells whether the part that a step belongs to was run: of such a part, a step without an outcome is missing.
 func (s suite) ran(step string) bool {
+	if len(s.programs) > 0 {
+		return true // a program that recorded no step has failed
+	}
 	part, _, parts := strings.Cut(step, "/")
 	for _, other := range s.steps {
 		if !parts || strings.HasPrefix(other, part+"/") {
@@ -205,39 +166,6 @@ func (s suite) countArea(part, area string) (t tally) {
 		}
 	}
 	return t
-}
-
-// exceptionTable lists each exception of the file, with the steps of the last run that it covers.
-func exceptionTable(all []suite) string {
-	var b strings.Builder
-	b.WriteString("\nExceptions, which pass on Apache Kafka 4.4:\n\n| Suite | Steps | Why not here |\n|---|---|---|\n")
-	rows := 0
-	for _, s := range all {
-		for _, e := range s.exceptions {
-			var covered []string
-			for _, step := range slices.Sorted(maps.Keys(s.ours)) {
-				if s.ours[step] != "PASS" && s.kafka[step] != "FAIL" && e.steps.MatchString(step) && s.excusedBy(step) == e.text {
-					covered = append(covered, "`"+step+"`")
-				}
-			}
-			if len(covered) > 0 {
-				fmt.Fprintf(&b, "| %s | %s | %s |\n", s.name, strings.Join(covered, ", "), e.reason)
-				rows++
-			}
-		}
-	}
-	for _, s := range all {
-		for _, step := range slices.Sorted(maps.Keys(s.kafka)) {
-			if s.kafka[step] == "PASS" && s.ran(step) && s.ours[step] != "PASS" && s.excusedBy(step) == "" {
-				fmt.Fprintf(&b, "| %s | `%s` | not explained yet |\n", s.name, step)
-				rows++
-			}
-		}
-	}
-	if rows == 0 {
-		return "\nThere are no exceptions.\n"
-	}
-	return b.String()
 }
 
 // excusedBy is the text of the first exception that covers a step.

@@ -8,10 +8,10 @@ import (
 	"testing"
 )
 
-// What the page says comes from the results alone: counts of steps that pass on Kafka, areas by client, exceptions with their steps.
-func TestSectionFromResults(t *testing.T) {
+// fixture returns functions that write a file of a scratch tree, and regenerate and return its page.
+func fixture(t *testing.T) (put func(name, text string), generate func() string) {
 	dir := t.TempDir()
-	put := func(name, text string) {
+	put = func(name, text string) {
 		t.Helper()
 		file := filepath.Join(dir, name)
 		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
@@ -21,24 +21,33 @@ func TestSectionFromResults(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	put("page.md", "before\n"+sectionBegin+"old\n"+sectionEnd+"after\n")
+	return put, func() string {
+		t.Helper()
+		if err := write(filepath.Join(dir, "page.md"), filepath.Join(dir, "suites"), filepath.Join(dir, "results")); err != nil {
+			t.Fatal(err)
+		}
+		text, err := os.ReadFile(filepath.Join(dir, "page.md"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(text)
+	}
+}
+
+// What the page says comes from the results alone: counts of steps that pass on Kafka, areas by client, exceptions with their steps.
+func TestSectionFromResults(t *testing.T) {
+	put, generate := fixture(t)
 	put("suites/exceptions", "# why\n\npython aio/group_x|aio/group_y  # groups are not served yet\npython aio/gone  # fixed long ago\n")
 	put("suites/python/suite.sh", "# Python clients (4 min)\nneed python3\n")
 	put("suites/python/expected.txt", "# Kafka\nPASS aio/produce_none\nPASS aio/group_x\nPASS aio/txn_commit\nPASS aio/txn_lost\nFAIL aio/admin_x  # its own fault\nPASS kafka_python/produce_none\n")
-	put("results/python.txt", "PASS aio/produce_none\nFAIL aio/group_x  # no such API\nPASS aio/txn_commit\nFAIL aio/admin_x\n")
-	put("page.md", "before\n"+sectionBegin+"old\n"+sectionEnd+"after\n")
-	if err := write(filepath.Join(dir, "page.md"), filepath.Join(dir, "suites"), filepath.Join(dir, "results")); err != nil {
-		t.Fatal(err)
-	}
-	text, err := os.ReadFile(filepath.Join(dir, "page.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	page := string(text)
+	put("results/python.txt", "# revision abc1234\nPASS aio/produce_none\nFAIL aio/group_x  # no such API\nPASS aio/txn_commit\nFAIL aio/admin_x\n")
+	page := generate()
 	if !strings.HasPrefix(page, "before\n"+sectionBegin) || !strings.HasSuffix(page, sectionEnd+"after\n") || strings.Contains(page, "old") {
 		t.Errorf("not only the section was replaced:\n%s", page)
 	}
 	for _, want := range []string{
-		"| python | Python clients (4 min) | 2 of 4 |",
+		"| python | Python clients (4 min) | 2 of 4 | abc1234 |",
 		"| Python, aiokafka 0.14.0 | 1 | – | – | – | 0 of 1 | 1 of 2 | – |",
 		"| python | `aio/group_x` | groups are not served yet |",
 		"| python | `aio/txn_lost` | not explained yet |",

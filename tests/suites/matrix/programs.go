@@ -1,0 +1,49 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+)
+
+// Values of program.part that name no part.
+const (
+	wholeSuite = "*"
+	notTested  = "-"
+)
+
+// program is one line of a suite's programs.txt.
+type program struct {
+	part, name, version string
+	about               string // what it does in the suite, or why it is not tested
+}
+
+// prefix returns what the names of the program's steps start with.
+func (p program) prefix() string {
+	if p.part == wholeSuite {
+		return ""
+	}
+	return p.part + "/"
+}
+
+// readPrograms reads lines of 'part | name | version | about'. The file is optional.
+func readPrograms(file string) ([]program, error) {
+	text, err := os.ReadFile(file)
+	if err != nil && !os.IsNotExist(err) {
+		return nil, err
+	}
+	var list []program
+	for line := range strings.Lines(string(text)) {
+		line = strings.TrimSpace(line)
+		if line == "" || strings.HasPrefix(line, "#") {
+			continue
+		}
+		f := cells(line)
+		if len(f) != 4 || slices.Contains(f, "") {
+			return nil, fmt.Errorf("%s: %q: want part | name | version | what it does", file, line)
+		}
+		list = append(list, program{part: f[0], name: f[1], version: f[2], about: f[3]})
+	}
+	return list, nil
+}

@@ -21,6 +21,7 @@ wanted() { [[ $1 =~ ${ONLY:-.} ]]; }
 # --- What a suite needs. Without it the suite isn't run, which is told apart from a failure.
 
 declare -A debian=([java]=openjdk-17-jdk-headless [javac]=openjdk-17-jdk-headless [mvn]=maven [python3]=python3-venv [node]=nodejs [npm]=npm
+  [jq]=jq [initdb]=postgresql
   [cargo]=cargo [kcat]=kcat [cc]=gcc [c++]=g++ [make]=make [perl]=perl [curl]=curl [pkg-config]=pkg-config [zlib.h]=zlib1g-dev [openssl/ssl.h]=libssl-dev
   [zstd.h]=libzstd-dev [lz4.h]=liblz4-dev [sasl/sasl.h]=libsasl2-dev [curl/curl.h]=libcurl4-openssl-dev [rapidjson/document.h]=rapidjson-dev)
 
@@ -82,7 +83,8 @@ broker() {
 
 # broker_up NAME: starts it, for the first time or again on its data, and returns when it is ready.
 broker_up() {
-  local name=$1 log=$OUT/broker-$1.log set=() kv from i
+  local name=$1 log=$OUT/broker-$1.log kv from i
+  local set=(--config /dev/null --set node.id=1) # with a file, all defaults are Kafka's
   for kv in ${SETTINGS[$name]}; do set+=(--set "$kv"); done
   touch "$log"; from=$(wc -l <"$log")
   # What a suite exports as KAFKA_SOMETHING would be a setting of the broker.
@@ -214,12 +216,26 @@ tries() {
 
 # java_classes [MAVEN-PROPERTY]...: the jars of the suite's pom.xml and its compiled files (FILES, by default all); CP is the class path.
 java_classes() {
-  local files=(${FILES[@]+"${FILES[@]}"}) jars
-  need javac mvn
+  local files=(${FILES[@]+"${FILES[@]}"})
   [ ${#files[@]} -gt 0 ] || files=("$DIR"/*.java)
+  java_jars "$@"
+  compile "$BUILD" "${files[@]}"
+}
+
+# java_jars [MAVEN-PROPERTY]...: fetches the dependencies of the suite's pom.xml into BUILD.
+java_jars() {
+  need javac mvn
   fetch_jars() { cp "$DIR/pom.xml" . && mvn -B -q -Dstyle.color=never dependency:copy-dependencies -DoutputDirectory=. "${@:2}"; }
-  build "$SUITE/jars${1:+-${1//[^a-z0-9.=-]/}}" fetch_jars "$(cksum <"$DIR/pom.xml")" "$@"; jars=$BUILD
-  compile "$jars" "${files[@]}"
+  build "$SUITE/jars${1:+-${1//[^a-z0-9.=-]/}}" fetch_jars "$(cksum <"$DIR/pom.xml")" "$@"
+}
+
+# java_steps CLASS [ARGUMENT]...: compiles and runs the suite's subclass of java-clients/Suite.java
+# against the main broker, and records its steps.
+java_steps() {
+  local FILES=("$SUITES/java-clients/Suite.java" "$DIR"/*.java)
+  java_classes
+  java -Xmx384M $JAVA_FLAGS -Djava.io.tmpdir="$OUT" -cp "$CP:$DIR" "$1" "$BOOTSTRAP" "$RUN" "$ONLY" "${@:2}" 2>"$OUT/$1.log" |
+    collect "" "$OUT/$1.out" || say "$1 failed, see $OUT/$1.log"
 }
 
 # compile JARS FILE...
@@ -240,6 +256,20 @@ LOG4J="-Dlog4j2.configurationFile=$SUITES/kafka/log4j2.properties"
 
 # kafka TOOL ARGUMENT...: one of Kafka's tools (needs kafka_jars).
 kafka() { "$SUITES/kafka/tool" "$@"; }
+
+# apache_kafka: starts a single-node Apache Kafka as a peer; ADDRESS[apache] soon accepts clients.
+apache_kafka() {
+  local controller=127.0.0.1:$(free_port) file=$OUT/apache.properties
+  kafka_jars
+  ADDRESS[apache]=127.0.0.1:$(free_port)
+  printf '%s\n' process.roles=broker,controller node.id=1 "log.dirs=$OUT/data-apache" \
+    "listeners=PLAINTEXT://${ADDRESS[apache]},CONTROLLER://$controller" controller.listener.names=CONTROLLER \
+    "controller.quorum.voters=1@$controller" group.initial.rebalance.delay.ms=0 \
+    {offsets.topic,transaction.state.log}.{replication.factor,num.partitions}=1 transaction.state.log.min.isr=1 >"$file"
+  kafka kafka.tools.StorageTool format -c "$file" -t c3VpdGVzLWFwYWNoZS0wMQ >"$OUT/apache.log" 2>&1 ||
+    die "could not format Apache Kafka's directory, see $OUT/apache.log"
+  KAFKA_HEAP=-Xmx512M spawn "$OUT/apache.log" "$SUITES/kafka/tool" kafka.Kafka "$file"
+}
 
 # --- The end.
 

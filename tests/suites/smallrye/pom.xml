@@ -1,0 +1,14 @@
+<?xml version="1.0" encoding="UTF-8"?>
+<project xmlns="http://maven.apache.org/POM/4.0.0">
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>suites</groupId>
+  <artifactId>smallrye</artifactId>
+  <version>1</version>
+  <dependencies>
+    <dependency><groupId>io.smallrye.reactive</groupId><artifactId>smallrye-reactive-messaging-kafka</artifactId><version>4.36.0</version></dependency>
+    <dependency><groupId>io.smallrye.reactive</groupId><artifactId>mutiny-reactive-streams-operators</artifactId><version>3.1.0</version></dependency>
+    <dependency><groupId>io.smallrye.config</groupId><artifactId>smallrye-config</artifactId><version>3.18.1</version></dependency>
+    <dependency><groupId>org.jboss.weld.se</groupId><artifactId>weld-se-core</artifactId><version>6.0.4.Final</version></dependency>
+    <dependency><groupId>org.slf4j</groupId><artifactId>slf4j-simple</artifactId><version>2.0.17</version></dependency>
+  </dependencies>
+</project>

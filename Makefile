@@ -3,12 +3,22 @@
 GO ?= go
 FUZZTIME ?= 10s
 KILLS ?= 50
+DIST ?= dist
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## (.*)/  make \1|\2/' | column -t -s '|'
 
 build: ## build the broker into bin/
 	CGO_ENABLED=0 $(GO) build -trimpath -o bin/broker ./cmd/broker
+
+dist: ## release archives, Debian packages and SHA256SUMS into DIST
+	packaging/dist "$(DIST)"
+
+install: ## build and install under PREFIX (/usr/local), staged in DESTDIR if that is set
+	@tree=$$(mktemp -d) && trap 'rm -rf "$$tree"' EXIT && packaging/stage "$$tree" && "$$tree/install"
+
+uninstall: ## remove the installation under PREFIX; configuration and data stay
+	packaging/uninstall
 
 check: ## formatting, vet, staticcheck, layer rules and all tests: run it before every commit
 	@test -z "$$(gofmt -l .)" || { gofmt -l .; echo "run gofmt -w on these"; exit 1; }
@@ -30,7 +40,7 @@ docs: ## write docs/compatibility.md anew from the API table
 	$(GO) test ./server -run TestCompatibilityPage -update-docs
 
 image: ## build the container image oncelog:dev
-	docker build -t oncelog:dev .
+	bash -c '. packaging/lib.sh && docker build --build-arg VERSION --build-arg COMMIT -t oncelog:dev .'
 
 bench-compare: ## benchmarks of REF and of the working tree (needs benchstat)
 	.ci/bench-compare $(or $(REF),main)
@@ -38,4 +48,4 @@ bench-compare: ## benchmarks of REF and of the working tree (needs benchstat)
 ci: ## what the CI does
 	.ci/run
 
-.PHONY: help build check race fuzz crash docs image bench-compare ci
+.PHONY: help build dist install uninstall check race fuzz crash docs image bench-compare ci

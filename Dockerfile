@@ -1,22 +1,23 @@
-FROM golang:1.26 AS build
+# The image's shell and utilities come from this stage, so its Debian release is pinned.
+FROM golang:1.26-bookworm AS build
 WORKDIR /src
+COPY packaging/image/packages ./
+RUN apt-get update -qq && xargs apt-get install -y -qq --no-install-recommends <packages
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
 ARG VERSION=
-RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=$VERSION" -o /out/broker ./cmd/broker && mkdir /out/data
+ARG COMMIT=
+RUN packaging/build /oncelog && packaging/image/rootfs /oncelog /rootfs
 
 FROM scratch
-COPY --from=build /out/broker /broker
-COPY --from=build --chown=65532:65532 /out/data /var/lib/oncelog
+COPY --from=build /rootfs/ /
 USER 65532:65532
-ENV KAFKA_NODE_ID=1 \
-    KAFKA_LISTENERS=PLAINTEXT://0.0.0.0:9092 \
-    KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092 \
-    KAFKA_LOG_DIRS=/var/lib/oncelog \
-    KAFKA_HTTP_LISTENER=0.0.0.0:9644
+ENV PATH=/usr/local/bin:/usr/sbin:/usr/bin:/opt/kafka/bin
+ENV KAFKA_HOME=/opt/kafka
+ENV ONCELOG_DEFAULTS=/usr/lib/oncelog/defaults.properties
 VOLUME /var/lib/oncelog
 EXPOSE 9092 9644
-HEALTHCHECK --interval=5s --timeout=6s --start-period=10s CMD ["/broker", "health"]
+HEALTHCHECK --interval=5s --timeout=6s --start-period=10s CMD ["/usr/lib/oncelog/healthcheck"]
 STOPSIGNAL SIGTERM
-ENTRYPOINT ["/broker"]
+ENTRYPOINT ["/usr/lib/oncelog/entrypoint"]

@@ -128,11 +128,24 @@ func (s *Set) load(o Options, now time.Time) error {
 		e.task.advance(e.task.remaining)
 	})
 	loading.count(s)
+	s.markGone(kept)
 	s.left = nil // most of it is of no use any more
 	for _, dir := range leftovers {
 		s.removeLater(filepath.Join(s.dir, dir), o.Config.Int("log.segment.delete.delay.ms"))
 	}
 	return nil
+}
+
+// markGone notes the partitions that the checkpoints list although they were removed before a
+// crash, so that a new partition of the same name does not inherit their offsets.
+func (s *Set) markGone(kept checkpoints) {
+	for _, offsets := range []map[key]int64{kept.recovery, kept.start, kept.highWatermark, kept.cleaner} {
+		for k, offset := range offsets {
+			if offset > 0 && s.Get(k.topic, k.index) == nil {
+				s.checkpointsAreStale(k)
+			}
+		}
+	}
 }
 
 func (s *Set) workers() int { return int(max(1, s.broker().Int("num.recovery.threads.per.data.dir"))) }

@@ -22,6 +22,9 @@ type recovery struct {
 	base  int64 // of the first segment; -1 as long as nothing has begun
 	from  int64 // batches below this offset are in the table
 
+	// abortAtPoint: the batch at the recovery point is an abort marker, and is in the table already.
+	abortAtPoint bool
+
 	newest   int32 // leader epoch
 	assigned epochs
 	segments []recovered
@@ -75,6 +78,12 @@ func (r *recovery) whole(offset int64, window bool) (bool, error) {
 	return st.Size() <= idempotence.EmptySnapshotSize, nil // without producers there is no window file
 }
 
+// unwritten reports whether a snapshot is empty, as a kill between its creation and write leaves it.
+func (r *recovery) unwritten(offset int64) bool {
+	st, err := r.p.shared.fsys.Stat(r.p.path(offset, extSnapshot))
+	return err == nil && st.Size() == 0
+}
+
 // floorBase is the base of the segment that an offset lies in.
 func floorBase(l *log.Log, offset int64) int64 {
 	base := l.First()
@@ -95,7 +104,7 @@ func (r *recovery) begin(base, from int64) error {
 		newest = max(from, r.point+1)
 	}
 	for _, offset := range slices.Clone(p.mu.snapshots) {
-		if offset > newest {
+		if offset > newest || offset >= r.point && r.unwritten(offset) {
 			if err := p.dropSnapshot(offset); err != nil {
 				return err
 			}
@@ -131,6 +140,10 @@ func (r *recovery) Batch(segment int64, h *protocol.BatchHeader, b protocol.Batc
 		r.assigned = append(r.assigned, epochStart{h.LeaderEpoch, h.BaseOffset})
 	}
 	if h.BaseOffset < r.from {
+		if b != nil && h.Control() {
+			m, ok, _ := controlmarkers.Decode(b)
+			r.abortAtPoint = ok && !m.Commit
+		}
 		return nil
 	}
 	if b == nil && h.Control() {
@@ -178,6 +191,9 @@ func (r *recovery) finish() error {
 			return err
 		}
 	}
+	if err := r.indexAbortAtPoint(); err != nil {
+		return err
+	}
 	e := *p.epochs.Load()
 	for _, a := range r.assigned {
 		if a.epoch > e.latest() {
@@ -191,6 +207,19 @@ func (r *recovery) finish() error {
 	}
 	p.readyLocked(r.table)
 	return nil
+}
+
+// indexAbortAtPoint restores the index entry of an abort marker that was not replayed. A roll or an
+// interrupted recovery may have left the snapshot behind the marker without that entry.
+func (r *recovery) indexAbortAtPoint() error {
+	if !r.abortAtPoint {
+		return nil
+	}
+	found, err := r.p.txns.collect(nil, r.point, r.point+1)
+	if err != nil || len(found) > 0 && found[0].Last == r.point {
+		return err
+	}
+	return r.p.rebuildTxnIndex(r.base)
 }
 
 // again derives the same from what is in the log now.

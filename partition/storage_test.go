@@ -191,6 +191,8 @@ func TestStartOnAFullDisk(t *testing.T) {
 		m.step()
 	}
 	disk = disk.CrashClone(nil)
+	w := wounded{t: t, disk: disk}
+	w.remove(w.all(extTxnIndex)...) // so that the recovery needs space
 	disk.SetCapacity(1)
 	n = open(t, disk, n.topic)
 	wantCode(t, n.Get("t", 0).Err(), kerr.KafkaStorageError)

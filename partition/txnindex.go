@@ -204,7 +204,8 @@ func (x *txnIndex) findLocked(base int64) (int, bool) {
 	return slices.BinarySearchFunc(x.mu.segments, base, func(s txnSegment, base int64) int { return int(min(max(s.base-base, -1), 1)) })
 }
 
-// replace makes entries the index of a segment, in memory and on disk.
+// replace makes entries the index of a segment, in memory and on disk. The file is overwritten in
+// place, so that a crash cannot take its entries below the recovery point.
 func (x *txnIndex) replace(base int64, entries controlmarkers.Index) error {
 	x.mu.Lock()
 	i, found := x.findLocked(base)
@@ -215,13 +216,22 @@ func (x *txnIndex) replace(base int64, entries controlmarkers.Index) error {
 		x.mu.segments = slices.Insert(x.mu.segments, i, txnSegment{base: base, entries: entries, loaded: true})
 	}
 	x.mu.Unlock()
-	if found {
+	if found && len(entries) == 0 {
 		x.log.ForgetSidecar(base, extTxnIndex)
 		if err := remove(x.fsys, x.path(base)); err != nil {
 			return err
 		}
 	}
-	return x.flush()
+	if err := x.flush(); err != nil || !found || len(entries) == 0 {
+		return err
+	}
+	return x.truncate(base, len(entries))
+}
+
+func (x *txnIndex) truncate(base int64, entries int) error {
+	return x.log.WriteSidecar(base, extTxnIndex, func(f vfs.File) error {
+		return f.Truncate(int64(entries) * controlmarkers.EntrySize)
+	})
 }
 
 // remake makes entries the index of a segment whose file was durable and can't be right. It is durable when this returns: no recovery may
@@ -270,8 +280,7 @@ func (x *txnIndex) resume(base, below int64, entries controlmarkers.Index) error
 	}
 	// The part that stays is durable, and is not touched.
 	if n < len(had) {
-		cut := func(f vfs.File) error { return f.Truncate(int64(n) * controlmarkers.EntrySize) }
-		if err := x.log.WriteSidecar(base, extTxnIndex, cut); err != nil {
+		if err := x.truncate(base, n); err != nil {
 			return err
 		}
 	}

@@ -1,0 +1,61 @@
+package partition
+
+import (
+	"errors"
+	"sync"
+	"testing"
+
+	"oncelog/internal/vfs"
+)
+
+// TestKilledRecoveryKeepsAbortedTransactions kills a recovery before each change to the disk. The
+// recovery point is at the second of two abort markers, in a segment with or without index entries.
+func TestKilledRecoveryKeepsAbortedTransactions(t *testing.T) {
+	for _, interval := range []string{"1", "4096"} {
+		disk := vfs.NewMem()
+		n := open(t, disk, topicConfig(t, "index.interval.bytes", interval))
+		p := n.lead()
+		mustProduce(t, p, spec{pid: 5, txn: true})
+		endTxn(t, p, 5, 0, false)
+		mustProduce(t, p, spec{pid: 6, txn: true})
+		n.close()
+		n = open(t, disk, n.topic)
+		endTxn(t, n.lead(), 6, 0, false)
+		n.Abandon()
+
+		var mu sync.Mutex
+		kills := map[*vfs.Mem]vfs.Op{}
+		dense := topicConfig(t, "index.interval.bytes", "1")
+		open(t, vfs.Inject(disk, func(op vfs.Op) error {
+			mu.Lock()
+			defer mu.Unlock()
+			if op.Kind.Changes() {
+				kills[disk.CrashClone(nil)] = op
+			}
+			return nil
+		}), dense).Abandon()
+		for killed, op := range kills {
+			if _, aborted := readAll(t, open(t, killed, dense).lead()); len(aborted) != 2 {
+				t.Errorf("interval %s, killed before %v: aborted %v", interval, op, aborted)
+			}
+		}
+	}
+}
+
+// TestNamesakeInheritsNoOffsetsAcrossKill: the kill comes before the checkpoints forget a partition.
+func TestNamesakeInheritsNoOffsetsAcrossKill(t *testing.T) {
+	n := open(t, vfs.NewMem(), topicConfig(t))
+	p := n.lead()
+	mustProduce(t, p, spec{n: 9})
+	_, err := p.DeleteRecords(5)
+	if err := errors.Join(err, n.checkpointPoints(), n.Delete("t", 0)); err != nil {
+		t.Fatal(err)
+	}
+	n.Abandon()
+	n = open(t, n.fsys, n.topic)
+	mustProduce(t, n.lead(), spec{})
+	n.Abandon()
+	if o := open(t, n.fsys, n.topic).lead().Offsets(); o.Start != 0 || o.End != 1 {
+		t.Errorf("%+v, want the one record", o)
+	}
+}

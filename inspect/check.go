@@ -26,9 +26,9 @@ var ErrInUse = errors.New("a broker is running on it")
 type Severity int8
 
 const (
-	// Note is nothing wrong, but worth to know.
+	// Note is not damage. It includes what a running or killed broker has left unfinished.
 	Note Severity = iota
-	// Warning is what the next start of a broker puts right.
+	// Warning is damage that the next start of a broker puts right.
 	Warning
 	// Error is damage: what isn't there, or isn't what was written, and can't be made again.
 	Error
@@ -119,6 +119,7 @@ type checker struct {
 	nodeID      int32                       // -1 if it isn't known
 	directoryID [16]byte                    // zero if it isn't known
 	checkpoints map[string]map[string]int64 // by file, by partition
+	deleted     map[string]bool             // partitions that have a -delete directory
 	total       int64
 	done        atomic.Int64 // bytes
 }
@@ -169,6 +170,7 @@ type found struct {
 
 // sort tells the partitions from what else lies in the directory.
 func (c *checker) sort(entries []fs.DirEntry) (partitions []found) {
+	c.deleted = map[string]bool{}
 	for _, e := range entries {
 		name := e.Name()
 		topic, index, suffix, ok := partition.ParseDirName(name)
@@ -181,6 +183,7 @@ func (c *checker) sort(entries []fs.DirEntry) (partitions []found) {
 		case !ok:
 			c.found(Error, name, "no partition, and nothing else that belongs here: a broker doesn't start on it")
 		case suffix == partition.DeleteSuffix:
+			c.deleted[partition.DirName(topic, index)] = true
 			c.found(Note, name, "waits for its deletion")
 		case suffix == partition.FutureSuffix:
 			c.found(Note, name, "left by a move that was interrupted")
@@ -218,6 +221,10 @@ func (c *checker) checkPartitions(partitions []found) {
 	for range min(len(partitions), runtime.GOMAXPROCS(0)) {
 		workers.Go(func() {
 			for i := range next {
+				if c.o.Live {
+					results[i] <- c.checkLive(partitions[i])
+					continue
+				}
 				p := newPartitionCheck(c, partitions[i])
 				p.run()
 				results[i] <- p

@@ -68,7 +68,8 @@ func (p *partitionCheck) readSnapshot(offset int64) (entries []idempotence.Entry
 		p.maxProducer = max(p.maxProducer, e.ProducerID)
 	}
 	if err != nil {
-		p.says(Warning, name, "%v: the next start goes without it", err)
+		torn := p.replayed(offset) && len(data)%pageSize == 0
+		p.says(p.unlessInterrupted(Warning, torn), name, "%v: the next start goes without it", err)
 		return nil, nil, false
 	}
 	if _, there := p.files[offset][partition.ExtWindow]; there {
@@ -111,20 +112,23 @@ func (p *partitionCheck) compareSnapshot(offset int64) {
 	}
 }
 
-// differs compares a producer in a snapshot with the fold, as far as the fold knows.
+// differs compares a producer in a snapshot with the fold, as far as the fold knows. The fold never
+// expires a producer; one that expired and came back has lost its last batch or coordinator epoch.
 func (p *partitionCheck) differs(e, f idempotence.Entry) string {
 	switch {
 	case p.compacted && e.LastOffset != f.LastOffset: // its last batch was removed after it had expired
 		return ""
 	case e.LastOffset >= 0 && e.LastOffset < p.fold.from, f.TxnFirstOffset != e.TxnFirstOffset && !p.fold.complete() && e.TxnFirstOffset < p.fold.from:
 		return ""
+	case p.compacted && e.Epoch > f.Epoch: // the marker that raised the epoch was removed
+		return ""
 	case e.Epoch != f.Epoch:
 		return fmt.Sprintf("epoch %d, by the log %d", e.Epoch, f.Epoch)
-	case e.LastSequence != f.LastSequence || e.LastOffset != f.LastOffset || e.OffsetDelta != f.OffsetDelta:
+	case e.LastOffset >= 0 && (e.LastSequence != f.LastSequence || e.LastOffset != f.LastOffset || e.OffsetDelta != f.OffsetDelta):
 		return fmt.Sprintf("last sequence %d at offset %d, by the log %d at %d", e.LastSequence, e.LastOffset, f.LastSequence, f.LastOffset)
 	case e.TxnFirstOffset != f.TxnFirstOffset && !p.compacted:
 		return fmt.Sprintf("transaction open since %d, by the log %d", e.TxnFirstOffset, f.TxnFirstOffset)
-	case e.CoordinatorEpoch != f.CoordinatorEpoch && (p.fold.complete() || f.CoordinatorEpoch >= 0) && !p.compacted:
+	case e.CoordinatorEpoch != f.CoordinatorEpoch && e.CoordinatorEpoch >= 0 && (p.fold.from == 0 || f.CoordinatorEpoch >= 0) && !p.compacted:
 		return fmt.Sprintf("coordinator epoch %d, by the log %d", e.CoordinatorEpoch, f.CoordinatorEpoch)
 	}
 	return ""
@@ -157,8 +161,9 @@ func (s *segmentCheck) compareTxnIndex() {
 	var entries controlmarkers.Index
 	if _, ok := s.files[s.base][log.ExtTxnIndex]; ok {
 		var err error
-		if entries, err = controlmarkers.ParseIndex(s.file(name), s.base); err != nil {
-			s.says(Warning, name, "%v: it is made anew when it is needed", err)
+		data := s.file(name)
+		if entries, err = controlmarkers.ParseIndex(data, s.base); err != nil {
+			s.says(s.unlessInterrupted(Warning, s.unfinished() && len(data)%pageSize == 0), name, "%v: it is made anew when it is needed", err)
 			return
 		}
 	}
@@ -173,10 +178,10 @@ func (s *segmentCheck) compareTxnIndex() {
 			s.says(Error, name, "producer %d, marker at %d: %s", a.ProducerID, a.Last, what)
 		}
 	}
-	if s.o.Live && s.last() {
-		return
-	}
 	for _, marker := range slices.Sorted(maps.Keys(byMarker)) {
+		if !s.clean && s.unfinished() && s.replayed(marker) {
+			continue // the entry is written after the marker
+		}
 		a := byMarker[marker]
 		s.says(Error, name, "the transaction of producer %d from %d on, aborted at %d, isn't in it: readers of committed records would see it",
 			a.ProducerID, a.First, a.Last)

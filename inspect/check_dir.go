@@ -91,7 +91,10 @@ func (c *checker) readMetadata(entries []fs.DirEntry) {
 	if c.o.Live {
 		return // its owner writes it
 	}
-	im, err := cluster.ReadImage(dir)
+	im, warnings, err := cluster.Verify(dir)
+	for _, w := range warnings {
+		c.found(Warning, name, "%s", w)
+	}
 	if err != nil {
 		c.found(Error, name, "%v", err)
 		return
@@ -140,7 +143,8 @@ func (c *checker) checkMissing(partitions []found) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(missing)) {
 		if end := missing[name]; end > 0 {
-			c.found(Error, name, "missing: it had the offsets up to %d", end-1)
+			// The checkpoints lag behind a move, and behind the deletion of an earlier namesake.
+			c.found(c.unlessInterrupted(Error, c.deleted[name]), name, "missing: it had the offsets up to %d", end-1)
 		}
 		// What nothing was appended to has no directory yet.
 	}

@@ -23,6 +23,21 @@ func (s *segmentCheck) loadIndexes() {
 	s.index.name, s.times.name = log.FileName(s.base, log.ExtIndex), log.FileName(s.base, log.ExtTimeIndex)
 	s.index.entries = parseOffsetIndex(s.indexFile(s.index.name, log.ExtIndex, offsetEntryLen), s.base)
 	s.times.entries = parseTimeIndex(s.indexFile(s.times.name, log.ExtTimeIndex, timeEntryLen), s.base)
+	if !s.clean && !s.o.Live && s.unfinished() {
+		// A killed recovery leaves old entries behind the new ones. The next one ignores them too.
+		s.index.entries = ascending(s.index.entries, func(e offsetEntry) int64 { return e.offset })
+		s.times.entries = ascending(s.times.entries, func(e timeEntry) int64 { return e.timestamp })
+	}
+}
+
+// ascending returns the longest prefix of entries whose keys ascend.
+func ascending[E any](entries []E, key func(E) int64) []E {
+	for i := 1; i < len(entries); i++ {
+		if key(entries[i]) <= key(entries[i-1]) {
+			return entries[:i]
+		}
+	}
+	return entries
 }
 
 // indexFile reads the entries of an index that can be some. Those of a segment that Kafka was writing have zeros behind them, mebibytes of them.
@@ -31,9 +46,9 @@ func (s *segmentCheck) indexFile(name, ext string, entryLen int64) []byte {
 	logSize := s.files[s.base][log.ExtLog]
 	switch {
 	case !ok && logSize > 0 && !(s.last() && !s.clean):
-		s.says(Warning, name, "missing: the next start makes it anew")
+		s.says(s.unlessInterrupted(Warning, s.unfinished()), name, "missing: the next start makes it anew")
 	case ok && size%entryLen != 0:
-		s.says(Warning, name, "%d bytes are no number of entries: the next start makes it anew", size)
+		s.says(s.unlessInterrupted(Warning, s.unfinished() && size%pageSize == 0), name, "%d bytes are no number of entries: the next start makes it anew", size)
 	}
 	if !ok {
 		return nil

@@ -22,16 +22,23 @@ import (
 // maxPerFile is how many findings of one file are told.
 const maxPerFile = 20
 
+// segmentExts are the extensions of the files of a segment.
+var segmentExts = []string{log.ExtLog, log.ExtIndex, log.ExtTimeIndex, log.ExtTxnIndex}
+
 // partitionCheck is the check of one partition, by one goroutine.
 type partitionCheck struct {
 	*checker
+	fsys     vfs.FS           // for the files in dir
+	offsets  map[string]int64 // of the partition, by checkpoint file
+	repeated bool             // its bytes have been counted before
 	place    found
 	dir      string
 	findings []Finding
-	told     map[string]int // findings by file
+	told     map[Finding]int // findings by severity and path
 	counts   struct{ segments, batches, records int64 }
 
 	files     map[int64]map[string]int64 // of segments: base -> extension -> size
+	left      leftovers
 	snapshots []int64
 	within    map[int64]bool // snapshots within segments that have been compared
 	epochs    []partition.EpochStart
@@ -48,10 +55,15 @@ type partitionCheck struct {
 }
 
 func newPartitionCheck(c *checker, place found) *partitionCheck {
-	p := &partitionCheck{checker: c, place: place, dir: filepath.Join(c.dir, place.name), told: map[string]int{}}
+	p := &partitionCheck{checker: c, fsys: c.fsys, place: place, dir: filepath.Join(c.dir, place.name), told: map[Finding]int{}}
 	p.files, p.within = map[int64]map[string]int64{}, map[int64]bool{}
 	p.fold.table = idempotence.New()
 	p.lastEpoch, p.maxProducer = -1, -1
+	p.left = leftovers{swaps: map[string]int64{}, renamed: map[string]string{}}
+	p.offsets = map[string]int64{}
+	for _, file := range checkpointFiles {
+		p.offsets[file], _ = c.checkpoint(file, place.name)
+	}
 	_, cleaned := c.checkpoint(partition.CleanerFile, place.name)
 	p.compacted = cleaned || cluster.IsInternal(place.topic) || strings.Contains(c.topicConfig(place.topic, "cleanup.policy"), "compact")
 	return p
@@ -71,12 +83,20 @@ func (p *partitionCheck) says(s Severity, file, format string, args ...any) {
 	if file != "" {
 		path += "/" + file
 	}
-	p.told[file]++
-	switch n := p.told[file]; {
+	kind := Finding{Severity: s, Path: path} // notes must not crowd out errors
+	p.told[kind]++
+	switch n := p.told[kind]; {
 	case n < maxPerFile:
 		p.findings = append(p.findings, Finding{s, path, fmt.Sprintf(format, args...)})
 	case n == maxPerFile:
 		p.findings = append(p.findings, Finding{s, path, "and more of the kind"})
+	}
+}
+
+// read counts bytes as checked.
+func (p *partitionCheck) read(n int64) {
+	if !p.repeated {
+		p.checker.read(n)
 	}
 }
 
@@ -87,8 +107,8 @@ func (p *partitionCheck) run() {
 		return
 	}
 	p.list(entries)
-	p.checkTopicID()
-	p.readEpochs()
+	p.finishSwaps()
+	p.readEpochs(p.checkTopicID())
 	bases := p.bases()
 	for i, base := range bases {
 		next := int64(-1)
@@ -112,9 +132,7 @@ func (p *partitionCheck) list(entries []fs.DirEntry) {
 		st, err := e.Info()
 		switch {
 		case err != nil:
-			if !p.o.Live {
-				p.says(Error, name, "%v", err)
-			}
+			p.says(Error, name, "%v", err)
 		case name == partition.MetadataFile, name == partition.LeaderEpochsFile:
 		case name == partition.DamageFile:
 			p.says(Error, name, "%s", strings.TrimSpace(string(p.file(name))))
@@ -125,12 +143,18 @@ func (p *partitionCheck) list(entries []fs.DirEntry) {
 		case ext == log.ExtSnapshot:
 			p.snapshots = append(p.snapshots, offset)
 			p.note(offset, ext, st.Size())
-		case ext == log.ExtLog, ext == log.ExtIndex, ext == log.ExtTimeIndex, ext == log.ExtTxnIndex, ext == partition.ExtWindow:
+		case slices.Contains(segmentExts, ext), ext == partition.ExtWindow:
 			p.note(offset, ext, st.Size())
 		case strings.HasSuffix(ext, log.SuffixDeleted):
+			p.left.deleted = append(p.left.deleted, offset)
 			p.says(Note, name, "waits for its deletion")
 		case strings.HasSuffix(ext, log.SuffixCleaned), strings.HasSuffix(ext, log.SuffixSwap):
-			p.says(Warning, name, "of a compaction that was interrupted")
+			if final, ok := strings.CutSuffix(name, log.SuffixSwap); ok {
+				p.left.swaps[final] = st.Size()
+			} else {
+				p.left.cleaned = append(p.left.cleaned, offset)
+			}
+			p.says(p.unlessInterrupted(Warning, true), name, "of a compaction that is running or was interrupted")
 		case strings.Contains(ext, log.SuffixCut):
 			p.sayKept(name, offset, st.Size())
 		default:
@@ -176,13 +200,15 @@ func (p *partitionCheck) bases() (bases []int64) {
 			if p.clean && !p.compacted {
 				severity = Error // no crash explains it
 			}
-			p.says(severity, log.FileName(base, ext), "its .log is missing")
+			removing := len(p.left.swaps) > 0 || slices.Contains(p.left.deleted, base)
+			p.says(p.unlessInterrupted(severity, removing), log.FileName(base, ext), "its .log is missing")
 		}
 	}
 	return bases
 }
 
-func (p *partitionCheck) checkTopicID() {
+// checkTopicID returns the partition in the metadata, or nil if it is not known to be this one.
+func (p *partitionCheck) checkTopicID() *cluster.Partition {
 	id, err := partition.ReadTopicID(p.fsys, p.dir)
 	var t *cluster.Topic
 	if p.image != nil {
@@ -193,9 +219,10 @@ func (p *partitionCheck) checkTopicID() {
 	for _, f := range p.files {
 		empty = empty && f[log.ExtLog] == 0
 	}
+	halfDone := p.unlessInterrupted(Warning, true) // a creation, deletion or move
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && empty:
-		p.says(Warning, partition.MetadataFile, "missing, and there are no records: the next start removes the directory")
+		p.says(halfDone, partition.MetadataFile, "missing, and there are no records: the next start removes the directory")
 	case errors.Is(err, fs.ErrNotExist) && known:
 		p.says(Warning, partition.MetadataFile, "missing: the next start writes it, by the topic's name")
 	case errors.Is(err, fs.ErrNotExist):
@@ -204,27 +231,28 @@ func (p *partitionCheck) checkTopicID() {
 		p.says(Error, partition.MetadataFile, "%v", err)
 	case p.image == nil:
 	case t == nil:
-		p.says(Warning, "", "the metadata has no such topic: the next start puts it aside")
+		p.says(halfDone, "", "the metadata has no such topic: the next start puts it aside")
 	case t.ID != id:
-		p.says(Warning, "", "its topic id is %s, the metadata has another topic of that name: the next start puts it aside", id)
+		p.says(halfDone, "", "its topic id is %s, the metadata has another topic of that name: the next start puts it aside", id)
 	case !known:
 		p.says(Warning, "", "the topic has %d partitions in the metadata: the next start puts it aside", len(t.Partitions))
 	case p.elsewhere(&t.Partitions[p.place.index]):
-		p.says(Warning, "", "the metadata has it in another log directory: the next start puts it aside if it is there, too")
+		p.says(halfDone, "", "the metadata has it in another log directory: the next start puts it aside if it is there, too")
 	}
+	if !known || err == nil && t.ID != id {
+		return nil
+	}
+	return &t.Partitions[p.place.index]
 }
 
-func (p *partitionCheck) readEpochs() {
+func (p *partitionCheck) readEpochs(known *cluster.Partition) {
 	epochs, err := partition.ReadLeaderEpochs(p.fsys, p.dir)
 	if err != nil {
 		p.says(Warning, partition.LeaderEpochsFile, "%v: it is made anew from the log", err)
 	}
 	p.epochs = epochs
-	if n := len(epochs); n > 0 && p.image != nil {
-		t := p.image.Topic(p.place.topic)
-		if t != nil && int(p.place.index) < len(t.Partitions) && epochs[n-1].Epoch > t.Partitions[p.place.index].LeaderEpoch {
-			p.says(Error, partition.LeaderEpochsFile, "the newest epoch is %d, the metadata is at %d", epochs[n-1].Epoch, t.Partitions[p.place.index].LeaderEpoch)
-		}
+	if n := len(epochs); n > 0 && known != nil && epochs[n-1].Epoch > known.LeaderEpoch {
+		p.says(Error, partition.LeaderEpochsFile, "the newest epoch is %d, the metadata is at %d", epochs[n-1].Epoch, known.LeaderEpoch)
 	}
 }
 
@@ -242,13 +270,13 @@ func (p *partitionCheck) epochAt(offset int64) int32 {
 
 // open opens a file of the partition.
 func (p *partitionCheck) open(name string) (vfs.File, error) {
-	return p.fsys.OpenFile(filepath.Join(p.dir, name), os.O_RDONLY, 0)
+	return p.fsys.OpenFile(filepath.Join(p.dir, p.left.actual(name)), os.O_RDONLY, 0)
 }
 
 // file reads a small file of the partition, nil if there is none.
 func (p *partitionCheck) file(name string) []byte {
-	data, err := p.readFile(filepath.Join(p.place.name, name), maxIndexBytes)
-	if err != nil {
+	data, err := vfs.ReadFile(p.fsys, filepath.Join(p.dir, p.left.actual(name)), maxIndexBytes)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		p.says(Error, name, "%v", err)
 	}
 	return data
@@ -256,15 +284,18 @@ func (p *partitionCheck) file(name string) []byte {
 
 // checkOffsets compares the checkpoints with where the log begins and ends.
 func (p *partitionCheck) checkOffsets(bases []int64) {
-	if p.o.Live || p.damaged {
+	if p.damaged {
 		return
 	}
-	point, hasPoint := p.checkpoint(partition.RecoveryPointFile, p.place.name)
+	point := p.offsets[partition.RecoveryPointFile]
 	switch {
-	case hasPoint && point > p.end && p.clean:
+	case point > p.end && p.clean:
 		p.says(Error, "", "the log ends at %d, its end was %d when it was closed", p.end, point)
-	case hasPoint && point > p.end:
+	case point > p.end:
 		p.says(Warning, "", "the log ends at %d, it was durable up to %d", p.end, point)
+	}
+	if p.o.Live {
+		return // the other files may be newer than the segments that were read
 	}
 	if mark, ok := p.checkpoint(partition.HighWatermarkFile, p.place.name); ok && mark > p.end {
 		p.says(Warning, "", "the high watermark is %d, the log ends at %d", mark, p.end)
@@ -278,7 +309,7 @@ func (p *partitionCheck) checkOffsets(bases []int64) {
 	if n := len(p.epochs); n > 0 && p.epochs[n-1].Start > p.end {
 		p.says(Warning, partition.LeaderEpochsFile, "epoch %d begins at %d, the log ends at %d", p.epochs[n-1].Epoch, p.epochs[n-1].Start, p.end)
 	}
-	if len(bases) == 0 && hasPoint && point > 0 {
+	if len(bases) == 0 && point > 0 {
 		p.says(Error, "", "no segment, the log was durable up to %d", point)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"oncelog/controlmarkers"
 	"oncelog/log"
+	"oncelog/partition"
 	"oncelog/protocol"
 )
 
@@ -92,14 +93,15 @@ func (s *segmentCheck) badPlace(f io.ReaderAt, pos, size int64, cause error) {
 		s.says(Error, s.name, "batch at %d (offset %d): %v; behind it are %d whole batches with %d records", pos, s.expected, cause, batches, records)
 	case !s.last():
 		s.says(Error, s.name, "batch at %d (offset %d): %v, before the end of the segment", pos, s.expected, cause)
-	case s.o.Live:
+	case s.o.Live && (zeros || errors.Is(cause, errTail)):
 		return
 	case s.clean:
 		s.says(Error, s.name, "%d bytes at the end, from %d on, are no batch (%v), after a clean stop", size-pos, pos, cause)
 	case zeros:
 		s.says(Warning, s.name, "%d zeros at the end: the next start cuts them off", size-pos)
 	default:
-		s.says(Warning, s.name, "%d bytes at the end are no whole batch: the next start cuts them off", size-pos)
+		unacknowledged := errors.Is(cause, errTail) && s.replayed(s.expected) && s.expected >= s.offsets[partition.HighWatermarkFile]
+		s.says(s.unlessInterrupted(Warning, unacknowledged), s.name, "%d bytes at the end are no whole batch: the next start cuts them off", size-pos)
 	}
 	if batches > 0 || !s.last() {
 		s.damaged = true
@@ -175,6 +177,9 @@ func (s *segmentCheck) checkEpoch(h *protocol.BatchHeader, where string) {
 	s.lastEpoch = max(s.lastEpoch, h.LeaderEpoch)
 	if s.epochTold || len(s.epochs) == 0 || h.BaseOffset < s.epochs[0].Start {
 		return
+	}
+	if !s.clean && s.replayed(h.BaseOffset) && h.LeaderEpoch > s.epochs[len(s.epochs)-1].Epoch {
+		return // the file is written when the recovery point passes the start of the epoch
 	}
 	if epoch := s.epochAt(h.BaseOffset); epoch != h.LeaderEpoch {
 		s.says(Error, "leader-epoch-checkpoint", "offset %d is of epoch %d, the log has %d", h.BaseOffset, epoch, h.LeaderEpoch)

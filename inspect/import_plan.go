@@ -101,7 +101,7 @@ func (m *importer) readImage() (*cluster.Image, error) {
 	}
 	image, err := cluster.ReadImage(m.o.MetadataDir)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w (is the broker running?)", ErrImport, err)
+		return nil, fmt.Errorf("%w: %w", ErrImport, err)
 	}
 	for _, b := range image.Brokers() {
 		if b.ID != m.nodeID {

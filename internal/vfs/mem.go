@@ -380,6 +380,7 @@ func sortedNames(entries map[string]*node) []string {
 }
 
 type memInfo struct {
+	node    *node
 	name    string
 	size    int64
 	dir     bool
@@ -387,7 +388,7 @@ type memInfo struct {
 }
 
 func (n *node) info(name string) fs.FileInfo {
-	return memInfo{name: name, size: int64(len(n.data)), dir: n.isDir(), modTime: n.modTime}
+	return memInfo{node: n, name: name, size: int64(len(n.data)), dir: n.isDir(), modTime: n.modTime}
 }
 
 func (i memInfo) Name() string       { return i.name }

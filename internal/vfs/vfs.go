@@ -63,6 +63,15 @@ var ErrLocked = errors.New("locked by another process")
 // ErrTooLarge is the error of ReadFile on a file longer than the caller allows.
 var ErrTooLarge = errors.New("file too large")
 
+// SameFile is os.SameFile for the files of any FS.
+func SameFile(a, b fs.FileInfo) bool {
+	if a, ok := a.(memInfo); ok {
+		b, _ := b.(memInfo)
+		return a.node == b.node
+	}
+	return os.SameFile(a, b)
+}
+
 // ReadFile returns the content of a file of at most maxBytes.
 func ReadFile(fsys FS, name string, maxBytes int64) ([]byte, error) {
 	f, err := fsys.OpenFile(name, os.O_RDONLY, 0)

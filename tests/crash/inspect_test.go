@@ -1,0 +1,79 @@
+package crash
+
+import (
+	"context"
+	"os/exec"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"oncelog/tests/brokertest"
+)
+
+// broker check finds no damage in a broker under load, nor in what a kill leaves of it.
+func TestCheckFindsNoDamage(t *testing.T) {
+	brokertest.NeedOwn(t)
+	random, n := plan(t), max(2, kills(t)/2)
+	b := brokertest.Start(t, append([]string{
+		"log.retention.check.interval.ms=50", "log.initial.task.delay.ms=0", "log.cleaner.backoff.ms=20",
+		"log.segment.delete.delay.ms=50", "log.cleaner.delete.retention.ms=100",
+	}, settings...)...)
+	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second+time.Duration(n)*10*time.Second)
+	defer cancel()
+	createTopics(t, ctx, b, partitions, inTopic, outTopic, plainTopic)
+	check := func(args ...string) {
+		t.Helper()
+		out, err := exec.Command(brokertest.Binary(t), append([]string{"check", "--quiet", b.Dir()}, args...)...).CombinedOutput()
+		if err != nil {
+			t.Errorf("check %v: %v\n%s", args, err, out)
+		}
+	}
+
+	l := newLoad(ctx, b, random)
+	l.start()
+	var churning sync.WaitGroup
+	for _, policy := range []string{"compact", "delete"} {
+		churning.Go(func() {
+			for l.writing.Err() == nil {
+				churn(l.writing, b, policy)
+			}
+		})
+	}
+	for i := 0; i < n && !t.Failed(); i++ {
+		for range 4 {
+			wait(ctx, time.Duration(random.IntN(200))*time.Millisecond)
+			check("--live")
+		}
+		b.Kill()
+		check()
+		b.Restart()
+	}
+	cancel()
+	l.stopWriting()
+	l.copiers.Wait()
+	l.follow.Wait()
+	churning.Wait()
+	b.Kill()
+	check()
+}
+
+// churn creates a topic whose segments are soon compacted or removed, fills it, and deletes it.
+// Errors are ignored, as the broker may be down.
+func churn(ctx context.Context, b *brokertest.Broker, policy string) {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	cl := client(b, kgo.DisableIdempotentWrite())
+	defer cl.Close()
+	admin := kadm.NewClient(cl)
+	_, _ = admin.CreateTopic(ctx, 2, 1, map[string]*string{
+		"cleanup.policy": &policy, "segment.ms": new("10"), "retention.ms": new("50"), "min.cleanable.dirty.ratio": new("0.01"),
+	}, policy)
+	for i := range 100 {
+		cl.Produce(ctx, &kgo.Record{Topic: policy, Key: []byte{byte(i % 3)}, Value: []byte("value")}, nil)
+		wait(ctx, 3*time.Millisecond)
+	}
+	_, _ = admin.DeleteTopic(ctx, policy)
+}

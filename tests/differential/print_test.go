@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -245,7 +246,7 @@ func (p *printer) text(name, s string) string {
 }
 
 func plain(s string) bool {
-	return s != "" && s != "null" && !strings.ContainsFunc(s, func(c rune) bool {
+	return s != "" && s != "null" && utf8.ValidString(s) && !strings.ContainsFunc(s, func(c rune) bool {
 		return unicode.IsSpace(c) || !unicode.IsPrint(c) || strings.ContainsRune(`[];"=`, c)
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"sync"
 	"time"
+	"unicode/utf8"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -121,12 +122,21 @@ func (c *lagCollector) collectLocked(ctx context.Context, ch chan<- prometheus.M
 		n := c.mu.known[p].advance(ctx, &s, p, max(at, starts[p.topic][p.partition]), end)
 		known[p] = n
 		lag := n.records + max(end-n.to, 0)
-		labels := []string{p.group, p.topic, strconv.Itoa(int(p.partition))}
+		labels := []string{groupLabel(p.group), p.topic, strconv.Itoa(int(p.partition))}
 		ch <- prometheus.MustNewConstMetric(c.lag, prometheus.GaugeValue, float64(lag), labels...)
 		ch <- prometheus.MustNewConstMetric(c.offset, prometheus.GaugeValue, float64(at), labels...)
 	}
 	c.mu.known = known
 	return s.err
+}
+
+// groupLabel returns a group id as a label value, which must be UTF-8. Other ids are quoted, since
+// replacement characters could give two groups the same label.
+func groupLabel(id string) string {
+	if utf8.ValidString(id) {
+		return id
+	}
+	return strconv.Quote(id)
 }
 
 func (c *lagCollector) groups(ctx context.Context) ([]kmsg.ListGroupsResponseGroup, error) {
@@ -156,7 +166,7 @@ func (c *lagCollector) tellMembers(ctx context.Context, groups []kmsg.ListGroups
 	}
 	for _, g := range resp.Groups {
 		if g.ErrorCode == 0 {
-			ch <- prometheus.MustNewConstMetric(c.members, prometheus.GaugeValue, float64(len(g.Members)), g.Group, g.State)
+			ch <- prometheus.MustNewConstMetric(c.members, prometheus.GaugeValue, float64(len(g.Members)), groupLabel(g.Group), g.State)
 		}
 	}
 	return nil

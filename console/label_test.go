@@ -1,0 +1,36 @@
+package console
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+func TestGroupIDsNeedNotBeUTF8(t *testing.T) {
+	f := &fake{}
+	f.append(t, 3, false)
+	request := func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+		resp, err := f.request(ctx, req)
+		switch r := resp.(type) {
+		case *kmsg.DescribeGroupsResponse:
+			r.Groups[0].Group = "g\xff"
+		case *kmsg.OffsetFetchResponse:
+			r.Groups[0].Group = "g\xff"
+		}
+		return resp, err
+	}
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(newLagCollector(request, slog.Default()))
+	families, err := registry.Gather()
+	if err != nil || len(families) != 3 {
+		t.Fatalf("%d metrics, %v", len(families), err)
+	}
+	for _, family := range families {
+		if got := family.Metric[0].Label[0].GetValue(); got != `"g\xff"` {
+			t.Errorf("%s: group %s", family.GetName(), got)
+		}
+	}
+}

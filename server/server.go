@@ -150,11 +150,13 @@ func (s *Server) setConfig(clusterDefault, perBroker map[string]string) {
 
 // topicConfig is what holds for a topic, whether it exists or not.
 func (s *Server) topicConfig(topic string) *config.Topic {
-	var overrides map[string]string
-	if s.ctrl != nil {
-		overrides = s.image().Config(kmsg.ConfigResourceTypeTopic, topic)
+	if s.ctrl == nil {
+		// Partitions are opened before the metadata. Until the reconciler applies a topic's own
+		// settings, the broker's defaults must neither delete nor compact its records.
+		const century = "3153600000000"
+		return s.cfg().Topic(map[string]string{"retention.ms": "-1", "retention.bytes": "-1", "min.compaction.lag.ms": century})
 	}
-	return s.cfg().Topic(overrides)
+	return s.cfg().Topic(s.image().Config(kmsg.ConfigResourceTypeTopic, topic))
 }
 
 // logDir is the first log directory: the metadata lives in it, unless it has one of its own.

@@ -25,6 +25,8 @@ func TestMain(m *testing.M) { os.Exit(brokertest.Main(m.Run)) }
 var settings = []string{
 	"offsets.topic.num.partitions=2", "transaction.state.log.num.partitions=2", "offsets.retention.minutes=50000000",
 	"transaction.remove.expired.transaction.cleanup.interval.ms=2000000000",
+	// All records are older than the default retention, so a topic without its settings loses them.
+	"log.initial.task.delay.ms=0", "log.retention.check.interval.ms=20",
 }
 
 var topics = []string{"last", "orders", "payments", "table"}

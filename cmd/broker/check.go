@@ -19,7 +19,7 @@ checkpoints with the log and the partitions with the metadata, and changes
 nothing. It prints a line for each finding:
 
     error      data are missing, or are not what was written
-    warning    a derived file is damaged; the next start repairs it
+    warning    damage that the next start repairs or works around
     note       nothing is wrong, for instance what a kill leaves behind
 
 The exit code is 0 without errors and warnings, 1 with them, and 2 if the

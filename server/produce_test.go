@@ -1,7 +1,9 @@
 package server
 
 import (
+	"encoding/binary"
 	"fmt"
+	"hash/crc32"
 	"strings"
 	"testing"
 
@@ -209,5 +211,27 @@ func TestTransactionalProduceBelongsToItsTransaction(t *testing.T) {
 	p = do[*kmsg.FetchResponse](c, fetch).Topics[0].Partitions[0]
 	if p.LastStableOffset != 3 || len(p.AbortedTransactions) != 1 || p.AbortedTransactions[0].FirstOffset != 0 {
 		t.Errorf("aborted transaction: last stable offset %d, aborted %v", p.LastStableOffset, p.AbortedTransactions)
+	}
+}
+
+// A batch that Java consumers could not read is refused with advice, and takes no offset.
+func TestProduceRefusesWhatJavaCannotRead(t *testing.T) {
+	c := dial(t, startServer(t))
+	c.createTopic("t", 1)
+	spec := protocol.BatchSpec{Codec: protocol.CodecLZ4, ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1}
+	good := batchOf(t, spec, 2, 10)
+	const independent = "\x04\x22\x4d\x18\x60\x40\x82"
+	for _, row := range []struct{ header, want string }{
+		{"\x04\x22\x4d\x18\x40\x40\xc0", "t-0 87@-1 lz4 frame has linked blocks"},
+		{"\x50\x2a\x4d\x18\x00\x00\x00\x00" + independent, "t-0 87@-1 lz4 frame is skippable"},
+		{independent + "\x00\x00\x00\x00" + independent, "t-0 87@-1 lz4 frame ends before the last record"},
+		{independent, "t-0 0@0"},
+	} {
+		b := []byte(strings.Replace(string(good), independent, row.header, 1))
+		binary.BigEndian.PutUint32(b[8:], uint32(len(b)-12))
+		binary.BigEndian.PutUint32(b[17:], crc32.Checksum(b[21:], crc32.MakeTable(crc32.Castagnoli)))
+		if got := produced(do[*kmsg.ProduceResponse](c, produceRequest(9, "t", 0, 1, b))); !strings.HasPrefix(got, row.want) {
+			t.Errorf("got %s, want %s", got, row.want)
+		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"reflect"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -102,12 +103,19 @@ func AppendRequest(dst []byte, correlationID int32, clientID *string, req kmsg.R
 }
 
 // AppendResponse appends a response at its version as a whole frame: size, header (v1 in flexible versions; v0 else, and always for
-// ApiVersions), body.
+// ApiVersions), body. Error messages that are too long for the wire are shortened in resp.
 func AppendResponse(dst []byte, correlationID int32, resp kmsg.Response) []byte {
 	start := len(dst)
 	dst = append(dst, 0, 0, 0, 0)
 	dst = AppendResponseHeader(dst, correlationID, resp)
-	return closeFrame(resp.AppendTo(dst), start)
+	body := len(dst)
+	dst = resp.AppendTo(dst)
+	if len(dst)-body > maxStringLen {
+		if v := reflect.Indirect(reflect.ValueOf(resp)); v.Kind() == reflect.Struct && v.CanSet() && clipMessages(v) {
+			dst = resp.AppendTo(dst[:body])
+		}
+	}
+	return closeFrame(dst, start)
 }
 
 // AppendResponseHeader appends the header alone, for a body that is not written by kmsg.

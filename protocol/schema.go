@@ -159,6 +159,9 @@ func (w *walker) field(f *field) error {
 		if err != nil || n < 0 {
 			return err
 		}
+		if n > maxStringLen {
+			return errLongString
+		}
 		if err := w.pay(n + stringCost); err != nil {
 			return err
 		}

@@ -58,13 +58,13 @@ func (c *Client) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, 
 	}
 	resp := req.ResponseKind()
 	if p, ok := req.(*kmsg.ProduceRequest); ok && p.Acks == 0 {
-		defer func() { <-c.slots }()
+		defer c.release()
 		_, _, err := c.send(ctx, req, false)
 		return resp, err
 	}
 	id, answer, err := c.send(ctx, req, true)
 	if err != nil {
-		<-c.slots
+		c.release()
 		return nil, err
 	}
 	select {
@@ -79,6 +79,15 @@ func (c *Client) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, 
 	case <-ctx.Done():
 		c.abandon(id)
 		return nil, ctx.Err()
+	}
+}
+
+// release frees the slot of a request that awaits no response. If a failed send closed the
+// connection, the reader may have freed the slot already.
+func (c *Client) release() {
+	select {
+	case <-c.slots:
+	case <-c.done:
 	}
 }
 

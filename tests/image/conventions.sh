@@ -106,13 +106,14 @@ case_foreign_volume_is_formatted() {
 
 # An import into the anonymous volume would move the data to where "docker run --rm" deletes them.
 case_import_stays_on_the_volume() {
-  up -v source:/var/lib/oncelog
-  produce localhost:9092 imported
-  stop
-  rm -r source/raft
-  run -v source:/var/lib/kafka/data import /var/lib/kafka/data
-  up -v source:/var/lib/kafka/data
-  consume localhost:9092 imported
+  local volume=(-v kafka:/var/lib/kafka/data)
+  cp -r "$repo/tests/golden/testdata/metadata/data" kafka
+  run "${volume[@]}" --user 0:0 chown -R 65532 /var/lib/kafka/data
+  expect 1 'import /var/lib/kafka/data' run "${volume[@]}"
+  run "${volume[@]}" import /var/lib/kafka/data
+  up "${volume[@]}"
+  expect 0 'Processed a total of 1 ' inside kafka-console-consumer --bootstrap-server kafka:9092 \
+    --topic orders --partition 0 --offset earliest --max-messages 1 --timeout-ms 20000
 }
 
 case_file_names_a_directory_off_the_volume() {

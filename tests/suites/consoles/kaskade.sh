@@ -7,6 +7,11 @@ see() { eventually 60 on_screen "$1"; }
 # fill TEXT: types into a field and waits for it, because Enter and F2 overtake pending keys.
 fill() { keys "$1"; see "│ +$1 +│"; }
 
+# tab_to TEXT: moves to the next field, which holds TEXT, and waits until it is highlighted.
+tab_to() { local before; before=$(styled "$1"); keys Tab; eventually 60 restyled "$1" "$before"; }
+styled() { terminal capture-pane -ep | grep -F "$1"; }
+restyled() { [ "$(styled "$1")" != "$2" ]; }
+
 # start_kaskade ARGUMENT...: runs it until the step ends; the step's log gets the last screen.
 start_kaskade() {
   XDG_CONFIG_HOME=$OUT XDG_STATE_HOME=$OUT AWS_EC2_METADATA_DISABLED=true \
@@ -30,7 +35,7 @@ create_edit_delete() {
   start_kaskade admin
   filter "$topic"
   keys n; see 'Cleanup Policy'; fill "$topic"; keys F2; see "$topic +1 +1 +1 "
-  keys e; see 'Edit Topic'; fill 3; keys Tab; fill 86400000
+  keys e; see 'Edit Topic'; fill 3; tab_to 604800000; fill 86400000
   keys F2; see "$topic +3 +1 +1 "
   prints 86400000 topic_config "$topic" retention.ms
   keys C-d; see 'Delete Topic'; fill "$topic"; keys Enter

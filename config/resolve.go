@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"oncelog/internal/spelling"
 )
 
 // resolve checks the entries and makes a Broker of them.
@@ -86,7 +88,7 @@ func (d *Def) refuse(key, value string, err error) error {
 		reason = after
 	}
 	return &Error{Key: key, Value: d.show(value), Reason: reason, Allowed: d.Allowed(),
-		Suggestion: Nearest(value, d.check.choices)}
+		Suggestion: spelling.Nearest(value, d.check.choices)}
 }
 
 // settle checks the values that depend on each other and reads the listeners.

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"oncelog/internal/spelling"
 )
 
 // ignoredKeys matches keys that need no attention: those of ZooKeeper, of Confluent's server, of
@@ -61,7 +63,7 @@ func (l *loader) reportUndefined(key string, e entry) error {
 		meant = d.Broker
 	}
 	if meant == "" {
-		meant = Nearest(keyOf(key), slices.Collect(maps.Keys(brokerKeys().index)))
+		meant = spelling.Nearest(keyOf(key), slices.Collect(maps.Keys(brokerKeys().index)))
 		if closesDoor(meant, e.value) && !l.given(meant) {
 			return &Error{Key: key, Value: e.value, Suggestion: e.spell(meant),
 				Reason: "unknown setting, and without it the broker would be open to all"}

@@ -1,9 +1,12 @@
 package tools
 
 import (
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"oncelog/internal/spelling"
 )
 
 // options is a parsed command line.
@@ -40,7 +43,8 @@ func parseOptions(help string, args []string) (options, error) {
 		case name == "" && (typed == "zookeeper" || typed == "broker-list"):
 			return o, usagef("%s is not a recognized option; use --bootstrap-server with a broker's address", typed)
 		case name == "":
-			return o, usagef("%s is not a recognized option", typed)
+			known := regexp.MustCompile(`--[a-z.-]*[a-z]`).FindAllString(help, -1)
+			return o, usagef("%s is not a recognized option%s", typed, spelling.Hint("--"+typed, known))
 		case kind == "" && inline:
 			return o, usagef("Option %s does not take an argument", typed)
 		case kind == "" || inline:

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"oncelog/config"
+	"oncelog/internal/spelling"
 )
 
 // command is a subcommand. Help, completion and the answers to mistakes are derived from it.
@@ -58,7 +58,7 @@ func (p *process) run(args []string) int {
 		}
 	}
 	if group == nil {
-		return p.misuse("unknown command %q%s", args[0], didYouMean(args[0], commandWords()))
+		return p.misuse("unknown command %q%s", args[0], spelling.Hint(args[0], commandWords()))
 	}
 	p.command = args[0]
 	switch {
@@ -68,7 +68,7 @@ func (p *process) run(args []string) int {
 		p.printCommands(group)
 		return 0
 	}
-	return p.misuse("unknown command %q%s", args[1], didYouMean(args[0]+" "+args[1], namesOf(group)))
+	return p.misuse("unknown command %q%s", args[1], spelling.Hint(args[0]+" "+args[1], namesOf(group)))
 }
 
 func isHelp(arg string) bool { return slices.Contains([]string{"help", "--help", "-help", "-h"}, arg) }
@@ -105,13 +105,6 @@ func commandWords() []string {
 	return slices.Concat(firstWords(commands()), []string{"help"}, toolNames())
 }
 
-func didYouMean(word string, candidates []string) string {
-	if meant := config.Nearest(word, candidates); meant != "" {
-		return ", did you mean " + meant + "?"
-	}
-	return ""
-}
-
 // bind returns the flags of c and the function that runs it.
 func (p *process) bind(c command) (*flag.FlagSet, func([]string) int) {
 	fs := flag.NewFlagSet(c.name, flag.ContinueOnError)
@@ -143,7 +136,7 @@ func parseMixed(fs *flag.FlagSet, args []string) (others []string, err error) {
 	for len(args) > 0 {
 		if err := fs.Parse(args); err != nil {
 			if name, ok := strings.CutPrefix(err.Error(), "flag provided but not defined: -"); ok {
-				err = fmt.Errorf("unknown flag %s%s", dashed(name), didYouMean(dashed(name), flagNames(fs)))
+				err = fmt.Errorf("unknown flag %s%s", dashed(name), spelling.Hint(dashed(name), flagNames(fs)))
 			}
 			return nil, err
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"oncelog/config"
+	"oncelog/internal/spelling"
 )
 
 // settings collects repeated key=value flags.
@@ -129,7 +130,7 @@ var configGetCommand = command{
 			}
 			key := args[0]
 			if _, ok := config.BrokerDef(key); !ok {
-				return p.misuse("unknown setting %q%s", key, didYouMean(key, brokerKeys()))
+				return p.misuse("unknown setting %q%s", key, spelling.Hint(key, brokerKeys()))
 			}
 			if err := f.takeFile(args[1:]); err != nil {
 				return p.misuse("%v", err)

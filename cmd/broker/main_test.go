@@ -80,6 +80,12 @@ func TestCommandLine(t *testing.T) {
 	}
 }
 
+func TestToolsSuggestOptionsToo(t *testing.T) {
+	if code, _, stderr := execute(t, nil, "kafka-topics", "--lsit"); code != 1 || !strings.Contains(stderr, "did you mean --list?") {
+		t.Errorf("code %d: %s", code, stderr)
+	}
+}
+
 func TestHealth(t *testing.T) {
 	status := http.StatusOK
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -22,22 +22,23 @@ const module = "oncelog"
 // adds it. Dependencies point one way: from the socket down to the log. tests/ and examples/ are outside of it: they use
 // the broker through its sockets.
 var layers = map[string]string{
-	"cmd/broker":       "config server console inspect tools protocol internal/vfs",
-	"server":           "cluster partition coordinator txncoordinator groupcoordinator config controlmarkers protocol internal/vfs",
-	"inspect":          "partition log idempotence controlmarkers cluster config protocol internal/vfs", // an import goes by a node's settings, as a start does
-	"console":          "protocol",
-	"tools":            "config protocol",
-	"partition":        "log idempotence controlmarkers config protocol internal/vfs",
-	"txncoordinator":   "coordinator controlmarkers protocol",
-	"groupcoordinator": "coordinator controlmarkers protocol",
-	"coordinator":      "controlmarkers protocol",
-	"cluster":          "config protocol",
-	"log":              "protocol internal/vfs",
-	"idempotence":      "controlmarkers protocol",
-	"controlmarkers":   "protocol",
-	"protocol":         "",
-	"config":           "",
-	"internal/vfs":     "",
+	"cmd/broker":        "config server console inspect tools protocol internal/vfs internal/spelling",
+	"server":            "cluster partition coordinator txncoordinator groupcoordinator config controlmarkers protocol internal/vfs",
+	"inspect":           "partition log idempotence controlmarkers cluster config protocol internal/vfs", // an import goes by a node's settings, as a start does
+	"console":           "protocol",
+	"tools":             "config protocol internal/spelling",
+	"partition":         "log idempotence controlmarkers config protocol internal/vfs",
+	"txncoordinator":    "coordinator controlmarkers protocol",
+	"groupcoordinator":  "coordinator controlmarkers protocol",
+	"coordinator":       "controlmarkers protocol",
+	"cluster":           "config protocol",
+	"log":               "protocol internal/vfs",
+	"idempotence":       "controlmarkers protocol",
+	"controlmarkers":    "protocol",
+	"protocol":          "",
+	"config":            "internal/spelling",
+	"internal/spelling": "",
+	"internal/vfs":      "",
 }
 
 // outside are the folders whose packages are no part of the broker: they may import the protocol and each other, never what

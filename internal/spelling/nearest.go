@@ -1,14 +1,16 @@
-package config
+package spelling
+
+import "strings"
 
 // Nearest returns the candidate that word is probably a misspelling of, or "" if none is close.
 func Nearest(word string, candidates []string) string {
-	word = lower(word)
+	word = strings.ToLower(word)
 	best, limit := "", min(1+len(word)/4, 5)
 	for _, c := range candidates {
 		if len(c) > len(word)+limit || len(word) > len(c)+limit {
 			continue
 		}
-		if d := editDistance(word, lower(c)); d < limit || d == limit && (best == "" || c < best) {
+		if d := editDistance(word, strings.ToLower(c)); d < limit || d == limit && (best == "" || c < best) {
 			best, limit = c, d
 		}
 	}
@@ -32,4 +34,12 @@ func editDistance(a, b string) int {
 		}
 	}
 	return row[len(b)]
+}
+
+// Hint returns the end of a sentence that suggests the nearest candidate, or "".
+func Hint(word string, candidates []string) string {
+	if meant := Nearest(word, candidates); meant != "" {
+		return ", did you mean " + meant + "?"
+	}
+	return ""
 }

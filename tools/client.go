@@ -110,7 +110,7 @@ func (c *client) dial(ctx context.Context, address string) (*conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, min(c.timeout, max(c.wait, queryWait)))
 	defer cancel()
 	pc := protocol.NewClient(socket, c.clientID)
-	req := kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "oncelog-tools", ClientSoftwareVersion: kafkaVersion}
+	req := kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "oncelog-tools", ClientSoftwareVersion: KafkaVersion}
 	resp, err := req.RequestWith(ctx, pc)
 	if err == nil {
 		err = codeError(resp.ErrorCode, nil)

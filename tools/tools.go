@@ -12,8 +12,8 @@ import (
 	"strings"
 )
 
-// kafkaVersion is the release whose tools these follow. Scripts choose options by it.
-const kafkaVersion = "4.4.0"
+// KafkaVersion is the release whose tools these follow. Scripts choose options by it.
+const KafkaVersion = "4.4.0"
 
 type tool struct {
 	name  string
@@ -109,7 +109,7 @@ func (c *command) run(ctx context.Context, t tool, args []string) (err error) {
 		c.printf("%s", t.help)
 		return nil
 	case c.has("version"):
-		c.printf("%s\n", kafkaVersion)
+		c.printf("%s\n", KafkaVersion)
 		return nil
 	case len(c.words) > t.words && t.words > 0:
 		return usagef("unrecognized command: '%s'", strings.Join(c.words, " "))

@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"oncelog/tools"
 )
 
 var serverStartCommand = command{
@@ -26,7 +28,7 @@ var serverStartCommand = command{
 			switch err := f.takeFile(args); {
 			case *version:
 				_, revision := describe()
-				fmt.Fprintf(p.stdout, "%s (Commit:%s)\n", kafkaVersion, cmp.Or(revision, "unknown"))
+				fmt.Fprintf(p.stdout, "%s (Commit:%s)\n", tools.KafkaVersion, cmp.Or(revision, "unknown"))
 				return 0
 			case err != nil || f.file == "":
 				fmt.Fprintln(p.stdout, "USAGE: kafka-server-start [-daemon] server.properties [--override property=value]*")

@@ -7,6 +7,7 @@ import (
 
 	"oncelog/protocol"
 	"oncelog/server"
+	"oncelog/tools"
 )
 
 var storageUUIDCommand = command{
@@ -69,7 +70,7 @@ func setupStorageFormat(p *process, fs *flag.FlagSet) func([]string) int {
 			fmt.Fprintf(p.stdout, "Log directory %s is already formatted.\n", formatted)
 		default:
 			for _, dir := range cfg.LogDirs() {
-				fmt.Fprintf(p.stdout, "Formatting data directory %s with the metadata.version of Kafka %s.\n", dir, kafkaVersion)
+				fmt.Fprintf(p.stdout, "Formatting data directory %s with the metadata.version of Kafka %s.\n", dir, tools.KafkaVersion)
 			}
 		}
 		return 0

@@ -13,9 +13,6 @@ import (
 	"oncelog/tools"
 )
 
-// kafkaVersion is the release of Apache Kafka whose behaviour the program has.
-const kafkaVersion = "4.4.0"
-
 // arguments returns the arguments of a command line. If the program was called by the name of a
 // Kafka tool, that name is the first.
 func arguments(argv []string) []string {

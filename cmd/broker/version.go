@@ -7,6 +7,8 @@ import (
 	"runtime/debug"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"oncelog/tools"
 )
 
 // version and commit are set by -ldflags "-X main.version=..."; other builds use the build information.
@@ -20,7 +22,7 @@ var versionCommand = command{
 	summary: "print version, commit, Go release and formats",
 	setup: func(p *process, _ *flag.FlagSet) func([]string) int {
 		return func([]string) int {
-			fmt.Fprintf(p.stdout, "%s formats: data %d, record batch 2, Kafka %s\n", versionLine(), dataFormat, kafkaVersion)
+			fmt.Fprintf(p.stdout, "%s formats: data %d, record batch 2, Kafka %s\n", versionLine(), dataFormat, tools.KafkaVersion)
 			return 0
 		}
 	},

@@ -15,7 +15,7 @@ import (
 var version, commit string
 
 // dataFormat is the newest format of data directories, as docs/compatibility.md numbers them.
-const dataFormat = 1
+const dataFormat = 2
 
 var versionCommand = command{
 	name:    "version",

@@ -8,6 +8,7 @@ import (
 
 	"oncelog/config"
 	"oncelog/controlmarkers"
+	"oncelog/internal/vfs"
 	"oncelog/log"
 	"oncelog/protocol"
 )
@@ -147,10 +148,7 @@ func (s *Set) nameAgain(p *Partition, id protocol.UUID, cfg *config.Topic, now t
 	if err := s.shared.fsys.Rename(name, name+badSuffix); err != nil && !isNotExist(err) {
 		return nil, err
 	}
-	if err := syncMetadata(s.shared.fsys, p.dir, id); err != nil {
-		return nil, err
-	}
-	if err := s.shared.fsys.SyncDir(p.dir); err != nil {
+	if err := vfs.WriteFileAtomic(s.shared.fsys, name, formatMetadata(id)); err != nil {
 		return nil, err
 	}
 	s.shared.logger.Warn("partition.metadata is written anew from the cluster's metadata", "topic", p.topic, "partition", p.index, "id", id)

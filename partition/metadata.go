@@ -58,10 +58,25 @@ func writeMetadata(fsys vfs.FS, dir string, topicID protocol.UUID) error {
 	return fsys.Rename(name+tmpSuffix, name)
 }
 
-// syncMetadata writes partition.metadata anew, to be durable once dir is synced. Syncing the file
-// of writeMetadata would not do: it has been closed, so a writeback error may have been lost.
+// syncMetadata writes the content of partition.metadata again and syncs it. A sync alone would not
+// do: the file has been closed, so a writeback error may have been lost.
 func syncMetadata(fsys vfs.FS, dir string, topicID protocol.UUID) error {
-	return vfs.ReplaceFile(fsys, filepath.Join(dir, partitionMetadataFile), formatMetadata(topicID))
+	f, err := fsys.OpenFile(filepath.Join(dir, partitionMetadataFile), os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	if err = setContent(f, formatMetadata(topicID)); err == nil {
+		err = f.Sync()
+	}
+	return errors.Join(err, f.Close())
+}
+
+// setContent overwrites a file in place.
+func setContent(f vfs.File, data []byte) error {
+	if _, err := f.WriteAt(data, 0); err != nil {
+		return err
+	}
+	return f.Truncate(int64(len(data)))
 }
 
 func formatMetadata(topicID protocol.UUID) []byte {

@@ -214,12 +214,7 @@ func (p *Partition) snapshotAtEndLocked() {
 
 // writeAside writes a file that is synced before the recovery point passes over it, and that a checksum guards until then.
 func (p *Partition) writeAside(offset int64, ext string, data []byte) error {
-	err := p.log.WriteSidecar(offset, ext, func(f vfs.File) error {
-		if _, err := f.WriteAt(data, 0); err != nil {
-			return err
-		}
-		return f.Truncate(int64(len(data)))
-	})
+	err := p.log.WriteSidecar(offset, ext, func(f vfs.File) error { return setContent(f, data) })
 	if err != nil {
 		return errors.Join(err, p.removeAside(offset, ext))
 	}

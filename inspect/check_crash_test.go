@@ -160,12 +160,17 @@ func TestKillLeavesNoDamage(t *testing.T) {
 			}
 			return nil
 		}), random)
-		synctest.Wait()
+		take := func() (taken map[*vfs.Mem]vfs.Op) {
+			mu.Lock()
+			defer mu.Unlock()
+			taken, kills = kills, map[*vfs.Mem]vfs.Op{}
+			return taken
+		}
+		take() // the directory was not formatted yet
 		n := 0
 		for range 250 {
-			clear(kills)
 			w.step()
-			for killed, op := range kills {
+			for killed, op := range take() {
 				if found := damageIn(killed, CheckOptions{}); found != "" {
 					t.Fatalf("killed before %v:\n%s", op, found)
 				}

@@ -41,7 +41,7 @@ func TestAdvertisedPortMayBeMapped(t *testing.T) {
 			t.Fatal(err)
 		}
 		var sockets []net.Listener
-		startServerWith(t, Options{Config: cfg, Listen: func(_ context.Context, network, address string) (net.Listener, error) {
+		s := startServerWith(t, Options{Config: cfg, Listen: func(_ context.Context, network, address string) (net.Listener, error) {
 			if address == taken {
 				return nil, syscall.EADDRINUSE
 			}
@@ -49,7 +49,7 @@ func TestAdvertisedPortMayBeMapped(t *testing.T) {
 			sockets = append(sockets, socket)
 			return socket, err
 		}})
-		if len(sockets) != want {
+		if len(sockets) != want || (s.AlternateAddr() != nil) != (want == 2) {
 			t.Errorf("%q taken: %d sockets, want %d", taken, len(sockets), want)
 		}
 		for _, socket := range sockets {

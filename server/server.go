@@ -218,6 +218,14 @@ func (s *Server) Addrs() map[string]net.Addr {
 	return addrs
 }
 
+// AlternateAddr returns the second address of the only client listener, or nil, once Start has returned.
+func (s *Server) AlternateAddr() net.Addr {
+	if socket := s.listeners[0].alternate; socket != nil {
+		return socket.Addr()
+	}
+	return nil
+}
+
 // Startup returns what Start found in the log directories, once it has returned.
 func (s *Server) Startup() partition.Startup { return s.replicas.Startup() }
 

@@ -131,6 +131,9 @@ func (n *node) logReady(logger *slog.Logger, took time.Duration) {
 	}
 	facts = append(facts, slog.Int64("node", n.cfg.Int("node.id")), slog.String("data", strings.Join(n.cfg.LogDirs(), ",")),
 		slog.Int64("tookMs", took.Milliseconds()))
+	if addr := n.server.AlternateAddr(); addr != nil {
+		facts = append(facts, "alsoOn", addr.String())
+	}
 	found := n.server.Startup()
 	if found.Partitions > 0 {
 		facts = append(facts, "partitions", found.Partitions)

@@ -151,7 +151,7 @@ func (m *move) swap(from *Set, now time.Time) (*Partition, error) {
 	clean, err := p.close()
 	p.syncing.Unlock()
 	if err == nil && !clean {
-		err = errors.New("it could not be closed in order")
+		err = fmt.Errorf("it failed before it was closed: %w", p.Err())
 	}
 	if err != nil {
 		return m.afterFailedClose(from, err, highWatermark, now), err

@@ -93,6 +93,9 @@ func TestHostileFramesCloseTheirConnectionOnly(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			lines.take("WARN")
+			s.complaints.mu.Lock()
+			clear(s.complaints.seen) // an earlier case may have had the same reason
+			s.complaints.mu.Unlock()
 			c2 := dial(t, s)
 			c2.write(c.bytes)
 			if c.half {

@@ -63,6 +63,7 @@ func TestCommittedRowsSurviveWithoutResults(t *testing.T) {
 		t.Fatal(err)
 	}
 	previous, _, _ := strings.Cut(string(text), sectionEnd)
+	_, previous, _ = strings.Cut(previous, sectionBegin)
 	got := section(all, previous)
 	for line := range strings.Lines(previous) {
 		if len(cells(line)) > 2 && !strings.Contains(got, line) { // rows of two cells hold no results

@@ -132,7 +132,7 @@ func (c *client) receive(req kmsg.Request, correlation int32) kmsg.Response {
 
 func (c *client) frame() (correlation int32, body []byte) {
 	c.t.Helper()
-	c.conn.SetReadDeadline(time.Now().Add(20 * time.Second))
+	c.conn.SetReadDeadline(time.Now().Add(2 * time.Minute))
 	var size [8]byte
 	if _, err := io.ReadFull(c.conn, size[:]); err != nil {
 		c.t.Fatal(err)

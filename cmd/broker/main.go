@@ -11,11 +11,16 @@ import (
 )
 
 func main() {
-	p := &process{name: "oncelog", env: os.Environ(), stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr}
-	if filepath.Base(os.Args[0]) == "broker" {
-		p.name = "broker"
-	}
+	p := &process{name: programName(os.Args[0]), env: os.Environ(), stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr}
 	os.Exit(p.run(arguments(os.Args)))
+}
+
+// programName returns the name for messages: oncelog under the installed names, else broker.
+func programName(path string) string {
+	if name := strings.TrimSuffix(filepath.Base(path), ".sh"); name == "oncelog" || slices.Contains(toolNames(), name) {
+		return "oncelog"
+	}
+	return "broker"
 }
 
 // process is what a command gets from the operating system. Results go to stdout, errors and the

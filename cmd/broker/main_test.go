@@ -86,6 +86,16 @@ func TestToolsSuggestOptionsToo(t *testing.T) {
 	}
 }
 
+func TestProgramName(t *testing.T) {
+	for path, want := range map[string]string{
+		"/usr/bin/oncelog": "oncelog", "bin/kafka-storage.sh": "oncelog", "/broker": "broker", "./renamed": "broker",
+	} {
+		if got := programName(path); got != want {
+			t.Errorf("%s: %s, want %s", path, got, want)
+		}
+	}
+}
+
 func TestHealth(t *testing.T) {
 	status := http.StatusOK
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -211,14 +211,20 @@ collect() {
 go_results() {
   awk '
     function family(n, list) { while (sub(/\/[^\/]*$/, "", n)) list[n] = 1 }
-    /^ *=== RUN / { if (!($3 in state)) { order[++count] = $3; state[$3] = "FAIL" } family($3, parent) }
+    /^ *=== RUN / {
+      if (!($3 in state)) { order[++count] = $3; state[$3] = "FAIL" }
+      family($3, parent)
+    }
     match($0, /--- (PASS|FAIL|SKIP): /) {
       name = substr($0, RSTART + RLENGTH); sub(/ \([0-9.]+s\).*$/, "", name)
       if (name in state) { state[name] = substr($0, RSTART + 4, 4); ended[name] = 1 }
     }
     END {
       for (i = 1; i <= count; i++) if (state[order[i]] == "FAIL") family(order[i], blamed)
-      for (i = 1; i <= count; i++) { n = order[i]; if (!(n in parent) || state[n] == "FAIL" && !(n in blamed)) print state[n], n }
+      for (i = 1; i <= count; i++) {
+        n = order[i]
+        if (!(n in parent) || state[n] == "FAIL" && !(n in blamed)) print state[n], n
+      }
     }' "$1"
 }
 
@@ -331,22 +337,42 @@ apache_kafka() {
 finish() {
   brokers_down
   awk -v suite="$SUITE" -v parts="${PARTS[*]-}" -v only="$ONLY" '
-    FILENAME ~ /exceptions$/ { if ($1 == suite) { why = $0; sub(/^[^#]*# */, "", why); pattern[++rules] = "^(" $2 ")$"; reason[rules] = why } next }
+    FILENAME ~ /exceptions$/ {
+      if ($1 == suite) {
+        why = $0; sub(/^[^#]*# */, "", why); pattern[++rules] = "^(" $2 ")$"; reason[rules] = why
+      }
+      next
+    }
     $1 !~ /^(PASS|FAIL|SKIP)$/ { next }
     FILENAME ~ /expected.txt$/ { kafka[$2] = $1; next }
     { ours[$2] = $1; n[$1]++ }
-    function excused(s, i) { for (i = 1; i <= rules; i++) if (s ~ pattern[i]) return reason[i]; return "" }
-    function asked(s, list, k, i) { if (only != "") return 0; k = split(parts, list, " "); for (i = 1; i <= k; i++) if (index(s, list[i] "/") == 1) return 1; return k == 0 }
+    function excused(s, i) {
+      for (i = 1; i <= rules; i++) if (s ~ pattern[i]) return reason[i]
+      return ""
+    }
+    function asked(s, list, k, i) {
+      if (only != "") return 0
+      k = split(parts, list, " ")
+      for (i = 1; i <= k; i++) if (index(s, list[i] "/") == 1) return 1
+      return k == 0
+    }
     END {
-      for (s in kafka) if (!(s in ours) && kafka[s] == "PASS" && asked(s) && excused(s) == "") { print "MISSING " s "  # passes on Apache Kafka"; bad = 1 }
+      for (s in kafka) if (!(s in ours) && kafka[s] == "PASS" && asked(s) && excused(s) == "") {
+        print "MISSING " s "  # passes on Apache Kafka"; bad = 1
+      }
       for (s in ours) {
-        if (ours[s] == "PASS") { if (excused(s) != "") print "note: " s " passes and is listed as an exception"; continue }
+        if (ours[s] == "PASS") {
+          if (excused(s) != "") print "note: " s " passes and is listed as an exception"
+          continue
+        }
         if (ours[s] == "SKIP" && kafka[s] != "PASS" || kafka[s] == "FAIL") continue
         if (excused(s) != "") { known++; continue }
-        print "REGRESSED " s ": " ours[s] (s in kafka ? ", passes on Apache Kafka" : ", not known"); bad = 1
+        print "REGRESSED " s ": " ours[s] (s in kafka ? ", passes on Apache Kafka" : ", not known")
+        bad = 1
       }
       if (!length(ours)) { print "REGRESSED: no step ran"; bad = 1 }
-      printf "%s: %d passed, %d failed, %d skipped, %d of these are known exceptions\n", suite, n["PASS"], n["FAIL"], n["SKIP"], known
+      printf "%s: %d passed, %d failed, %d skipped, %d of these are known exceptions\n",
+        suite, n["PASS"], n["FAIL"], n["SKIP"], known
       exit bad
     }' "$SUITES/exceptions" "$DIR/expected.txt" "$OUT/steps"
 }

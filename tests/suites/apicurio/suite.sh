@@ -20,7 +20,8 @@ start() {
     -Dquarkus.otel.sdk.disabled=true -Dapicurio.usage.telemetry.enabled=false \
     -Dapicurio.storage.{kind=kafkasql,snapshot.location="$OUT"} \
     -Dapicurio.events.kafka.topic="$id-events" \
-    -Dapicurio.kafkasql.{bootstrap.servers="$BOOTSTRAP",topic="$id-journal",snapshots.topic="$id-snapshots"} \
+    -Dapicurio.kafkasql.bootstrap.servers="$BOOTSTRAP" \
+    -Dapicurio.kafkasql.{topic="$id-journal",snapshots.topic="$id-snapshots"} \
     -Dapicurio.kafkasql.consumer.group-prefix="$id-" -jar "$BUILD/quarkus-run.jar"
   replica[$1]=$SPAWNED
 }

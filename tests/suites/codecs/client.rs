@@ -20,7 +20,9 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         let timestamp = DateTime::UNIX_EPOCH + std::time::UNIX_EPOCH.elapsed()?;
         for part in [&value[..100], &value] {
             let (key, value) = (Some(args[4].clone().into()), Some(part.into()));
-            partition.produce(vec![Record { key, value, headers: Default::default(), timestamp }], codec).await?;
+            partition
+                .produce(vec![Record { key, value, headers: Default::default(), timestamp }], codec)
+                .await?;
         }
         return Ok(());
     }
@@ -31,7 +33,10 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
             for r in partition.fetch_records(next, 1..10_000_000, 1000).await?.0 {
                 let got = r.record.value.unwrap_or_default();
                 let length = if value.starts_with(&got) { got.len() as i64 } else { -1 };
-                println!("{topic} {} {length}", String::from_utf8(r.record.key.unwrap_or_default())?);
+                println!(
+                    "{topic} {} {length}",
+                    String::from_utf8(r.record.key.unwrap_or_default())?
+                );
                 next = r.offset + 1;
             }
         }

@@ -16,14 +16,18 @@ compile_ckg() {
   grep -hoE '^func \(its \*IntegrationTestSuite\) Test[A-Za-z0-9_]+' $from/*_test.go |
     sed 's/.* Test/Test/' | sort -u |
     awk '/ACL/ { last = last "\n" $0; next } 1; END { print last }' | grep . >cases
-  awk '/^func Test/ { match($0, /Test[A-Za-z0-9_]*/); name = substr($0, RSTART, RLENGTH) } /^}/ { name = "" }
-    name && /testconfRead\(|createAdminClient|createTestTopic\(/ { print name }' $from/*_test.go | grep -vx TestIntegration | sort -u >tests
+  awk '/^func Test/ { match($0, /Test[A-Za-z0-9_]*/); name = substr($0, RSTART, RLENGTH) }
+    /^}/ { name = "" }
+    name && /testconfRead\(|createAdminClient|createTestTopic\(/ { print name }' $from/*_test.go |
+    grep -vx TestIntegration | sort -u >tests
 }
 build confluent-kafka-go compile_ckg v2.11.1
 broker main auto.create.topics.enable=true num.partitions=4
 cat >testconf.json <<JSON
-{"Brokers": "$BOOTSTRAP", "BrokersSasl": "${SASL:-}", "SaslUsername": "adminplain", "SaslPassword": "admin-secret", "SaslMechanism": "PLAIN",
- "TopicName": "ckg-topic-$RUN", "GroupID": "ckg-group-$RUN", "PerfMsgCount": 20000, "PerfMsgSize": 100, "Config": ["api.version.request=true"]}
+{"Brokers": "$BOOTSTRAP", "BrokersSasl": "${SASL:-}",
+ "SaslUsername": "adminplain", "SaslPassword": "admin-secret", "SaslMechanism": "PLAIN",
+ "TopicName": "ckg-topic-$RUN", "GroupID": "ckg-group-$RUN",
+ "PerfMsgCount": 20000, "PerfMsgSize": 100, "Config": ["api.version.request=true"]}
 JSON
 one() { # TEST FLAG...
   local t=$1; shift

@@ -30,7 +30,8 @@ printf '%s\n' "bootstrap.servers=$BOOTSTRAP" "group.id=$id" "listeners=$rest" \
   exactly.once.source.support=enabled scheduled.rebalance.max.delay.ms=0 >worker.properties
 cat >connector.json <<CONF
 {
-  "connector.class": "io.debezium.connector.postgresql.PostgresConnector", "plugin.name": "pgoutput",
+  "connector.class": "io.debezium.connector.postgresql.PostgresConnector",
+  "plugin.name": "pgoutput",
   "database.hostname": "127.0.0.1", "database.port": "$pg_port", "database.dbname": "postgres",
   "database.user": "suite", "database.password": "$PGPASSWORD",
   "exactly.once.support": "required", "topic.prefix": "$id",
@@ -86,7 +87,8 @@ stored_offset() { api "connectors/$id/offsets" | jq '.offsets[0].offset.lsn'; }
 offsets() { eventually 30 prints "$(events 'map(.source.lsn) | max')" stored_offset; }
 resumed() { insert 1301 1400; captured 'c=1200 d=10 r=200 t=10 u=50'; }
 signal() {
-  echo "$id"'|{"type":"execute-snapshot","data":{"type":"blocking","data-collections":["public.items"]}}' |
+  printf '%s|{"type":"execute-snapshot","data":%s}\n' "$id" \
+    '{"type":"blocking","data-collections":["public.items"]}' |
     kcat -b "$BOOTSTRAP" -P -K '|' -t "$id-signals" -p 0
   captured 'c=1200 d=10 r=1590 t=10 u=50'
 }

@@ -49,7 +49,8 @@ reassign() {
   echo "{\"version\":1,\"topics\":[{\"topic\":\"$T-c\"}]}" >"$OUT/move.json"
   k reassign-partitions --generate --topics-to-move-json-file "$OUT/move.json" --broker-list "$NODE"
   ok; has "\"topic\":\"$T-c\",\"partition\":0,\"replicas\":\[$NODE\]"
-  echo "{\"version\":1,\"partitions\":[{\"topic\":\"$T-c\",\"partition\":0,\"replicas\":[$NODE],\"log_dirs\":[\"any\"]}]}" >"$OUT/reassign.json"
+  printf '{"version":1,"partitions":[{"topic":"%s","partition":0,%s}]}\n' \
+    "$T-c" '"replicas":['"$NODE"'],"log_dirs":["any"]' >"$OUT/reassign.json"
   k reassign-partitions --execute --reassignment-json-file "$OUT/reassign.json"; ok
   has 'Successfully started'
   until_has 20 'is complete' reassign-partitions \

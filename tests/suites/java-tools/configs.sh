@@ -4,7 +4,9 @@ configs_topic() {
   config topics "$T-a" \
     --alter --add-config 'max.message.bytes=200000,cleanup.policy=[compact,delete]'
   ok
-  until_has 10 'max.message.bytes=200000.*synonyms=\{DYNAMIC_TOPIC_CONFIG:max.message.bytes=200000' configs --describe --entity-type topics --entity-name "$T-a"
+  until_has 10 \
+    'max.message.bytes=200000.*synonyms=\{DYNAMIC_TOPIC_CONFIG:max.message.bytes=200000' \
+    configs --describe --entity-type topics --entity-name "$T-a"
   has 'cleanup.policy=compact,delete'
   config topics "$T-a" --alter --delete-config max.message.bytes; ok; sleep 0.5
   config topics "$T-a" --describe; hasnt max.message.bytes

@@ -28,18 +28,23 @@ dump_index() { # uses a closed segment, because Kafka pads active indexes with z
 }
 dump_aborted() {
   files "$T-t" .txnindex; kt dump-log --files "$FILES"; ok
-  has '^version: 0 producerId: [0-9]+ firstOffset: 0 lastOffset: [1-9][0-9]* lastStableOffset: [1-9][0-9]*$'
+  local want='^version: 0 producerId: [0-9]+ firstOffset: 0'
+  want+=' lastOffset: [1-9][0-9]* lastStableOffset: [1-9][0-9]*$'
+  has "$want"
 }
 dump_offsets() {
   SHOW=1 all_of "$T-f" --group "$T-fg" --max-messages 8; ok
   files __consumer_offsets .log; kt dump-log --files "$FILES" --offsets-decoder; ok
-  has "key: .\"type\":\"1\",\"data\":."'"group":"'"$T-fg"'","topic":"'"$T-f"'","partition":0.*payload: ."version":"4","data":."offset":8,'
-  has "key: .\"type\":\"2\",\"data\":."'"group":"'"$T-fg"'".*"protocolType":"consumer","generation":1,"protocol":"range".*"subscription":."topics":."'"$T-f"'"'
+  local key='key: ."type":"1","data":."group":"'"$T-fg"'","topic":"'"$T-f"'","partition":0'
+  has "$key"'.*payload: ."version":"4","data":."offset":8,'
+  key='key: ."type":"2","data":."group":"'"$T-fg"'"'
+  local group='"protocolType":"consumer","generation":1,"protocol":"range"'
+  has "$key.*$group"'.*"subscription":."topics":."'"$T-f"'"'
 }
 dump_transactions() {
   local s
   files __transaction_state .log; kt dump-log --files "$FILES" --transaction-log-decoder; ok
   for s in Empty Ongoing PrepareCommit CompleteCommit; do
-    has "key: .\"type\":\"0\",\"data\":."'"transactionalId":"'"$T-ftx"'".*"transactionStatus":"'$s'"'
+    has 'key: ."type":"0","data":."transactionalId":"'"$T-ftx"'".*"transactionStatus":"'$s'"'
   done
 }

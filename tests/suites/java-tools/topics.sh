@@ -8,7 +8,7 @@ topics_create_twice() {
 topics_bad_name() { k topics --create --topic 'jt/bad*name'; fails; has InvalidTopicException; }
 topics_config_bad() {
   k topics --create --topic "$T-x" --config retention.ms=soon; fails
-  has 'Invalid value soon for configuration retention.ms|ConfigException|InvalidConfigurationException'
+  has 'Invalid value soon for configuration retention.ms|(Config|InvalidConfiguration)Exception'
 }
 topics_list() {
   k topics --list; ok; has "^$T-a$"

@@ -16,7 +16,8 @@ txn_describe() {
 }
 txn_producers() {
   k transactions describe-producers --topic "$T-t" --partition 0; ok
-  has '^[0-9]+[[:space:]]+[0-9]+[[:space:]]+-?[0-9]+[[:space:]]+[0-9]+[[:space:]]+[0-9]{13}[[:space:]]+0'
+  local gap='[[:space:]]+'
+  has "^[0-9]+${gap}[0-9]+${gap}-?[0-9]+${gap}[0-9]+${gap}[0-9]{13}${gap}0"
 }
 txn_lso() {
   reap "$(cat "$OUT/txn.pid")" KILL

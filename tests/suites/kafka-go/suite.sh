@@ -29,7 +29,9 @@ compile_kafka_go() {
   # A quota becomes visible asynchronously, but the test waits only on newer Kafka versions.
   sed -i 's/KafkaIsAtLeast("3.7.0")/KafkaIsAtLeast("2.7.0")/' alterclientquotas_test.go
   # The released test creates a group without a connect function or timeout, and panics.
-  sed -i 's/^\tconn, err := cg.coordinator()/\tcg.config.Timeout = 10 * time.Second\n\tcg.config.connect = makeConnect(cg.config)\n&/' reader_test.go
+  local edit='s/^\tconn, err := cg.coordinator()/\tcg.config.Timeout = 10 * time.Second\n'
+  edit+='\tcg.config.connect = makeConnect(cg.config)\n&/'
+  sed -i "$edit" reader_test.go
   cat >suite_test.go <<'GO'
 package kafka
 

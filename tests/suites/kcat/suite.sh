@@ -21,7 +21,8 @@ import json, sys
 m = json.load(sys.stdin)
 assert m["brokers"] and m["controllerid"] >= 0, m
 t = [t for t in m["topics"] if t["topic"] == sys.argv[1]][0]
-assert t["partitions"] and all(p["leader"] >= 0 and p["replicas"] and p["isrs"] for p in t["partitions"]), t' "$T-meta"
+assert t["partitions"], t
+assert all(p["leader"] >= 0 and p["replicas"] and p["isrs"] for p in t["partitions"]), t' "$T-meta"
 }
 codec() { # the same lines come back
   seq 1000 >"$OUT/in"

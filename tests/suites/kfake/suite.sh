@@ -15,10 +15,15 @@ compile_kfake() {
   # Use the replacement package and one replica. A real broker has no fetch hook, so sleep instead.
   sed -i -e 's#"github.com/twmb/franz-go/pkg/kfake"#"suite/kfake"#' \
     -e 's/Replicas = \[\]int32{0, 1, 2}/Replicas = []int32{1}/' tests/*.go
-  perl -0pi -e 's/(func fetchGate\(.*?\) func\(\) \{\n).*?\n\}\n/$1\treturn func() { time.Sleep(2 * time.Second) }\n}\n/s' tests/helpers_test.go
+  local edit='s/(func fetchGate\(.*?\) func\(\) \{\n).*?\n\}\n/'
+  edit+='$1\treturn func() { time.Sleep(2 * time.Second) }\n}\n/s'
+  perl -0pi -e "$edit" tests/helpers_test.go
   # Kafka returns CONCURRENT_TRANSACTIONS while it aborts the old transaction, and requires a member
   # id in every heartbeat.
-  perl -0pi -e 's/(func fenceProducer\(.*?\n)(\tresp, err := req.RequestWith\(ctx, cl\)\n)/$1$2\tfor err == nil && resp.ErrorCode == 51 {\n\t\ttime.Sleep(20 * time.Millisecond)\n\t\tresp, err = req.RequestWith(ctx, cl)\n\t}\n/s' tests/admin_fence_test.go
+  edit='s/(func fenceProducer\(.*?\n)(\tresp, err := req.RequestWith\(ctx, cl\)\n)/'
+  edit+='$1$2\tfor err == nil && resp.ErrorCode == 51 {\n\t\ttime.Sleep(20 * time.Millisecond)\n'
+  edit+='\t\tresp, err = req.RequestWith(ctx, cl)\n\t}\n/s'
+  perl -0pi -e "$edit" tests/admin_fence_test.go
   perl -pi -e 's/hbReq.MemberEpoch = 0$/hbReq.MemberID, hbReq.MemberEpoch = "another-member", 0/' \
     tests/static_membership_test.go
   go get github.com/twmb/franz-go@v1.22.3 github.com/twmb/franz-go/pkg/kmsg@v1.15.1 \

@@ -2,10 +2,13 @@
 # Like all Go suites, it is built from the public sources as a separate module. franz-go's test
 # variables apply, such as KGO_TEST_RECORDS (default 50000).
 need go
-tests='Issue325|ConsumeTopicRetrieval|ConsumeTopicRetrieval_Many|ConsumeRegex|ConsumeRegexShareSkipsInternal|848RegexBrokerResolves|Issue337|DirectPartitionPurge
-Issue434|AddRemovePartitions|PauseIssue489|PauseIssueOct2023|Issue523|Issue648|Issue810|Issue865|IssueFetchLargerThanBrokerMaxReadBytes|Pooling|HookPollStart
-ConsumeMaxDecompressBatchBytes|UnknownGroupOffsetFetchPinned|Ping|Issue1034|GroupSimple|GroupETL|Client_Produce|Issue769|IssueProduceBrokerTooOldFailsRecords
-IssueProduceSyncManualPartitionNegativeDoesNotPanic|Issue831|Client_ProduceLargeMessages|TxnEtl|ShareGroup|ShareGroupETL|ShareGroupAckOnClose
+tests='Issue325|ConsumeTopicRetrieval|ConsumeTopicRetrieval_Many|ConsumeRegex
+ConsumeRegexShareSkipsInternal|848RegexBrokerResolves|Issue337|DirectPartitionPurge|Issue434
+AddRemovePartitions|PauseIssue489|PauseIssueOct2023|Issue523|Issue648|Issue810|Issue865
+IssueFetchLargerThanBrokerMaxReadBytes|Pooling|HookPollStart|ConsumeMaxDecompressBatchBytes
+UnknownGroupOffsetFetchPinned|Ping|Issue1034|GroupSimple|GroupETL|Client_Produce|Issue769
+IssueProduceBrokerTooOldFailsRecords|IssueProduceSyncManualPartitionNegativeDoesNotPanic|Issue831
+Client_ProduceLargeMessages|TxnEtl|ShareGroup|ShareGroupETL|ShareGroupAckOnClose
 ShareGroupOffsetsAdmin|SCRAMAuth|SCRAMAuthBadCredentials|OAuthAuth'
 compile_kgo() {
   go mod init suite

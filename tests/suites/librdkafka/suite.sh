@@ -13,11 +13,16 @@ compile_librdkafka() { # the npm package carries librdkafka and its tests
   tar xf ./*.tgz package/deps/librdkafka; rm ./*.tgz
   cd package/deps/librdkafka
   # The tests create topics with three replicas, but there is only one broker.
-  perl -0pi -e 's/(void test_admin_create_topic\(.*?\n)(        newt\[0\] =\n)/$1        if (replication_factor > 1)\n                replication_factor = 1;\n$2/s' tests/test.c
+  local edit='s/(void test_admin_create_topic\(.*?\n)(        newt\[0\] =\n)/'
+  edit+='$1        if (replication_factor > 1)\n                replication_factor = 1;\n$2/s'
+  perl -0pi -e "$edit" tests/test.c
   grep -q 'if (replication_factor > 1)' tests/test.c
   # Without an authorizer, test 0081 stops at its first ACL, so make those cases optional. It also
   # deletes groups after 6 s, which races with the session timeout of their static members.
-  perl -0pi -e 's/(do_test_(?:Create|Describe|Delete)Acls\([^)]*\) \{\n)/$1        if (getenv("SUITE_NO_ACLS"))\n                return;\n/g; s/rd_sleep\(6\)/rd_sleep(7)/' tests/0081-admin.c
+  edit='s/(do_test_(?:Create|Describe|Delete)Acls\([^)]*\) \{\n)/'
+  edit+='$1        if (getenv("SUITE_NO_ACLS"))\n                return;\n/g;'
+  edit+=' s/rd_sleep\(6\)/rd_sleep(7)/'
+  perl -0pi -e "$edit" tests/0081-admin.c
   [ "$(grep -cE 'SUITE_NO_ACLS|rd_sleep\(7\)' tests/0081-admin.c)" = 4 ]
   ./configure --disable-curl
   make -j2 libs
@@ -52,7 +57,8 @@ table() {
   sed -n '/^struct test tests\[\] = {/,/^};/p' "$TESTS/test.c" | tr -d '\n' |
     sed 's/_TEST(/\n&/g' | awk -F'[(,]' '
     /^_TEST/ && !/TEST_F_LOCAL/ && !/TEST_F_MANUAL/ && !/^_TEST\([0-9a-z_]*_mock/ {
-      name = $2; gsub(/ /, "", name); print substr(name, 1, 4), (/scenario = "noautocreate"/ ? "noauto" : "main"), name }'
+      name = $2; gsub(/ /, "", name)
+      print substr(name, 1, 4), (/scenario = "noautocreate"/ ? "noauto" : "main"), name }'
 }
 
 # number NUMBER BROKER TEST...: runs the tests with this number and prints 'STATUS test' for each.
@@ -98,7 +104,8 @@ for p in "${PARTS[@]}"; do
       record "$state" "$prefix/$t"
     fi
   done < <(table | grep -E "${ONLY:-.}" | grep -vE "$skip" |
-    awk '{ k = $1 " " $2; if (!(k in tests)) order[++n] = k; tests[k] = tests[k] " " $3 } END { for (i = 1; i <= n; i++) print order[i] tests[order[i]] }' |
+    awk '{ k = $1 " " $2; if (!(k in tests)) order[++n] = k; tests[k] = tests[k] " " $3 }
+      END { for (i = 1; i <= n; i++) print order[i] tests[order[i]] }' |
     xargs -r -P "${JOBS:-2}" -L1 bash -c 'number "$@"' number)
   for t in ${again[@]+"${again[@]}"}; do
     say "retrying alone: $t"; for l in "$OUT/${t%%_*}"-*.log; do cp "$l" "$l.try1"; done

@@ -14,7 +14,8 @@ plugin.discovery=service_load
 offset.lag.max=0
 CONF
 printf '%s\n' {'apache->main','main->apache'}.enabled=true \
-  {,{checkpoints,heartbeats,offset-syncs}.topic.,{config,offset,status}.storage.}replication.factor=1 \
+  {,{checkpoints,heartbeats,offset-syncs}.topic.}replication.factor=1 \
+  {config,offset,status}.storage.replication.factor=1 \
   {refresh.{topics,groups},sync.{topic.configs,group.offsets},emit.checkpoints}.interval.seconds=2 \
   {apache,main}.{exactly.once.source.support=enabled,consumer.isolation.level=read_committed} \
   {apache,main}.{{offset,status}.storage.partitions=2,offset.flush.interval.ms=1000} \

@@ -18,6 +18,8 @@ if part crate; then
     --no-fail-fast --tests -- --test-threads=2) >"$OUT/crate.log" 2>&1
   # Parse 'test NAME ... ok' below 'Running tests/FILE.rs'. Unit tests do not use the broker.
   awk '/Running / { file = $2; sub(/.*\//, "", file); sub(/\.rs.*/, "", file) }
-    /^test .* \.\.\. (ok|FAILED|ignored)$/ && file !~ /^(utils|lib|unittests)$/ && $2 !~ /^utils::/ {
-      print ($NF == "ok" ? "PASS" : $NF == "FAILED" ? "FAIL" : "SKIP") " crate/" file "::" $2 }' "$OUT/crate.log" | grep -E "^[A-Z]+ .*${ONLY:-}" | collect "" "$OUT/crate.other"
+    /^test .* \.\.\. (ok|FAILED|ignored)$/ && file !~ /^(utils|lib|unittests)$/ &&
+    $2 !~ /^utils::/ {
+      print ($NF == "ok" ? "PASS" : $NF == "FAILED" ? "FAIL" : "SKIP") " crate/" file "::" $2 }' \
+      "$OUT/crate.log" | grep -E "^[A-Z]+ .*${ONLY:-}" | collect "" "$OUT/crate.other"
 fi

@@ -7,11 +7,15 @@ compile_sarama() {
   go get -t "github.com/IBM/sarama@$1"
   cp -r "$(go list -m -f '{{.Dir}}' github.com/IBM/sarama)" src; chmod -R u+w src; cd src
   # Read addresses from the environment, use one replica, and create the test topics only once.
+  local brokers='[]string{os.Getenv("SUITE_BROKER")}'
   sed -i -e 's/ReplicationFactor: *3,/ReplicationFactor: 1,/' \
     -e 's/:= prepareTestTopics(/:= suitePrepare(/' \
-    -e 's/^\t\tenv.KafkaBrokerAddrs = append(env.KafkaBrokerAddrs, .*/\t\tenv.KafkaBrokerAddrs = []string{os.Getenv("SUITE_BROKER")}/' functional_test.go
+    -e 's/^\(\t\tenv.KafkaBrokerAddrs = \)append(env.KafkaBrokerAddrs, .*/\1'"$brokers/" \
+    functional_test.go
   # This test expects an unknown topic to stay unknown, so disable auto-creation.
-  sed -i '/^func TestFuncClientMetadata(/,/^}/s/^\tconfig.Metadata.Retry.Max = 1$/&\n\tconfig.Metadata.AllowAutoTopicCreation = false/' functional_client_test.go
+  local edit='/^func TestFuncClientMetadata(/,/^}/s/^\tconfig.Metadata.Retry.Max = 1$/'
+  edit+='&\n\tconfig.Metadata.AllowAutoTopicCreation = false/'
+  sed -i "$edit" functional_client_test.go
   grep -q 'AllowAutoTopicCreation = false' functional_client_test.go
   cat >functional_suite_test.go <<'GO'
 //go:build functional

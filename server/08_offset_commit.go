@@ -3,7 +3,6 @@ package server
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"oncelog/cluster"
 	"oncelog/groupcoordinator"
 	"oncelog/network"
 )
@@ -24,54 +23,20 @@ import (
 func (h *groupHandler) handleOffsetCommit(
 	_ *network.Request, req *kmsg.OffsetCommitRequest,
 ) network.Pending {
-	merge := filterOffsetCommit(h.image(), req)
+	merge := filterCommit[kmsg.OffsetCommitResponseTopic](
+		h.image(), req.Version >= 10, &req.Topics,
+		func(p kmsg.OffsetCommitRequestTopicPartition) int32 { return p.Partition })
 	if len(req.Topics) == 0 {
-		return network.Respond(merge(&kmsg.OffsetCommitResponse{Version: req.Version}))
+		return network.Respond(&kmsg.OffsetCommitResponse{Version: req.Version, Topics: merge(nil)})
 	}
 	finish := func(resp *kmsg.OffsetCommitResponse, err error) kmsg.Response {
 		if err != nil {
 			code := h.groupCode(err)
 			resp = errorResponse(req, code).(*kmsg.OffsetCommitResponse)
 		}
-		return merge(resp)
+		resp.Topics = merge(resp.Topics)
+		return resp
 	}
 	call := submit(h.groupShard, req.Group, groupcoordinator.SubmitOffsetCommit, req)
 	return respondAfterWrite(h, call, finish)
-}
-
-// filterOffsetCommit removes unknown partitions from req. It returns a function that adds their
-// errors to the coordinator's response.
-func filterOffsetCommit(
-	im *cluster.Image, req *kmsg.OffsetCommitRequest,
-) func(*kmsg.OffsetCommitResponse) kmsg.Response {
-	type entry = kmsg.OffsetCommitRequestTopicPartition
-	type result = kmsg.OffsetCommitResponseTopicPartition
-	f := offsetFilter[entry, result]{
-		index:     topicIndex{byID: req.Version >= 10},
-		partition: func(p entry) int32 { return p.Partition },
-		reject:    func(p int32, c int16) result { return result{Partition: p, ErrorCode: c} },
-	}
-	kept := req.Topics[:0]
-	for _, t := range req.Topics {
-		t.Topic, t.TopicID, t.Partitions = f.keep(im, t.Topic, t.TopicID, t.Partitions)
-		if len(t.Partitions) > 0 {
-			kept = append(kept, t)
-		}
-	}
-	req.Topics = kept
-	if len(f.topics) == 0 {
-		return func(resp *kmsg.OffsetCommitResponse) kmsg.Response { return resp }
-	}
-	return func(resp *kmsg.OffsetCommitResponse) kmsg.Response {
-		for _, t := range resp.Topics {
-			f.add(t.Topic, t.TopicID, t.Partitions...)
-		}
-		merged := &kmsg.OffsetCommitResponse{Version: req.Version}
-		for _, t := range f.topics {
-			merged.Topics = append(merged.Topics, kmsg.OffsetCommitResponseTopic{
-				Topic: t.name, TopicID: t.id, Partitions: t.partitions,
-			})
-		}
-		return merged
-	}
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"oncelog/cluster"
 	"oncelog/groupcoordinator"
 	"oncelog/network"
 	"oncelog/partition"
@@ -32,16 +31,20 @@ import (
 func (h *groupHandler) handleTxnOffsetCommit(
 	_ *network.Request, req *kmsg.TxnOffsetCommitRequest,
 ) network.Pending {
-	merge := filterTxnOffsetCommit(h.image(), req)
+	merge := filterCommit[kmsg.TxnOffsetCommitResponseTopic](
+		h.image(), req.Version >= 6, &req.Topics,
+		func(p kmsg.TxnOffsetCommitRequestTopicPartition) int32 { return p.Partition })
 	if len(req.Topics) == 0 {
-		return network.Respond(merge(&kmsg.TxnOffsetCommitResponse{Version: req.Version}))
+		return network.Respond(
+			&kmsg.TxnOffsetCommitResponse{Version: req.Version, Topics: merge(nil)})
 	}
 	finish := func(resp *kmsg.TxnOffsetCommitResponse, err error) kmsg.Response {
 		if err != nil {
 			code := h.txnOffsetCommitCode(err, req.Version)
 			resp = errorResponse(req, code).(*kmsg.TxnOffsetCommitResponse)
 		}
-		return merge(resp)
+		resp.Topics = merge(resp.Topics)
+		return resp
 	}
 	shard, err := h.namedGroupShard(req.Group)
 	if errors.Is(err, kerr.NotCoordinator) && h.image().Topic(offsetsTopic) == nil {
@@ -111,41 +114,4 @@ func (h *groupHandler) txnOffsetCommitCode(err error, version int16) int16 {
 		return kerr.CoordinatorNotAvailable.Code
 	}
 	return code
-}
-
-// filterTxnOffsetCommit removes unknown partitions from req. It returns a function that adds their
-// errors to the coordinator's response.
-func filterTxnOffsetCommit(
-	im *cluster.Image, req *kmsg.TxnOffsetCommitRequest,
-) func(*kmsg.TxnOffsetCommitResponse) kmsg.Response {
-	type entry = kmsg.TxnOffsetCommitRequestTopicPartition
-	type result = kmsg.TxnOffsetCommitResponseTopicPartition
-	f := offsetFilter[entry, result]{
-		index:     topicIndex{byID: req.Version >= 6},
-		partition: func(p entry) int32 { return p.Partition },
-		reject:    func(p int32, c int16) result { return result{Partition: p, ErrorCode: c} },
-	}
-	kept := req.Topics[:0]
-	for _, t := range req.Topics {
-		t.Topic, t.TopicID, t.Partitions = f.keep(im, t.Topic, t.TopicID, t.Partitions)
-		if len(t.Partitions) > 0 {
-			kept = append(kept, t)
-		}
-	}
-	req.Topics = kept
-	if len(f.topics) == 0 {
-		return func(resp *kmsg.TxnOffsetCommitResponse) kmsg.Response { return resp }
-	}
-	return func(resp *kmsg.TxnOffsetCommitResponse) kmsg.Response {
-		for _, t := range resp.Topics {
-			f.add(t.Topic, t.TopicID, t.Partitions...)
-		}
-		merged := &kmsg.TxnOffsetCommitResponse{Version: req.Version}
-		for _, t := range f.topics {
-			merged.Topics = append(merged.Topics, kmsg.TxnOffsetCommitResponseTopic{
-				Topic: t.name, TopicID: t.id, Partitions: t.partitions,
-			})
-		}
-		return merged
-	}
 }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
 )
@@ -56,4 +57,53 @@ func (f *offsetFilter[P, R]) add(name string, id [16]byte, results ...R) {
 		f.topics = append(f.topics, topicResults[R]{topicKey: topicKey{name, id}})
 	}
 	f.topics[at].partitions = append(f.topics[at].partitions, results...)
+}
+
+// The kmsg types of OffsetCommit and TxnOffsetCommit have these underlying types in common.
+type (
+	commitTopic[P any] = struct {
+		Topic       string
+		TopicID     [16]byte
+		Partitions  []P
+		UnknownTags kmsg.Tags
+	}
+	commitResult = struct {
+		Partition   int32
+		ErrorCode   int16
+		UnknownTags kmsg.Tags
+	}
+)
+
+// filterCommit removes unknown partitions from the topics of a commit request. It returns a
+// function that adds their errors to the topics of the coordinator's response.
+func filterCommit[Out ~commitTopic[R], In ~commitTopic[P], R ~commitResult, P any](
+	im *cluster.Image, byID bool, topics *[]In, partition func(P) int32,
+) func([]Out) []Out {
+	f := offsetFilter[P, R]{
+		index:     topicIndex{byID: byID},
+		partition: partition,
+		reject:    func(p int32, code int16) R { return R{Partition: p, ErrorCode: code} },
+	}
+	kept := (*topics)[:0]
+	for _, topic := range *topics {
+		t := commitTopic[P](topic)
+		t.Topic, t.TopicID, t.Partitions = f.keep(im, t.Topic, t.TopicID, t.Partitions)
+		if len(t.Partitions) > 0 {
+			kept = append(kept, t)
+		}
+	}
+	*topics = kept
+	return func(results []Out) (merged []Out) {
+		if len(f.topics) == 0 {
+			return results
+		}
+		for _, topic := range results {
+			t := commitTopic[R](topic)
+			f.add(t.Topic, t.TopicID, t.Partitions...)
+		}
+		for _, t := range f.topics {
+			merged = append(merged, Out{Topic: t.name, TopicID: t.id, Partitions: t.partitions})
+		}
+		return merged
+	}
 }

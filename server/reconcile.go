@@ -340,8 +340,10 @@ func (r *reconciler) applyReplicas(work []replicaWork) {
 		switch {
 		case w.err != nil:
 			r.failed[w.topic.Name] = true
-			r.log.Error("cannot bring replica online",
-				"topic", w.topic.Name, "partition", w.index, "error", w.err)
+			if w.replica == nil || w.replica.Err() == nil { // an offline replica has logged why
+				r.log.Error("cannot bring replica online",
+					"topic", w.topic.Name, "partition", w.index, "error", w.err)
+			}
 		case w.replica == nil || !w.topic.Internal:
 		case p.Leader == r.nodeID:
 			r.hooks.load(w.topic.Name, w.index, p.LeaderEpoch, w.replica)

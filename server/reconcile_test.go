@@ -19,6 +19,7 @@ import (
 	"oncelog/cluster"
 	"oncelog/config"
 	"oncelog/internal/vfs"
+	"oncelog/logdir"
 	"oncelog/partition"
 )
 
@@ -30,12 +31,15 @@ type reconcileHarness struct {
 	replicas *partition.LogDirs
 	r        *reconciler
 	calls    []string
+	errorLog strings.Builder // read it after close
 }
 
 func newReconcileHarness(t *testing.T, fsys vfs.FS, raftDir string) *reconcileHarness {
 	t.Helper()
 	discard := slog.New(slog.DiscardHandler)
 	c := &reconcileHarness{t: t}
+	logger := slog.New(
+		slog.NewTextHandler(&c.errorLog, &slog.HandlerOptions{Level: slog.LevelError}))
 	cfg, _, err := config.Load(config.LoadOptions{
 		Set: []string{"node.id=1", "listeners=PLAINTEXT://127.0.0.1:0", "log.dirs=/data"},
 	})
@@ -44,7 +48,7 @@ func newReconcileHarness(t *testing.T, fsys vfs.FS, raftDir string) *reconcileHa
 	}
 	c.config = cfg
 	if c.replicas, err = partition.OpenLogDirs(partition.Options{FS: fsys, NodeID: 1, Config: cfg,
-		Logger: discard}, []string{"/data"}, time.Now()); err != nil {
+		Logger: logger}, []string{"/data"}, time.Now()); err != nil {
 		t.Fatal(err)
 	}
 	if c.ctrl, err = cluster.Open(cluster.Options{
@@ -76,7 +80,7 @@ func newReconcileHarness(t *testing.T, fsys vfs.FS, raftDir string) *reconcileHa
 			return c.config.Topic(c.ctrl.Image().Config(topicResource, name))
 		},
 		assign: func([]cluster.Placement) error { return nil },
-	}, discard)
+	}, logger)
 	c.r.start()
 	return c
 }
@@ -313,4 +317,26 @@ b-1 at 0`)
 	full.Store(false)
 	time.Sleep(maxReconcileBackoff)
 	c.expect("a-0 at 0\na-1 at 0\nb-0 at 0\nb-1 at 0")
+}
+
+func TestOfflineReplicaIsLoggedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fsys, dir := vfs.NewMem(), t.TempDir()
+		c := newReconcileHarness(t, fsys, dir)
+		c.create("a")
+		c.state()
+		c.append("a")
+		c.close()
+		if err := vfs.ReplaceFile(fsys, "/data/a-0/"+logdir.DamageFile, []byte("x")); err != nil {
+			t.Fatal(err)
+		}
+		c = newReconcileHarness(t, fsys, dir)
+		c.state()
+		time.Sleep(2 * time.Second) // includes a retry
+		c.close()
+		got := c.errorLog.String()
+		if strings.Count(got, "\n") != 1 || !strings.Contains(got, "partition is offline") {
+			t.Errorf("logged errors:\n%s", got)
+		}
+	})
 }

@@ -121,6 +121,12 @@ func (cs *connSet) stats() Stats {
 	return stats
 }
 
+func (cs *connSet) count() int {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	return len(cs.open)
+}
+
 // closeIdle closes the connections that have been idle for MaxIdle.
 func (cs *connSet) closeIdle() {
 	for _, c := range cs.scanIdle() {

@@ -12,7 +12,7 @@ type metrics struct {
 	panics         prometheus.Counter
 }
 
-func newMetrics(r prometheus.Registerer, stats func() Stats) metrics {
+func newMetrics(r prometheus.Registerer, conns *connSet, memory *memoryPool) metrics {
 	if r == nil {
 		r = prometheus.NewRegistry()
 	}
@@ -25,10 +25,10 @@ func newMetrics(r prometheus.Registerer, stats func() Stats) metrics {
 		r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value))
 	}
 	gauge("oncelog_connections", "Open connections.",
-		func() float64 { return float64(stats().Connections) })
+		func() float64 { return float64(conns.count()) })
 	gauge("oncelog_request_memory_bytes",
 		"Memory held by requests (bound: queued.max.request.bytes).",
-		func() float64 { return float64(stats().RequestBytes) })
+		func() float64 { return float64(memory.inUse()) })
 	return metrics{
 		bytesRead: counter("oncelog_network_received_bytes_total",
 			"Bytes received from clients."),

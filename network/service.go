@@ -77,7 +77,7 @@ func New(o Options) *Service {
 	}}
 	s.conns = newConnSet()
 	s.memory.reclaim = s.conns.closeStalled
-	s.metrics = newMetrics(o.Registerer, s.Stats)
+	s.metrics = newMetrics(o.Registerer, s.conns, s.memory)
 	return s
 }
 

@@ -1,12 +1,10 @@
 package coordinator_test
 
 import (
-	"context"
 	"errors"
 	"iter"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -71,9 +69,7 @@ func TestBadRecordFailsLoad(t *testing.T) {
 	h.log.Put(encoded(t, "a", "1"))
 	h.log.Put(encoded(t, "poison", "1"))
 	h.host.Load(0, 2, h.log)
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	if err := h.host.AwaitLoaded(ctx, 0); err == nil {
+	if err := h.host.AwaitLoaded(t.Context(), 0); err == nil {
 		t.Error("load succeeded despite an invalid record")
 	}
 	if _, err := h.host.Get(0); !errors.Is(err, kerr.NotCoordinator) {

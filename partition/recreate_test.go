@@ -2,10 +2,11 @@ package partition
 
 import (
 	"path/filepath"
+	"runtime"
+	"runtime/pprof"
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"oncelog/internal/vfs"
 	"oncelog/logdir"
@@ -51,10 +52,8 @@ func TestSyncWritesNothingIntoASuccessor(t *testing.T) {
 			}
 			recreated <- p
 		}()
-		select {
-		case p := <-recreated: // it did not wait for the sync
-			recreated <- p
-		case <-time.After(50 * time.Millisecond):
+		for len(recreated) == 0 && !waitsForMutex("(*LogDir).Delete") {
+			runtime.Gosched()
 		}
 	}
 	_ = old.Sync()
@@ -63,4 +62,17 @@ func TestSyncWritesNothingIntoASuccessor(t *testing.T) {
 	if err != nil || len(got) != 1 || got[0] != (logdir.EpochStart{Epoch: 0, Start: 0}) {
 		t.Errorf("the new partition's leader epochs are %v, %v", got, err)
 	}
+}
+
+// waitsForMutex reports whether a goroutine is blocked on a mutex during a call of the function.
+// synctest.Wait cannot detect that.
+func waitsForMutex(function string) bool {
+	var stacks strings.Builder
+	_ = pprof.Lookup("goroutine").WriteTo(&stacks, 2) // a Builder does not fail
+	for stack := range strings.SplitSeq(stacks.String(), "\n\n") {
+		if strings.Contains(stack, "[sync.Mutex.Lock") && strings.Contains(stack, function) {
+			return true
+		}
+	}
+	return false
 }

@@ -278,7 +278,7 @@ func wantFinding(t *testing.T, r CheckReport, severity Severity, text string) {
 func checkDamaged(t *testing.T, set, file string, change func([]byte) []byte) CheckReport {
 	t.Helper()
 	disk, name := vfs.NewMem(), "/data/"+file
-	copyToMem(t, filepath.Join(goldenDir, set, "data"), disk, "/data")
+	loadGolden(t, set, disk, "/data")
 	var err error
 	if change == nil {
 		err = disk.Remove(name)

@@ -38,7 +38,7 @@ func newImportFixture(t *testing.T, sets ...string) *importFixture {
 		Tell: func(line string) { m.output = append(m.output, line) },
 	}
 	for _, set := range sets {
-		copyToMem(t, filepath.Join(goldenDir, set, "data"), m.mem, "/kafka/"+set)
+		loadGolden(t, set, m.mem, "/kafka/"+set)
 		m.o.Sources = append(m.o.Sources, "/kafka/"+set)
 	}
 	return m
@@ -57,45 +57,11 @@ func nodeConfig(t *testing.T, set ...string) *config.Broker {
 	return cfg
 }
 
-// copyToMem durably copies a real directory into m.
-func copyToMem(t *testing.T, from string, m *vfs.Mem, to string) {
+// loadGolden copies the data directory of a golden set into m.
+func loadGolden(t *testing.T, set string, m *vfs.Mem, to string) {
 	t.Helper()
-	err := filepath.WalkDir(from, func(name string, d os.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		rel, _ := filepath.Rel(from, name)
-		target := filepath.Join(to, rel)
-		if d.IsDir() {
-			return m.MkdirAll(target, 0o755)
-		}
-		data, err := os.ReadFile(name)
-		if err != nil {
-			return err
-		}
-		return putFile(m, target, data)
-	})
-	if err != nil {
+	if err := m.CopyFS(to, os.DirFS(filepath.Join(goldenDir, set, "data"))); err != nil {
 		t.Fatal(err)
-	}
-	for dir := to; ; dir = filepath.Dir(dir) {
-		if err := m.SyncDir(dir); err != nil {
-			t.Fatal(err)
-		}
-		if dir == "/" {
-			break
-		}
-	}
-	entries, err := m.ReadDir(to)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, e := range entries {
-		if e.IsDir() {
-			if err := m.SyncDir(filepath.Join(to, e.Name())); err != nil {
-				t.Fatal(err)
-			}
-		}
 	}
 }
 
@@ -224,7 +190,7 @@ func TestDryRunChangesNothing(t *testing.T) {
 // The node can adopt Kafka's log directory as its own.
 func TestImportInPlace(t *testing.T) {
 	m := newImportFixture(t)
-	copyToMem(t, filepath.Join(goldenDir, "epochs", "data"), m.mem, "/data")
+	loadGolden(t, "epochs", m.mem, "/data")
 	m.o.Sources = []string{"/data"}
 	m.mustRun()
 	m.checkImported("in place", map[string]int{"epochs": 2})
@@ -243,7 +209,7 @@ func TestImportInPlace(t *testing.T) {
 func TestImportIntoSeveralDirectories(t *testing.T) {
 	m := newImportFixture(t, "epochs")
 	m.o.Config = nodeConfig(t, "log.dirs=/data,/more")
-	copyToMem(t, filepath.Join(goldenDir, "txn", "data"), m.mem, "/more")
+	loadGolden(t, "txn", m.mem, "/more")
 	err := errors.Join(m.mem.MkdirAll("/data", 0o755),
 		m.mem.Rename("/more/txn-0", "/kafka/epochs/txn-0"))
 	if err != nil {
@@ -342,7 +308,7 @@ func TestImportReadsKafkasMetadata(t *testing.T) {
 // Importing a stray directory restores its partition.
 func TestImportRestoresStrays(t *testing.T) {
 	m := newImportFixture(t)
-	copyToMem(t, filepath.Join(goldenDir, "txn", "data"), m.mem, "/data")
+	loadGolden(t, "txn", m.mem, "/data")
 	for i, name := range []string{"/data/txn-0", "/data/txn-1"} {
 		stray := name + ".0123456789abcdef0123456789abcdef-stray"
 		if err := m.mem.Rename(name, stray); err != nil {
@@ -408,12 +374,12 @@ func TestImportRejects(t *testing.T) {
 			}
 		}, "a broker is running on it"},
 		"another node": {nil, func(m *importFixture) {
-			copyToMem(m.t, filepath.Join(goldenDir, "epochs", "data"), m.mem, "/data")
+			loadGolden(m.t, "epochs", m.mem, "/data")
 			m.o.Sources, m.o.Config = []string{"/data"}, nodeConfig(m.t, "node.id=7")
 		}, "belongs to node 1, but node.id is 7"},
 		"two clusters": {nil, func(m *importFixture) {
-			copyToMem(m.t, filepath.Join(goldenDir, "epochs", "data"), m.mem, "/data")
-			copyToMem(m.t, filepath.Join(goldenDir, "txn", "data"), m.mem, "/more")
+			loadGolden(m.t, "epochs", m.mem, "/data")
+			loadGolden(m.t, "txn", m.mem, "/more")
 			m.o.Sources = []string{"/data", "/more"}
 			m.o.Config = nodeConfig(m.t, "log.dirs=/data,/more")
 		}, "/more belongs to cluster"},
@@ -436,7 +402,7 @@ func TestImportRejects(t *testing.T) {
 // With Partial, missing partitions start empty.
 func TestPartialImport(t *testing.T) {
 	m := newImportFixture(t)
-	copyToMem(t, filepath.Join(goldenDir, "epochs", "data"), m.mem, "/kafka")
+	loadGolden(t, "epochs", m.mem, "/kafka")
 	m.o.Sources, m.o.Partial = []string{"/kafka/epochs-1"}, true
 	if done := m.mustRun(); done.Partitions != 1 {
 		t.Errorf("%+v", done)

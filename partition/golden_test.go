@@ -56,7 +56,7 @@ func golden(t *testing.T, set string) (goldenState, *vfs.Mem) {
 	var e goldenState
 	must(t, json.Unmarshal(data, &e))
 	m := vfs.NewMem()
-	copyDir(t, filepath.Join(goldenDir, set, "data"), m, "/data")
+	must(t, m.CopyFS("/data", os.DirFS(filepath.Join(goldenDir, set, "data"))))
 	return e, m
 }
 

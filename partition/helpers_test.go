@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"math"
 	"os"
-	"path/filepath"
 	"sync"
 	"syscall"
 	"testing"
@@ -265,29 +264,6 @@ func wantCode(t testing.TB, err error, want *kerr.Error) {
 	t.Helper()
 	if !isCode(err, want) {
 		t.Fatalf("got %v, want %s", err, want.Message)
-	}
-}
-
-// copyDir copies a directory from the OS into fsys.
-func copyDir(t testing.TB, from string, fsys vfs.FS, to string) {
-	t.Helper()
-	err := filepath.WalkDir(from, func(name string, d os.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		rel, _ := filepath.Rel(from, name)
-		target := filepath.Join(to, rel)
-		if d.IsDir() {
-			return fsys.MkdirAll(target, 0o755)
-		}
-		data, err := os.ReadFile(name)
-		if err != nil {
-			return err
-		}
-		return writeFile(fsys, target, data)
-	})
-	if err != nil {
-		t.Fatal(err)
 	}
 }
 

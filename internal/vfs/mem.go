@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -405,4 +406,26 @@ func (i memInfo) Mode() fs.FileMode {
 		return fs.ModeDir | 0o755
 	}
 	return 0o644
+}
+
+// CopyFS durably copies src into dir, which it creates if necessary. It replaces existing files.
+func (m *Mem) CopyFS(dir string, src fs.FS) error {
+	return fs.WalkDir(src, ".", func(name string, d fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		target := filepath.Join(dir, name)
+		if d.IsDir() {
+			err = m.MkdirAll(target, 0o755)
+			for ; err == nil && target != filepath.Dir(target); target = filepath.Dir(target) {
+				err = m.SyncDir(filepath.Dir(target))
+			}
+			return err
+		}
+		data, err := fs.ReadFile(src, name)
+		if err != nil {
+			return err
+		}
+		return WriteFileAtomic(m, target, data)
+	})
 }

@@ -1,4 +1,5 @@
-# Apicurio Registry keeps its schemas in Kafka topics: two replicas, Confluent's API, replay after a kill (1 min)
+# Apicurio Registry keeps its schemas in Kafka topics: two replicas, Confluent's API, replay after a
+#   kill (1 min)
 need curl jq kcat
 for java in java /usr/lib/jvm/*/bin/java ''; do
   [ -n "$java" ] || { say "needs Java 21 or newer, on the PATH or in /usr/lib/jvm"; exit 3; }

@@ -1,4 +1,5 @@
-# Bento 1.16.1, the open-source fork of Redpanda Connect (Benthos): pipelines on franz-go and sarama (1 min)
+# Bento 1.16.1, the open-source fork of Redpanda Connect (Benthos): pipelines on franz-go and sarama
+#   (1 min)
 # Its parts are Bento's two Kafka components, kafka_franz and kafka.
 need go kcat
 compile_bento() {

@@ -1,4 +1,5 @@
-# Go, confluent-kafka-go v2.11.1 (its librdkafka through cgo): its integration tests (3 min; builds 3 to 15 min once)
+# Go, confluent-kafka-go v2.11.1 (its librdkafka through cgo): its integration tests
+#   (3 min; builds 3 to 15 min once)
 # Each test and each case of TestIntegration runs in its own process. SASL=ADDRESS enables more
 # cases. It names a SASL/PLAIN listener with user adminplain and password admin-secret.
 need go cc

@@ -1,4 +1,5 @@
-# Operators' tools: kafka-console (command line), kafkatop (lag), Kaskade (terminal), kafka-viewer (web) (1 min)
+# Operators' tools: kafka-console (command line), kafkatop (lag), Kaskade (terminal), kafka-viewer
+#   (web) (1 min)
 # Its parts are kafka-console, kafkatop, kaskade and kafka-viewer, each in a file of that name.
 need python3 node npm kcat jq tmux
 python3 -c 'import venv, ensurepip' 2>/dev/null || need python3-venv

@@ -1,4 +1,5 @@
-# Debezium on Kafka Connect captures a PostgreSQL table exactly once, also when the worker is killed (1 min)
+# Debezium on Kafka Connect captures a PostgreSQL table exactly once, also when the worker is killed
+#   (1 min)
 postgres_path() { PATH+=$(printf ':%s' /usr/lib/postgresql/*/bin); } # Debian keeps the server there
 postgres_path; need initdb curl jq kcat; postgres_path
 kafka_jars

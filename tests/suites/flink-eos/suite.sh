@@ -1,4 +1,5 @@
-# Flink 2.2.1 with KafkaSink EXACTLY_ONCE: a job that fails every 8 s and is killed or cancelled in turn copies a topic exactly once (3 min a part)
+# Flink 2.2.1 with KafkaSink EXACTLY_ONCE: a job that fails every 8 s and is killed or cancelled in
+#   turn copies a topic exactly once (3 min a part)
 # Its parts are the naming strategies for transactional ids: incrementing, and pooling, which lists
 # the broker's open transactions.
 need java javac mvn

@@ -1,4 +1,5 @@
-# kcat on the system's librdkafka (Debian: 1.7.1 on 2.0.2): codecs, headers, offsets, groups, transactions (2 min)
+# kcat on the system's librdkafka (Debian: 1.7.1 on 2.0.2): codecs, headers, offsets, groups,
+#   transactions (2 min)
 # SASL=ADDRESS enables another step. It names a SASL/PLAIN listener with user adminplain and
 # password admin-secret.
 need kcat python3

@@ -83,7 +83,8 @@ func readSuites(dir, results string) ([]suite, error) {
 		if err != nil {
 			return nil, err
 		}
-		first, _, _ := strings.Cut(string(text), "\n")
+		// Indented comment lines continue the first line.
+		first, _, _ := strings.Cut(strings.ReplaceAll(string(text), "\n#   ", " "), "\n")
 		s.about = strings.TrimPrefix(first, "# ")
 		expected, err := readReport(filepath.Join(dir, s.name, "expected.txt"))
 		if err != nil {

@@ -44,7 +44,7 @@ func TestSectionFromResults(t *testing.T) {
 	put("suites/exceptions",
 		"# why\n\npython aio/group_x|aio/group_y  # groups are not served yet\n"+
 			"python aio/gone  # fixed long ago\n")
-	put("suites/python/suite.sh", "# Python clients (4 min)\nneed python3\n")
+	put("suites/python/suite.sh", "# Python clients\n#   (4 min)\n# A note.\nneed python3\n")
 	put("suites/python/expected.txt", "# Kafka\nPASS aio/produce_none\nPASS aio/group_x\n"+
 		"PASS aio/txn_commit\nPASS aio/txn_lost\nFAIL aio/admin_x  # its own fault\n"+
 		"PASS kafka_python/produce_none\n")

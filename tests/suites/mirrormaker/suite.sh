@@ -1,4 +1,5 @@
-# MirrorMaker 2 between Apache Kafka and this broker, both directions, exactly once, killed and restarted (1 min)
+# MirrorMaker 2 between Apache Kafka and this broker, both directions, exactly once, killed and
+#   restarted (1 min)
 broker main group.initial.rebalance.delay.ms=0
 apache_kafka
 cat >mm2.properties <<CONF

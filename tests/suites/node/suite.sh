@@ -1,4 +1,5 @@
-# Node: kafkajs 2.2.4, @platformatic/kafka 1.35.0, @confluentinc/kafka-javascript 1.10.1, each with the same steps (5 min)
+# Node: kafkajs 2.2.4, @platformatic/kafka 1.35.0, @confluentinc/kafka-javascript 1.10.1, each with
+#   the same steps (5 min)
 # Its parts are kafkajs, platformatic and confluent. The last is built from source, which takes 4 to
 # 10 minutes once.
 need node npm

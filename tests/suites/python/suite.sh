@@ -1,4 +1,5 @@
-# Python: kafka-python 3.0.12, aiokafka 0.14.0, confluent-kafka 2.16.1, each with the same list of steps (4 min)
+# Python: kafka-python 3.0.12, aiokafka 0.14.0, confluent-kafka 2.16.1, each with the same list of
+#   steps (4 min)
 # Its parts are kafka_python, aio and confluent.
 need python3
 python3 -c 'import venv, ensurepip' 2>/dev/null || need python3-venv

@@ -1,4 +1,5 @@
-# Rust: rdkafka 0.39 (librdkafka 2.12.1), steps of our own and the crate's own integration tests (4 min; builds 3 min once)
+# Rust: rdkafka 0.39 (librdkafka 2.12.1), steps of our own and the crate's own integration tests
+#   (4 min; builds 3 min once)
 # Its parts are own and crate.
 need cargo c++ make pkg-config zlib.h openssl/ssl.h
 # The crate's tests need node id 0 and auto-created topics with three partitions.

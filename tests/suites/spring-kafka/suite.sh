@@ -1,3 +1,4 @@
-# Spring for Apache Kafka: an application with listeners, transactions, retry topics and request-reply (1 min)
+# Spring for Apache Kafka: an application with listeners, transactions, retry topics and
+#   request-reply (1 min)
 broker main
 java_steps Spring

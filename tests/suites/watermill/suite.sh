@@ -1,4 +1,5 @@
-# Watermill 1.5.1: the Pub/Sub conformance tests of watermill-kafka 3.0.6, in their short form (1 min)
+# Watermill 1.5.1: the Pub/Sub conformance tests of watermill-kafka 3.0.6, in their short form
+#   (1 min)
 need go
 compile_watermill() {
   local module=github.com/ThreeDotsLabs/watermill-kafka/v3

@@ -362,7 +362,8 @@ func (r *reconciler) applyReplica(w *replicaWork) (*partition.Partition, error) 
 		return nil, nil
 	}
 	replica := r.replicas.Get(t.Name, index)
-	if replica == nil || replica.TopicID() != t.ID {
+	// Create also reloads a replica that failed to load on a full disk.
+	if replica == nil || replica.TopicID() != t.ID || replica.Err() != nil && !w.offline {
 		if w.offline {
 			return nil, nil
 		}

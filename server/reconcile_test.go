@@ -340,3 +340,33 @@ func TestOfflineReplicaIsLoggedOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestReplicaLoadsOnceTheDiskHasSpace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem, dir := vfs.NewMem(), t.TempDir()
+		c := newReconcileHarness(t, mem, dir)
+		c.create("a")
+		c.state()
+		c.append("a")
+		c.close()
+		// Loading must write, to rebuild the index.
+		if err := mem.Remove("/data/a-0/00000000000000000000.index"); err != nil {
+			t.Fatal(err)
+		}
+		var freed atomic.Bool
+		c = newReconcileHarness(t, vfs.Inject(mem, func(op vfs.Op) error {
+			if !freed.Load() && op.Kind.Changes() && strings.Contains(op.Name, "/a-0/") {
+				return syscall.ENOSPC
+			}
+			return nil
+		}), dir)
+		defer c.close()
+		c.state()
+		if c.replicas.Get("a", 0).Err() == nil {
+			t.Fatal("the replica loaded on a full disk")
+		}
+		freed.Store(true)
+		time.Sleep(maxReconcileBackoff)
+		c.append("a")
+	})
+}

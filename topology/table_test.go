@@ -139,6 +139,11 @@ func FuzzSnapshot(f *testing.F) {
 			return
 		}
 		check(t, err)
+		memory.Ascend("", func(key string, value []byte) bool {
+			found, _ := memory.Get(key)
+			equal(t, found, value)
+			return true
+		})
 		check(t, memory.Save(path))
 		again, err := table.Load(path)
 		check(t, err)
@@ -190,7 +195,7 @@ func TestTablesBehaveLikeAnOrderedMap(t *testing.T) {
 		for range 100 {
 			c := table.Change{Key: randomKey()}
 			if delete(model, c.Key); random.IntN(3) > 0 {
-				c.Value = bytes.Repeat([]byte("v"), 50*random.IntN(4))
+				c.Value = bytes.Repeat([]byte("v"), []int{0, 1, 50, 150, 600}[random.IntN(5)])
 				model[c.Key] = c.Value
 			}
 			changes = append(changes, c)
@@ -216,6 +221,13 @@ func TestTablesBehaveLikeAnOrderedMap(t *testing.T) {
 			}
 		}
 		equal(t, dump(t, clone), before)
+		if round%3 == 2 {
+			check(t, memory.Save(path+".snapshot"))
+			loaded, err := table.Load(path + ".snapshot")
+			check(t, err)
+			equal(t, dump(t, loaded), dump(t, disk))
+			memory = loaded
+		}
 	}
 	check(t, disk.Close())
 	disk = openDisk(t, path)

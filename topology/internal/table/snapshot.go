@@ -45,8 +45,8 @@ func (m *Memory) encode(to io.Writer) error {
 	sum := crc32.New(castagnoli)
 	w := bufio.NewWriterSize(io.MultiWriter(to, sum), 64<<10)
 	w.Write(appendField([]byte(snapshotMagic), position))
-	m.tree.Scan(func(key string, value []byte) bool {
-		_, err := w.Write(appendField(appendField(w.AvailableBuffer(), key), value))
+	m.pages.Scan(func(_ string, p page) bool {
+		_, err := w.Write(p)
 		return err == nil
 	})
 	if err := w.Flush(); err != nil {
@@ -54,10 +54,6 @@ func (m *Memory) encode(to io.Writer) error {
 	}
 	_, err = to.Write(sum.Sum(nil))
 	return err
-}
-
-func appendField[T string | []byte](dst []byte, field T) []byte {
-	return append(binary.AppendUvarint(dst, uint64(len(field))), field...)
 }
 
 // Load reads the snapshot at path, and removes the files of saves that a crash interrupted.
@@ -80,25 +76,27 @@ func Load(path string) (*Memory, error) {
 
 func decodeSnapshot(data []byte) (*Memory, error) {
 	data, ok := bytes.CutPrefix(data, []byte(snapshotMagic))
-	next := func() (field []byte) {
-		n, width := binary.Uvarint(data)
-		if ok = ok && width > 0 && n <= uint64(len(data)-width); ok {
-			field, data = data[width:][:n], data[width:][n:]
-		}
-		return field
-	}
+	position, data := cutField(data)
 	m := new(Memory)
-	if json.Unmarshal(next(), &m.position) != nil {
-		ok = false
-	}
-	for ok && len(data) > 0 {
-		// Copy both, so that no entry keeps the whole file in memory.
-		key, value := string(next()), bytes.Clone(next())
-		old, _ := m.tree.Load(key, value)
-		m.size.replace(key, old, value)
-	}
-	if !ok {
+	if !ok || json.Unmarshal(position, &m.position) != nil {
 		return nil, fmt.Errorf("%w: unknown format", ErrDamaged)
+	}
+	var previous []byte
+	for rest := page(data); len(rest) > 0; {
+		n := 0
+		for n < len(rest) {
+			key, value, end := rest.entry(n)
+			if value == nil || previous != nil && bytes.Compare(previous, key) >= 0 {
+				return nil, fmt.Errorf("%w: entry is incomplete or out of order", ErrDamaged)
+			} else if n > 0 && end > maxPageBytes {
+				break
+			}
+			m.size.replace(string(key), nil, value)
+			previous, n = key, end
+		}
+		// Copy the page, so that it does not keep the whole file in memory.
+		m.pages.Load(rest.firstKey(), bytes.Clone(rest[:n]))
+		rest = rest[n:]
 	}
 	return m, nil
 }

@@ -25,6 +25,14 @@ const (
 	snapshotInterval   = 5 * time.Second
 )
 
+// A busy lane would leave seconds of log to read. It uses a shorter interval once so many records
+// are unsaved that the snapshot adds few bytes to each.
+const (
+	busyRecords        = 100_000
+	busyBytesPerRecord = 128
+	busyInterval       = 100 * time.Millisecond
+)
+
 // A store holds the table of one lane and its files. It is owned by one goroutine.
 type store struct {
 	path   string // without extension; "" if there are no files
@@ -37,6 +45,7 @@ type store struct {
 	saved   table.Position // of the last snapshot
 	savedAt time.Time
 	due     <-chan time.Time // nil unless a snapshot is scheduled
+	busy    bool             // due is set for busyInterval
 	saving  sync.Mutex       // held while a snapshot is written
 	saveErr error            // of the last snapshot; guarded by saving
 }
@@ -98,21 +107,23 @@ func (s *store) openMemory() *table.Memory {
 }
 
 // unsaved returns the number of log offsets that the snapshot lacks, and the table's size.
-func (s *store) unsaved() (offsets, keys int64) {
+func (s *store) unsaved() (offsets int64, size table.Size) {
 	if s.memory == nil || s.path == "" {
-		return 0, 0
+		return 0, size
 	}
 	position, size := s.memory.State()
 	if position.LogID != s.saved.LogID || position.Next < s.saved.Next {
-		return position.Next, size.Keys
+		return position.Next, size
 	}
-	return position.Next - s.saved.Next, size.Keys
+	return position.Next - s.saved.Next, size
 }
 
 // snapshotDue returns a channel, possibly nil, that fires when the owner should call snapshot.
 func (s *store) snapshotDue() <-chan time.Time {
-	offsets, keys := s.unsaved()
-	if s.due == nil && offsets >= max(keys/snapshotFraction, minSnapshotRecords) {
+	offsets, size := s.unsaved()
+	if !s.busy && offsets >= max(size.Bytes/busyBytesPerRecord, busyRecords) {
+		s.due, s.busy = time.After(time.Until(s.savedAt.Add(busyInterval))), true
+	} else if s.due == nil && offsets >= max(size.Keys/snapshotFraction, minSnapshotRecords) {
 		s.due = time.After(time.Until(s.savedAt.Add(snapshotInterval)))
 	}
 	return s.due
@@ -120,7 +131,7 @@ func (s *store) snapshotDue() <-chan time.Time {
 
 // snapshot saves the table in the background, unless the last snapshot is still being written.
 func (s *store) snapshot() {
-	s.due, s.savedAt = nil, time.Now()
+	s.due, s.busy, s.savedAt = nil, false, time.Now()
 	if !s.saving.TryLock() {
 		return
 	}

@@ -2,6 +2,7 @@ package topology
 
 import (
 	"bytes"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -118,6 +119,30 @@ func TestRunningLaneSavesCommittedStateAtIntervals(t *testing.T) {
 			equal(t, savedAfter(f.latency), want)
 		}
 		equal(t, savedAfter(snapshotInterval), 3)
+	})
+}
+
+func TestBusyLaneSavesSoonerUnlessItsTableIsLarge(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore(&Options{Dir: t.TempDir()}, "log", 0, slog.Default())
+		defer s.close()
+		var position table.Position
+		delay := func(records int64, valueBytes int) time.Duration {
+			began := time.Now()
+			for range 2 { // the first half schedules an ordinary snapshot
+				position.Next += records / 2
+				s.openMemory().Apply([]table.Change{{Value: make([]byte, valueBytes)}}, position)
+				s.snapshotDue()
+			}
+			<-s.snapshotDue()
+			s.snapshot()
+			synctest.Wait()
+			return time.Since(began)
+		}
+		delay(busyRecords, 1)
+		equal(t, delay(busyRecords, 1), busyInterval)
+		equal(t, delay(busyRecords-2, 1), snapshotInterval)
+		equal(t, delay(busyRecords, (busyRecords+1)*busyBytesPerRecord), snapshotInterval)
 	})
 }
 

@@ -29,7 +29,7 @@ import (
 //	progress           append the text below to the lane log as a progress record
 //
 // The stage counts keys. Its process function fails for the word "poison", and for a batch with
-// both "oil" and "water". The word "garbled" cannot be decoded, and "big" sends 6 MiB.
+// both "oil" and "water". The word "garbled" cannot be decoded, and "big" sends 3 MiB.
 func TestLaneScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/lane", func(t *testing.T, path string) {
 		s := &script{transport: newFakeTransport()}
@@ -131,7 +131,7 @@ func (s *script) define() {
 		s.printf("commit function: batch %d, %d records", tx.ID, len(b.Records))
 		value := "sent"
 		if hasKey(b, "big") {
-			value = strings.Repeat("x", 6<<20)
+			value = strings.Repeat("x", 3<<20)
 		}
 		output.Send(tx, strconv.FormatInt(tx.ID, 10), value)
 		if countKeys(tx, b); tx.ID == int64(s.number("fail")) {

@@ -29,7 +29,7 @@ func TestOnDisk(t *testing.T) {
 	const keys = 4 * limitMiB << 20 / valueBytes
 	b := newBench(t, 1)
 	b.send(t, keys, uniqueWord)
-	j := b.prepare(t, job{Program: "keys", ValueBytes: valueBytes, OnDisk: true, Records: 1000})
+	j := b.prepare(t, job{Program: "keys", ValueBytes: valueBytes, OnDisk: true})
 	p, r := j.start(t, fmt.Sprintf("GOMEMLIMIT=%dMiB", limitMiB*3/4)), b.follow(t, j)
 	var peak float64
 	if !poll(time.Millisecond, 5*time.Minute, func() bool {

@@ -12,7 +12,7 @@ import (
 )
 
 // maxTransactionBytes bounds a group of batches. A single batch may exceed it.
-const maxTransactionBytes = 16 << 20
+const maxTransactionBytes = 8 << 20
 
 // A Transaction is the output of [Session.Prepare].
 type Transaction struct {

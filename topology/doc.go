@@ -91,7 +91,8 @@
 // the topology, or becomes a dead letter if Options.DeadLetters is set.
 //
 // If commit fails, its effects are undone and it is retried. After Options.Attempts failures Run
-// returns the error. A record that the program rejects is not a failure: send it to a stream.
+// returns the error, but an [Outside] stage retries errors until its target is back. A record that
+// the program rejects is not a failure: send it to a stream.
 //
 // Broker outages and killed or paused processes cost time, but never lose or repeat an effect.
 //

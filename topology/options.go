@@ -45,7 +45,7 @@ type Options struct {
 	Timeout time.Duration
 
 	// Attempts is how often a failing process or commit function is called for a batch. The
-	// default is 5.
+	// default is 5. It does not limit the errors that the commit function of [Outside] returns.
 	Attempts int
 
 	// DeadLetters sends records that cannot be decoded or processed to the topic

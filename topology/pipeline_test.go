@@ -312,6 +312,27 @@ func TestOutsideContextEndsAtTheTimeoutOrTheStop(t *testing.T) {
 	})
 }
 
+func TestOutsideOutlastsAnOutageButNotPanics(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var calls stopwatch
+		f := newFakeTransport()
+		f.send("a b")
+		r := newRig(t, f, Options{Records: 1}, Whole, func(tx *Tx[int], b Batch[string]) error {
+			countKeys(tx, b)
+			if n := calls.note(); n == 50 || tx.ID == 2 {
+				panic("boom")
+			} else if n < 100 {
+				return errTest
+			}
+			return nil
+		})
+		r.stage.Outside = true
+		r.begin(t).after(time.Hour)
+		wantError(t, r.stop(), "batch 2, offsets 1 to 1: commit failed 5 times: panic: boom")
+		equal(t, f.committed("a"), "1")
+	})
+}
+
 // Batch 1 is slow, so the lane fills. Its slots are free only after the one commit of all.
 func TestSlotsBoundTheBatchesInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

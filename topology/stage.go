@@ -55,7 +55,8 @@ func Stage[V, R, S any](
 }
 
 // Outside is like [Stage] for a commit function that also writes outside of Kafka, and so may
-// block.
+// block. If it returns an error, the lane logs that and retries without limit, at most 10 seconds
+// apart. Options.Attempts panics stop the topology.
 //
 // After a failure commit may be called again for a batch, with the same tx.ID and the same records.
 // The effect happens exactly once if the write stores tx.ID per partition and skips an id that is

@@ -136,7 +136,8 @@ func (d *Driver) Drain() {
 	}
 }
 
-// TryDrain is like Drain, but returns the error that would stop [topology.Topology.Run].
+// TryDrain is like Drain, but returns the error that would stop [topology.Topology.Run], or that
+// of an Outside stage whose commit function has failed 1,000 times in a row.
 func (d *Driver) TryDrain() error {
 	if d.lanes == nil {
 		for _, stage := range d.plan.Stages {

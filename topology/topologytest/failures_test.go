@@ -187,3 +187,18 @@ func TestFailureReportsItsSeed(t *testing.T) {
 	_, lines := run("x")
 	equal(t, lines, []string{`TOPOLOGY_SEED is "x"; use an integer`})
 }
+
+func TestOutsideThatNeverSucceedsEndsTheDrain(t *testing.T) {
+	down := errors.New("the database is down")
+	RunSeed(t, 1, func() *topology.Topology {
+		t := topology.New("app", topology.Options{})
+		topology.Outside(t, "export", topology.Topic[int]("in"), topology.Whole,
+			func(*topology.Tx[int], topology.Batch[int]) error { return down })
+		return t
+	}, func(d *Driver) {
+		d.Send(topology.Topic[int]("in"), "k", 1)
+		if err := d.TryDrain(); !errors.Is(err, down) {
+			t.Errorf("TryDrain returned %v, want %v", err, down)
+		}
+	})
+}

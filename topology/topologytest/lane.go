@@ -11,6 +11,9 @@ import (
 // maxFaults bounds the faults between two commits of a lane, so that long retries reach their end.
 const maxFaults = 3
 
+// maxOutsideFailures ends the retries of an Outside stage, which have no limit in production.
+const maxOutsideFailures = 1000
+
 // A simulatedLane is one lane and the two processes that compete for it.
 type simulatedLane struct {
 	broker     *broker
@@ -18,8 +21,9 @@ type simulatedLane struct {
 	partition  int32
 	input, log *partition
 
-	epoch  int // of the last claim
-	faults int // since the last confirmed commit
+	epoch    int // of the last claim
+	faults   int // since the last confirmed commit
+	failures int // of the commit function, since then
 
 	// The owner claims the lane again after a failure. The zombie is the previous owner, which
 	// continues until its session fails.
@@ -134,11 +138,14 @@ func (p *process) runAttempt(ctx context.Context, i int) {
 func (l *simulatedLane) commit(ctx context.Context, p *process) error {
 	tx := p.prepared
 	if p.prepared = nil; tx.Out == nil {
+		if l.failures++; l.stage.Outside && l.failures >= maxOutsideFailures {
+			return lane.Fatalf("commit keeps failing, and Run would retry forever: %w", tx.Failure)
+		}
 		return nil
 	}
 	last, err := p.transport.Commit(ctx, tx.Out)
 	if err == nil {
-		l.faults = 0
+		l.faults, l.failures = 0, 0
 	}
 	return p.session.Committed(tx, last, err)
 }

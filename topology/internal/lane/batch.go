@@ -34,6 +34,7 @@ type batch struct {
 
 	processed      *Attempt // the successful attempt, or nil
 	commitFailures int
+	outages        int   // those commitFailures that do not count toward Stage.Attempts
 	fatal          error // stops the lane once all earlier batches are committed
 }
 

@@ -26,7 +26,8 @@
 //  1. Each transaction but a claim ends with one progress record, and their ids never decrease.
 //  2. At each progress record, the table is the result of the input up to that record's offset.
 //  3. Batch n+1 commits after batch n, and is never visible before it.
-//  4. A cut in the log binds every later attempt. An Outside stage commits only such batches.
+//  4. A cut in the log binds every later attempt, unless compaction removes all of its records. An
+//     Outside stage commits only such batches, and repeats one only with the same records.
 //  5. After a claim, no earlier owner commits anything.
 //  6. The table is the fold of the log up to its position. It changes only when the log is read or
 //     a commit is confirmed.

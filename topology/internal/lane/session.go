@@ -88,16 +88,29 @@ func (s *Session) Cut() (*Attempt, error) {
 		return nil, nil
 	}
 	n := indexOf(s.buffer, b.end)
-	if n != b.count {
-		return nil, Fatalf("cannot replay batch %d, which ends before offset %d: compaction or "+
-			"retention left %d of its %d records; %s", b.id, b.end, n, b.count, RenameAdvice)
+	// Only a sealed batch may have had effects. Any other goes on with what compaction has left.
+	if n > b.count || n < b.count && b.sealed {
+		return nil, Fatalf("cannot replay batch %d, which ends before offset %d: it had %d "+
+			"records, and has %d after compaction, retention or truncation; %s",
+			b.id, b.end, b.count, n, RenameAdvice)
+	} else if n == 0 {
+		s.dropCut()
+		return s.Cut()
 	}
-	b.records, s.buffer = s.buffer[:n:n], s.buffer[n:]
+	b.count, b.records, s.buffer = n, s.buffer[:n:n], s.buffer[n:]
 	if len(s.buffer) == 0 {
 		s.buffer = nil
 	}
 	s.started++
 	return s.newAttempt(b, b.live(), 0), nil
+}
+
+// dropCut removes the first batch that has not started, and closes the gap in the ids.
+func (s *Session) dropCut() {
+	s.batches = slices.Delete(s.batches, s.started, s.started+1)
+	for _, b := range s.batches[s.started:] {
+		b.id--
+	}
 }
 
 // addCut ends a new batch within the buffer, unless that is empty.

@@ -113,7 +113,9 @@ func (s *Session) noteCommitFailure(tx *Transaction, b *batch, err error) {
 	tx.Failure, tx.Delay = fmt.Errorf("batch %d: %w", b.id, err), Backoff(b.commitFailures)
 	if IsFatal(err) {
 		b.stop("%w", err)
-	} else if b.commitFailures >= s.stage.Attempts {
+	} else if s.stage.Outside && !errors.As(err, new(*PanicError)) {
+		b.outages++ // the target may come back at any time
+	} else if b.commitFailures-b.outages >= s.stage.Attempts {
 		b.stop("commit failed %d times: %w", b.commitFailures, err)
 	}
 }

@@ -188,6 +188,19 @@ func TestRecordThatTheBrokerCannotTakeStopsRun(t *testing.T) {
 	s.wantTable(counts{})
 }
 
+type bytePool struct{}
+
+func (bytePool) GetDecompressBytes([]byte, kgo.CompressionCodecType) []byte { return nil }
+func (bytePool) PutDecompressBytes([]byte)                                  {}
+
+func TestClientPoolsAreRefused(t *testing.T) {
+	s := newSite(t, 1)
+	o := Options{Client: []kgo.Opt{kgo.WithPools(bytePool{})}}
+	wantError(t, s.start(o, s.count).wait(), "remove kgo.WithPools")
+	_, err := follow[int](s, o)
+	wantError(t, err, "remove kgo.WithPools")
+}
+
 func TestBrokerThatIsAwayCostsOnlyTime(t *testing.T) {
 	brokertest.NeedOwn(t)
 	t.Parallel()

@@ -17,9 +17,23 @@ type stats struct {
 	claims, restored, inFlight              int
 	processTime, commitTime, restoreTime    time.Duration
 
-	next, end int64 // input offsets: committed, and last stable as of the last read
-	size      table.Size
+	phase      phase
+	logNext    int64 // lane log offset that the last restore has reached
+	next       int64 // committed input offset, as far as it is restored
+	start, end int64 // of the input partition
+	size       table.Size
 }
+
+// A phase is a part of a session.
+type phase int
+
+const (
+	claiming phase = iota
+	restoring
+	running
+)
+
+func (s stats) lag() int64 { return max(s.end-max(s.next, s.start), 0) }
 
 type laneStats struct {
 	mu    sync.Mutex
@@ -52,7 +66,7 @@ func (s stats) samples() []sample {
 		{"process_seconds_total", "Time spent decoding and processing.", s.processTime.Seconds()},
 		{"commit_seconds_total", "Time spent in commit and transactions.", s.commitTime.Seconds()},
 		{"batches_in_flight", "Batches between cut and commit.", float64(s.inFlight)},
-		{"lag_records", "Input offsets known and not committed.", float64(max(s.end-s.next, 0))},
+		{"lag_records", "Input offsets not yet committed.", float64(s.lag())},
 		{"table_keys", "Keys in the table.", float64(s.size.Keys)},
 		{"table_bytes", "Encoded size of the table.", float64(s.size.Bytes)},
 		{"claims_total", "Sessions started.", float64(s.claims)},

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// upkeepInterval is how often topics are checked and offsets are published.
+	// upkeepInterval is how often topics and lanes are checked and offsets are published.
 	upkeepInterval = 5 * time.Second
 
 	// leaveTimeout bounds the last requests to the group coordinator.
@@ -101,6 +101,7 @@ func (r *runner) serve(ctx context.Context) {
 		return
 	}
 	var watcher sync.WaitGroup
+	watcher.Go(func() { r.watch(ctx) })
 	watcher.Go(func() {
 		for ctx.Err() == nil {
 			r.report(ctx, "group membership failed, retrying", group.NextError(ctx))

@@ -6,7 +6,9 @@ import (
 	"log/slog"
 	"time"
 
+	"oncelog/topology/internal/kafka"
 	"oncelog/topology/internal/lane"
+	"oncelog/topology/internal/table"
 )
 
 // A worker owns one lane while the group assigns it to this process. It runs one session after
@@ -18,6 +20,7 @@ type worker struct {
 	connect func() (lane.Transport, error)
 	confirm func(context.Context) error // fails if the process has left the group
 	stats   laneStats
+	stall   stall // owned by runner.watch
 	cancel  context.CancelFunc
 	done    chan struct{}
 
@@ -55,7 +58,9 @@ func (w *worker) run(ctx context.Context) error {
 			err = w.confirm(ctx)
 		}
 		if err == nil {
-			err = w.session(ctx)
+			if err = w.session(ctx); !lane.IsFatal(err) {
+				err = kafka.ExplainClosed(err)
+			}
 		}
 		if ctx.Err() != nil {
 			return nil
@@ -84,7 +89,9 @@ func (w *worker) session(ctx context.Context) error {
 		return err
 	}
 	defer transport.Close()
-	session, err := lane.Open(ctx, w.stage, w.partition, stored, transport)
+	defer w.stats.update(func(s *stats) { s.phase = claiming })
+	observed := observedRestore{transport, stored, &w.stats}
+	session, err := lane.Open(ctx, w.stage, w.partition, stored, observed)
 	if err != nil {
 		return err
 	}
@@ -97,7 +104,7 @@ func (w *worker) session(ctx context.Context) error {
 		s.claims++
 		s.restored += session.Restored
 		s.restoreTime += took
-		s.next, s.size = progress.Next, size
+		s.phase, s.next, s.size = running, progress.Next, size
 	})
 	w.logger.Info("lane claimed",
 		"batch", progress.ID, "offset", progress.Next, "cuts", len(progress.Cuts),
@@ -107,4 +114,20 @@ func (w *worker) session(ctx context.Context) error {
 		options: w.options, logger: w.logger, stats: &w.stats,
 	}
 	return p.run(ctx)
+}
+
+// observedRestore is a transport that notes how far the restore of a table has come.
+type observedRestore struct {
+	lane.Transport
+	table table.Table
+	stats *laneStats
+}
+
+func (o observedRestore) ReadLog(ctx context.Context, from int64) (lane.Chunk, error) {
+	position, _ := o.table.State()
+	progress, _ := lane.ParseProgress(position.Progress) // lane.Open reports the error
+	o.stats.update(func(s *stats) {
+		s.phase, s.logNext, s.next = restoring, from, max(s.next, progress.Next)
+	})
+	return o.Transport.ReadLog(ctx, from)
 }

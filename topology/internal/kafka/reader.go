@@ -61,6 +61,18 @@ func (c Config) NewReader(partition int32, more ...kgo.Opt) (*Reader, error) {
 // Close ends all calls in progress. It may be called more than once.
 func (r *Reader) Close() { r.close() }
 
+// ExplainClosed returns the reason for err, which ended a session that its owner did not stop. The
+// client of such a session is closed only by the deadline of [Transport.Commit]. That fails the
+// commit and a concurrent read, in either order.
+func ExplainClosed(err error) error {
+	if !errors.Is(err, kgo.ErrClientClosed) && !errors.Is(err, context.Canceled) {
+		return err
+	}
+	return fmt.Errorf("a commit timed out after %v, and the next claim settles its outcome: a "+
+		"broker is away or slow, or this process was paused; if it recurs, check the brokers or "+
+		"lower Options.Records", transactionTimeout)
+}
+
 // Read blocks until it can return up to limit records. Offset 0 is the start of the partition.
 func (r *Reader) Read(
 	ctx context.Context, topic string, from int64, limit int,
@@ -148,7 +160,6 @@ func (r *Reader) Describe(ctx context.Context, names ...string) (map[string]Topi
 
 // Bounds returns the log start offset and the high watermark.
 func (r *Reader) Bounds(ctx context.Context, topic string) (start, end int64, err error) {
-	const earliest, latest = -2, -1
 	if start, err = r.listOffset(ctx, topic, earliest); err == nil {
 		end, err = r.listOffset(ctx, topic, latest)
 	}

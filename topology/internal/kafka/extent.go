@@ -1,0 +1,70 @@
+package kafka
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Special timestamps and isolation levels of ListOffsets.
+const (
+	earliest, latest       = -2, -1
+	uncommitted, committed = 0, 1
+)
+
+// A Partition is one partition of a topic.
+type Partition struct {
+	Topic string
+	Index int32
+}
+
+// An Extent holds the log start offset, last stable offset and high watermark of a partition.
+type Extent struct{ Start, Stable, End int64 }
+
+// Extents returns the extents of those partitions whose leaders answer.
+func Extents(
+	ctx context.Context, client *kgo.Client, partitions map[Partition]bool,
+) map[Partition]Extent {
+	// The end comes first, so that Stable < End proves an open transaction.
+	ends := listOffsets(ctx, client, partitions, latest, uncommitted)
+	stables := listOffsets(ctx, client, partitions, latest, committed)
+	extents := map[Partition]Extent{}
+	for p, start := range listOffsets(ctx, client, partitions, earliest, uncommitted) {
+		end, hasEnd := ends[p]
+		if stable, ok := stables[p]; ok && hasEnd {
+			extents[p] = Extent{start, stable, end}
+		}
+	}
+	return extents
+}
+
+func listOffsets(
+	ctx context.Context, client *kgo.Client, partitions map[Partition]bool,
+	timestamp int64, isolation int8,
+) map[Partition]int64 {
+	topics := map[string][]kmsg.ListOffsetsRequestTopicPartition{}
+	for p := range partitions {
+		entry := kmsg.NewListOffsetsRequestTopicPartition()
+		entry.Partition, entry.Timestamp = p.Index, timestamp
+		topics[p.Topic] = append(topics[p.Topic], entry)
+	}
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.IsolationLevel = isolation
+	for name, list := range topics {
+		req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: name, Partitions: list})
+	}
+	resp, _ := req.RequestWith(ctx, client) // after an error, it has the other leaders' answers
+	if resp == nil {
+		return nil
+	}
+	offsets := map[Partition]int64{}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if p.ErrorCode == 0 {
+				offsets[Partition{t.Topic, p.Partition}] = p.Offset
+			}
+		}
+	}
+	return offsets
+}

@@ -1,0 +1,82 @@
+package topology
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"oncelog/topology/internal/kafka"
+)
+
+// watch keeps the lag of all lanes current and reports those that are blocked, until ctx ends. It
+// uses neither their goroutines nor their clients, which may be what hangs.
+func (r *runner) watch(ctx context.Context) {
+	for pause(ctx, min(upkeepInterval, r.options.SessionTimeout)) {
+		workers, partitions := r.lanes.all(), map[kafka.Partition]bool{}
+		if len(workers) == 0 {
+			continue
+		}
+		for _, w := range workers {
+			partitions[w.partitionOf(w.stage.Input)] = true
+			partitions[w.partitionOf(w.stage.Log)] = true
+		}
+		bounded, cancel := context.WithTimeout(ctx, upkeepInterval)
+		extents := kafka.Extents(bounded, r.topics.client, partitions)
+		if cancel(); ctx.Err() != nil {
+			return
+		}
+		for _, w := range workers {
+			w.inspect(extents)
+		}
+	}
+}
+
+func (id laneID) partitionOf(topic string) kafka.Partition {
+	return kafka.Partition{Topic: topic, Index: id.partition}
+}
+
+// A stall is a period in which a lane has work and stays at the same offsets.
+type stall struct {
+	next, logNext int64
+	since, logged time.Time // zero while the lane has no work
+}
+
+// inspect updates the lag, and warns once per Options.Timeout for as long as a stall lasts.
+func (w *worker) inspect(extents map[kafka.Partition]kafka.Extent) {
+	if input, ok := extents[w.partitionOf(w.stage.Input)]; ok {
+		w.stats.update(func(s *stats) { s.start, s.end = input.Start, max(s.end, input.End) })
+	}
+	switch s, now := w.stats.load(), time.Now(); {
+	case s.phase == running && s.lag() == 0 && s.inFlight == 0:
+		w.stall = stall{}
+	case w.stall.since.IsZero() || w.stall.next != s.next || w.stall.logNext != s.logNext:
+		w.stall = stall{s.next, s.logNext, now, now}
+	case now.Sub(w.stall.logged) >= w.options.Timeout:
+		w.stall.logged = now
+		w.logger.Warn("lane is blocked", "for", now.Sub(w.stall.since).Round(time.Second),
+			"offset", s.next, "lag", s.lag(), "cause", w.diagnose(s, extents))
+	}
+}
+
+// diagnose says what a blocked lane waits for, and what to do.
+func (w *worker) diagnose(s stats, extents map[kafka.Partition]kafka.Extent) string {
+	reading, topic, next := "reading", w.stage.Input, max(s.next, s.start)
+	if s.phase != running {
+		reading, topic, next = "restoring", w.stage.Log, s.logNext
+	}
+	switch extent, known := extents[w.partitionOf(topic)]; {
+	case !known:
+		return fmt.Sprintf("no broker answers for topic %s; check the brokers", topic)
+	case s.phase == claiming:
+		return "its claim has not committed; see earlier warnings, and check the brokers"
+	case s.inFlight > 0:
+		return "process, commit or their transaction keeps failing or has not returned; see " +
+			"earlier warnings, and check the services that the stage calls"
+	case extent.Stable < extent.End && extent.Stable <= next:
+		return fmt.Sprintf("%s topic %s waits for the open transaction at offset %d; if that "+
+			"outlasts its timeout, run Kafka's kafka-transactions.sh find-hanging --topic %[2]s "+
+			"--partition %[4]d", reading, topic, extent.Stable, w.partition)
+	}
+	return fmt.Sprintf("%s topic %s gets no records at offset %d; check the partition's leader",
+		reading, topic, next)
+}

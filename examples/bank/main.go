@@ -15,14 +15,12 @@ type transfer struct {
 	Amount       int32
 }
 
-func main() {
-	slog.Error("stopped", "error", define().Run(context.Background()))
-	os.Exit(1)
-}
+func main() { slog.Error("stopped", "error", define().Run(context.Background())); os.Exit(1) }
 
 func define() *topology.Topology {
 	t := topology.New("bank", topology.Options{DeadLetters: true})
-	legs, rejected := topology.Between[transfer](t, "legs", 4), topology.Topic[transfer]("rejected")
+	legs := topology.Between[transfer](t, "legs", 4)
+	rejected := topology.Topic[transfer]("rejected")
 	valid := regexp.MustCompile(`^\w{0,64} \w{1,64}$`).MatchString
 	topology.Stage(t, "route", topology.Topic[transfer]("transfers"), topology.Whole,
 		func(tx *topology.Tx[topology.None], b topology.Batch[transfer]) error {

@@ -33,6 +33,7 @@ type options struct {
 	name       string // unique among concurrent processes
 	workers    int    // per lane
 	partitions int
+	onDisk     bool
 	paths      []string
 }
 
@@ -44,6 +45,7 @@ func main() {
 	flag.StringVar(&o.name, "name", "one", "unique name of this process, stable across restarts")
 	flag.IntVar(&o.workers, "workers", 3, "batches that each partition processes at once")
 	flag.IntVar(&o.partitions, "partitions", 6, "partitions of each topic, if they are created")
+	flag.BoolVar(&o.onDisk, "on-disk", false, "keep the tables in files below $TOPOLOGY_DIR")
 	flag.Usage = func() { fmt.Fprint(os.Stderr, usage); flag.PrintDefaults() }
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
@@ -134,6 +136,7 @@ func (o options) work(ctx context.Context) error {
 	return define(o.prefix, partitions, topology.Options{
 		Brokers:  strings.Split(o.brokers, ","),
 		Instance: o.name,
+		OnDisk:   o.onDisk,
 		Depth:    min(o.workers, 1000),
 		Logger:   slog.New(warnings),
 	}).Run(ctx)

@@ -4,6 +4,7 @@ package torture
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -62,7 +63,8 @@ type commit struct {
 	growth   int // of the sum of the table
 }
 
-func check(t *testing.T, h *history, sent map[string][]string) {
+// check checks the history, and returns the final table of each stage.
+func check(t *testing.T, h *history, sent map[string][]string) map[string]table {
 	final, commits := map[string]table{}, map[string][][]commit{}
 	for _, s := range stages {
 		final[s.log] = table{}
@@ -90,6 +92,7 @@ func check(t *testing.T, h *history, sent map[string][]string) {
 	checkMoney(t, h, slices.Concat(commits["bank-accounts"]...))
 	checkTransfers(t, h, sent["transfers"], final["bank-accounts"])
 	checkFiles(t, h, commits["filecount-count"], len(sent["events"]))
+	return final
 }
 
 // replay compares a lane's table with the model after each transaction.
@@ -158,7 +161,13 @@ func checkTransfers(t *testing.T, h *history, sent []string, balances table) {
 	for _, r := range h.topic("rejected") {
 		outcomes[r.value]++
 	}
-	logf(t, "bank: %d transfers, %d rejected", len(sent), len(outcomes))
+	dead := h.topic(deadLetters)
+	logf(t, "bank: %d transfers, %d rejected, %d dead letters", len(sent), len(outcomes), len(dead))
+	for _, r := range dead {
+		if outcomes[r.value]++; json.Valid([]byte(r.value)) {
+			violation(t, "transfer %s became a dead letter", r.value)
+		}
+	}
 	for _, r := range h.topic("bank-legs") {
 		if v := decode[transfer](t, r.value); r.key == v.To {
 			outcomes[r.value]++

@@ -14,6 +14,8 @@
 // # Faults
 //
 // Each example runs in three processes: static or dynamic members, with or without Options.Dir.
+// Those of globalcount that have a directory use Options.OnDisk.
+//
 // Every input partition receives records each second. Each round strikes one process of each
 // example during a burst of input, with SIGKILL, SIGTERM, or SIGSTOP for 7 to 15 seconds or a
 // minute. The last running process of an example is spared. Every tenth round also kills or stops
@@ -24,8 +26,9 @@
 //
 // Exactness. After each transaction, a lane's table equals a model's fold of its input up to the
 // committed offset. Each count seen in a file is that of its batch. The final results equal those
-// computed from the generated input, and each transfer is credited or rejected once. No process
-// exits by itself.
+// computed from the generated input, and each transfer is credited, rejected or, if malformed, a
+// dead letter once. A view that follows each table throughout ends with the same results. No
+// process exits by itself.
 //
 // Money. Commit markers reach partitions at different times, so offsets read at one instant are not
 // a consistent cut. A consistent cut is a set of whole transactions: a prefix of each lane's that

@@ -45,7 +45,8 @@ type transfer struct {
 	Amount       int
 }
 
-// newTransfer starts with deposits. From then on the bank's money is constant.
+// newTransfer starts with deposits. From then on the bank's money is constant. One in 50
+// cannot be decoded.
 func newTransfer(random *rand.Rand, n int) string {
 	const accounts = 40
 	v := transfer{ID: strconv.Itoa(n), To: fmt.Sprint("a", n), Amount: 1000}
@@ -54,6 +55,9 @@ func newTransfer(random *rand.Rand, n int) string {
 		v.To, v.Amount = fmt.Sprint("a", random.IntN(accounts)), random.IntN(600)-10
 	}
 	text, _ := json.Marshal(v)
+	if n%50 == 49 {
+		text = text[1:]
+	}
 	return string(text)
 }
 

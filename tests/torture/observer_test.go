@@ -23,6 +23,8 @@ const (
 
 	progressKey = "\x00batch"
 	claimKey    = "\x00claim"
+
+	deadLetters = "bank-route-dead"
 )
 
 type partition struct {
@@ -80,7 +82,7 @@ type observer struct {
 
 func startObserver(t *testing.T, dir string, b *broker) *observer {
 	o := &observer{
-		t: t, dir: dir, broker: b, topics: []string{"rejected"},
+		t: t, dir: dir, broker: b, topics: []string{"rejected", deadLetters},
 		history: &history{records: map[partition][]record{}, aborts: map[string]int{}},
 		lanes:   map[partition]*lane{}, read: map[partition]int64{},
 		longest: map[string]time.Duration{},

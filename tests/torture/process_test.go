@@ -56,7 +56,8 @@ func startProcesses(t *testing.T, dir string, b *broker, index int) (processes [
 			faults: make(chan fault), recalled: make(chan struct{}, 1),
 		}
 		if example == "globalcount" {
-			p.args = append(p.args, "-brokers", b.addr, "-name", instance, "-partitions=3", "work")
+			p.args = append(p.args, "-brokers", b.addr, "-name", instance, "-partitions=3",
+				fmt.Sprint("-on-disk=", state != ""), "work")
 		}
 		background(t, func(ctx context.Context) {
 			for ctx.Err() == nil {

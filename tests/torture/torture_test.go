@@ -49,6 +49,7 @@ func TestExamplesSurviveFaults(t *testing.T) {
 	}
 	r.observer = startObserver(t, dir, r.broker)
 	r.awaitLanes()
+	views := followTables(t, dir, r.broker)
 	r.observer.beginLiveness()
 	for round, end := 0, time.Now().Add(*duration); time.Now().Before(end); round++ {
 		r.strike(round)
@@ -67,7 +68,7 @@ func TestExamplesSurviveFaults(t *testing.T) {
 	}
 	r.observer.stop()
 	logf(t, "faults: %v; broker down for %v", r.faults, r.broker.downtime().Round(time.Second))
-	check(t, r.observer.history, r.feeder.sent)
+	checkViews(t, views, check(t, r.observer.history, r.feeder.sent))
 }
 
 // strike injects the faults of one round.

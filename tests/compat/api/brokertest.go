@@ -24,4 +24,5 @@ func _() {
 	const _ bool = brokertest.Race
 	var _ func(t testing.TB, settings ...string) *brokertest.Broker = brokertest.Start
 	var _ func(t testing.TB, dir string, settings ...string) *brokertest.Broker = brokertest.StartIn
+	var _ func(pkg string, dir string) (string, error) = brokertest.Build
 }

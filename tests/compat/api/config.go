@@ -180,4 +180,6 @@ func _() {
 	var _ config.Pattern
 	var _ func(s string) bool = new(config.Pattern).Match
 	var _ *map[string]string = &(&config.Report{}).Hints
+	var _ func() (single *config.Broker, capped []string) = new(config.Broker).Standalone
+	var _ *bool = &(&config.Topic{}).RollEarly
 }

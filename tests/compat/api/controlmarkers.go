@@ -35,4 +35,7 @@ func _() {
 	var _ func(src []byte) (controlmarkers.Aborted, error) = controlmarkers.ParseAborted
 	var _ func(src []byte, base int64) (controlmarkers.Index, error) = controlmarkers.ParseIndex
 	const _ int = controlmarkers.Size
+	const _ int = controlmarkers.TransactionV0
+	const _ int = controlmarkers.TransactionV1
+	const _ int = controlmarkers.TransactionV2
 }

@@ -108,4 +108,16 @@ func _() {
 	var _ func() bool = (*new(coordinator.Clock)).Started
 	var _ func(millis int64) time.Time = (*new(coordinator.Clock)).Time
 	var _ func(now time.Time) coordinator.Clock = coordinator.StartClock
+	var _ coordinator.Call[any]
+	var _ func(ctx context.Context) (any, error) = (*new(coordinator.Call[any])).Await
+	var _ func() bool = (*new(coordinator.Call[any])).IsZero
+	var _ func() bool = (*new(coordinator.Call[any])).Ready
+	var _ coordinator.Marker
+	var _ *controlmarkers.Marker = &(&coordinator.Marker{}).Marker
+	var _ *int64 = &(&coordinator.Marker{}).ProducerID
+	var _ *int16 = &(&coordinator.Marker{}).ProducerEpoch
+	var _ *int16 = &(&coordinator.Marker{}).TransactionVersion
+	var _ func(to coordinator.Token) coordinator.Output = (*new(coordinator.Marker)).Output
+	var _ func(s *coordinator.Shard[coordinator.Machine], op func(m coordinator.Machine, now time.Time, to coordinator.Token) coordinator.Output) coordinator.Call[any] = coordinator.Submit
+	var _ func(s *coordinator.Shard[coordinator.Machine], k coordinator.Marker) coordinator.Call[struct{}] = coordinator.SubmitMarker
 }

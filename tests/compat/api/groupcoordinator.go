@@ -59,4 +59,24 @@ func _() {
 	var _ *int64 = &(&groupcoordinator.Settings{}).RetentionMillis
 	var _ *int64 = &(&groupcoordinator.Settings{}).RetentionCheckMillis
 	var _ groupcoordinator.Summary
+	var _ func(to coordinator.Token) coordinator.Output = (*new(groupcoordinator.Marker)).Output
+	var _ groupcoordinator.Shard
+	var _ *int32 = &(&groupcoordinator.Shard{}).Partition
+	var _ *int32 = &(&groupcoordinator.Shard{}).Epoch
+	var _ func(op func(m *groupcoordinator.Machine, now time.Time, to coordinator.Token) coordinator.Output) coordinator.Pending = new(groupcoordinator.Shard).Do
+	var _ func() bool = new(groupcoordinator.Shard).Ended
+	var _ func(op func(m *groupcoordinator.Machine, now time.Time) coordinator.Output) = new(groupcoordinator.Shard).Tell
+	var _ func(s *groupcoordinator.Shard, id string) coordinator.Call[*kmsg.DeleteGroupsResponseGroup] = groupcoordinator.SubmitDeleteGroup
+	var _ func(s *groupcoordinator.Shard, topic string) coordinator.Call[struct{}] = groupcoordinator.SubmitDeleteTopic
+	var _ func(s *groupcoordinator.Shard, id string, version int16) coordinator.Call[*kmsg.DescribeGroupsResponseGroup] = groupcoordinator.SubmitDescribeGroup
+	var _ func(s *groupcoordinator.Shard, r *kmsg.HeartbeatRequest) coordinator.Call[*kmsg.HeartbeatResponse] = groupcoordinator.SubmitHeartbeat
+	var _ func(s *groupcoordinator.Shard, c groupcoordinator.Client, r *kmsg.JoinGroupRequest) coordinator.Call[*kmsg.JoinGroupResponse] = groupcoordinator.SubmitJoinGroup
+	var _ func(s *groupcoordinator.Shard, r *kmsg.LeaveGroupRequest) coordinator.Call[*kmsg.LeaveGroupResponse] = groupcoordinator.SubmitLeaveGroup
+	var _ func(s *groupcoordinator.Shard, states []string, types []string) coordinator.Call[[]kmsg.ListGroupsResponseGroup] = groupcoordinator.SubmitListGroups
+	var _ func(s *groupcoordinator.Shard, r *kmsg.OffsetCommitRequest) coordinator.Call[*kmsg.OffsetCommitResponse] = groupcoordinator.SubmitOffsetCommit
+	var _ func(s *groupcoordinator.Shard, r *kmsg.OffsetDeleteRequest) coordinator.Call[*kmsg.OffsetDeleteResponse] = groupcoordinator.SubmitOffsetDelete
+	var _ func(s *groupcoordinator.Shard, r *kmsg.OffsetFetchRequestGroup, requireStable bool) coordinator.Call[*kmsg.OffsetFetchResponseGroup] = groupcoordinator.SubmitOffsetFetch
+	var _ func(s *groupcoordinator.Shard) coordinator.Call[groupcoordinator.Summary] = groupcoordinator.SubmitSummarize
+	var _ func(s *groupcoordinator.Shard, r *kmsg.SyncGroupRequest) coordinator.Call[*kmsg.SyncGroupResponse] = groupcoordinator.SubmitSyncGroup
+	var _ func(s *groupcoordinator.Shard, r *kmsg.TxnOffsetCommitRequest, guard any) coordinator.Call[*kmsg.TxnOffsetCommitResponse] = groupcoordinator.SubmitTxnOffsetCommit
 }

@@ -171,4 +171,31 @@ func _() {
 	var _ func() (timestamp int64, base int64) = new(log.Log).LargestKnownTimestamp
 	var _ func(offset int64, ext string, write func(vfs.File) error) error = new(log.Log).WriteSidecar
 	var _ *func(error) = &(&log.Options{}).OnFailure
+	var _ log.FileCache
+	var _ func() = new(log.FileCache).Close
+	var _ func() (closed int) = new(log.FileCache).CloseIdle
+	var _ func(n int) = new(log.FileCache).KeepUnsynced
+	var _ func() int = new(log.FileCache).Open
+	var _ func(to int64, written bool) error = new(log.Log).Advance
+	var _ func(upTo int64, written bool) error = new(log.Log).AdvanceRecoveryPoint
+	var _ func() error = new(log.Log).CreateFirstSegment
+	var _ func() bool = new(log.Log).NeedsIndexRepair
+	var _ func() (bases []int64, err error) = new(log.Log).RepairIndexes
+	var _ func(w log.RewriteOptions) (log.RewriteResult, error) = new(log.Log).Rewrite
+	var _ func(fsys vfs.FS, max int) *log.FileCache = log.NewFileCache
+	var _ func(fsys vfs.FS, max int) *log.FileCache = log.NewFiles
+	var _ **log.FileCache = &(&log.Options{}).Files
+	var _ log.RewriteOptions
+	var _ *int64 = &(&log.RewriteOptions{}).From
+	var _ *int64 = &(&log.RewriteOptions{}).To
+	var _ *func(protocol.Batch) (protocol.Batch, error) = &(&log.RewriteOptions{}).Keep
+	var _ *func() (index []byte, differs bool, err error) = &(&log.RewriteOptions{}).Finish
+	var _ *func(bytes int) error = &(&log.RewriteOptions{}).Pace
+	var _ *int32 = &(&log.RewriteOptions{}).IndexIntervalBytes
+	var _ *int = &(&log.RewriteOptions{}).BufferBytes
+	var _ log.RewriteResult
+	var _ *bool = &(&log.RewriteResult{}).Changed
+	var _ *[]int64 = &(&log.RewriteResult{}).Gone
+	var _ *int64 = &(&log.RewriteResult{}).Read
+	var _ *int64 = &(&log.RewriteResult{}).Written
 }

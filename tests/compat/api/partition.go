@@ -244,4 +244,56 @@ func _() {
 	var _ *int = &(&partition.Startup{}).TailsCut
 	var _ *int = &(&partition.Startup{}).IndexesRebuilt
 	var _ *time.Duration = &(&partition.Startup{}).Took
+	var _ func(partitions []partition.ImportedPartition, clean bool) error = new(partition.Holding).Announce
+	var _ func(partitions []partition.ImportedPartition, clean bool) error = new(partition.Holding).WriteCheckpoints
+	var _ partition.ImportSession
+	var _ func(partitions []partition.ImportedPartition, clean bool) error = new(partition.ImportSession).Announce
+	var _ func() string = new(partition.ImportSession).ClusterID
+	var _ func() [16]byte = new(partition.ImportSession).DirectoryID
+	var _ func() error = new(partition.ImportSession).Release
+	var _ func(partitions []partition.ImportedPartition, clean bool) error = new(partition.ImportSession).WriteCheckpoints
+	var _ partition.ImportedPartition
+	var _ *string = &(&partition.ImportedPartition{}).Topic
+	var _ *int32 = &(&partition.ImportedPartition{}).Index
+	var _ *int64 = &(&partition.ImportedPartition{}).RecoveryPoint
+	var _ *int64 = &(&partition.ImportedPartition{}).LogStart
+	var _ *int64 = &(&partition.ImportedPartition{}).HighWatermark
+	var _ *int64 = &(&partition.ImportedPartition{}).Cleaned
+	var _ partition.LogDir
+	var _ func() = new(partition.LogDir).Abandon
+	var _ func() iter.Seq[*partition.Partition] = new(partition.LogDir).All
+	var _ func() error = new(partition.LogDir).Close
+	var _ func() string = new(partition.LogDir).ClusterID
+	var _ func(topic string, id [16]byte, index int32, cfg *config.Topic, now time.Time) (*partition.Partition, error) = new(partition.LogDir).Create
+	var _ func(topic string, index int32) error = new(partition.LogDir).Delete
+	var _ func() [16]byte = new(partition.LogDir).DirectoryID
+	var _ func(topic string, index int32) *partition.Partition = new(partition.LogDir).Get
+	var _ func(id [16]byte, index int32) *partition.Partition = new(partition.LogDir).GetByID
+	var _ func() int64 = new(partition.LogDir).PreviousBrokerEpoch
+	var _ func(cfg *config.Broker) = new(partition.LogDir).SetBrokerConfig
+	var _ func(topic string, cfg *config.Topic) = new(partition.LogDir).SetConfig
+	var _ func(topic string, index int32) error = new(partition.LogDir).Stray
+	var _ partition.LogDirs
+	var _ func() iter.Seq[*partition.Partition] = new(partition.LogDirs).All
+	var _ func() error = new(partition.LogDirs).Close
+	var _ func() string = new(partition.LogDirs).ClusterID
+	var _ func(dir [16]byte, topic string, id [16]byte, index int32, cfg *config.Topic, now time.Time) (*partition.Partition, error) = new(partition.LogDirs).Create
+	var _ func(topic string, index int32) error = new(partition.LogDirs).Delete
+	var _ func() []partition.Directory = new(partition.LogDirs).Directories
+	var _ func(p *partition.Partition) [16]byte = new(partition.LogDirs).DirectoryOf
+	var _ func(topic string, index int32) *partition.Partition = new(partition.LogDirs).Get
+	var _ func(id [16]byte, index int32) *partition.Partition = new(partition.LogDirs).GetByID
+	var _ func() [][16]byte = new(partition.LogDirs).IDs
+	var _ func(ctx context.Context, p *partition.Partition, dir [16]byte, now time.Time) (*partition.Partition, error) = new(partition.LogDirs).Move
+	var _ func() []partition.Move = new(partition.LogDirs).Moves
+	var _ func(cfg *config.Broker) = new(partition.LogDirs).SetBrokerConfig
+	var _ func(topic string, cfg *config.Topic) = new(partition.LogDirs).SetConfig
+	var _ func() partition.Startup = new(partition.LogDirs).Startup
+	var _ func(p *partition.Partition) error = new(partition.LogDirs).Stray
+	var _ func(o partition.Options, paths []string, now time.Time) (*partition.LogDirs, error) = partition.OpenDirs
+	var _ func(fsys vfs.FS, dirs []string, cluster string, nodeID int32) (map[string]*partition.ImportSession, error) = partition.OpenForImport
+	var _ func(o partition.Options, now time.Time) (*partition.LogDir, error) = partition.OpenLogDir
+	var _ func(o partition.Options, paths []string, now time.Time) (*partition.LogDirs, error) = partition.OpenLogDirs
+	var _ func(o partition.Options, now time.Time) (*partition.LogDir, error) = partition.OpenSet
+	var _ *func(remaining [][16]byte) = &(&partition.Options{}).DirectoryFailed
 }

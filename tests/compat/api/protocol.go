@@ -147,4 +147,9 @@ func _() {
 	var _ func(limit int64, visit func(protocol.RecordInfo) error) error = (*new(protocol.Batch)).WalkProduced
 	var _ protocol.FramingError
 	var _ func() string = (*new(protocol.FramingError)).Error
+	var _ func(dst []byte, o protocol.FilterOptions) (protocol.Batch, error) = (*new(protocol.Batch)).Filter
+	var _ func(dst []byte, o protocol.FilterOptions) (protocol.Batch, error) = (*new(protocol.Batch)).Sift
+	var _ protocol.FilterOptions
+	var _ *func(index int) bool = &(&protocol.FilterOptions{}).Keep
+	var _ *int64 = &(&protocol.FilterOptions{}).Horizon
 }

@@ -110,4 +110,11 @@ func _() {
 	var _ *string = &(&txncoordinator.Verify{}).TransactionalID
 	var _ *txncoordinator.Producer = &(&txncoordinator.Verify{}).Producer
 	var _ *txncoordinator.Partitions = &(&txncoordinator.Verify{}).Partitions
+	var _ func(s *txncoordinator.Shard, r txncoordinator.AddPartitions) coordinator.Call[txncoordinator.Partitions] = txncoordinator.SubmitAddPartitions
+	var _ func(s *txncoordinator.Shard, id string) coordinator.Call[kmsg.DescribeTransactionsResponseTransactionState] = txncoordinator.SubmitDescribe
+	var _ func(s *txncoordinator.Shard, r txncoordinator.EndTxn) coordinator.Call[txncoordinator.Producer] = txncoordinator.SubmitEndTxn
+	var _ func(s *txncoordinator.Shard, r txncoordinator.InitProducerID) coordinator.Call[txncoordinator.Producer] = txncoordinator.SubmitInitProducerID
+	var _ func(s *txncoordinator.Shard, f txncoordinator.Filter) coordinator.Call[[]kmsg.ListTransactionsResponseTransactionState] = txncoordinator.SubmitList
+	var _ func(s *txncoordinator.Shard) coordinator.Call[txncoordinator.Summary] = txncoordinator.SubmitSummarize
+	var _ func(s *txncoordinator.Shard, r txncoordinator.Verify) coordinator.Call[txncoordinator.Partitions] = txncoordinator.SubmitVerify
 }

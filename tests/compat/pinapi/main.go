@@ -7,6 +7,7 @@ import (
 	"go/types"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -60,10 +61,17 @@ func (f *file) qualify(p *types.Package) string {
 	return p.Name()
 }
 
+// resultName matches the names that the compiler gives to unnamed results.
+var resultName = regexp.MustCompile(`#\w+ `)
+
+// add adds a declaration, unless it needs a type that other modules cannot name.
 func (f *file) add(format string, args ...any) {
+	if strings.Contains(fmt.Sprint(args...), "/topology/internal/") {
+		return
+	}
 	for i, arg := range args {
 		if t, ok := arg.(types.Type); ok {
-			args[i] = types.TypeString(t, f.qualify)
+			args[i] = resultName.ReplaceAllString(types.TypeString(t, f.qualify), "")
 		}
 	}
 	if line := fmt.Sprintf(format, args...); !slices.Contains(f.lines, line) {

@@ -14,19 +14,26 @@ import (
 // continues the previous one. A commit that changes the table explains why.
 const layerTable = `
 cmd/broker         -> server inspect console tools config protocol internal/spelling internal/vfs
+                      security security/
 server             -> network telemetry txncoordinator groupcoordinator coordinator cluster
                       partition logdir controlmarkers config protocol internal/fetch
-                      internal/loglevel internal/vfs
+                      internal/loglevel internal/vfs security security/ quota
 inspect            -> cluster partition logdir log idempotence controlmarkers config protocol
-                      internal/vfs
+                      internal/vfs security
 console            -> protocol
-tools              -> config protocol internal/spelling
+tools              -> config protocol internal/spelling security security/sasl security/tlsconfig
+security/access    -> security network cluster config protocol
+security/login     -> security security/sasl security/tlsconfig network cluster config protocol
+security/sasl      -> config protocol
+security/tlsconfig -> config
+security           ->
+quota              -> network cluster config protocol
 network            -> protocol
 telemetry          -> cluster config protocol
 txncoordinator     -> coordinator controlmarkers internal/timerheap
 groupcoordinator   -> coordinator internal/timerheap
 coordinator        -> controlmarkers protocol
-cluster            -> cluster/raftstore config protocol
+cluster            -> cluster/raftstore security config protocol
 cluster/raftstore  ->
 partition          -> logdir log idempotence controlmarkers config protocol internal/timerheap
                       internal/vfs

@@ -16,7 +16,9 @@ import (
 //
 // Version notes: v2 is flexible, and v3 adds the resource type USER.
 
-func handleDescribeACLs(_ *network.Request, req *kmsg.DescribeACLsRequest) network.Pending {
+func (h *adminHandler) handleDescribeACLs(
+	_ *network.Request, req *kmsg.DescribeACLsRequest,
+) network.Pending {
 	if unknownACL(req.ResourceType, req.ResourcePatternType, req.Operation, req.PermissionType) {
 		return network.Disconnect()
 	}

@@ -15,7 +15,9 @@ import (
 //   - Returns SECURITY_DISABLED for each ACL, because there is no authorizer.
 //   - An ACL whose type, pattern, operation or permission is 0 (UNKNOWN) closes the connection.
 
-func handleCreateACLs(_ *network.Request, req *kmsg.CreateACLsRequest) network.Pending {
+func (h *adminHandler) handleCreateACLs(
+	_ *network.Request, req *kmsg.CreateACLsRequest,
+) network.Pending {
 	if slices.ContainsFunc(req.Creations, func(c kmsg.CreateACLsRequestCreation) bool {
 		return unknownACL(c.ResourceType, c.ResourcePatternType, c.Operation, c.PermissionType)
 	}) {

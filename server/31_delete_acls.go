@@ -15,7 +15,9 @@ import (
 //   - Returns SECURITY_DISABLED for each filter, because there is no authorizer.
 //   - A filter whose type, pattern, operation or permission is 0 (UNKNOWN) closes the connection.
 
-func handleDeleteACLs(_ *network.Request, req *kmsg.DeleteACLsRequest) network.Pending {
+func (h *adminHandler) handleDeleteACLs(
+	_ *network.Request, req *kmsg.DeleteACLsRequest,
+) network.Pending {
 	if slices.ContainsFunc(req.Filters, func(f kmsg.DeleteACLsRequestFilter) bool {
 		return unknownACL(f.ResourceType, f.ResourcePatternType, f.Operation, f.PermissionType)
 	}) {

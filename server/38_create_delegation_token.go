@@ -20,7 +20,7 @@ const (
 	anonymous         = "ANONYMOUS"
 )
 
-func handleCreateDelegationToken(
+func (h *adminHandler) handleCreateDelegationToken(
 	_ *network.Request, req *kmsg.CreateDelegationTokenRequest,
 ) network.Pending {
 	resp := req.ResponseKind().(*kmsg.CreateDelegationTokenResponse)

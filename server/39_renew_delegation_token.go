@@ -11,7 +11,7 @@ import (
 //
 // Behavior: a listener without authentication returns DELEGATION_TOKEN_REQUEST_NOT_ALLOWED.
 
-func handleRenewDelegationToken(
+func (h *adminHandler) handleRenewDelegationToken(
 	_ *network.Request, req *kmsg.RenewDelegationTokenRequest,
 ) network.Pending {
 	resp := req.ResponseKind().(*kmsg.RenewDelegationTokenResponse)

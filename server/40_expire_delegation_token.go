@@ -11,7 +11,7 @@ import (
 //
 // Behavior: a listener without authentication returns DELEGATION_TOKEN_REQUEST_NOT_ALLOWED.
 
-func handleExpireDelegationToken(
+func (h *adminHandler) handleExpireDelegationToken(
 	_ *network.Request, req *kmsg.ExpireDelegationTokenRequest,
 ) network.Pending {
 	resp := req.ResponseKind().(*kmsg.ExpireDelegationTokenResponse)

@@ -11,7 +11,7 @@ import (
 //
 // Behavior: a listener without authentication returns DELEGATION_TOKEN_REQUEST_NOT_ALLOWED.
 
-func handleDescribeDelegationToken(
+func (h *adminHandler) handleDescribeDelegationToken(
 	_ *network.Request, req *kmsg.DescribeDelegationTokenRequest,
 ) network.Pending {
 	resp := req.ResponseKind().(*kmsg.DescribeDelegationTokenResponse)

@@ -10,12 +10,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Adoption describes existing topics to add to the metadata. Their data is already in this node's
-// log directories.
+// Adoption describes what an offline command adds to the metadata. The data of its topics is
+// already in this node's log directories.
 type Adoption struct {
 	ClusterID      string // used only if the cluster has no id yet
 	Topics         []AdoptedTopic
 	NextProducerID int64 // the data may use any producer id below this one
+	Access         Access
 }
 
 // AdoptedTopic is a topic of an Adoption. All its partitions are assigned to this node.
@@ -32,7 +33,7 @@ type AdoptedPartition struct {
 	Directory   [16]byte // id of the log directory that holds the data
 }
 
-// Adopt atomically adds existing topics to the metadata. They keep their ids.
+// Adopt atomically adds a to the metadata. Topics keep their ids.
 func (c *Controller) Adopt(ctx context.Context, a Adoption) error {
 	return c.proposeOrReject(ctx, func(d *decider) ([]record, error) {
 		return d.adopt(a)
@@ -40,7 +41,10 @@ func (c *Controller) Adopt(ctx context.Context, a Adoption) error {
 }
 
 func (d *decider) adopt(a Adoption) ([]record, error) {
-	records := d.format(a.ClusterID)
+	if err := a.Access.Check(); err != nil {
+		return nil, err
+	}
+	records := append(d.format(a.ClusterID), a.Access.records()...)
 	for i := range a.Topics {
 		more, err := d.adoptTopic(&a.Topics[i])
 		if err != nil {

@@ -1,7 +1,7 @@
 // Package cluster maintains the cluster's metadata: brokers, topics, partitions, dynamic configs,
-// quotas, credentials, finalized features and producer ids. The [Controller] turns requests into
-// records, hashicorp/raft commits them, and a state machine applies them to produce an immutable
-// [Image].
+// quotas, credentials, ACLs, delegation tokens, finalized features and producer ids. The
+// [Controller] turns requests into records, hashicorp/raft commits them, and a state machine
+// applies them to produce an immutable [Image].
 //
 // # From a request to an image
 //

@@ -97,6 +97,12 @@ func (e *edit) replay(rec record) error {
 		e.replayQuota(rec)
 	case credentialRecord:
 		return e.replayCredential(rec)
+	case aclRecord:
+		e.replayACL(rec)
+	case tokenRecord:
+		e.im.tokens, _, _ = e.im.tokens.Insert([]byte(rec.token.ID), &rec.token)
+	case removeTokenRecord:
+		e.im.tokens, _, _ = e.im.tokens.Delete([]byte(rec.id))
 	case producerIDsRecord:
 		if rec.next <= e.im.nextProducerID {
 			return fmt.Errorf("%w: next producer id %d does not exceed the previous %d",
@@ -293,18 +299,7 @@ func (im *Image) records() []record {
 			})
 		}
 	}
-	for q := range im.ClientQuotas() {
-		for _, key := range slices.Sorted(maps.Keys(q.Limits)) {
-			value := q.Limits[key]
-			rs = append(rs, quotaRecord{q.Entity, key, &value})
-		}
-	}
-	for u := range im.ScramUsers() {
-		for _, mechanism := range slices.Sorted(maps.Keys(u.Credentials)) {
-			credential := u.Credentials[mechanism]
-			rs = append(rs, credentialRecord{u.Name, mechanism, &credential})
-		}
-	}
+	rs = append(rs, im.Access().records()...)
 	if im.nextProducerID > 0 {
 		rs = append(rs, producerIDsRecord{-1, -1, im.nextProducerID})
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/config"
+	"oncelog/security"
 )
 
 // Image is the cluster's metadata as of one raft index. The image and everything that its methods
@@ -24,6 +25,8 @@ type Image struct {
 
 	quotas      *iradix.Tree // entity -> *ClientQuota
 	credentials *iradix.Tree // user name -> *ScramUser
+	tokens      *iradix.Tree // id -> *DelegationToken
+	acls        *security.ACLSet
 
 	brokers        []*Broker // sorted by ID
 	features       map[string]int16
@@ -229,6 +232,8 @@ func emptyImage() *Image {
 		configs:      iradix.New(),
 		quotas:       iradix.New(),
 		credentials:  iradix.New(),
+		tokens:       iradix.New(),
+		acls:         new(security.ACLSet),
 		features:     map[string]int16{},
 	}
 }

@@ -98,6 +98,12 @@ func describe(im *Image) string {
 	for u := range im.ScramUsers() {
 		fmt.Fprintf(&b, "user %q %x\n", u.Name, u.Credentials)
 	}
+	for a := range im.ACLs().All() {
+		fmt.Fprintf(&b, "acl %v\n", a)
+	}
+	for t := range im.DelegationTokens() {
+		fmt.Fprintf(&b, "token %v\n", *t)
+	}
 	return b.String()
 }
 

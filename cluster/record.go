@@ -32,6 +32,9 @@ const (
 	kindRemoveBroker recordKind = 11
 	kindDirectory    recordKind = 12
 	kindLogDirs      recordKind = 13
+	kindACL          recordKind = 14
+	kindToken        recordKind = 15
+	kindRemoveToken  recordKind = 16
 )
 
 // recordVersion is the current payload version of every kind. A kind whose payload changes needs
@@ -233,6 +236,12 @@ func (r *reader) payload(kind recordKind, version byte) record {
 		return directoryRecord{r.id(), r.int32(), r.int32(), r.id()}
 	case kindLogDirs:
 		return logDirsRecord{r.int32(), r.ids()}
+	case kindACL:
+		return r.acl()
+	case kindToken:
+		return r.token()
+	case kindRemoveToken:
+		return removeTokenRecord{r.string()}
 	}
 	r.fail(fmt.Sprintf("record kind %d is unknown: written by a newer broker", kind))
 	return nil

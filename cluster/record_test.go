@@ -12,12 +12,35 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/security"
 )
 
 var rewriteGolden = flag.Bool("rewrite-golden", false, "rewrite the current version's golden file")
 
 // sampleRecords returns records of every kind, with every field set.
-func sampleRecords() []record {
+func sampleRecords() []record { return append(baseRecords(), accessRecords()...) }
+
+// accessRecords returns records of the kinds 14 to 16.
+func accessRecords() []record {
+	acl := security.ACL{
+		Resource:   security.Resource{Type: kmsg.ACLResourceTypeUser, Name: "User:a"},
+		Pattern:    kmsg.ACLResourcePatternTypePrefixed,
+		Principal:  "User:anna",
+		Host:       "10.0.0.0/8",
+		Operation:  kmsg.ACLOperationCreateTokens,
+		Permission: kmsg.ACLPermissionTypeDeny,
+	}
+	return []record{
+		aclRecord{acl, true},
+		aclRecord{acl, false},
+		tokenRecord{DelegationToken{"id", "User:o", "User:q", []string{"User:r", "U:"}, 1, 2, 3}},
+		removeTokenRecord{"id"},
+	}
+}
+
+// baseRecords returns records of the kinds 1 to 13.
+func baseRecords() []record {
 	rack, value, rate := "r1", "1000", 12.5
 	id := [16]byte{0: 0xaa, 15: 0x01}
 	return []record{
@@ -56,8 +79,13 @@ func sampleRecords() []record {
 
 // Entries that an earlier release wrote must always decode to the same records.
 func TestGoldenEntry(t *testing.T) {
-	name := filepath.Join("testdata", "entry-v1.hex")
-	want := encodeEntry(5, sampleRecords())
+	checkGoldenEntry(t, "entry-v1.hex", baseRecords())
+	checkGoldenEntry(t, "entry-v1-access.hex", accessRecords())
+}
+
+func checkGoldenEntry(t *testing.T, file string, sample []record) {
+	name := filepath.Join("testdata", file)
+	want := encodeEntry(5, sample)
 	if *rewriteGolden {
 		if err := os.WriteFile(name, []byte(hex.Dump(want)), 0o644); err != nil {
 			t.Fatal(err)
@@ -75,7 +103,7 @@ func TestGoldenEntry(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if term != 5 || !reflect.DeepEqual(records, sampleRecords()) {
+	if term != 5 || !reflect.DeepEqual(records, sample) {
 		t.Errorf("golden bytes decode to term %d, %#v", term, records)
 	}
 }

@@ -251,10 +251,7 @@ func (d *decider) alterCredentials(
 
 // deriveCredential derives the stored key and the server key. The salted password is not retained.
 func deriveCredential(u *kmsg.AlterUserSCRAMCredentialsRequestUpsertion) *ScramCredential {
-	algorithm := sha256.New
-	if u.Mechanism == ScramSHA512 {
-		algorithm = sha512.New
-	}
+	algorithm := scramHash(u.Mechanism)
 	stored := algorithm()
 	stored.Write(hmacSum(algorithm, u.SaltedPassword, "Client Key"))
 	return &ScramCredential{
@@ -263,6 +260,13 @@ func deriveCredential(u *kmsg.AlterUserSCRAMCredentialsRequestUpsertion) *ScramC
 		ServerKey:  hmacSum(algorithm, u.SaltedPassword, "Server Key"),
 		Iterations: u.Iterations,
 	}
+}
+
+func scramHash(mechanism int8) func() hash.Hash {
+	if mechanism == ScramSHA512 {
+		return sha512.New
+	}
+	return sha256.New
 }
 
 func hmacSum(algorithm func() hash.Hash, key []byte, text string) []byte {

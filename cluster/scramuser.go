@@ -1,0 +1,101 @@
+package cluster
+
+import (
+	"crypto/pbkdf2"
+	"crypto/rand"
+	"encoding/base64"
+	"errors"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// NewScramUser returns a user who can log in with the password by both mechanisms.
+func NewScramUser(name, password string) (*ScramUser, error) {
+	u := &ScramUser{Name: name, Credentials: map[int8]ScramCredential{}}
+	for _, mechanism := range []int8{ScramSHA256, ScramSHA512} {
+		c, err := newCredential(mechanism, map[string]string{"name": name, "password": password})
+		if err != nil {
+			return nil, err
+		}
+		u.Credentials[mechanism] = *c
+	}
+	return u, nil
+}
+
+// ParseScramUser parses an argument of kafka-storage's --add-scram, such as
+// SCRAM-SHA-256=[name=alice,password="secret"]. Its errors contain no part of the argument.
+func ParseScramUser(arg string) (*ScramUser, error) {
+	name, list, _ := strings.Cut(arg, "=[")
+	mechanism := map[string]int8{"SCRAM-SHA-256": ScramSHA256, "SCRAM-SHA-512": ScramSHA512}[name]
+	list, closed := strings.CutSuffix(list, "]")
+	if mechanism == 0 || !closed {
+		return nil, errors.New("expected SCRAM-SHA-256=[name=NAME,password=PASSWORD], or the " +
+			"same with SCRAM-SHA-512")
+	}
+	fields := map[string]string{}
+	for list != "" {
+		key, rest, _ := strings.Cut(list, "=")
+		switch key {
+		case "name", "password", "salt", "saltedpassword", "iterations":
+			fields[key], list = cutValue(rest)
+		default:
+			return nil, errors.New("the keys are name, password, salt, saltedpassword and " +
+				"iterations; put a value with a comma in double quotes")
+		}
+	}
+	c, err := newCredential(mechanism, fields)
+	if err != nil {
+		return nil, err
+	}
+	return &ScramUser{fields["name"], map[int8]ScramCredential{mechanism: *c}}, nil
+}
+
+// cutValue splits s after its first value, which may be in double quotes.
+func cutValue(s string) (value, rest string) {
+	if quoted, ok := strings.CutPrefix(s, `"`); ok {
+		if value, rest, ok = strings.Cut(quoted+",", `",`); ok {
+			return value, strings.TrimSuffix(rest, ",")
+		}
+	}
+	value, rest, _ = strings.Cut(s, ",")
+	return value, rest
+}
+
+// newCredential derives a credential from the fields of an --add-scram argument.
+func newCredential(mechanism int8, fields map[string]string) (*ScramCredential, error) {
+	u := &kmsg.AlterUserSCRAMCredentialsRequestUpsertion{
+		Name: fields["name"], Mechanism: mechanism, Iterations: minScramIterations,
+	}
+	if text, ok := fields["iterations"]; ok {
+		n, err := strconv.ParseInt(text, 10, 32)
+		if err != nil {
+			return nil, errors.New("iterations must be a number")
+		}
+		u.Iterations = int32(n)
+	}
+	if err := checkUpsertion(u); err != nil {
+		return nil, err
+	}
+	var err error
+	if u.Salt, err = base64.StdEncoding.DecodeString(fields["salt"]); err != nil {
+		return nil, errors.New("salt must be in base64")
+	}
+	hash := scramHash(mechanism)
+	switch password, salted := fields["password"], fields["saltedpassword"]; {
+	case (password == "") == (salted == ""):
+		return nil, errors.New("either a password or a salted password is required")
+	case salted != "":
+		u.SaltedPassword, err = base64.StdEncoding.DecodeString(salted)
+		if err != nil || len(u.SaltedPassword) != hash().Size() || len(u.Salt) == 0 {
+			return nil, errors.New("saltedpassword must be one hash in base64, and needs its salt")
+		}
+	default:
+		if len(u.Salt) == 0 {
+			u.Salt = []byte(rand.Text())
+		}
+		u.SaltedPassword, err = pbkdf2.Key(hash, password, u.Salt, int(u.Iterations), hash().Size())
+	}
+	return deriveCredential(u), err
+}

@@ -1,0 +1,66 @@
+package cluster
+
+import (
+	"encoding/binary"
+	"iter"
+)
+
+// A DelegationToken lets its holder log in as its owner (KIP-48). It is immutable. Its password is
+// not stored, but derived with security.TokenHMAC.
+type DelegationToken struct {
+	ID               string
+	Owner, Requester string // principals, such as "User:alice"
+	Renewers         []string
+
+	// Unix milliseconds. A renewal moves ExpiryMillis, at most to MaxMillis.
+	IssueMillis, ExpiryMillis, MaxMillis int64
+}
+
+// DelegationToken returns the token with the given id, or nil. It may have expired.
+func (im *Image) DelegationToken(id string) *DelegationToken {
+	if v, ok := im.tokens.Get([]byte(id)); ok {
+		return v.(*DelegationToken)
+	}
+	return nil
+}
+
+// DelegationTokens yields all tokens, sorted by id.
+func (im *Image) DelegationTokens() iter.Seq[*DelegationToken] {
+	return treeValues[*DelegationToken](im.tokens)
+}
+
+type (
+	// tokenRecord adds or replaces a delegation token.
+	tokenRecord struct{ token DelegationToken }
+
+	// removeTokenRecord removes a delegation token, if it exists.
+	removeTokenRecord struct{ id string }
+)
+
+func (tokenRecord) kind() recordKind       { return kindToken }
+func (removeTokenRecord) kind() recordKind { return kindRemoveToken }
+
+func (r tokenRecord) encode(b []byte) []byte {
+	t := &r.token
+	b = appendString(b, t.ID)
+	b = appendString(b, t.Owner)
+	b = appendString(b, t.Requester)
+	b = binary.AppendUvarint(b, uint64(len(t.Renewers)))
+	for _, renewer := range t.Renewers {
+		b = appendString(b, renewer)
+	}
+	b = binary.AppendVarint(b, t.IssueMillis)
+	b = binary.AppendVarint(b, t.ExpiryMillis)
+	return binary.AppendVarint(b, t.MaxMillis)
+}
+
+func (r removeTokenRecord) encode(b []byte) []byte { return appendString(b, r.id) }
+
+func (r *reader) token() tokenRecord {
+	t := DelegationToken{ID: r.string(), Owner: r.string(), Requester: r.string()}
+	for range r.count(1) {
+		t.Renewers = append(t.Renewers, r.string())
+	}
+	t.IssueMillis, t.ExpiryMillis, t.MaxMillis = r.varint(), r.varint(), r.varint()
+	return tokenRecord{t}
+}

@@ -15,6 +15,7 @@ import (
 	"oncelog/internal/loglevel"
 	"oncelog/internal/vfs"
 	"oncelog/logdir"
+	"oncelog/partition"
 )
 
 // metadataDirName is the name of the directory that holds the metadata.
@@ -151,4 +152,34 @@ func formattedDir(fsys vfs.FS, cfg *config.Broker) string {
 		}
 	}
 	return ""
+}
+
+// Provision adds users and ACLs to the metadata of a stopped broker, all or nothing. It formats new
+// log directories as the first start would.
+func Provision(ctx context.Context, cfg *config.Broker, access cluster.Access) error {
+	s := &Server{opts: Options{Config: cfg, FS: vfs.OS}}
+	if err := s.checkDataDirs(ctx); err != nil {
+		return err
+	}
+	o := cluster.Options{
+		NodeID: int32(cfg.Int("node.id")), ClusterID: s.newClusterID(), Dir: MetadataDir(cfg),
+		Config: cfg, Logger: slog.New(slog.DiscardHandler),
+	}
+	if has, _ := cluster.HasMetadata(o.Dir); has && formattedDir(vfs.OS, cfg) == "" {
+		return fmt.Errorf("%s is missing: start the broker once", logdir.PropertiesFile)
+	}
+	dirs, err := partition.OpenForImport(vfs.OS, cfg.LogDirs(), o.ClusterID, o.NodeID)
+	if err != nil {
+		return err
+	}
+	for _, dir := range dirs {
+		defer dir.Release()
+		o.ClusterID = dir.ClusterID()
+	}
+	c, err := cluster.Open(o)
+	if err != nil {
+		return err
+	}
+	err = c.Adopt(ctx, cluster.Adoption{ClusterID: o.ClusterID, Access: access})
+	return errors.Join(err, c.Close())
 }

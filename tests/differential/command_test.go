@@ -26,6 +26,8 @@ type command struct {
 	mask         []string      // fields whose values are not compared
 	without      []rowFilter
 	only         []rowFilter
+	roles        []role // run once as a user with each role
+	controller   bool   // use the controller listener
 }
 
 // rowFilter matches array rows by the printed value of a field.
@@ -100,6 +102,14 @@ func (c *command) modify(m string) error {
 		c.repeat, err = strconv.Atoi(arg)
 	case "unordered":
 		c.unordered = true
+	case "controller":
+		c.controller = true
+	case "as", "needs":
+		var rights []right
+		rights, err = parseRights(arg)
+		if c.roles = []role{{"", rights}}; name == "needs" {
+			c.roles = rolesFor(rights)
+		}
 	case "mask":
 		c.mask = append(c.mask, strings.Fields(arg)...)
 	case "without", "only":

@@ -1,6 +1,7 @@
 package differential
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"os"
@@ -48,7 +49,7 @@ func TestScripts(t *testing.T) {
 	}
 	quick := !testenv.Exhaustive() && *kafkaFlag == "" && !*rewriteFlag
 	broker := sharedBroker(t)
-	var shortDelayBroker peer
+	var shortDelayBroker, lockedBroker peer
 	if quick {
 		shortDelayBroker = dedicatedBroker(t, []string{shortRebalanceDelay})
 	}
@@ -57,9 +58,14 @@ func TestScripts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		if s.locked && lockedBroker == nil && *kafkaFlag == "" {
+			lockedBroker = dedicatedBroker(t, lockedSettings)
+		}
 		t.Run(s.name, func(t *testing.T) {
 			if *kafkaFlag == "" {
 				t.Parallel()
+			} else if s.locked != *lockedFlag {
+				t.Skipf("needs -locked=%t", s.locked)
 			}
 			if quick && slices.Contains(slowScripts, s.name) {
 				t.Skip("needs ONCELOG_EXHAUSTIVE=1")
@@ -71,12 +77,16 @@ func TestScripts(t *testing.T) {
 			if s.own {
 				p = dedicatedBroker(t, s.settings)
 			}
-			r := newRunner(t, s, p, &seen)
+			covered := &seen
+			if s.locked {
+				p, covered = cmp.Or(lockedBroker, p), nil // coverage is that of an open broker
+			}
+			r := newRunner(t, s, p, covered)
 			r.run()
 			if !brokertest.Race { // the race detector is too slow for the timed steps
 				r.check()
 			}
-			r.seen.done()
+			seen.done()
 		})
 	}
 }

@@ -34,6 +34,7 @@
 //	%name          a name that is unique to this script and run
 //	#%topic        the topic's id; #%topic~2 is its id after recreation; #1 is an unknown id
 //	$P1 $S1 $U1    the first producer id, fetch session id and UUID that the broker returned
+//	$T1 $H1        the id and the HMAC of the first delegation token
 //	now now+5000   a time in milliseconds
 //	batch(...)     a record batch, see below
 //	messages(0 a)  a legacy message set: the magic number, then the values
@@ -80,6 +81,19 @@
 // Scripts run concurrently on a shared broker, unless they request their own with "broker own" or
 // "broker key=value...". "let NAME TEXT" defines $NAME. "for NAME in ITEMS ... end" repeats steps.
 // Each iteration reuses the same names for generated values.
+//
+// # Users
+//
+// Scripts with "broker locked" share a broker that has SASL and an authorizer. Connections log in
+// as a super user by default. A right has the form READ:topic:%t, READ:group:%prefix* or
+// ALTER:cluster.
+//
+//	a: login %alice           use connection a as User:%alice
+//	allow %alice RIGHT...     add ACLs; deny adds denials, and revoke removes both
+//	| as RIGHT...             run as a user with exactly these rights
+//	| needs RIGHT...          run without any right, then with each one replaced by similar
+//	                          rights, then with exactly these
+//	| controller              use the controller listener
 //
 // # Scenarios
 //

@@ -32,6 +32,8 @@ const (
 	kindProducer = 'P'
 	kindSession  = 'S'
 	kindUUID     = 'U'
+	kindToken    = 'T'
+	kindHMAC     = 'H'
 	kindTopic    = '#'
 )
 
@@ -56,11 +58,12 @@ func (n *names) clone() *names {
 	return &c
 }
 
-var generatedRef = regexp.MustCompile(`\$[PSU]\d+`)
+var generatedRef = regexp.MustCompile(`\$[PSUTH]\d+`)
 
 // wire replaces the symbolic names in s with their wire values.
 func (n *names) wire(s string) (string, error) {
 	var missing error
+	s = strings.ReplaceAll(s, "%", n.tag)
 	s = generatedRef.ReplaceAllStringFunc(s, func(ref string) string {
 		v, ok := n.byName[ref]
 		if !ok {
@@ -68,7 +71,7 @@ func (n *names) wire(s string) (string, error) {
 		}
 		return v
 	})
-	return strings.ReplaceAll(s, "%", n.tag), missing
+	return s, missing
 }
 
 var (

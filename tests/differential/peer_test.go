@@ -3,9 +3,11 @@ package differential
 import (
 	"flag"
 	"fmt"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -15,6 +17,8 @@ import (
 var (
 	kafkaFlag = flag.String("kafka", "",
 		"`address` of an Apache Kafka with default settings, to test instead of Oncelog")
+	lockedFlag = flag.Bool("locked", false,
+		"the Apache Kafka has lockedSettings, so run only the scripts that need them")
 	peersFlag = flag.String("peers", "",
 		"`directory` with kafka-up and kafka-down, for scripts that need their own broker")
 	portFlag    = flag.String("peer-port", "22090", "`port` for kafka-up")
@@ -36,6 +40,16 @@ func sharedBroker(t *testing.T) peer {
 		return kafka{t: t, addr: *kafkaFlag}
 	}
 	return brokertest.Start(t)
+}
+
+// controllerAddr returns the address of a locked broker's controller listener.
+func controllerAddr(p peer) string {
+	if b, ok := p.(*brokertest.Broker); ok {
+		return regexp.MustCompile(`msg=ready .*CONTROLLER://([\d.:]+)`).FindStringSubmatch(
+			b.Log())[1]
+	}
+	addr := netip.MustParseAddrPort(p.Addr())
+	return netip.AddrPortFrom(addr.Addr(), addr.Port()+1).String()
 }
 
 // dedicatedBroker starts a broker with the given settings.

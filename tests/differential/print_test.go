@@ -238,6 +238,10 @@ func (p *printer) text(name, s string) string {
 	switch {
 	case name == "Documentation":
 		return "*"
+	case name == "TokenID" && s != "":
+		return p.names.name(kindToken, s)
+	case name == "HMAC" && s != "":
+		return p.names.name(kindHMAC, s)
 	case name == "Host" && s == p.names.host:
 		return "$host"
 	}

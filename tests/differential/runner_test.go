@@ -1,6 +1,7 @@
 package differential
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -24,7 +25,9 @@ type runner struct {
 	vars   map[string]string
 	labels []string // current items of the enclosing loops
 	conns  map[string]*conn
-	words  []string // names in the script that contain a variable
+	users  map[string]string // by connection name; the default is superUser
+	roles  map[string]string // connection names by the rights of their users
+	words  []string          // names in the script that contain a variable
 	got    map[*step][]outcome
 	seen   *coverage
 	synced int // calls of catchUp
@@ -40,6 +43,7 @@ func newRunner(t *testing.T, s *script, p peer, seen *coverage) *runner {
 	r := &runner{
 		t: t, script: s, peer: p, names: newNames(), vars: map[string]string{},
 		conns: map[string]*conn{}, got: map[*step][]outcome{}, seen: seen,
+		users: map[string]string{}, roles: map[string]string{},
 	}
 	host, port, err := net.SplitHostPort(p.Addr())
 	if err != nil {
@@ -101,28 +105,47 @@ func (r *runner) iterate(variable, item string, f func()) {
 	f()
 }
 
-// step runs a step, once for each version that it names.
+// step runs a step, once for each role and version that it names.
 func (r *runner) step(s *step) {
 	c, err := parseCommand(expand(s.source, r.vars))
 	if err != nil {
 		r.fatalf(s, "%v", err)
 	}
-	if len(c.versions) < 2 {
-		r.once(s)
-		return
+	if c.roles == nil {
+		r.eachVersion(s, c)
 	}
-	for _, v := range c.versions {
-		r.iterate("v", v, func() { r.once(s) })
+	for _, role := range c.roles {
+		if c.conn, err = r.connWith(role.rights); err != nil {
+			r.fatalf(s, "%v", err)
+		}
+		if role.label == "" {
+			r.eachVersion(s, c)
+		} else {
+			r.iterate("role", role.label, func() { r.eachVersion(s, c) })
+		}
 	}
 }
 
-func (r *runner) once(s *step) {
+func (r *runner) eachVersion(s *step, c *command) {
+	if len(c.versions) < 2 {
+		r.once(s, c.conn)
+		return
+	}
+	for _, v := range c.versions {
+		r.iterate("v", v, func() { r.once(s, c.conn) })
+	}
+}
+
+func (r *runner) once(s *step, conn string) {
 	c, err := parseCommand(expand(s.source, r.vars))
 	if err != nil {
 		r.fatalf(s, "%v", err)
 	}
 	if v, ok := r.vars["v"]; ok && len(c.versions) > 1 {
 		c.versions = []string{v}
+	}
+	if c.conn = conn; c.controller {
+		c.conn += toController
 	}
 	text, err := r.execute(c)
 	if err == nil && *kafkaFlag != "" && changesMetadata[c.verb] {
@@ -252,9 +275,26 @@ func (r *runner) conn(name string) (*conn, error) {
 	if c := r.conns[name]; c != nil {
 		return c, nil
 	}
-	c, err := dial(r.peer.Addr(), &name)
-	if err == nil {
-		r.conns[name] = c
+	return r.open(name, &name)
+}
+
+// toController ends the names of connections to the controller listener.
+const toController = "-controller"
+
+// open dials the named connection, and logs in if the broker is locked.
+func (r *runner) open(name string, client *string) (*conn, error) {
+	addr := r.peer.Addr()
+	base, controller := strings.CutSuffix(name, toController)
+	if controller {
+		addr = controllerAddr(r.peer)
+	}
+	c, err := dial(addr, client)
+	if err != nil {
+		return nil, err
+	}
+	r.conns[name] = c
+	if r.script.locked {
+		err = c.login(cmp.Or(r.users[base], superUser))
 	}
 	return c, err
 }

@@ -14,6 +14,7 @@ type script struct {
 	name     string
 	path     string
 	own      bool     // needs a dedicated broker
+	locked   bool     // needs the broker with SASL and an authorizer
 	settings []string // key=value
 	body     []*node
 }
@@ -86,6 +87,9 @@ func (p *parser) nodes(inLoop bool) ([]*node, error) {
 		case word == "end" && inLoop:
 			return body, nil
 		case word == "" || strings.HasPrefix(word, "#"):
+			p.at++
+		case word == "broker" && rest == "locked":
+			p.script.locked = true
 			p.at++
 		case word == "broker":
 			p.script.own = true

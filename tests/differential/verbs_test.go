@@ -30,6 +30,15 @@ func (r *runner) verb(c *command) (string, error) {
 		return r.silent(c)
 	case "connect":
 		return "", r.connect(c.conn, c.args)
+	case "allow", "deny", "revoke":
+		rights, err := parseRights(strings.TrimPrefix(c.args, arg(0)))
+		if err != nil {
+			return "", err
+		}
+		return "", r.changeACLs(c.verb, arg(0), rights)
+	case "login":
+		r.users[c.conn] = strings.ReplaceAll(arg(0), "%", r.names.tag)
+		fallthrough
 	case "close":
 		if cn := r.conns[c.conn]; cn != nil {
 			cn.sock.Close()
@@ -142,6 +151,9 @@ var changesMetadata = map[string]bool{
 	"CreateACLs":                true,
 	"DeleteACLs":                true,
 	"ElectLeaders":              true,
+	"CreateDelegationToken":     true,
+	"RenewDelegationToken":      true,
+	"ExpireDelegationToken":     true,
 	"AddRaftVoter":              true,
 }
 
@@ -171,10 +183,7 @@ func (r *runner) connect(name, args string) error {
 	if err := rd.fillStruct(&to); err != nil {
 		return err
 	}
-	c, err := dial(r.peer.Addr(), to.Client)
-	if err == nil {
-		r.conns[name] = c
-	}
+	_, err := r.open(name, to.Client)
 	return err
 }
 

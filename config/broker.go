@@ -39,6 +39,9 @@ type Broker struct {
 	entries                           map[string]entry // origins of the static values
 	initialTopics                     []InitialTopic
 
+	listener string            // views only
+	written  map[string]string // views only: the prefixed key that supplies each key
+
 	plain atomic.Pointer[Topic] // cached config of a topic without overrides; set on first use
 }
 
@@ -176,7 +179,7 @@ func (b *Broker) IsSet(name string) bool { return b.get(name).source != Default 
 func (b *Broker) Source(name string) Source { return b.get(name).source }
 
 // Extra returns, sorted, the configured keys that BrokerDefs does not list: listener-prefixed keys,
-// unknown keys, and internal keys that were set dynamically.
+// unknown keys, and internal and Oncelog-specific keys that were set dynamically.
 func (b *Broker) Extra() []string {
 	keys := map[string]bool{}
 	for _, l := range b.extraLayers() {
@@ -186,7 +189,7 @@ func (b *Broker) Extra() []string {
 	}
 	for _, l := range b.layers()[:2] {
 		for name := range l.values {
-			if brokerKeys().find(name).Internal {
+			if d := brokerKeys().find(name); d.Internal || d.Own {
 				keys[name] = true
 			}
 		}

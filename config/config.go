@@ -70,7 +70,8 @@ type Def struct {
 	Doc         string // one sentence
 	Broker      string // topic and group keys only: the broker key that supplies the default, or ""
 
-	check rule
+	check      rule
+	authorizer bool // DescribeConfigs treats the key as unknown
 }
 
 // table is a set of definitions with an index by name.
@@ -88,7 +89,9 @@ func newTable(parts ...[]Def) *table {
 }
 
 var (
-	brokerKeys  = sync.OnceValue(func() *table { return newTable(brokerTableA, brokerTableM) })
+	brokerKeys = sync.OnceValue(func() *table {
+		return newTable(brokerTableA, brokerTableM, ownTable, authorizerTable)
+	})
 	topicKeys   = sync.OnceValue(func() *table { return newTable(topicTable) })
 	groupKeys   = sync.OnceValue(func() *table { return newTable(groupTable) })
 	metricsKeys = sync.OnceValue(func() *table { return newTable(metricsTable) })
@@ -167,8 +170,10 @@ func baseKey(name string) string {
 	if !ok {
 		return name
 	}
-	if i := strings.Index(key, ".sasl."); i > 0 && brokerKeys().find(key) == nil {
-		return key[i+1:]
+	for _, start := range []string{".sasl.", ".ssl.", ".connections.max.reauth.ms"} {
+		if i := strings.LastIndex(key, start); i > 0 && brokerKeys().find(key[i+1:]) != nil {
+			return key[i+1:]
+		}
 	}
 	return key
 }

@@ -24,7 +24,7 @@ type Entry struct {
 // nor listed by Extra.
 func (b *Broker) Describe(name string) (Entry, bool) {
 	d := brokerKeys().find(name)
-	if d == nil {
+	if d == nil || d.authorizer {
 		return b.describeExtra(name)
 	}
 	s := b.get(name)
@@ -44,7 +44,8 @@ func (b *Broker) Describe(name string) (Entry, bool) {
 func (b *Broker) describeExtra(name string) (Entry, bool) {
 	e := Entry{Def: Def{Sensitive: true}} // an unknown key may hold a secret
 	base := brokerKeys().find(baseKey(name))
-	if base != nil {
+	known := base != nil && !base.authorizer
+	if known {
 		e.Def = *base
 	}
 	e.Def.Name, e.Def.ReadOnly, e.Null = name, true, e.Def.Sensitive
@@ -64,7 +65,7 @@ func (b *Broker) describeExtra(name string) (Entry, bool) {
 		return Entry{}, false
 	}
 	e.Value, e.Source = e.Synonyms[0].Value, e.Synonyms[0].Source
-	if base != nil {
+	if known {
 		e.Synonyms = append(e.Synonyms, b.Synonyms(base.Name)...)
 	}
 	return e, true

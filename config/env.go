@@ -79,6 +79,7 @@ var (
 
 // readEnv reads the environment by the conventions of the common Kafka images.
 func (l *loader) readEnv() error {
+	l.readJVMOptions()
 	names := slices.Sorted(maps.Keys(l.env))
 	slices.SortStableFunc(names, func(a, b string) int {
 		return envPrecedence(a) - envPrecedence(b)

@@ -72,7 +72,8 @@ func (b *Broker) Explain(also ...string) []Explanation {
 	slices.Sort(keys)
 	var all []Explanation
 	for _, key := range slices.Compact(keys) {
-		if _, known := BrokerDef(key); !known {
+		def, known := BrokerDef(key)
+		if !known {
 			continue
 		}
 		origin := "default"
@@ -80,8 +81,11 @@ func (b *Broker) Explain(also ...string) []Explanation {
 			origin = e.origin
 		}
 		d, _ := b.Describe(key)
+		if def.authorizer {
+			d.Value = b.String(def.Name)
+		}
 		all = append(all, Explanation{
-			printable(key), printable(d.Def.redact(d.Value)), printable(origin),
+			printable(key), printable(def.redact(d.Value)), printable(origin),
 		})
 	}
 	return all

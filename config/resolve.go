@@ -22,20 +22,21 @@ func (l *loader) resolve() (*Broker, error) {
 			}
 			continue
 		}
-		if e.err != nil && d.Use == Used {
-			return nil, &Error{Key: key, Value: d.redact(e.value), Reason: e.err.Error()}
-		}
 		v, err := d.parse(d.normalize(e.value))
+		if err != nil && d.Name == allowEveryoneKey {
+			l.warnf("%s: %s is neither true nor false, and counts as false", e.origin, key)
+			v, err = d.parse("false")
+		}
+		if e.err != nil && d.Use == Used && (err != nil || !d.conditional()) {
+			return nil, e.unresolved(key)
+		}
 		if err != nil {
 			return nil, d.startupError(key, e.value, err)
 		}
-		// Per-listener settings have no effect. config.providers does, for static settings.
-		if key != d.Name || d.Use == Accepted && key != providersKey {
-			l.report.WithoutEffect = append(l.report.WithoutEffect, key)
-		}
 		if key == d.Name {
 			static[key] = v.text
-		} else {
+		}
+		if key != d.Name || d.authorizer {
 			extra[key] = v.text
 		}
 	}
@@ -46,7 +47,37 @@ func (l *loader) resolve() (*Broker, error) {
 	}
 	b.listeners.alternate = l.alternate
 	l.warnUnenforced(b)
+	if err := l.reportEffects(b); err != nil {
+		return nil, err
+	}
 	return b, nil
+}
+
+// reportEffects lists the defined keys that have no effect. It fails if one of the others has an
+// unresolved variable.
+func (l *loader) reportEffects(b *Broker) error {
+	for _, key := range slices.Sorted(maps.Keys(l.entries)) {
+		switch e := l.entries[key]; {
+		case brokerKeys().find(baseKey(key)) == nil:
+		case !b.hasEffect(key):
+			l.report.WithoutEffect = append(l.report.WithoutEffect, key)
+		case e.err != nil:
+			return e.unresolved(key)
+		}
+	}
+	slices.Sort(l.report.WithoutEffect)
+	return nil
+}
+
+// unresolved returns e.err as an *Error. That error quotes parts of the value, so it is replaced
+// for a secret, unless the whole value is one variable.
+func (e entry) unresolved(key string) error {
+	d, _ := BrokerDef(key)
+	reason := e.err.Error()
+	if d.Sensitive && variable.FindString(e.value) != e.value {
+		reason = "no config provider resolves a ${...} in it"
+	}
+	return &Error{Key: key, Value: d.redact(e.value), Reason: reason}
 }
 
 // normalize drops the empty elements of a list and corrects the letter case of a choice. It applies

@@ -1,6 +1,6 @@
 package config
 
-// brokerTableA defines the broker keys from a to l, and those specific to Oncelog.
+// brokerTableA defines the broker keys from a to l.
 var brokerTableA = []Def{
 	{Name: "add.partitions.to.txn.retry.backoff.max.ms", Type: Int, Default: "100", check: atLeast(0), ReadOnly: true, Use: Used, Doc: "Maximum backoff between attempts to add a partition to a transaction on behalf of a producer."},
 	{Name: "add.partitions.to.txn.retry.backoff.ms", Type: Int, Default: "20", check: atLeast(1), ReadOnly: true, Use: Used, Doc: "Initial backoff between attempts to add a partition to a transaction that is still completing."},
@@ -22,9 +22,9 @@ var brokerTableA = []Def{
 	{Name: "compression.type", Type: String, Default: "producer", check: oneOf("uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"), Scope: ClusterWide, Use: Used, Doc: "Compression codec of stored batches; producer keeps the producer's codec."},
 	{Name: "compression.zstd.level", Type: Int, Default: "3", check: between(-131072, 22), Scope: ClusterWide, Use: Used, Doc: "Level at which the broker itself compresses with zstd."},
 	{Name: "config.providers", Type: List, check: listOf(), Scope: ClusterWide, Doc: "Names of the sources that resolve variables in static settings."},
-	{Name: "connection.failed.authentication.delay.ms", Type: Int, Default: "100", check: atLeast(0), ReadOnly: true, Doc: "How long a connection whose authentication failed stays open before it is closed."},
+	{Name: "connection.failed.authentication.delay.ms", Type: Int, Default: "100", check: atLeast(0), ReadOnly: true, Use: Used, Doc: "How long a connection whose authentication failed stays open before it is closed."},
 	{Name: "connections.max.idle.ms", Type: Long, Default: "600000", ReadOnly: true, Use: Used, Doc: "A connection without traffic for this long is closed."},
-	{Name: "connections.max.reauth.ms", Type: Long, Default: "0", ReadOnly: true, Doc: "Maximum lifetime of an authenticated session before the client must authenticate again."},
+	{Name: "connections.max.reauth.ms", Type: Long, Default: "0", ReadOnly: true, Use: Used, Doc: "Maximum lifetime of an authenticated session before the client must authenticate again."},
 	{Name: "controlled.shutdown.enable", Type: Boolean, Default: "true", ReadOnly: true, Doc: "Move leadership away before the broker stops."},
 	{Name: "controller.listener.names", Type: List, NoDefault: true, check: nonEmptyListOf(), ReadOnly: true, Use: Used, Doc: "Names of the controller listeners, which do not serve clients."},
 	{Name: "controller.performance.always.log.threshold.ms", Type: Long, Default: "2000", check: atLeast(0), ReadOnly: true, Internal: true, Doc: "Controller events that take this long are always logged."},
@@ -40,16 +40,16 @@ var brokerTableA = []Def{
 	{Name: "controller.quorum.request.timeout.ms", Type: Int, Default: "2000", check: atLeast(0), ReadOnly: true, Doc: "How long a request between controllers may take."},
 	{Name: "controller.quorum.retry.backoff.ms", Type: Int, Default: "20", check: atLeast(0), ReadOnly: true, Doc: "Backoff before a request between controllers is retried."},
 	{Name: "controller.quorum.voters", Type: List, check: voters, ReadOnly: true, Use: Used, Doc: "Controllers of the cluster, as id@host:port."},
-	{Name: "controller.quota.window.num", Type: Int, Default: "11", check: atLeast(1), ReadOnly: true, Doc: "Number of samples kept for the controller mutation quota."},
-	{Name: "controller.quota.window.size.seconds", Type: Int, Default: "1", check: atLeast(1), ReadOnly: true, Doc: "Duration of each sample of the controller mutation quota."},
+	{Name: "controller.quota.window.num", Type: Int, Default: "11", check: atLeast(1), ReadOnly: true, Use: Used, Doc: "Number of samples kept for the controller mutation quota."},
+	{Name: "controller.quota.window.size.seconds", Type: Int, Default: "1", check: atLeast(1), ReadOnly: true, Use: Used, Doc: "Duration of each sample of the controller mutation quota."},
 	{Name: "controller.socket.timeout.ms", Type: Int, Default: "30000", ReadOnly: true, Doc: "How long a request from a controller to a broker may take."},
 	{Name: "cordoned.log.dirs", Type: List, check: listOf(), Scope: PerBroker, Doc: "Log directories that get no new replicas."},
 	{Name: "create.topic.policy.class.name", Type: Class, NullDefault: true, ReadOnly: true, Doc: "Java class that would validate new topics."},
 	{Name: "default.replication.factor", Type: Int, Default: "1", ReadOnly: true, Use: Used, Doc: "Replication factor of topics that are created without one."},
-	{Name: "delegation.token.expiry.check.interval.ms", Type: Long, Default: "3600000", check: atLeast(1), ReadOnly: true, Doc: "How often to check for expired delegation tokens."},
-	{Name: "delegation.token.expiry.time.ms", Type: Long, Default: "86400000", check: atLeast(1), ReadOnly: true, Doc: "Lifetime of a delegation token until it must be renewed."},
-	{Name: "delegation.token.max.lifetime.ms", Type: Long, Default: "604800000", check: atLeast(1), ReadOnly: true, Doc: "Age at which a delegation token can no longer be renewed."},
-	{Name: "delegation.token.secret.key", Type: Password, NullDefault: true, ReadOnly: true, Sensitive: true, Doc: "Secret that signs delegation tokens; must be the same on all nodes."},
+	{Name: "delegation.token.expiry.check.interval.ms", Type: Long, Default: "3600000", check: atLeast(1), ReadOnly: true, Use: Used, Doc: "How often to check for expired delegation tokens."},
+	{Name: "delegation.token.expiry.time.ms", Type: Long, Default: "86400000", check: atLeast(1), ReadOnly: true, Use: Used, Doc: "Lifetime of a delegation token until it must be renewed."},
+	{Name: "delegation.token.max.lifetime.ms", Type: Long, Default: "604800000", check: atLeast(1), ReadOnly: true, Use: Used, Doc: "Age at which a delegation token can no longer be renewed."},
+	{Name: "delegation.token.secret.key", Type: Password, NullDefault: true, ReadOnly: true, Sensitive: true, Use: Used, Doc: "Secret that signs delegation tokens; must be the same on all nodes."},
 	{Name: "delete.records.purgatory.purge.interval.requests", Type: Int, Default: "1", ReadOnly: true, Doc: "Number of completed DeleteRecords requests after which the purgatory is purged."},
 	{Name: "delete.topic.enable", Type: Boolean, Default: "true", ReadOnly: true, Use: Used, Doc: "Allow topics to be deleted."},
 	{Name: "early.start.listeners", Type: List, NullDefault: true, check: listOf(), ReadOnly: true, Doc: "Listeners that open before the authorizer is ready."},
@@ -182,9 +182,4 @@ var brokerTableA = []Def{
 	{Name: "log.roll.ms", Type: Long, NullDefault: true, Scope: ClusterWide, Use: Used, Doc: "Milliseconds after which a segment is rolled."},
 	{Name: "log.segment.bytes", Type: Int, Default: "1073741824", check: atLeast(1048576), Scope: ClusterWide, Use: Used, Doc: "Maximum size of a segment."},
 	{Name: "log.segment.delete.delay.ms", Type: Long, Default: "60000", check: atLeast(0), Scope: ClusterWide, Use: Used, Doc: "How long the files of a deleted segment stay on disk."},
-	{Name: "cluster.id", Type: String, check: clusterID, ReadOnly: true, Own: true, Use: Used, Doc: "Cluster id that new log directories are formatted with; empty means a random one."},
-	{Name: "create.topics", Type: String, ReadOnly: true, Own: true, Use: Used, Doc: "Topics to create at startup unless they exist, each as name:partitions:replicas[:cleanup.policy]."},
-	{Name: "create.topics.separator", Type: String, Default: ",", ReadOnly: true, Own: true, Use: Used, Doc: "Separator between the entries of create.topics, in addition to white space."},
-	{Name: "http.listener", Type: String, Default: "127.0.0.1:9644", check: hostPort, ReadOnly: true, Own: true, Use: Used, Doc: "Address of the console, /metrics, /healthz and /readyz, as host:port; empty turns them off."},
-	{Name: "log.recovery.max.bytes", Type: Long, Default: "1073741824", check: atLeast(1), ReadOnly: true, Own: true, Use: Used, Doc: "Maximum bytes per log directory to recover after a crash; logs are synced in the background to stay below it."},
 }

@@ -16,7 +16,7 @@ var ignoredKeys = regexp.MustCompile(`^((zookeeper|confluent)\..*|` +
 	`inter\.broker\.protocol\.version|log\.message\.(format\.version|downconversion\.enable)|` +
 	`reserved\.broker\.max\.id|broker\.id\.generation\.enable|offsets\.commit\.required\.acks|` +
 	`controlled\.shutdown\..*|leader\.imbalance\.per\.broker\.percentage|` +
-	`auto\.include\.jmx\.reporter|super\.users|allow\.everyone\.if\.no\.acl\.found)$`)
+	`auto\.include\.jmx\.reporter)$`)
 
 // successors maps removed keys and client keys to the broker key to suggest instead.
 var successors = map[string]string{
@@ -117,8 +117,7 @@ func (l *loader) warnUnenforced(b *Broker) {
 				l.entries[key].origin, key)
 		}
 	}
-	secure := func(l Listener) bool { return l.Protocol != plaintext }
-	if slices.ContainsFunc(b.Listeners(), secure) {
+	if slices.ContainsFunc(b.Listeners(), Listener.secure) {
 		return
 	}
 	var unenforced []string

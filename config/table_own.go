@@ -1,0 +1,31 @@
+package config
+
+// ownTable defines the broker keys that are specific to Oncelog.
+var ownTable = []Def{
+	{Name: "cluster.id", Type: String, check: clusterID, ReadOnly: true, Own: true, Use: Used, Doc: "Cluster id that new log directories are formatted with; empty means a random one."},
+	{Name: "connections.max.login.ms", Type: Int, Default: "10000", check: atLeast(1), ReadOnly: true, Own: true, Use: Used, Doc: "How long a new connection may take for the TLS handshake and the login."},
+	{Name: "create.topics", Type: String, ReadOnly: true, Own: true, Use: Used, Doc: "Topics to create at startup unless they exist, each as name:partitions:replicas[:cleanup.policy]."},
+	{Name: "create.topics.separator", Type: String, Default: ",", ReadOnly: true, Own: true, Use: Used, Doc: "Separator between the entries of create.topics, in addition to white space."},
+	{Name: "http.listener", Type: String, Default: "127.0.0.1:9644", check: hostPort, ReadOnly: true, Own: true, Use: Used, Doc: "Address of the console, /metrics, /healthz and /readyz, as host:port; empty turns them off."},
+	{Name: "http.security.protocol", Type: String, Default: "PLAINTEXT", check: oneOf(securityProtocols...), ReadOnly: true, Own: true, Use: Used, Doc: "Whether the HTTP port requires TLS and a password; its settings take the prefix listener.name.http."},
+	{Name: "java.security.auth.login.config", Type: String, ReadOnly: true, Own: true, Use: Used, Doc: "JAAS file for the mechanisms that have no sasl.jaas.config."},
+	{Name: "log.recovery.max.bytes", Type: Long, Default: "1073741824", check: atLeast(1), ReadOnly: true, Own: true, Use: Used, Doc: "Maximum bytes per log directory to recover after a crash; logs are synced in the background to stay below it."},
+	{Name: "max.acls", Type: Int, Default: "200000", check: atLeast(1), Scope: ClusterWide, Own: true, Use: Used, Doc: "Maximum number of ACLs."},
+	{Name: "max.decompressed.batch.bytes", Type: Long, Default: "2147483647", check: atLeast(1), Scope: ClusterWide, Own: true, Use: Used, Doc: "Maximum size of a produced batch after decompression."},
+	{Name: "max.delegation.tokens", Type: Int, Default: "10000", check: atLeast(1), Scope: ClusterWide, Own: true, Use: Used, Doc: "Maximum number of unexpired delegation tokens."},
+	{Name: "max.delegation.tokens.per.user", Type: Int, Default: "1000", check: atLeast(1), Scope: ClusterWide, Own: true, Use: Used, Doc: "Maximum number of unexpired delegation tokens of one owner."},
+	{Name: "max.groups", Type: Long, Default: "1000000", check: atLeast(1), Scope: ClusterWide, Own: true, Use: Used, Doc: "Maximum number of groups that this broker coordinates."},
+	{Name: "max.partitions", Type: Long, Default: "2000000", check: atLeast(1), Scope: ClusterWide, Own: true, Use: Used, Doc: "Maximum number of partitions of all topics."},
+	{Name: "max.producer.ids", Type: Long, Default: "1000000", check: atLeast(1), Scope: ClusterWide, Own: true, Use: Used, Doc: "Maximum number of producer ids that one partition tracks."},
+	{Name: "max.topics", Type: Long, Default: "1000000", check: atLeast(1), Scope: ClusterWide, Own: true, Use: Used, Doc: "Maximum number of topics; internal topics are always created."},
+	{Name: "max.transactional.ids", Type: Long, Default: "10000000", check: atLeast(1), Scope: ClusterWide, Own: true, Use: Used, Doc: "Maximum number of transactional ids that this broker coordinates."},
+	{Name: "max.unauthenticated.connections", Type: Int, Default: "4096", check: atLeast(1), ReadOnly: true, Own: true, Use: Used, Doc: "Maximum number of connections that have not finished the TLS handshake and the login."},
+	{Name: "sasl.oauthbearer.allow.unsecured", Type: Boolean, Default: "false", ReadOnly: true, Own: true, Use: Used, Doc: "Accept unsigned OAUTHBEARER tokens, with which anyone can claim any name."},
+	{Name: "ssl.keystore.key.location", Type: String, Scope: PerBroker, Own: true, Use: Used, Doc: "PEM file with the private key, if ssl.keystore.location has only the certificates."},
+}
+
+// authorizerTable defines the keys that Kafka passes to its authorizer without knowing them.
+var authorizerTable = []Def{
+	{Name: "allow.everyone.if.no.acl.found", Type: Boolean, Default: "false", ReadOnly: true, Internal: true, authorizer: true, Use: Used, Doc: "Allow everyone to use a resource that no ACL names."},
+	{Name: "super.users", Type: String, ReadOnly: true, Internal: true, authorizer: true, Use: Used, Doc: "Principals that may do everything, separated by semicolons."},
+}

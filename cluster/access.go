@@ -49,6 +49,9 @@ func (a Access) Check() error {
 		if !acl.Defined() {
 			return fmt.Errorf("unsupported ACL: %v", acl)
 		}
+		if err := checkRange(acl.Host); err != nil {
+			return fmt.Errorf("unsupported ACL: %v: %w", acl, err)
+		}
 	}
 	for _, q := range a.Quotas {
 		if _, err := limitsOf(q.Entity, nil); err != nil {
@@ -56,6 +59,21 @@ func (a Access) Check() error {
 		}
 	}
 	return nil
+}
+
+// Encode returns a in the format of a snapshot.
+func (a Access) Encode() []byte { return encodeEntry(0, a.records()) }
+
+// DecodeAccess reverses Access.Encode. Empty data has no entries.
+func DecodeAccess(data []byte) (Access, error) {
+	if len(data) == 0 {
+		return Access{}, nil
+	}
+	im, err := decodeSnapshot(data)
+	if err != nil {
+		return Access{}, err
+	}
+	return im.Access(), nil
 }
 
 func (a Access) records() (rs []record) {

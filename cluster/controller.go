@@ -82,6 +82,8 @@ type Controller struct {
 	proposals chan *proposal // unbuffered; senders block until run receives or they time out
 	stop      context.CancelFunc
 	stopped   chan struct{} // closed when run returns
+
+	tokenLimitLogged time.Time // owned by run
 }
 
 // proposal is a request that waits for a decision.
@@ -217,14 +219,22 @@ func (c *Controller) rejectFor(ctx context.Context, backoff time.Duration, err e
 // lead processes proposals until ctx is done or a write fails. The outcome of a failed write is
 // unknown until the next barrier.
 func (c *Controller) lead(ctx context.Context, term uint64) error {
+	var sweep <-chan time.Time
 	for {
+		if sweep == nil {
+			sweep = c.nextSweep()
+		}
+		var p *proposal
 		select {
 		case <-ctx.Done():
 			return nil
-		case p := <-c.proposals:
-			if err := c.commitBatch(term, c.collectBatch(p)); err != nil {
-				return err
-			}
+		case p = <-c.proposals:
+		case now := <-sweep:
+			decide := func(d *decider) []record { return d.sweepTokens(now.UnixMilli()) }
+			p, sweep = &proposal{decide: decide, done: make(chan error, 1)}, nil
+		}
+		if err := c.commitBatch(term, c.collectBatch(p)); err != nil {
+			return err
 		}
 	}
 }

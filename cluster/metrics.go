@@ -46,6 +46,10 @@ func newMetrics(r prometheus.Registerer, c *Controller) *metrics {
 			func() float64 { return float64(c.Image().NumTopics()) }),
 		gauge("partitions", "Partitions of the cluster (GlobalPartitionCount).",
 			func() float64 { return float64(c.Image().NumPartitions()) }),
+		gauge("acls", "ACLs of the cluster.",
+			func() float64 { return float64(c.Image().acls.Len()) }),
+		gauge("delegation_tokens", "Delegation tokens, including expired ones until the sweep.",
+			func() float64 { return float64(c.Image().tokens.Len()) }),
 	}
 	if r != nil {
 		r.MustRegister(m.collectors...)

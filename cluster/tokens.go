@@ -3,6 +3,8 @@ package cluster
 import (
 	"encoding/binary"
 	"iter"
+	"math"
+	"time"
 )
 
 // A DelegationToken lets its holder log in as its owner (KIP-48). It is immutable. Its password is
@@ -27,6 +29,27 @@ func (im *Image) DelegationToken(id string) *DelegationToken {
 // DelegationTokens yields all tokens, sorted by id.
 func (im *Image) DelegationTokens() iter.Seq[*DelegationToken] {
 	return treeValues[*DelegationToken](im.tokens)
+}
+
+func (t *DelegationToken) expired(now int64) bool { return t.ExpiryMillis < now }
+
+// sweepTokens removes the expired tokens.
+func (d *decider) sweepTokens(now int64) (records []record) {
+	for t := range d.im.DelegationTokens() {
+		if t.expired(now) {
+			records = append(records, removeTokenRecord{t.ID})
+		}
+	}
+	return records
+}
+
+// nextSweep returns a channel that receives when a sweep is due, or nil if there are no tokens.
+func (c *Controller) nextSweep() <-chan time.Time {
+	if c.Image().tokens.Len() == 0 {
+		return nil
+	}
+	millis := time.Duration(c.options.Config.Int("delegation.token.expiry.check.interval.ms"))
+	return time.After(min(millis, math.MaxInt64/time.Millisecond) * time.Millisecond)
 }
 
 type (

@@ -55,13 +55,15 @@ func (s *ACLSet) Select(f Filter) iter.Seq[ACL] {
 	}
 }
 
+// LastOperation is the highest operation that Kafka defines, TWO_PHASE_COMMIT.
+const LastOperation kmsg.ACLOperation = 15
+
 // Defined reports whether the resource type, pattern type, operation and permission are values
 // that a stored ACL can have. ANY and MATCH are not.
 func (a ACL) Defined() bool {
-	const twoPhaseCommit = 15 // the last operation
 	return a.Resource.Type > kmsg.ACLResourceTypeAny &&
 		a.Resource.Type <= kmsg.ACLResourceTypeUser &&
 		(a.prefixed() || a.Pattern == kmsg.ACLResourcePatternTypeLiteral) &&
-		a.Operation > kmsg.ACLOperationAny && a.Operation <= twoPhaseCommit &&
+		a.Operation > kmsg.ACLOperationAny && a.Operation <= LastOperation &&
 		(a.allows() || a.Permission == kmsg.ACLPermissionTypeDeny)
 }

@@ -10,7 +10,8 @@ import (
 // DescribeAcls (29), versions 1 to 3.
 //
 // Behavior
-//   - Returns SECURITY_DISABLED, because there is no authorizer.
+//   - Returns the matching ACLs, grouped by pattern. They are sorted, where Kafka uses hash order.
+//   - Returns SECURITY_DISABLED if there is no authorizer.
 //   - A filter whose type, pattern, operation or permission is 0 (UNKNOWN) closes the connection.
 //     Other undefined values do not.
 //
@@ -21,6 +22,9 @@ func (h *adminHandler) handleDescribeACLs(
 ) network.Pending {
 	if unknownACL(req.ResourceType, req.ResourcePatternType, req.Operation, req.PermissionType) {
 		return network.Disconnect()
+	}
+	if h.cfg().AuthorizerEnabled() {
+		return network.Respond(h.image().DescribeACLs(req))
 	}
 	resp := req.ResponseKind().(*kmsg.DescribeACLsResponse)
 	resp.ErrorCode = kerr.SecurityDisabled.Code

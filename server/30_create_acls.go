@@ -12,7 +12,9 @@ import (
 // CreateAcls (30), versions 1 to 3.
 //
 // Behavior
-//   - Returns SECURITY_DISABLED for each ACL, because there is no authorizer.
+//   - Creates the valid ACLs atomically. They apply to the next request on every connection.
+//   - ANY or MATCH fails the request with INVALID_REQUEST, where Kafka has UNKNOWN_SERVER_ERROR.
+//   - Returns SECURITY_DISABLED for each ACL if there is no authorizer.
 //   - An ACL whose type, pattern, operation or permission is 0 (UNKNOWN) closes the connection.
 
 func (h *adminHandler) handleCreateACLs(
@@ -22,6 +24,9 @@ func (h *adminHandler) handleCreateACLs(
 		return unknownACL(c.ResourceType, c.ResourcePatternType, c.Operation, c.PermissionType)
 	}) {
 		return network.Disconnect()
+	}
+	if h.cfg().AuthorizerEnabled() {
+		return forward(h, h.ctrl.CreateACLs, req)
 	}
 	resp := req.ResponseKind().(*kmsg.CreateACLsResponse)
 	for range req.Creations {

@@ -12,7 +12,8 @@ import (
 // DeleteAcls (31), versions 1 to 3.
 //
 // Behavior
-//   - Returns SECURITY_DISABLED for each filter, because there is no authorizer.
+//   - Removes the matching ACLs atomically. An ACL is listed for each filter that matches it.
+//   - Returns SECURITY_DISABLED for each filter if there is no authorizer.
 //   - A filter whose type, pattern, operation or permission is 0 (UNKNOWN) closes the connection.
 
 func (h *adminHandler) handleDeleteACLs(
@@ -22,6 +23,9 @@ func (h *adminHandler) handleDeleteACLs(
 		return unknownACL(f.ResourceType, f.ResourcePatternType, f.Operation, f.PermissionType)
 	}) {
 		return network.Disconnect()
+	}
+	if h.cfg().AuthorizerEnabled() {
+		return forward(h, h.ctrl.DeleteACLs, req)
 	}
 	resp := req.ResponseKind().(*kmsg.DeleteACLsResponse)
 	for range req.Filters {

@@ -14,6 +14,12 @@ import (
 	"go.etcd.io/bbolt"
 )
 
+// The log and the snapshots hold credentials, so other users cannot read them.
+const (
+	storeMode     = 0o640
+	snapshotsMode = 0o750
+)
+
 // Open verifies and opens the store of a single voter in dir, which it creates if necessary. It
 // repairs damage that loses nothing, and returns a *DamageError for other damage. Raft's snapshot
 // store logs to raftLogger.
@@ -38,11 +44,28 @@ func Open(dir string, logger *slog.Logger, raftLogger hclog.Logger) (*Store, err
 	if err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
+	makePrivate(dir, logger)
 	if s.last == 0 {
 		// Raft would mistake a stored term for a completed bootstrap.
 		delete(s.stable, keyTerm)
 	}
 	return s, nil
+}
+
+// makePrivate withdraws the access that earlier releases gave to other users. Some file systems do
+// not allow that, so a failure is only logged.
+func makePrivate(dir string, logger *slog.Logger) {
+	const others = 0o007
+	for _, name := range []string{storeFile, snapshotsDir} {
+		name = filepath.Join(dir, name)
+		st, err := os.Stat(name)
+		if err == nil && st.Mode()&others != 0 {
+			err = os.Chmod(name, st.Mode()&^others)
+		}
+		if err != nil {
+			logger.Warn("other users can read the metadata", slog.Any("error", err))
+		}
+	}
 }
 
 // openStore verifies a store file and opens it. A file without a committed transaction is replaced.
@@ -58,7 +81,7 @@ func openStore(name string, singleVoter bool, logger *slog.Logger) (*Store, erro
 	if err := repairStore(file, found, logger); err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	db, err := bbolt.Open(name, 0o644, &bbolt.Options{
+	db, err := bbolt.Open(name, storeMode, &bbolt.Options{
 		OpenFile:        func(string, int, os.FileMode) (*os.File, error) { return file, nil },
 		Timeout:         storeLockTimeout,
 		NoFreelistSync:  true,
@@ -122,7 +145,7 @@ func repairStore(file *os.File, found storeSummary, logger *slog.Logger) error {
 
 // openLocked opens a store file with the lock that bbolt takes: shared for reading, else exclusive.
 func openLocked(name string, flag int) (*os.File, error) {
-	f, err := os.OpenFile(name, flag, 0o644)
+	f, err := os.OpenFile(name, flag, storeMode)
 	if err != nil {
 		return nil, err
 	}

@@ -171,7 +171,7 @@ func prepareSnapshots(dir string, log storeSummary, logger *slog.Logger) error {
 		return err
 	}
 	// Raft also creates and probes the directory, but its errors drop the errno.
-	if err := os.MkdirAll(filepath.Join(dir, snapshotsDir), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Join(dir, snapshotsDir), snapshotsMode); err != nil {
 		return err
 	}
 	err = os.WriteFile(filepath.Join(dir, snapshotsDir, "probe"+unfinishedSuffix), nil, 0o644)

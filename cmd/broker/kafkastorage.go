@@ -1,10 +1,12 @@
 package main
 
 import (
-	"errors"
+	"context"
 	"flag"
 	"fmt"
 
+	"oncelog/cluster"
+	"oncelog/config"
 	"oncelog/protocol"
 	"oncelog/server"
 	"oncelog/tools"
@@ -34,7 +36,12 @@ func setupStorageFormat(p *process, fs *flag.FlagSet) func([]string) int {
 	fs.StringVar(&f.file, "config", "", "the broker's `FILE`")
 	id := fs.String("cluster-id", "", "the cluster's `ID`")
 	ignore := fs.Bool("ignore-formatted", false, "succeed if the directories are formatted already")
-	scram := fs.String("add-scram", "", "rejected: `USER` authentication is not supported")
+	var scram []string // parsed later, because the errors of package flag quote the value
+	fs.Func("add-scram", "add a `USER`: SCRAM-SHA-256=[name=N,password=P]; repeatable",
+		func(arg string) error {
+			scram = append(scram, arg)
+			return nil
+		})
 	fs.Bool("standalone", false, "ignored: a node is its own controller")
 	fs.Bool("no-initial-controllers", false, "ignored")
 	fs.String("initial-controllers", "", "the `LIST` is ignored")
@@ -58,34 +65,59 @@ func setupStorageFormat(p *process, fs *flag.FlagSet) func([]string) int {
 	}
 	return func(args []string) int {
 		switch {
+		case len(args) > 0 && len(scram) > 0: // it may be part of a password
+			return p.usageError("unexpected argument: quote the value of --add-scram")
 		case len(args) > 0:
 			return p.usageError("unexpected argument %q", args[0])
 		case *id == "" || f.file == "":
 			return p.usageError("--cluster-id and --config are required")
-		case *scram != "":
-			return p.fail(1, errors.New("--add-scram: SASL is not supported yet"))
 		}
 		f.set = settings{"cluster.id=" + *id}
 		cfg, _, err := p.loadConfig(f)
 		if err != nil {
 			return p.fail(1, err)
 		}
-		switch formatted, err := server.Format(cfg); {
-		case err != nil:
+		if err := p.formatStorage(cfg, scram, *ignore); err != nil {
 			return p.fail(1, explainPermission(err, cfg))
-		case formatted != "" && !*ignore:
-			return p.fail(1, fmt.Errorf(
-				"log directory %s is already formatted; use --ignore-formatted to skip it",
-				formatted))
-		case formatted != "":
-			fmt.Fprintf(p.stdout, "Log directory %s is already formatted.\n", formatted)
-		default:
-			for _, dir := range cfg.LogDirs() {
-				fmt.Fprintf(p.stdout,
-					"Formatting data directory %s with the metadata.version of Kafka %s.\n",
-					dir, tools.KafkaVersion)
-			}
 		}
 		return 0
 	}
+}
+
+// formatStorage formats the log directories and adds the users. Scripts run it before every start,
+// so it leaves existing metadata alone, where a password may have changed.
+func (p *process) formatStorage(cfg *config.Broker, scram []string, ignoreFormatted bool) error {
+	var access cluster.Access
+	for _, arg := range scram {
+		u, err := cluster.ParseScramUser(arg)
+		if err != nil {
+			return fmt.Errorf("--add-scram: %w", err)
+		}
+		access.Users = append(access.Users, u)
+	}
+	switch formatted, err := server.Format(cfg); {
+	case err != nil:
+		return err
+	case formatted != "" && !ignoreFormatted:
+		return fmt.Errorf(
+			"log directory %s is already formatted; use --ignore-formatted to skip it", formatted)
+	case formatted != "":
+		fmt.Fprintf(p.stdout, "Log directory %s is already formatted.\n", formatted)
+	default:
+		for _, dir := range cfg.LogDirs() {
+			fmt.Fprintf(p.stdout,
+				"Formatting data directory %s with the metadata.version of Kafka %s.\n",
+				dir, tools.KafkaVersion)
+		}
+	}
+	if access.Empty() {
+		return nil
+	}
+	used, err := cluster.HasMetadata(server.MetadataDir(cfg))
+	if used {
+		fmt.Fprintln(p.stdout, "The metadata exists, so --add-scram is ignored.")
+	} else if err == nil {
+		err = server.Provision(context.Background(), cfg, access)
+	}
+	return err
 }

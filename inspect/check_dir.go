@@ -104,6 +104,9 @@ func (c *checker) readMetadata(entries []fs.DirEntry) {
 		return
 	}
 	c.image = im
+	if len(missingLockout(im.ACLs())) == 0 {
+		c.reportf(Note, name, "the ACLs deny everything to all but super.users, as after a repair")
+	}
 	p, err := logdir.ReadProperties(c.fsys, c.dir)
 	if err == nil && im.ClusterID != "" && im.ClusterID != p.ClusterID {
 		c.reportf(Error, logdir.PropertiesFile,

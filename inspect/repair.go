@@ -198,6 +198,7 @@ func (r *repairer) replaceLost() error {
 		"users; a deleted topic may be back, empty")
 	r.o.Tell("retention is off for all topics (retention.ms=-1, retention.bytes=-1) until you " +
 		"set or delete both with kafka-configs --alter")
+	r.restrictAccess()
 	return nil
 }
 

@@ -89,6 +89,9 @@ type dumper struct {
 
 func (d *dumper) file(name string) error {
 	fmt.Fprintf(d.out, "Dumping %s\n", name)
+	if filepath.Base(name) == storeFile {
+		return d.metadata(filepath.Dir(name))
+	}
 	switch filepath.Ext(name) {
 	case log.ExtLog:
 		base, err := baseOf(name)

@@ -28,7 +28,7 @@ import (
 //  3. Add the partitions to the checkpoints. Remove the clean-shutdown marker unless the sources
 //     were shut down cleanly too.
 //  4. Rename each partition into place. With Copy, make a durable copy first and rename that.
-//  5. Add all topics to the metadata atomically. This is the commit point.
+//  5. Add all topics, users and ACLs to the metadata atomically. This is the commit point.
 //  6. Remove the journal.
 //
 // An error before the commit point rolls back step 4. After a crash, the journal prevents the
@@ -49,6 +49,9 @@ type ImportOptions struct {
 	Partial     bool           // create missing partitions empty
 	// TopicConfigs are set on every non-internal topic and override Kafka's metadata.
 	TopicConfigs map[string]string
+	// Access says whether to import Kafka's SCRAM users, ACLs, delegation tokens and quotas. If it
+	// is nil, they come with the first whole log directory of a cluster.
+	Access *bool
 	// Tell, if not nil, receives lines that describe the plan and anything that is skipped.
 	Tell func(line string)
 	// Progress, if not nil, is called with the bytes of segments processed so far. With Copy each
@@ -74,6 +77,7 @@ type journal struct {
 	Clean          bool
 	Copy           bool
 	Topics         []plannedTopic
+	Access         []byte `json:",omitempty"` // an encoded cluster.Access; needs version 2
 }
 
 type plannedTopic struct {
@@ -145,7 +149,7 @@ func Import(ctx context.Context, fsys vfs.FS, o ImportOptions) (Imported, error)
 	for _, t := range m.journal.Topics {
 		done.Partitions += len(t.Partitions)
 	}
-	if o.DryRun || done.Topics == 0 {
+	if o.DryRun || done.Topics == 0 && m.journal.Access == nil {
 		return done, nil
 	}
 	return done, m.execute(ctx, resumed)
@@ -231,7 +235,7 @@ func (m *importer) readJournal() (bool, error) {
 	if err == nil {
 		err = json.Unmarshal(data, &m.journal)
 	}
-	if err == nil && m.journal.Version != 1 {
+	if err == nil && m.journal.Version != 1 && m.journal.Version != 2 {
 		err = fmt.Errorf("version %d", m.journal.Version)
 	}
 	if err != nil {
@@ -242,6 +246,9 @@ func (m *importer) readJournal() (bool, error) {
 
 func (m *importer) writeJournal(session *partition.ImportSession) error {
 	m.journal.Version = 1
+	if m.journal.Access != nil {
+		m.journal.Version = 2 // an earlier release would finish the import without the ACLs
+	}
 	if m.journal.ClusterID == "" {
 		m.journal.ClusterID = session.ClusterID()
 	}
@@ -249,7 +256,7 @@ func (m *importer) writeJournal(session *partition.ImportSession) error {
 	if err != nil {
 		return err
 	}
-	return vfs.WriteFileAtomic(m.fsys, m.journalName(), data)
+	return vfs.WritePrivateFile(m.fsys, m.journalName(), data)
 }
 
 func (m *importer) removeJournal() error {
@@ -326,6 +333,9 @@ func (m *importer) register(
 		return err
 	}
 	a := cluster.Adoption{ClusterID: m.journal.ClusterID, NextProducerID: m.journal.NextProducerID}
+	if a.Access, err = cluster.DecodeAccess(m.journal.Access); err != nil {
+		return errors.Join(err, c.Close())
+	}
 	for _, t := range m.journal.Topics {
 		id, err := protocol.ParseUUID(t.ID)
 		if err != nil {

@@ -19,6 +19,7 @@ import (
 type source struct {
 	dir     string
 	names   []string // of the partitions' directories
+	whole   bool     // the directory was named, not only some partitions
 	checker *checker
 	kafka   *kafkaMetadata
 }
@@ -64,7 +65,7 @@ func (m *importer) plan() error {
 		} else {
 			m.releases = append(m.releases, release)
 		}
-		m.journal.Clean = m.journal.Clean && s.checker.clean
+		m.journal.Clean = m.journal.Clean && (s.checker.clean || len(s.names) == 0)
 		for _, name := range s.names {
 			a, err := m.checkPartition(s, name)
 			if err != nil {
@@ -87,6 +88,9 @@ func (m *importer) plan() error {
 	}
 	sortTopics(m.journal.Topics)
 	m.reportPlan()
+	if err := m.planAccess(image, sources); err != nil {
+		return err
+	}
 	return m.validateTopics(image)
 }
 
@@ -117,7 +121,7 @@ func (m *importer) sources() ([]*source, error) {
 		if byDir[dir] == nil {
 			byDir[dir] = &source{dir: dir}
 		}
-		if s := byDir[dir]; !slices.Contains(s.names, name) {
+		if s := byDir[dir]; name != "" && !slices.Contains(s.names, name) {
 			s.names = append(s.names, name)
 		}
 	}
@@ -139,6 +143,9 @@ func (m *importer) sources() ([]*source, error) {
 		for _, e := range entries {
 			_, _, suffix, ok := logdir.ParseDirName(e.Name())
 			switch {
+			case e.Name() == logdir.KafkaMetadataDir:
+				add(dir, "") // Kafka's metadata.log.dir may have nothing else
+				found++
 			case !e.IsDir() || !ok || logdir.IsOtherDir(e.Name()):
 			case suffix == logdir.DeleteSuffix:
 			case suffix != "":
@@ -152,6 +159,7 @@ func (m *importer) sources() ([]*source, error) {
 			return nil, rejectf(
 				"%s is neither a partition's directory nor a log directory with partitions", arg)
 		}
+		byDir[dir].whole = true
 	}
 	return slices.SortedFunc(maps.Values(byDir), func(a, b *source) int {
 		return strings.Compare(a.dir, b.dir)

@@ -284,7 +284,7 @@ func TestImportReadsKafkasMetadata(t *testing.T) {
 		t.Errorf("settings %v", got)
 	}
 	reported := strings.Join(m.output, "\n")
-	if !strings.Contains(reported, "1 client quotas are not imported") ||
+	if !strings.Contains(reported, "configs of brokers and clients are not imported") ||
 		strings.Contains(reported, "no Kafka metadata") {
 		t.Errorf("output\n%s", reported)
 	}

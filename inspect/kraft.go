@@ -19,6 +19,7 @@ type kafkaMetadata struct {
 	topics         map[protocol.UUID]*kafkaTopic
 	configs        map[string]map[string]string // of topics, by name
 	nextProducerID int64
+	access         kafkaAccess
 	skipped        map[string]int // number of records that are not imported, by kind
 }
 
@@ -55,7 +56,7 @@ func readKafkaMetadata(fsys vfs.FS, dir string) (*kafkaMetadata, error) {
 	}
 	k := &kafkaMetadata{
 		topics: map[protocol.UUID]*kafkaTopic{}, configs: map[string]map[string]string{},
-		skipped: map[string]int{},
+		access: newKafkaAccess(), skipped: map[string]int{},
 	}
 	tx := kafkaTxn{metadata: k} // a transaction may span segments
 	if snapshot != "" {
@@ -112,7 +113,7 @@ func (t *kafkaTxn) batch(b protocol.Batch, from int64) error {
 		if base+int64(rr.Record().OffsetDelta) < from {
 			continue
 		}
-		m, _, o, err := decodeMetadataRecord(rr.Record().Value)
+		m, _, o, err := decodeMetadataRecord(slices.Clone(rr.Record().Value)) // may stay pending
 		switch {
 		case errors.Is(err, errUnknownType):
 			t.metadata.skipped["records of a newer Kafka"]++
@@ -145,12 +146,6 @@ func (t *kafkaTxn) record(name string, o object) {
 	}
 }
 
-// skippedRecords names the record types that the import reports as skipped.
-var skippedRecords = map[string]string{
-	"AccessControlEntryRecord": "ACLs", "UserScramCredentialRecord": "SCRAM credentials",
-	"ClientQuotaRecord": "client quotas", "DelegationTokenRecord": "delegation tokens",
-}
-
 func (k *kafkaMetadata) replay(name string, o object) {
 	id, _ := o.get("topicId").(protocol.UUID)
 	switch name {
@@ -176,9 +171,7 @@ func (k *kafkaMetadata) replay(name string, o object) {
 	case "ProducerIdsRecord":
 		k.nextProducerID = max(k.nextProducerID, o.int("nextProducerId"))
 	default:
-		if what := skippedRecords[name]; what != "" {
-			k.skipped[what]++
-		}
+		k.access.replay(name, o)
 	}
 }
 

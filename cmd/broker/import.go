@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"os/signal"
+	"strconv"
 	"strings"
 	"syscall"
 
@@ -25,7 +26,10 @@ the first of log.dirs.
 Topics keep their names, ids, offsets, transactions and producers. They also
 keep their settings if Kafka's metadata log is present. All data is verified
 first, and damaged data is not imported. To finish an interrupted import, run
-the command again.`,
+the command again.
+
+The first import of a whole log directory with Kafka's metadata log also takes
+over its SCRAM users, ACLs, delegation tokens and quotas.`,
 	setup: setupImport,
 }
 
@@ -39,6 +43,12 @@ func setupImport(p *process, fs *flag.FlagSet) func([]string) int {
 	fs.BoolVar(&o.Copy, "copy", false, "copy the directories instead of moving them")
 	fs.BoolVar(&o.DryRun, "dry-run", false, "only print what would be done")
 	fs.BoolVar(&o.Partial, "partial", false, "create missing partitions empty instead of failing")
+	fs.BoolFunc("access", "import users, ACLs, tokens and quotas in any case; =false: never",
+		func(value string) error {
+			wanted, err := strconv.ParseBool(value)
+			o.Access = &wanted
+			return err
+		})
 	return func(dirs []string) int {
 		var err error
 		if o.Config, _, err = p.loadConfig(f); err != nil {

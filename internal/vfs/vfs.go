@@ -109,11 +109,23 @@ func WriteFileAtomic(fsys FS, name string, data []byte) error {
 	return fsys.SyncDir(filepath.Dir(name))
 }
 
+// WritePrivateFile is like WriteFileAtomic, but only the owner and the group can read the file.
+func WritePrivateFile(fsys FS, name string, data []byte) error {
+	if err := replaceFile(fsys, name, data, 0o640); err != nil {
+		return err
+	}
+	return fsys.SyncDir(filepath.Dir(name))
+}
+
 // ReplaceFile is like WriteFileAtomic, but does not sync the directory. Until the caller does, a
 // crash may restore the old contents.
 func ReplaceFile(fsys FS, name string, data []byte) error {
+	return replaceFile(fsys, name, data, 0o644)
+}
+
+func replaceFile(fsys FS, name string, data []byte, perm os.FileMode) error {
 	tmp := name + ".tmp"
-	f, err := fsys.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
+	f, err := fsys.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, perm)
 	if err != nil {
 		return err
 	}

@@ -107,11 +107,11 @@ func (n *names) symbolic(s string) string {
 }
 
 // time formats a timestamp relative to now, in minutes. Less than ten minutes counts as "now". It
-// returns false if the timestamp is more than a day away.
+// returns false if the timestamp is more than a day ago or eight days ahead.
 func (n *names) time(ms int64) (string, bool) {
 	d := time.UnixMilli(ms).Sub(n.now).Round(time.Minute)
 	switch {
-	case d < -24*time.Hour || d > 24*time.Hour:
+	case d < -24*time.Hour || d > 8*24*time.Hour:
 		return "", false
 	case -10*time.Minute < d && d < 10*time.Minute:
 		return "now", true

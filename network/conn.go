@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/netip"
 	"os"
 	"runtime/debug"
 	"sync/atomic"
@@ -65,6 +66,8 @@ func newConn(s *shared, l *Listener, socket net.Conn) *conn {
 	c := &conn{shared: s, socket: socket, remote: socket.RemoteAddr().String()}
 	c.session = Session{Listener: l, LocalAddr: socket.LocalAddr(), RemoteAddr: socket.RemoteAddr()}
 	c.ip, _ = SplitAddr(socket.RemoteAddr())
+	c.session.IP, _ = netip.ParseAddr(c.ip)
+	c.session.Principal = anonymous
 	c.ctx, c.cancel = context.WithCancel(s.ctx)
 	c.frames = frameReader{
 		conn:      socket,
@@ -156,6 +159,7 @@ func (c *conn) readLoop() (err error) {
 // serve takes one frame through the stages, until its response is encoded or queued.
 func (c *conn) serve(fr frame) error {
 	r := &Request{Session: &c.session, Received: time.Now(), shared: c.shared, conn: c}
+	r.Size = len(fr.bytes())
 	if c.out.raw != nil {
 		c.scheduler.noteRequest(r.Received.Sub(c.clock.start))
 	}

@@ -64,6 +64,17 @@ func LongPoll(wait func(context.Context) kmsg.Response) Pending {
 // has no response.
 func Disconnect() Pending { return Pending{disconnect: true} }
 
+// Then returns a Pending whose response is f of p's response, which may be nil. If p does not wait,
+// f runs before Then returns. Otherwise it runs after the wait, unless that is skipped.
+func (p Pending) Then(f func(kmsg.Response) kmsg.Response) Pending {
+	if wait := p.wait; wait != nil {
+		p.wait = func(ctx context.Context) kmsg.Response { return f(wait(ctx)) }
+	} else {
+		p.response = f(p.response)
+	}
+	return p
+}
+
 // A StreamedResponse is a response that is partly in files, so it encodes itself.
 type StreamedResponse interface {
 	kmsg.Response

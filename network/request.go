@@ -3,6 +3,7 @@ package network
 import (
 	"context"
 	"net"
+	"net/netip"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -10,17 +11,31 @@ import (
 	"oncelog/protocol"
 )
 
+// anonymous is the principal of a client that has not authenticated.
+const anonymous = "User:ANONYMOUS"
+
 // A Session describes the client of one connection.
 type Session struct {
 	Listener *Listener
 
 	// LocalAddr and RemoteAddr are nil for a request from [Service.Call].
 	LocalAddr, RemoteAddr net.Addr
+	IP                    netip.Addr // of the client; zero if it has none
+
+	// Principal is the client's identity, such as "User:alice". Waits read it too, so it must not
+	// change after the first login.
+	Principal       string
+	DelegationToken bool // the client logged in with a delegation token
+
+	inProcess bool
 
 	// SoftwareName and SoftwareVersion are empty until the client sends them in ApiVersions
 	// (KIP-511). Only Route and Handle may access them.
 	SoftwareName, SoftwareVersion string
 }
+
+// InProcess reports whether the request comes from [Service.Call], which makes it trusted.
+func (s *Session) InProcess() bool { return s.inProcess }
 
 // A Request is one decoded request. The byte slices in Body alias a pooled buffer and are valid
 // until the response has been encoded.
@@ -28,6 +43,7 @@ type Request struct {
 	Header   protocol.RequestHeader
 	Body     kmsg.Request
 	Session  *Session
+	Size     int       // of the frame without its length; 0 for a request from [Service.Call]
 	Received time.Time // when the last byte was read
 
 	shared *shared

@@ -141,7 +141,7 @@ func (s *Service) Call(
 			Key: key, Version: version, ClientID: "oncelog", HasClientID: true,
 		},
 		Body:     req,
-		Session:  &Session{Listener: l},
+		Session:  &Session{Listener: l, Principal: anonymous, inProcess: true},
 		Received: time.Now(),
 		shared:   &s.shared,
 	}

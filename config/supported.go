@@ -31,12 +31,13 @@ func (b *Broker) checkSupported() error {
 			Allowed: plaintext,
 		}
 	}
-	if s := b.String("authorizer.class.name"); s != "" {
+	const standard = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+	if s := b.String("authorizer.class.name"); s != "" && s != standard {
 		return &Error{
 			Key:     "authorizer.class.name",
 			Value:   s,
-			Reason:  "authorization is not supported yet",
-			Allowed: "nothing",
+			Reason:  "Java classes cannot be loaded",
+			Allowed: standard,
 		}
 	}
 	if b.Bool("remote.log.storage.system.enable") {

@@ -13,6 +13,7 @@ import (
 	"oncelog/internal/fetch"
 	"oncelog/network"
 	"oncelog/partition"
+	"oncelog/security/access"
 )
 
 // Fetch (1), versions 4 to 18.
@@ -24,7 +25,7 @@ import (
 //   - Responds immediately if MinBytes are available, no partition is readable, or a read fails.
 //     Otherwise the request long-polls its partitions for up to MaxWaitMs.
 //   - If a partition is listed twice, its last entry wins.
-//   - Unknown topics and partitions come last in the response and do not end a long poll.
+//   - Unknown and denied partitions come last in the response and do not end a long poll.
 //
 // Version notes: v4 adds isolation levels and aborted transactions, v5 the log start offset, v7
 // sessions, v9 the current leader epoch, v11 the rack and reads from any replica, v12 flexible
@@ -54,12 +55,13 @@ type fetchOp struct {
 	h       *fetchHandler
 	request *network.Request
 	params  fetchParams
+	access  access.Fetch
 }
 
 // Release returns f to the pool.
 func (f *fetchOp) Release() {
 	f.Response.Release()
-	f.h, f.request = nil, nil
+	f.h, f.request, f.access = nil, nil, access.Fetch{}
 	fetchPool.Put(f)
 }
 
@@ -79,7 +81,7 @@ func (h *fetchHandler) handleFetch(r *network.Request, req *kmsg.FetchRequest) n
 	f := fetchPool.Get().(*fetchOp)
 	f.h, f.request, f.Log = h, r, h.log
 	f.FetchResponse.Default()
-	f.Version = req.Version
+	f.Version, f.Principal, f.access = req.Version, r.Session.Principal, h.guard.Fetch(r, req)
 	if err := h.sessions.Begin(&f.Response, req, time.Now()); err != nil {
 		f.ErrorCode = errorCode(err)
 		h.metrics.fetchError(f.ErrorCode)
@@ -201,12 +203,21 @@ func (f *fetchOp) visibleEnd(r partition.ReadResult) int64 {
 	}
 }
 
-// resolve finds the replica of an entry. If a topic ID was resolved earlier and the topic has been
-// deleted since, resolve falls back to the name, as Kafka does.
+// resolve finds the replica of an entry, and authorizes the topic that it belongs to.
 func (f *fetchOp) resolve(e *fetch.Entry) error {
 	if e.Replica != nil && e.Replica.Err() == nil {
 		return nil // resolved by an earlier read and still valid
 	}
+	err := f.lookup(e)
+	if f.access.Denies(e.Topic) {
+		e.Replica, err = nil, kerr.TopicAuthorizationFailed
+	}
+	return err
+}
+
+// lookup sets the replica and the topic name of an entry. If a topic ID was resolved earlier and
+// the topic has been deleted since, it falls back to the name, as Kafka does.
+func (f *fetchOp) lookup(e *fetch.Entry) error {
 	h := f.h
 	if f.Version >= 13 {
 		if e.Replica = h.replicas.GetByID(e.TopicID, e.Partition); e.Replica != nil {

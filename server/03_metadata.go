@@ -46,7 +46,7 @@ func (h *metadataHandler) handleMetadata(
 	}
 	names := metadataNames(req)
 	m := metadataBuilder{node: h.node, r: r, req: req, resp: resp, im: h.image()}
-	if missing := h.creatable(m.im, req, names); len(missing) > 0 {
+	if missing := h.creatable(r, m.im, req, names); len(missing) > 0 {
 		h.creator.autoCreate(missing)
 	}
 	m.addBrokers()
@@ -55,7 +55,9 @@ func (h *metadataHandler) handleMetadata(
 		m.addTopicsByID()
 	case allTopics(req):
 		for t := range m.im.Topics() {
-			m.addTopic(t)
+			if !h.guard.Hides(r, t.Name) { // saves building what the guard would remove
+				m.addTopic(t)
+			}
 		}
 	default:
 		m.addTopicsByName(names)
@@ -118,7 +120,7 @@ func metadataNames(req *kmsg.MetadataRequest) []string {
 
 // creatable returns the names to create automatically.
 func (h *metadataHandler) creatable(
-	im *cluster.Image, req *kmsg.MetadataRequest, names []string,
+	r *network.Request, im *cluster.Image, req *kmsg.MetadataRequest, names []string,
 ) []string {
 	if req.Version >= 4 && !req.AllowAutoTopicCreation ||
 		!h.cfg().Bool("auto.create.topics.enable") {
@@ -127,7 +129,8 @@ func (h *metadataHandler) creatable(
 	var missing []string
 	for _, name := range names {
 		if im.Topic(name) == nil && protocol.CheckTopicName(name) == nil &&
-			(!cluster.IsInternal(name) || isCoordinated(name)) {
+			(!cluster.IsInternal(name) || isCoordinated(name)) &&
+			h.guard.AdmitAutoCreation(r, name) {
 			missing = append(missing, name)
 		}
 	}

@@ -57,7 +57,7 @@ func (h *metadataHandler) handleDescribeTopicPartitions(
 		d.from, d.fromPartition = c.Topic, c.Partition
 	}
 	for _, name := range selectTopicNames(im, req, d.from) {
-		if !d.add(name) {
+		if !h.guard.Hides(r, name) && !d.add(name) {
 			break
 		}
 	}

@@ -11,19 +11,16 @@ import (
 
 	"oncelog/internal/loglevel"
 	"oncelog/network"
+	"oncelog/security/access"
 )
 
-// An api is one row of the API table. It is immutable.
+// An api is one row of the API table. It is immutable while requests are served.
 type api struct {
 	key      int16
 	min, max int16 // supported versions
 	flags    apiFlags
-
-	// acl is the permission that the request requires, on each resource if it names several. It is
-	// not enforced, because there is no authorizer.
-	acl acl
-
-	handle func(*network.Request) network.Pending
+	guard    *access.Guard // nil if requests need neither authorization nor an audit
+	handle   func(*network.Request) network.Pending
 }
 
 type apiFlags uint8
@@ -36,20 +33,14 @@ const (
 	advertiseV0                       // advertised from version 0, regardless of min
 )
 
-// An acl is an operation on a type of resource.
-type acl struct {
-	resource  kmsg.ACLResourceType
-	operation kmsg.ACLOperation
-}
-
 // serve returns the row for a handler. The handler's request type determines the API key.
 func serve[Req kmsg.Request](
 	handler func(*network.Request, Req) network.Pending,
-	minVersion, maxVersion int16, acl acl, flags apiFlags,
+	minVersion, maxVersion int16, flags apiFlags,
 ) *api {
 	var req Req
 	return &api{
-		key: req.Key(), min: minVersion, max: maxVersion, flags: flags, acl: acl,
+		key: req.Key(), min: minVersion, max: maxVersion, flags: flags,
 		handle: func(r *network.Request) network.Pending { return handler(r, r.Body.(Req)) },
 	}
 }
@@ -78,6 +69,21 @@ func (t apiTable) all(yield func(*api) bool) {
 	}
 }
 
+// guardAPIs returns the server's guard, after placing it in front of the APIs that need it.
+func (s *Server) guardAPIs() *access.Guard {
+	g := access.New(access.Options{
+		Config: s.opts.Config, Image: s.node.image, Registerer: s.opts.Registry,
+		DecisionLog: s.loggers.Logger(loglevel.Authorizer),
+		AuditLog:    s.loggers.Logger(loglevel.Audit),
+	})
+	for a := range s.apis.all {
+		if g.Guards(a.key) {
+			a.guard = g
+		}
+	}
+	return g
+}
+
 // A dispatcher implements network.Handler with an API table.
 type dispatcher struct {
 	apis    apiTable
@@ -99,7 +105,11 @@ func (d *dispatcher) Route(s *network.Session, key, version int16) (network.Rout
 }
 
 func (d *dispatcher) Handle(r *network.Request) network.Pending {
-	return d.apis[r.Header.Key].handle(r)
+	a := d.apis[r.Header.Key]
+	if a.guard != nil {
+		return a.guard.Handle(r, a.handle)
+	}
+	return a.handle(r)
 }
 
 func (*dispatcher) InternalError(r *network.Request) kmsg.Response {

@@ -2,15 +2,18 @@
 //
 // # Requests
 //
-//	network.Service -> dispatcher -> API table -> handler -> replicas, coordinators, controller
+//	network.Service -> dispatcher -> guard -> handler -> replicas, coordinators, controller
 //
 // The API table in apis.go has one row per API. The handler is in NN_name.go, where NN is the API
 // key. That file's header documents the behavior, the versions, and any difference from Kafka. To
-// add an API, add its file and its row, and run "make docs".
+// add an API, add its file, its row and its rule in package security/access, and run "make docs".
 //
 // A handler takes its typed request and returns a network.Pending. It runs on the connection's
 // reader, and must do everything that later requests may depend on before it returns. The byte
 // slices of a request are valid only until its response is encoded.
+//
+// The guard removes what the client may not use from a request before the handler sees it, and what
+// the client may not see from the response.
 //
 // Handlers are methods of the small types listed in handlers.go. Each type holds the components
 // that its APIs use and a node, which is a read-only view of the configuration and the metadata.

@@ -15,6 +15,8 @@ import (
 	"oncelog/cluster"
 	"oncelog/config"
 	"oncelog/network"
+	"oncelog/security"
+	"oncelog/security/access"
 )
 
 // A node is a handler's read-only view of this broker: its identity, its configuration and the
@@ -22,6 +24,7 @@ import (
 type node struct {
 	nodeID    int32
 	log       *slog.Logger
+	guard     *access.Guard
 	listeners []*network.Listener // immutable once they are open
 
 	config   atomic.Pointer[config.Broker]      // read through cfg
@@ -33,6 +36,11 @@ func (n *node) image() *cluster.Image { return n.metadata.Load().Image() }
 
 // cfg returns the node's configuration, including dynamic configs.
 func (n *node) cfg() *config.Broker { return n.config.Load() }
+
+// authorized is for the checks that need a handler's own state. The guard has made all others.
+func (n *node) authorized(r *network.Request, op kmsg.ACLOperation, res security.Resource) bool {
+	return n.guard.Authorized(r, op, res)
+}
 
 // topicConfig returns the effective configuration of a topic, whether or not it exists.
 func (n *node) topicConfig(topic string) *config.Topic {

@@ -100,6 +100,7 @@ func New(o Options) (*Server, error) {
 		failed:    make(chan error, 1),
 	}
 	s.apis = s.handlers.apiTable()
+	n.guard = s.guardAPIs()
 	s.brokerEpoch.Store(-1)
 	s.node.config.Store(o.Config)
 	s.network = network.New(network.Options{

@@ -53,7 +53,7 @@ var commandLineTests = []struct {
 	{args: "--config FILE", code: 1, stderr: "num.partitions=zero"},
 	{args: "--config /does/not/exist", code: 1, stderr: "/does/not/exist"},
 	{
-		args: "--set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		args: "--set authorizer.class.name=com.example.Authorizer",
 		code: 1, stderr: "authorizer.class.name",
 	},
 	{args: "--set listeners=SASL_PLAINTEXT://127.0.0.1:0", code: 1, stderr: "SASL_PLAINTEXT"},

@@ -42,8 +42,9 @@ func (e *Entry) Fail(code int16) {
 type Response struct {
 	kmsg.FetchResponse // Topics is unused; Entries replaces it
 
-	Entries []Entry
-	Log     *slog.Logger // receives read errors during WriteBody
+	Principal string // of the client; a session serves only the principal that created it
+	Entries   []Entry
+	Log       *slog.Logger // receives read errors during WriteBody
 
 	session *session // nil without a session
 	full    bool     // not incremental: every entry is sent

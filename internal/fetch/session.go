@@ -54,6 +54,7 @@ const sessionIDRange = math.MaxInt32 / sessionShards
 type session struct {
 	// Immutable.
 	id         int32
+	principal  string
 	privileged bool // belongs to a follower
 	topicIDs   bool
 	created    time.Time
@@ -105,12 +106,12 @@ func (cache *Sessions) Begin(resp *Response, req *kmsg.FetchRequest, now time.Ti
 		id, epoch = 0, sessionFinal
 	}
 	if epoch == sessionInitial || epoch == sessionFinal {
-		if id != 0 {
+		if id != 0 && cache.get(id).belongsTo(resp.Principal) {
 			cache.remove(id)
 		}
 		resp.Entries = appendTargets(resp.Entries[:0], req)
 		if epoch == sessionInitial && cacheable(req) {
-			resp.session = cache.create(resp.Entries, req, now)
+			resp.session = cache.create(resp, req, now)
 			if resp.session != nil {
 				resp.SessionID = resp.session.id
 			}
@@ -118,7 +119,7 @@ func (cache *Sessions) Begin(resp *Response, req *kmsg.FetchRequest, now time.Ti
 		return nil
 	}
 	s := cache.get(id)
-	if s == nil {
+	if !s.belongsTo(resp.Principal) {
 		return kerr.FetchSessionIDNotFound
 	}
 	empty, err := s.advance(resp, req)
@@ -189,6 +190,8 @@ func (cache *Sessions) touch(s *session, size int, now time.Time) {
 	s.use(size, now)
 }
 
+func (s *session) belongsTo(principal string) bool { return s != nil && s.principal == principal }
+
 // use records a use of the session. The caller must hold the shard's mu.
 func (s *session) use(size int, now time.Time) {
 	s.lastUsed, s.size = now, size
@@ -210,8 +213,9 @@ func (cache *Sessions) Count() (sessions, partitions int) {
 }
 
 // create returns a new session, or nil if the cache is full.
-func (cache *Sessions) create(entries []Entry, req *kmsg.FetchRequest, now time.Time) *session {
-	s := &session{topicIDs: req.Version >= 13, created: now, epoch: 1}
+func (cache *Sessions) create(resp *Response, req *kmsg.FetchRequest, now time.Time) *session {
+	entries := resp.Entries
+	s := &session{principal: resp.Principal, topicIDs: req.Version >= 13, created: now, epoch: 1}
 	s.privileged = req.ReplicaID >= 0
 	if req.Version >= 15 {
 		s.privileged = req.ReplicaState.ID >= 0

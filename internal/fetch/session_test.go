@@ -31,7 +31,7 @@ func TestFetchSessionsAreBounded(t *testing.T) {
 	create := func(partitions int) *session {
 		req := kmsg.NewPtrFetchRequest()
 		req.Version, req.ReplicaID = 12, -1
-		return cache.create(make([]Entry, partitions), req, now)
+		return cache.create(&Response{Entries: make([]Entry, partitions)}, req, now)
 	}
 	var sessions []*session
 	for range sessionShards {

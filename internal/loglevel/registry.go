@@ -23,6 +23,8 @@ const (
 	StateChanges // the effects of metadata changes on this node
 	Transactions
 	Groups
+	Authorizer // denied operations, and allowed ones at DEBUG
+	Audit      // administrative changes
 	componentCount
 )
 
@@ -57,7 +59,9 @@ var kafkaLoggers = map[Component][]string{
 		"kafka.network.SocketServer",
 		"org.apache.kafka.common.network.Selector",
 	},
-	Requests: {"kafka.request.logger"},
+	Authorizer: {"kafka.authorizer.logger"},
+	Audit:      {"oncelog.audit.logger"}, // Kafka has none
+	Requests:   {"kafka.request.logger"},
 	Replicas: {
 		"kafka.cluster.Partition",
 		"kafka.log.LogCleaner",

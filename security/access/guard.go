@@ -1,0 +1,124 @@
+package access
+
+import (
+	"log/slog"
+	"slices"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/cluster"
+	"oncelog/config"
+	"oncelog/network"
+	"oncelog/security"
+)
+
+// Options configure a Guard. All are required.
+type Options struct {
+	Config      *config.Broker
+	Image       func() *cluster.Image // returns the current metadata
+	DecisionLog *slog.Logger
+	AuditLog    *slog.Logger
+	Registerer  prometheus.Registerer
+}
+
+// A Guard stands between the clients and the handlers. It is safe for concurrent use.
+type Guard struct {
+	authorizer *security.Authorizer // nil allows everything
+	image      func() *cluster.Image
+	autoCreate bool
+	auditLevel slog.Level
+
+	decisions, audit limitedLog
+	denials          *prometheus.CounterVec
+}
+
+// New returns a Guard. Without an authorizer in the configuration, it only audits.
+func New(o Options) *Guard {
+	g := &Guard{
+		image:      o.Image,
+		autoCreate: o.Config.Bool("auto.create.topics.enable"),
+		auditLevel: slog.LevelDebug,
+		decisions:  limitedLog{Logger: o.DecisionLog},
+		audit:      limitedLog{Logger: o.AuditLog},
+		denials: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Namespace: "oncelog", Name: "authorization_denials_total",
+			Help: "Operations on resources that the authorizer denied.",
+		}, []string{"api"}),
+	}
+	o.Registerer.MustRegister(g.denials)
+	if o.Config.AuthorizerEnabled() {
+		g.authorizer = &security.Authorizer{
+			SuperUsers:   o.Config.SuperUsers(),
+			AllowIfNoACL: o.Config.Bool("allow.everyone.if.no.acl.found"),
+		}
+	}
+	secured := func(l config.Listener) bool { return l.UsesTLS() || l.UsesSASL() }
+	listeners := slices.Concat(o.Config.Listeners(), o.Config.ControllerListeners())
+	if g.authorizer != nil || slices.ContainsFunc(listeners, secured) {
+		g.auditLevel = slog.LevelInfo
+	}
+	return g
+}
+
+// Guards reports whether the requests of an API must go through [Guard.Handle]. The result does not
+// change.
+func (g *Guard) Guards(key int16) bool { return g.authorizer != nil || rowOf(key).audit != nil }
+
+// A Handler serves a request that has been authorized.
+type Handler = func(*network.Request) network.Pending
+
+// Handle passes the allowed part of r to next. It may modify r.Body.
+func (g *Guard) Handle(r *network.Request, next Handler) network.Pending {
+	if a := rowOf(r.Header.Key).audit; a != nil && g.audit.enabled(g.auditLevel) {
+		return g.handleAudited(r, next, a)
+	}
+	return g.authorize(r, next)
+}
+
+func (g *Guard) authorize(r *network.Request, next Handler) network.Pending {
+	if g.trusts(r) {
+		return next(r)
+	}
+	if rule := rowOf(r.Header.Key).rule; rule != nil {
+		return rule(g.check(r, next))
+	}
+	api := kmsg.NameForKey(r.Header.Key)
+	g.denials.WithLabelValues(api).Inc()
+	g.decisions.limited(slog.LevelError, clientOf(r), api, "API has no authorization rule")
+	return network.Disconnect()
+}
+
+func (g *Guard) trusts(r *network.Request) bool {
+	return g.authorizer == nil || r.Session.InProcess()
+}
+
+func (g *Guard) check(r *network.Request, next Handler) check {
+	return check{g, r, g.image(), next}
+}
+
+// Authorized reports whether r's client may perform an operation that it requested. A denial is
+// counted and logged.
+func (g *Guard) Authorized(r *network.Request, op kmsg.ACLOperation, res security.Resource) bool {
+	return g.trusts(r) || g.check(r, nil).require(op, res) == nil
+}
+
+// Allows is like [Guard.Authorized], but leaves no trace. It is for filtering lists.
+func (g *Guard) Allows(r *network.Request, op kmsg.ACLOperation, res security.Resource) bool {
+	return g.trusts(r) || g.check(r, nil).allows(op, res)
+}
+
+// Hides reports whether a topic is invisible to r's client.
+func (g *Guard) Hides(r *network.Request, name string) bool {
+	return !g.Allows(r, opDescribe, topic(name))
+}
+
+// AdmitAutoCreation reports whether r may create a missing topic, and audits the attempt if so.
+func (g *Guard) AdmitAutoCreation(r *network.Request, name string) bool {
+	if g.Hides(r, name) || !g.Allows(r, opCreate, Cluster) && !g.Allows(r, opCreate, topic(name)) {
+		return false
+	}
+	g.audit.limited(g.auditLevel, clientOf(r), name, auditMessage,
+		"topic", name, "outcome", "AUTO_CREATING")
+	return true
+}

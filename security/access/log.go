@@ -1,0 +1,115 @@
+package access
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/network"
+)
+
+// Limits on the lines that clients can cause without changing anything.
+const (
+	logWindow         = time.Minute
+	linesPerWindow    = 300
+	linesPerPrincipal = 30 // so that one client cannot crowd out the others
+)
+
+// maxValueBytes limits each value in a line. It leaves room for an ACL on the longest topic name.
+const maxValueBytes = 512
+
+// A client is the sender of a request, as the logs show it.
+type client struct {
+	principal, listener, id string
+	addr                    net.Addr
+	api                     int16
+}
+
+func clientOf(r *network.Request) client {
+	s := r.Session
+	return client{s.Principal, s.Listener.Name, r.Header.ClientID, s.RemoteAddr, r.Header.Key}
+}
+
+// A limitedLog writes lines about clients, with bounded values and optionally at a bounded rate.
+type limitedLog struct {
+	*slog.Logger
+
+	mu         sync.Mutex // guards the fields below
+	began      time.Time  // start of the window
+	events     map[event]bool
+	lines      map[string]int // by principal
+	suppressed int            // since the last limited line
+}
+
+type event struct {
+	principal string
+	api       int16
+	what      any
+}
+
+func (l *limitedLog) enabled(level slog.Level) bool {
+	return l.Enabled(context.Background(), level)
+}
+
+// write logs a line. attrs alternates keys and values. The caller checks the level, so that a
+// request that silences the log is still logged.
+func (l *limitedLog) write(level slog.Level, c client, message string, attrs []any) {
+	attrs = append([]any{
+		"principal", c.principal, "client", c.addr, "listener", c.listener, "clientId", c.id,
+		"api", kmsg.NameForKey(c.api),
+	}, attrs...)
+	for i := 1; i < len(attrs); i += 2 {
+		switch attrs[i].(type) {
+		case bool, int, int8, int16, int32, int64:
+		default:
+			attrs[i] = clip(fmt.Sprint(attrs[i]))
+		}
+	}
+	record := slog.NewRecord(time.Now(), level, message, 0)
+	record.Add(attrs...)
+	l.Handler().Handle(context.Background(), record)
+}
+
+func clip(s string) string {
+	if len(s) > maxValueBytes {
+		return s[:maxValueBytes] + "..."
+	}
+	return s
+}
+
+// limited is like write, but drops the line if it exceeds a limit or if the window already has one
+// for the same principal, API and what, which must be comparable.
+func (l *limitedLog) limited(level slog.Level, c client, what any, message string, attrs ...any) {
+	if !l.enabled(level) {
+		return
+	}
+	suppressed, ok := l.admit(event{c.principal, c.api, what}, time.Now())
+	if suppressed > 0 {
+		attrs = append(attrs, "suppressed", suppressed)
+	}
+	if ok {
+		l.write(level, c, message, attrs)
+	}
+}
+
+// admit reports whether to log e, and if so, how many lines were dropped before it.
+func (l *limitedLog) admit(e event, now time.Time) (suppressed int, ok bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if now.Sub(l.began) >= logWindow {
+		l.began, l.events, l.lines = now, make(map[event]bool), make(map[string]int)
+	}
+	if len(l.events) >= linesPerWindow || l.lines[e.principal] >= linesPerPrincipal || l.events[e] {
+		l.suppressed++
+		return 0, false
+	}
+	l.events[e] = true
+	l.lines[e.principal]++
+	suppressed, l.suppressed = l.suppressed, 0
+	return suppressed, true
+}

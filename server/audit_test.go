@@ -1,0 +1,107 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/cockroachdb/datadriven"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/network"
+)
+
+const asSuperUser = "super.users=User:ANONYMOUS"
+
+// takeAudit returns the audit lines, from the name of the API onward, and clears the log.
+func (l *logLines) takeAudit(level string) (text string) {
+	for _, line := range l.take(level + " msg=audit principal=User:ANONYMOUS client=") {
+		_, rest, _ := strings.Cut(line, " listener=PLAINTEXT clientId=test api=")
+		text += rest
+	}
+	return regexp.MustCompile(`topicId=\S+`).ReplaceAllString(text, "topicId=ID")
+}
+
+func TestAuditLines(t *testing.T) {
+	allowing, allowed := startGuarded(t, withAuthorizer, asSuperUser)
+	denying, denied := startGuarded(t, withAuthorizer)
+	clients := []*client{dial(t, allowing), dial(t, denying)}
+	apis := map[string]*api{}
+	for a := range allowing.apis.all {
+		apis[kmsg.NameForKey(a.key)] = a
+	}
+	datadriven.RunTest(t, "testdata/audit.txt", func(t *testing.T, d *datadriven.TestData) string {
+		req := kmsg.RequestForKey(apis[d.Cmd].key)
+		req.SetVersion(apis[d.Cmd].max)
+		if err := json.Unmarshal([]byte(d.Input), req); err != nil {
+			t.Fatal(err)
+		}
+		for _, c := range clients {
+			c.receive(req, c.send(req))
+		}
+		if allowed.count("secret")+denied.count("secret") > 0 {
+			t.Errorf("%s logged a secret", d.Cmd)
+		}
+		return allowed.takeAudit("INFO") + denied.takeAudit("INFO")
+	})
+}
+
+func TestOpenBrokerAuditsOnlyOnRequest(t *testing.T) {
+	s, lines := startGuarded(t)
+	c := dial(t, s)
+	c.createTopic("a", 1)
+	equal(t, "by default", lines.takeAudit("INFO"), "")
+	c.alter(loggerResource, "1", "oncelog.audit.logger=DEBUG")
+	c.createTopic("b", 1)
+	equal(t, "at DEBUG", lines.takeAudit("DEBUG"), "CreateTopics topic=b partitions=1 outcome=OK\n")
+	if s.apis[kmsg.Produce].guard != nil || s.apis[kmsg.Fetch].guard != nil {
+		t.Error("the guard is on the data path")
+	}
+}
+
+func TestSilencingTheAuditIsAudited(t *testing.T) {
+	s, lines := startGuarded(t, withAuthorizer, asSuperUser)
+	dial(t, s).alter(loggerResource, "1", "root=FATAL")
+	equal(t, "audit", lines.takeAudit("INFO"),
+		"IncrementalAlterConfigs broker_logger=1 change=SET key=root value=FATAL outcome=OK\n")
+}
+
+func TestFailuresDoNotCrowdChangesOutOfTheAudit(t *testing.T) {
+	s, lines := startGuarded(t, withAuthorizer, asSuperUser)
+	req := &kmsg.CreateACLsRequest{Version: 3}
+	for i := range 400 {
+		req.Creations = append(req.Creations,
+			topicACL("invalid"+strconv.Itoa(i), kmsg.ACLOperationRead, "t"),
+			topicACL("User:"+strconv.Itoa(i), kmsg.ACLOperationRead, "t"))
+	}
+	do(dial(t, s), req)
+	if ok, bad := lines.count("outcome=OK"), lines.count("outcome=INVALID"); ok != 400 ||
+		bad != 30 {
+		t.Errorf("%d changes and %d failures were logged", ok, bad)
+	}
+}
+
+func TestChangeIsAuditedIfItsClientDisconnects(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, lines := startGuarded(t, withAuthorizer, asSuperUser)
+		s.apis[kmsg.DeleteGroups].handle = func(r *network.Request) network.Pending {
+			return network.Await(func(ctx context.Context) kmsg.Response {
+				<-ctx.Done()
+				return r.Body.ResponseKind()
+			})
+		}
+		c := dial(t, s)
+		for range 2 { // the first wait is canceled, and the second skipped
+			c.send(&kmsg.DeleteGroupsRequest{Groups: []string{"g"}})
+		}
+		synctest.Wait()
+		c.conn.Close()
+		synctest.Wait()
+		equal(t, "audit", lines.takeAudit("INFO"),
+			strings.Repeat("DeleteGroups group=g outcome=UNKNOWN\n", 2))
+	})
+}

@@ -1,38 +1,40 @@
 package server
 
 import (
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/cluster"
 	"oncelog/network"
+	"oncelog/security"
 )
 
 // CreateDelegationToken (38), versions 1 to 3.
 //
-// Behavior: a listener without authentication returns DELEGATION_TOKEN_REQUEST_NOT_ALLOWED. The
-// response still names the owner and the requester.
+// Behavior
+//   - All four token APIs return DELEGATION_TOKEN_REQUEST_NOT_ALLOWED to a client that is anonymous
+//     or has logged in with a token, and otherwise need delegation.token.secret.key.
+//   - A token for another owner needs CREATE_TOKENS on that user.
 //
 // Version notes: v3 adds tokens for other users (KIP-373) and the requester in the response.
-
-// The principal of unauthenticated clients.
-const (
-	principalTypeUser = "User"
-	anonymous         = "ANONYMOUS"
-)
+//
+// Where we differ: an owner whose type is not User is INVALID_PRINCIPAL_TYPE.
 
 func (h *adminHandler) handleCreateDelegationToken(
-	_ *network.Request, req *kmsg.CreateDelegationTokenRequest,
+	r *network.Request, req *kmsg.CreateDelegationTokenRequest,
 ) network.Pending {
-	resp := req.ResponseKind().(*kmsg.CreateDelegationTokenResponse)
-	resp.ErrorCode = kerr.DelegationTokenRequestNotAllowed.Code
-	resp.PrincipalType, resp.PrincipalName = principalTypeUser, anonymous
-	resp.TokenRequesterPrincipalType = principalTypeUser
-	resp.TokenRequesterPrincipalName = anonymous
-	if req.OwnerPrincipalName != nil && *req.OwnerPrincipalName != "" &&
-		req.OwnerPrincipalType != nil {
-		resp.PrincipalType, resp.PrincipalName = *req.OwnerPrincipalType, *req.OwnerPrincipalName
+	return forward(h, h.tokens(r, h.authorized).Create, req)
+}
+
+// tokens returns the token APIs for the sender of r, whose rights the given function checks.
+func (h *adminHandler) tokens(
+	r *network.Request, check func(*network.Request, kmsg.ACLOperation, security.Resource) bool,
+) cluster.TokenClient {
+	return cluster.TokenClient{
+		Controller: h.ctrl.Controller,
+		Principal:  r.Session.Principal,
+		ByToken:    r.Session.DelegationToken,
+		Authorized: func(op kmsg.ACLOperation, res security.Resource) bool {
+			return check(r, op, res)
+		},
 	}
-	resp.IssueTimestamp, resp.ExpiryTimestamp, resp.MaxTimestamp = -1, -1, -1
-	resp.HMAC = []byte{}
-	return network.Respond(resp)
 }

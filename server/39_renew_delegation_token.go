@@ -1,7 +1,6 @@
 package server
 
 import (
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/network"
@@ -9,12 +8,11 @@ import (
 
 // RenewDelegationToken (39), versions 1 and 2.
 //
-// Behavior: a listener without authentication returns DELEGATION_TOKEN_REQUEST_NOT_ALLOWED.
+// Behavior: the owner or a renewer sets the expiry to at most delegation.token.expiry.time.ms from
+// now, within the token's lifetime. ACLs play no part.
 
 func (h *adminHandler) handleRenewDelegationToken(
-	_ *network.Request, req *kmsg.RenewDelegationTokenRequest,
+	r *network.Request, req *kmsg.RenewDelegationTokenRequest,
 ) network.Pending {
-	resp := req.ResponseKind().(*kmsg.RenewDelegationTokenResponse)
-	resp.ErrorCode, resp.ExpiryTimestamp = kerr.DelegationTokenRequestNotAllowed.Code, -1
-	return network.Respond(resp)
+	return forward(h, h.tokens(r, h.authorized).Renew, req)
 }

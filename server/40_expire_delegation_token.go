@@ -1,7 +1,6 @@
 package server
 
 import (
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/network"
@@ -9,12 +8,11 @@ import (
 
 // ExpireDelegationToken (40), versions 1 and 2.
 //
-// Behavior: a listener without authentication returns DELEGATION_TOKEN_REQUEST_NOT_ALLOWED.
+// Behavior: the owner or a renewer sets the expiry to any time within the token's lifetime. A
+// negative period removes the token. ACLs play no part.
 
 func (h *adminHandler) handleExpireDelegationToken(
-	_ *network.Request, req *kmsg.ExpireDelegationTokenRequest,
+	r *network.Request, req *kmsg.ExpireDelegationTokenRequest,
 ) network.Pending {
-	resp := req.ResponseKind().(*kmsg.ExpireDelegationTokenResponse)
-	resp.ErrorCode, resp.ExpiryTimestamp = kerr.DelegationTokenRequestNotAllowed.Code, -1
-	return network.Respond(resp)
+	return forward(h, h.tokens(r, h.authorized).Expire, req)
 }

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/network"
@@ -9,12 +8,13 @@ import (
 
 // DescribeDelegationToken (41), versions 1 to 3.
 //
-// Behavior: a listener without authentication returns DELEGATION_TOKEN_REQUEST_NOT_ALLOWED.
+// Behavior
+//   - Returns the tokens, with their HMACs, that the client owns, has requested or may renew, and
+//     those for which it has DESCRIBE on the token or DESCRIBE_TOKENS on the owner.
+//   - Owners also matches requesters and renewers. Null selects all tokens, and empty none.
 
 func (h *adminHandler) handleDescribeDelegationToken(
-	_ *network.Request, req *kmsg.DescribeDelegationTokenRequest,
+	r *network.Request, req *kmsg.DescribeDelegationTokenRequest,
 ) network.Pending {
-	resp := req.ResponseKind().(*kmsg.DescribeDelegationTokenResponse)
-	resp.ErrorCode = kerr.DelegationTokenRequestNotAllowed.Code
-	return network.Respond(resp)
+	return network.Respond(h.tokens(r, h.guard.Allows).Describe(req))
 }

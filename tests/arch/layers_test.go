@@ -14,7 +14,7 @@ import (
 // continues the previous one. A commit that changes the table explains why.
 const layerTable = `
 cmd/broker         -> server inspect console tools config protocol internal/spelling internal/vfs
-                      security security/
+                      security security/ cluster
 server             -> network telemetry txncoordinator groupcoordinator coordinator cluster
                       partition logdir controlmarkers config protocol internal/fetch
                       internal/loglevel internal/vfs security security/ quota

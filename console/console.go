@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -16,8 +17,10 @@ import (
 )
 
 const (
-	readHeaderTimeout = 10 * time.Second
-	idleTimeout       = 2 * time.Minute
+	readTimeout    = 10 * time.Second // for the TLS handshake, and for each request
+	writeTimeout   = 2 * time.Minute
+	maxHeaderBytes = 32 << 10
+	idleTimeout    = 2 * time.Minute
 	// probeTimeout limits how long a readiness probe waits for the broker.
 	probeTimeout = 2 * time.Second
 	// maxScrapes limits concurrent scrapes. Further ones get status 503.
@@ -36,6 +39,13 @@ type Options struct {
 
 	AnyPort bool   // fall back to a free port if Address is in use
 	Version string // shown on the front page
+
+	// TLS turns on HTTPS. If it requires a client certificate, the probes still work without one.
+	TLS *tls.Config
+	// Authenticate turns on basic authentication for all but the probes. An error means that it
+	// could not decide, and is not shown to the client.
+	Authenticate func(ctx context.Context, user, password string) (bool, error)
+	FailureDelay time.Duration // how long the answer to a wrong password waits
 }
 
 // Console is the HTTP server.
@@ -45,6 +55,7 @@ type Console struct {
 	version  string
 	request  Request
 	log      *slog.Logger
+	tls      *tls.Config
 	server   *http.Server
 	listener net.Listener
 	served   chan struct{} // closed when the serving goroutine returns
@@ -58,18 +69,24 @@ func New(o Options) *Console {
 		version: o.Version,
 		request: o.Request,
 		log:     o.Logger,
+		tls:     o.TLS,
 		served:  make(chan struct{}),
 	}
 	if c.log == nil {
 		c.log = slog.Default()
 	}
-	lags := prometheus.NewRegistry()
-	lags.MustRegister(newLagCollector(o.Request, c.log))
+	own := prometheus.NewRegistry()
+	own.MustRegister(newLagCollector(o.Request, c.log))
+	gate := newGate(o, own, c.log)
 	c.server = &http.Server{
-		Handler:           c.routes(prometheus.Gatherers{o.Gatherer, lags}),
-		ReadHeaderTimeout: readHeaderTimeout,
-		IdleTimeout:       idleTimeout,
-		ErrorLog:          slog.NewLogLogger(c.log.Handler(), slog.LevelDebug),
+		Handler:        gate.protect(c.routes(prometheus.Gatherers{o.Gatherer, own})),
+		ConnContext:    withCertificateRule,
+		ConnState:      newConnections(maxConnections).track,
+		MaxHeaderBytes: maxHeaderBytes,
+		ReadTimeout:    readTimeout,
+		WriteTimeout:   writeTimeout,
+		IdleTimeout:    idleTimeout,
+		ErrorLog:       slog.NewLogLogger(c.log.Handler(), slog.LevelDebug),
 	}
 	return c
 }
@@ -88,6 +105,12 @@ func (c *Console) routes(g prometheus.Gatherer) http.Handler {
 	return mux
 }
 
+// isProbe reports whether r is for one of the routes that need no login.
+func isProbe(r *http.Request) bool {
+	path := r.URL.EscapedPath()
+	return path == "/healthz" || path == "/readyz" || path == "/v1/status/ready"
+}
+
 // Start opens the listener and serves in the background until Stop is called.
 func (c *Console) Start(ctx context.Context) error {
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", c.address)
@@ -103,6 +126,9 @@ func (c *Console) Start(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("http.listener %s: %w", c.address, err)
 	}
+	if c.tls != nil {
+		listener = tls.NewListener(listener, deferCertificateRule(c.tls))
+	}
 	c.listener = listener
 	go func() {
 		defer close(c.served)
@@ -115,6 +141,14 @@ func (c *Console) Start(ctx context.Context) error {
 
 // Addr returns the listener's address. Start must have succeeded.
 func (c *Console) Addr() net.Addr { return c.listener.Addr() }
+
+// URL returns the scheme and address of the listener. Start must have succeeded.
+func (c *Console) URL() string {
+	if c.tls != nil {
+		return "https://" + c.Addr().String()
+	}
+	return "http://" + c.Addr().String()
+}
 
 // Stop closes the listener and blocks until active requests finish or ctx is done.
 func (c *Console) Stop(ctx context.Context) error {

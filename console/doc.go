@@ -8,6 +8,9 @@
 //	GET /readyz           200 if the broker responds and has a controller, else 503 and the reason
 //	GET /v1/status/ready  the same as /readyz
 //
+// If the options ask for a password or a client certificate, every path needs it, except for the
+// three probes.
+//
 // Start and Stop must be called from one goroutine. Handlers run concurrently, and the lag
 // collector serializes scrapes.
 package console

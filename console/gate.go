@@ -1,0 +1,139 @@
+package console
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+const (
+	// loginTimeout limits how long a password waits for its check.
+	loginTimeout = 10 * time.Second
+	// maxLoginsPerSource bounds the logins of one address that are being checked or delayed.
+	maxLoginsPerSource = 16
+	// Failures are logged once in logInterval for each of up to maxLoggedSources addresses.
+	logInterval      = time.Minute
+	maxLoggedSources = 256
+)
+
+// gate authenticates requests.
+type gate struct {
+	authenticate func(ctx context.Context, user, password string) (bool, error)
+	delay        time.Duration
+	log          *slog.Logger
+	failures     prometheus.Counter
+
+	mu     sync.Mutex
+	logins map[string]int       // in progress, by source
+	logged map[string]time.Time // by source
+}
+
+func newGate(o Options, registry prometheus.Registerer, log *slog.Logger) *gate {
+	g := &gate{
+		authenticate: o.Authenticate, delay: o.FailureDelay, log: log,
+		logins: map[string]int{}, logged: map[string]time.Time{},
+		failures: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "oncelog_http_failed_logins_total",
+			Help: "HTTP requests refused for a wrong password, a missing client certificate or " +
+				"too many logins.",
+		}),
+	}
+	if o.Authenticate != nil || o.TLS != nil {
+		registry.MustRegister(g.failures)
+	}
+	return g
+}
+
+func (g *gate) protect(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.ContentLength != 0 {
+			// No route reads a body. Waiting for one would keep the connection from being evicted.
+			w.Header().Set("Connection", "close")
+			defer http.NewResponseController(w).SetReadDeadline(time.Now())
+		}
+		status, reason := g.decide(r)
+		switch status {
+		case http.StatusOK:
+			next.ServeHTTP(w, r)
+			return
+		case http.StatusUnauthorized:
+			w.Header().Set("WWW-Authenticate", `Basic realm="Oncelog", charset="UTF-8"`)
+		case http.StatusTooManyRequests, http.StatusServiceUnavailable:
+			w.Header().Set("Retry-After", "1")
+		}
+		http.Error(w, reason, status)
+	})
+}
+
+func (g *gate) decide(r *http.Request) (status int, reason string) {
+	source, _, _ := net.SplitHostPort(r.RemoteAddr)
+	user, password, given := r.BasicAuth()
+	switch {
+	case isProbe(r):
+		return http.StatusOK, ""
+	case lacksCertificate(r):
+		status, reason = http.StatusForbidden, "a client certificate is required"
+	case g.authenticate == nil:
+		return http.StatusOK, ""
+	case !given: // no failure: a browser's first request looks like this
+		return http.StatusUnauthorized, "a user name and password are required"
+	default:
+		status, reason = g.login(r.Context(), source, user, password)
+	}
+	if status != http.StatusOK {
+		g.failures.Inc()
+		if g.logDue(source, time.Now()) {
+			g.log.Warn("HTTP login failed", "source", source, "reason", reason)
+		}
+	}
+	return status, reason
+}
+
+func (g *gate) login(ctx context.Context, source, user, password string) (int, string) {
+	defer g.addLogins(source, -1)
+	if g.addLogins(source, 1) > maxLoginsPerSource {
+		return http.StatusTooManyRequests, "too many logins from this address"
+	}
+	// A peer that hangs up keeps its place, or it could guess without the delay.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), loginTimeout)
+	defer cancel()
+	switch ok, err := g.authenticate(ctx, user, password); {
+	case err != nil:
+		return http.StatusServiceUnavailable, "the password cannot be checked now"
+	case ok:
+		return http.StatusOK, ""
+	}
+	select {
+	case <-time.After(g.delay):
+	case <-ctx.Done():
+	}
+	return http.StatusUnauthorized, "wrong user name or password"
+}
+
+func (g *gate) addLogins(source string, n int) int {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.logins[source] += n; g.logins[source] == 0 {
+		delete(g.logins, source)
+	}
+	return g.logins[source]
+}
+
+func (g *gate) logDue(source string, now time.Time) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	maps.DeleteFunc(g.logged, func(_ string, at time.Time) bool {
+		return now.Sub(at) >= logInterval
+	})
+	if _, logged := g.logged[source]; logged || len(g.logged) == maxLoggedSources {
+		return false
+	}
+	g.logged[source] = now
+	return true
+}

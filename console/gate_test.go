@@ -1,0 +1,143 @@
+package console
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+func lockedConsole(log io.Writer) *Console {
+	return New(Options{
+		Address: "127.0.0.1:0", Request: new(fakeBroker).request,
+		Gatherer: prometheus.NewRegistry(), Logger: slog.New(slog.NewTextHandler(log, nil)),
+		FailureDelay: time.Second,
+		Authenticate: func(ctx context.Context, _, password string) (bool, error) {
+			if password == "stuck" {
+				<-ctx.Done()
+			}
+			return password == "right", ctx.Err()
+		},
+	})
+}
+
+func expectStatus(
+	t *testing.T, ctx context.Context, c *Console, source, path, password string, want int,
+) string {
+	t.Helper()
+	r, w := httptest.NewRequestWithContext(ctx, "GET", path, nil), httptest.NewRecorder()
+	r.RemoteAddr = source + ":1"
+	if password != "" {
+		r.SetBasicAuth("alice", password)
+	}
+	c.server.Handler.ServeHTTP(w, r)
+	if w.Code != want || (want == 401) != (w.Header().Get("WWW-Authenticate") != "") {
+		t.Errorf("%s with %q: status %d, %v, want %d", path, password, w.Code, w.Header(), want)
+	}
+	return w.Body.String()
+}
+
+func TestOnlyProbesAreOpen(t *testing.T) {
+	c := lockedConsole(io.Discard)
+	for path, want := range map[string]int{
+		"/healthz": 200, "/readyz": 200, "/v1/status/ready": 200, "/": 401, "/metrics": 401,
+		"/unknown": 401, "/healthz/../metrics": 401, "/v1%2Fstatus/ready": 401,
+	} {
+		expectStatus(t, t.Context(), c, "a", path, "", want)
+	}
+}
+
+func TestFailedLogins(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log bytes.Buffer
+		c, ctx, start := lockedConsole(&log), t.Context(), time.Now()
+		hungUp, cancel := context.WithCancel(ctx)
+		cancel()
+		var wg sync.WaitGroup
+		for range maxLoginsPerSource {
+			wg.Go(func() { expectStatus(t, hungUp, c, "a", "/", "guess", 401) })
+		}
+		synctest.Wait()
+		expectStatus(t, ctx, c, "a", "/", "right", 429)
+		expectStatus(t, ctx, c, "a", "/healthz", "", 200)
+		expectStatus(t, ctx, c, "b", "/", "right", 200)
+		others := time.Since(start)
+		if wg.Wait(); others != 0 || time.Since(start) != time.Second {
+			t.Errorf("failures took %v and the others %v", time.Since(start), others)
+		}
+		expectStatus(t, ctx, c, "b", "/", "stuck", 503)
+		time.Sleep(logInterval)
+		expectStatus(t, ctx, c, "a", "/", "guess", 401)
+		if text := log.String(); strings.Count(text, "source=a") != 2 ||
+			strings.Count(text, "source=b") != 1 || strings.Contains(text, "guess") {
+			t.Errorf("log:\n%s", text)
+		}
+		metrics := expectStatus(t, ctx, c, "a", "/metrics", "right", 200)
+		if !strings.Contains(metrics, fmt.Sprintln("failed_logins_total", maxLoginsPerSource+3)) {
+			t.Errorf("metrics:\n%s", metrics)
+		}
+	})
+}
+
+func TestLoggedSourcesAreBounded(t *testing.T) {
+	g, now := newGate(Options{}, nil, nil), time.Now()
+	for i := range maxLoggedSources + 1 {
+		if due := g.logDue(fmt.Sprint(i), now); due != (i < maxLoggedSources) {
+			t.Fatalf("source %d: due = %v", i, due)
+		}
+	}
+}
+
+func TestSilentPeersLoseTheirPlace(t *testing.T) {
+	c := lockedConsole(io.Discard)
+	c.server.ConnState, c.server.ReadTimeout = newConnections(1).track, 0
+	if err := c.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	defer c.Stop(t.Context())
+	var conns [2]net.Conn
+	for i := range conns {
+		var err error
+		if conns[i], err = net.Dial("tcp", c.Addr().String()); err != nil {
+			t.Fatal(err)
+		}
+		defer conns[i].Close()
+		conns[i].SetDeadline(time.Now().Add(time.Minute))
+	}
+	if _, err := io.ReadAll(conns[0]); err != nil {
+		t.Errorf("the silent connection is not closed: %v", err)
+	}
+	io.WriteString(conns[1], "GET /readyz HTTP/1.1\r\nHost: h\r\nContent-Length: 9\r\n\r\n")
+	if answer, err := io.ReadAll(conns[1]); err != nil ||
+		!bytes.Contains(answer, []byte("200 OK")) {
+		t.Errorf("a probe whose body never comes: %q, %v", answer, err)
+	}
+}
+
+func TestBusyConnectionsAreNotEvicted(t *testing.T) {
+	c, a, b := newConnections(1), new(net.TCPConn), new(net.TCPConn)
+	for i, step := range []struct {
+		conn    net.Conn
+		state   http.ConnState
+		evicted net.Conn
+	}{
+		{a, http.StateNew, nil}, {a, http.StateActive, nil}, {b, http.StateNew, b},
+		{b, http.StateClosed, nil}, {a, http.StateIdle, nil}, {b, http.StateNew, a},
+		{a, http.StateIdle, nil}, {b, http.StateClosed, nil}, {a, http.StateNew, nil},
+	} {
+		if c.update(step.conn, step.state) != step.evicted {
+			t.Fatalf("step %d evicts the wrong connection", i)
+		}
+	}
+}

@@ -21,6 +21,7 @@ var ownTable = []Def{
 	{Name: "max.transactional.ids", Type: Long, Default: "10000000", check: atLeast(1), Scope: ClusterWide, Own: true, Use: Used, Doc: "Maximum number of transactional ids that this broker coordinates."},
 	{Name: "max.unauthenticated.connections", Type: Int, Default: "4096", check: atLeast(1), ReadOnly: true, Own: true, Use: Used, Doc: "Maximum number of connections that have not finished the TLS handshake and the login."},
 	{Name: "sasl.oauthbearer.allow.unsecured", Type: Boolean, Default: "false", ReadOnly: true, Own: true, Use: Used, Doc: "Accept unsigned OAUTHBEARER tokens, with which anyone can claim any name."},
+	{Name: "sasl.oauthbearer.required.scope", Type: List, check: listOf(), ReadOnly: true, Own: true, Use: Used, Doc: "Scopes that an OAUTHBEARER token must all have."},
 	{Name: "ssl.keystore.key.location", Type: String, Scope: PerBroker, Own: true, Use: Used, Doc: "PEM file with the private key, if ssl.keystore.location has only the certificates."},
 }
 

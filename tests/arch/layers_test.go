@@ -24,7 +24,7 @@ console            -> protocol
 tools              -> config protocol internal/spelling security security/sasl security/tlsconfig
 security/access    -> security network cluster config protocol
 security/login     -> security security/sasl security/tlsconfig network cluster config protocol
-security/sasl      -> config protocol
+security/sasl      -> security/tlsconfig config protocol
 security/tlsconfig -> config
 security           ->
 quota              -> network cluster config protocol

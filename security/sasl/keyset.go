@@ -1,0 +1,197 @@
+package sasl
+
+import (
+	"context"
+	"crypto/rsa"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+
+	"oncelog/config"
+)
+
+const (
+	// fetchInterval is the least time between fetches, whatever key ids peers send.
+	fetchInterval = time.Second
+	// fetchWait is how long a login waits for a fetch.
+	fetchWait = 3 * time.Second
+	// maxKeysTried bounds the signature checks for a token without a key id.
+	maxKeysTried = 8
+	minRSABits   = 2048
+)
+
+// keySet caches an identity provider's keys. A login refreshes them if they are old or lack its
+// key. While the provider fails, the last keys stay in use.
+type keySet struct {
+	source             *endpoint
+	maxAge, maxBackoff time.Duration
+	log                *slog.Logger
+	ctx                context.Context // of the fetches; ends with close
+	cancel             context.CancelFunc
+
+	mu              sync.Mutex
+	keys            []jose.JSONWebKey
+	fetched, warned time.Time
+	nextFetch       time.Time
+	backoff         time.Duration // 0 unless the last fetch failed
+	fetching        chan struct{} // closed when the fetch ends; nil without one
+}
+
+// openKeySet reads the keys. As in Kafka, it retries a URL until the maximum backoff has passed.
+func openKeySet(cfg *config.Broker, source *endpoint, log *slog.Logger) (*keySet, error) {
+	millis := func(key string) time.Duration {
+		n := min(cfg.Int(oauthPrefix+"jwks.endpoint."+key), maxMillis)
+		return time.Duration(max(n, 1)) * time.Millisecond
+	}
+	s := &keySet{
+		source: source, log: log,
+		maxAge:     max(millis("refresh.ms"), fetchInterval),
+		maxBackoff: millis("retry.backoff.max.ms"),
+	}
+	if source.file != "" {
+		s.maxAge, s.maxBackoff = fetchInterval, 0
+	}
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	deadline := time.Now().Add(s.maxBackoff)
+	keys, err := s.read()
+	for wait := millis("retry.backoff.ms"); err != nil && wait < time.Until(deadline); wait *= 2 {
+		<-time.After(wait)
+		keys, err = s.read()
+	}
+	if err == nil && len(keys) == 0 {
+		err = errors.New("no key for signatures: RSA of at least 2048 bits, EC or Ed25519")
+	}
+	if err != nil {
+		s.cancel()
+		return nil, err
+	}
+	s.keys, s.fetched = keys, time.Now()
+	return s, nil
+}
+
+func (s *keySet) read() ([]jose.JSONWebKey, error) {
+	text, err := s.source.get(s.ctx)
+	if err != nil {
+		return nil, err
+	}
+	return parseKeys(text)
+}
+
+// parseKeys returns the public keys for signatures and skips all others, as RFC 7517 advises.
+func parseKeys(text []byte) ([]jose.JSONWebKey, error) {
+	var set struct{ Keys []json.RawMessage }
+	if json.Unmarshal(text, &set) != nil || set.Keys == nil {
+		return nil, errors.New(`expected a key set in JSON: {"keys": [...]}`)
+	}
+	var keys []jose.JSONWebKey
+	for _, raw := range set.Keys {
+		var key jose.JSONWebKey
+		if key.UnmarshalJSON(raw) != nil || key.Use != "" && key.Use != "sig" {
+			continue
+		}
+		key = key.Public()
+		if r, ok := key.Key.(*rsa.PublicKey); key.Valid() && (!ok || r.N.BitLen() >= minRSABits) {
+			keys = append(keys, key)
+		}
+	}
+	return keys, nil
+}
+
+// verify returns the payload if one of the keys signed it.
+func (s *keySet) verify(ctx context.Context, signed *jose.JSONWebSignature) ([]byte, error) {
+	header := signed.Signatures[0].Header
+	fits := func(key jose.JSONWebKey) bool {
+		return (header.KeyID == "" || key.KeyID == header.KeyID) &&
+			(key.Algorithm == "" || key.Algorithm == header.Algorithm)
+	}
+	if done := s.refresh(fits); done != nil {
+		select {
+		case <-done:
+		case <-time.After(fetchWait):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+	s.mu.Lock()
+	keys := s.keys
+	s.mu.Unlock()
+	tried := 0
+	for _, key := range keys {
+		if fits(key) && tried < maxKeysTried {
+			tried++
+			if payload, err := signed.Verify(key.Key); err == nil {
+				return payload, nil
+			}
+		}
+	}
+	if tried == 0 {
+		return nil, fmt.Errorf("the key set has no key %.64q for %s",
+			header.KeyID, header.Algorithm)
+	}
+	return nil, errors.New("the token's signature is wrong")
+}
+
+// refresh starts a fetch if the keys are old or none fits. It returns a channel if the fetch is
+// worth waiting for.
+func (s *keySet) refresh(fits func(jose.JSONWebKey) bool) <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	known := slices.ContainsFunc(s.keys, fits)
+	if known && time.Since(s.fetched) < s.maxAge || s.ctx.Err() != nil {
+		return nil
+	}
+	if s.fetching == nil {
+		s.fetching = make(chan struct{})
+		go s.fetch(time.Until(s.nextFetch), s.fetching)
+	}
+	if known && s.backoff > 0 && time.Since(s.nextFetch) < time.Minute {
+		return nil // the provider has just failed
+	}
+	return s.fetching
+}
+
+func (s *keySet) fetch(delay time.Duration, done chan<- struct{}) {
+	defer close(done)
+	select {
+	case <-time.After(delay):
+	case <-s.ctx.Done():
+		return
+	}
+	keys, err := s.read()
+	if s.record(keys, err, time.Now()) && s.ctx.Err() == nil {
+		s.log.Warn("cannot refresh the keys of "+jwksKey+"; the previous keys stay in use",
+			slog.Any("error", err))
+	}
+}
+
+// record stores the result of a fetch and reports whether a warning is due.
+func (s *keySet) record(keys []jose.JSONWebKey, err error, now time.Time) (warn bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err == nil {
+		s.keys, s.fetched, s.backoff = keys, now, 0
+	} else {
+		s.backoff = max(min(2*s.backoff, s.maxBackoff), fetchInterval)
+		if warn = now.Sub(s.warned) >= time.Minute; warn {
+			s.warned = now
+		}
+	}
+	s.fetching, s.nextFetch = nil, now.Add(max(s.backoff, fetchInterval))
+	return warn
+}
+
+func (s *keySet) close() {
+	s.cancel()
+	s.mu.Lock()
+	done := s.fetching
+	s.mu.Unlock()
+	if done != nil {
+		<-done
+	}
+}

@@ -1,0 +1,131 @@
+package sasl
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/rand"
+	"strings"
+	"sync"
+	"time"
+)
+
+const (
+	// hashRest is the pause after a hash in units of its duration, which leaves a hasher a quarter
+	// of one core. maxHashRest keeps a suspended process from pausing for long afterwards.
+	hashRest    = 3
+	maxHashRest = 250 * time.Millisecond
+	maxCached   = 4096
+)
+
+// Passwords checks passwords that arrive in the clear, as in HTTP basic authentication. It is safe
+// for concurrent use.
+type Passwords struct {
+	credentials Credentials
+	servers     []*Server
+	hasher      hasher
+	key         []byte
+	verified    cache[[]byte] // by user: a keyed digest of the credential and its password
+}
+
+// NewPasswords accepts the SCRAM users of credentials and the PLAIN users of servers.
+func NewPasswords(credentials Credentials, servers ...*Server) *Passwords {
+	return &Passwords{credentials: credentials, servers: servers, key: []byte(rand.Text())}
+}
+
+// Check reports whether the password is the user's. Unless it has been right before, it waits for
+// its turn to be hashed, and Check returns an error if ctx ends first.
+func (p *Passwords) Check(ctx context.Context, user, password string) (bool, error) {
+	if user == "" || password == "" {
+		return false, nil
+	}
+	for _, s := range p.servers {
+		if ok, _ := s.plain.check(user, password); ok {
+			return true, nil
+		}
+	}
+	hashes := [...]scramHash{scramHashes[ScramSHA256], scramHashes[ScramSHA512]}
+	var stored [len(hashes)]Credential
+	var digests [len(hashes)][]byte
+	verified, _ := p.verified.get(user)
+	for i, hash := range hashes {
+		stored[i] = decoy(p.credentials, hash, user)
+		if c, ok := p.credentials.Scram(user, hash.mechanism); ok {
+			stored[i] = c
+		}
+		digests[i] = expand(p.key, 32, string(stored[i].StoredKey), password)
+		if hmac.Equal(digests[i], verified) {
+			return true, nil
+		}
+	}
+	for i, hash := range hashes {
+		derived, err := p.hasher.derive(ctx, hash, password, stored[i])
+		if err != nil {
+			return false, err
+		}
+		if hmac.Equal(derived.StoredKey, stored[i].StoredKey) {
+			p.verified.put(user, digests[i])
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// hasher derives one credential at a time, in order of arrival. The zero value is ready for use.
+type hasher struct {
+	once sync.Once
+	slot chan struct{}
+}
+
+func (h *hasher) acquire(ctx context.Context) (release func(), err error) {
+	h.once.Do(func() { h.slot = make(chan struct{}, 1) })
+	select {
+	case h.slot <- struct{}{}:
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	start := time.Now()
+	return func() {
+		time.AfterFunc(min(hashRest*time.Since(start), maxHashRest), func() { <-h.slot })
+	}, nil
+}
+
+// derive returns the credential of a password with the salt and iterations of c. Like Kafka, it
+// does not normalize the password.
+func (h *hasher) derive(
+	ctx context.Context, hash scramHash, password string, c Credential,
+) (Credential, error) {
+	release, err := h.acquire(ctx)
+	if err != nil {
+		return Credential{}, err
+	}
+	defer release()
+	client, err := hash.new.NewClientUnprepped("", password, "")
+	if err != nil {
+		return Credential{}, err
+	}
+	keys, err := client.GetStoredCredentialsWithError(c.stored().KeyFactors)
+	c.StoredKey, c.ServerKey = keys.StoredKey, keys.ServerKey
+	return c, err
+}
+
+// cache is a concurrent map that starts over when it is full. The zero value is ready for use.
+type cache[V any] struct {
+	mu      sync.Mutex
+	entries map[string]V
+}
+
+func (c *cache[V]) get(key string) (V, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	v, ok := c.entries[key]
+	return v, ok
+}
+
+func (c *cache[V]) put(key string, v V) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.entries == nil || len(c.entries) >= maxCached {
+		c.entries = map[string]V{}
+	}
+	c.entries[strings.Clone(key)] = v
+}

@@ -1,0 +1,139 @@
+package sasl
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/xdg-go/scram"
+)
+
+const (
+	defaultIterations = 4096
+	// maxScramMessage bounds what a login holds between its steps.
+	maxScramMessage = 8 << 10
+)
+
+type scramHash struct {
+	mechanism int8
+	new       scram.HashGeneratorFcn
+}
+
+var scramHashes = map[string]scramHash{
+	ScramSHA256: {1, scram.SHA256},
+	ScramSHA512: {2, scram.SHA512},
+}
+
+var errMalformedScram = errors.New("malformed SCRAM message")
+
+func (c Credential) stored() scram.StoredCredentials {
+	return scram.StoredCredentials{
+		KeyFactors: scram.KeyFactors{Salt: string(c.Salt), Iters: int(c.Iterations)},
+		StoredKey:  c.StoredKey,
+		ServerKey:  c.ServerKey,
+	}
+}
+
+// scramServer is one SCRAM mechanism of a listener.
+type scramServer struct {
+	hash        scramHash
+	credentials Credentials
+	tokens      cache[Credential] // by the token's password
+	hasher      hasher
+}
+
+// scramLogin is a login between its two steps. As in Kafka, the credential of the first step
+// counts, even if the password changes meanwhile.
+type scramLogin struct {
+	conversation *scram.ServerConversation
+	clientNonce  string
+	identity     Identity
+	denied       error // if set, the peer got a decoy, and fails with this error at the proof
+}
+
+// login answers the client-first message of RFC 5802.
+func (s *scramServer) login(ctx context.Context, message string) (outcome, error) {
+	if len(message) > maxScramMessage {
+		return outcome{}, errMalformedScram
+	}
+	fields := strings.Split(message, ",")
+	if len(fields) < 4 || fields[0] != "n" || len(fields[3]) <= len("r=") {
+		return outcome{}, errMalformedScram
+	}
+	byToken := slices.ContainsFunc(fields[4:], func(extension string) bool {
+		return strings.EqualFold(extension, "tokenauth=true")
+	})
+	l := &scramLogin{clientNonce: fields[3][len("r="):]}
+	server, err := s.hash.new.NewServer(func(name string) (scram.StoredCredentials, error) {
+		c := decoy(s.credentials, s.hash, name) // for known users too, to take the same time
+		if byToken {
+			c, l.identity, l.denied = s.token(ctx, name, c)
+		} else if actual, ok := s.credentials.Scram(name, s.hash.mechanism); ok {
+			c, l.identity = actual, Identity{User: name}
+		} else {
+			l.denied = wrongPassword(name, false)
+		}
+		return c.stored(), nil
+	})
+	if err != nil {
+		return outcome{}, err
+	}
+	l.conversation = server.WithNonceGenerator(rand.Text).NewConversation()
+	reply, err := l.conversation.Step(message)
+	if err != nil {
+		return outcome{}, errMalformedScram
+	}
+	if id := l.conversation.AuthzID(); id != "" && id != l.conversation.Username() {
+		return outcome{}, errAuthorizationID
+	}
+	return outcome{reply: reply, next: l.finish}, nil
+}
+
+// token returns the credential of a delegation token, or a decoy and an error.
+func (s *scramServer) token(
+	ctx context.Context, id string, c Credential,
+) (Credential, Identity, error) {
+	// With the salt of a user's decoy, a peer could compare the two to tell who exists.
+	c.Salt, c.Iterations = expand(s.credentials.Seed(), 24, "token", id), defaultIterations
+	token, ok := s.credentials.Token(id)
+	if !ok || len(token.HMAC) == 0 || !time.Now().Before(token.Expiry) {
+		return c, Identity{}, errors.New("unknown or expired delegation token")
+	}
+	password := base64.StdEncoding.EncodeToString(token.HMAC)
+	derived, ok := s.tokens.get(password)
+	if !ok {
+		var err error
+		if derived, err = s.hasher.derive(ctx, s.hash, password, c); err != nil {
+			return c, Identity{}, err
+		}
+		s.tokens.put(password, derived)
+	}
+	return derived, Identity{User: token.Owner, Expiry: token.Expiry, Token: true}, nil
+}
+
+// finish answers the client-final message.
+func (l *scramLogin) finish(_ context.Context, message string) (outcome, error) {
+	if len(message) > maxScramMessage {
+		return outcome{}, errMalformedScram
+	}
+	reply, err := l.conversation.Step(message)
+	switch {
+	case l.denied != nil:
+		return outcome{}, l.denied
+	case err == nil && l.conversation.Valid():
+		return outcome{reply: reply, identity: l.identity}, nil
+	case reply == scram.ErrInvalidProof && l.identity.Token:
+		return outcome{}, fmt.Errorf("wrong HMAC for a delegation token of %.64q", l.identity.User)
+	case reply == scram.ErrInvalidProof:
+		return outcome{}, wrongPassword(l.identity.User, true)
+	case strings.Contains(message, ",r="+l.clientNonce+l.clientNonce):
+		return outcome{}, errors.New("the client repeats its SCRAM nonce, as librdkafka does " +
+			"before 2.6.1: upgrade the client, or use PLAIN over TLS")
+	}
+	return outcome{}, errMalformedScram
+}

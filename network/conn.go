@@ -28,6 +28,9 @@ const (
 // errDisconnect reports that the broker closes a connection deliberately.
 var errDisconnect = errors.New("connection closed by the broker")
 
+// errStopReading ends a connection after the responses to its earlier requests.
+var errStopReading = errors.New("no further requests are read")
+
 // conn is one connection. Its reader is the goroutine that calls run. The first request that has to
 // wait starts its writer.
 type conn struct {
@@ -53,6 +56,7 @@ type conn struct {
 	inflight   atomic.Int32 // exchanges queued or held by the writer
 	unanswered atomic.Int32 // requests decoded, and without a response so far
 	lastActive atomic.Int64 // clock time of the last transfer, or of the start of a write
+	mutedUntil atomic.Int64 // clock time before which no request is read
 }
 
 // exchange is a request and its outcome.
@@ -95,7 +99,7 @@ func (c *conn) run() {
 	if err != errDisconnect {
 		c.flushIfOwner()
 	}
-	if err != nil {
+	if err != nil && err != errStopReading {
 		c.cancel()
 		c.logClose(err)
 	}
@@ -143,7 +147,7 @@ func (c *conn) readLoop() (err error) {
 		if c.isDraining() {
 			return nil
 		}
-		fr, err := c.frames.next(c.ctx)
+		fr, err := c.nextFrame()
 		if errors.Is(err, os.ErrDeadlineExceeded) && c.isDraining() {
 			return nil
 		} else if err != nil {
@@ -341,13 +345,14 @@ func (c *conn) sinceActive() time.Duration {
 	return c.clock.now() - time.Duration(c.lastActive.Load())
 }
 
-// idleTime returns how long the peer has been idle. A peer that waits for a response is not idle,
-// but one that does not read its response is.
+// idleTime returns how long the peer has been idle. A peer that waits for a response or is muted
+// is not idle, but one that does not read its response is.
 func (c *conn) idleTime() time.Duration {
 	if c.unanswered.Load() > 0 && !c.out.writing.Load() {
 		return 0
 	}
-	return c.sinceActive()
+	sinceMuted := c.clock.now() - time.Duration(c.mutedUntil.Load())
+	return max(0, min(c.sinceActive(), sinceMuted))
 }
 
 // stalled reports whether the connection has pinned request memory for stallTimeout without

@@ -16,21 +16,23 @@ var errTooManyFromIP = errors.New("max.connections.per.ip reached")
 type connSet struct {
 	readers sync.WaitGroup
 
-	mu        sync.Mutex // guards the fields below
-	open      map[*conn]struct{}
-	perIP     map[string]int
-	limits    Limits
-	draining  bool
-	changed   chan struct{} // closed and replaced when a waiter should check again
-	idleTimer *time.Timer   // calls closeIdle; nil without connections
+	mu          sync.Mutex // guards the fields below
+	open        map[*conn]struct{}
+	perIP       map[string]int
+	perListener map[string]int
+	limits      Limits
+	draining    bool
+	changed     chan struct{} // closed and replaced when a waiter should check again
+	idleTimer   *time.Timer   // calls closeIdle; nil without connections
 }
 
 func newConnSet() *connSet {
 	return &connSet{
-		open:    make(map[*conn]struct{}),
-		perIP:   make(map[string]int),
-		limits:  Limits{MaxConnections: math.MaxInt, MaxPerIP: math.MaxInt},
-		changed: make(chan struct{}),
+		open:        make(map[*conn]struct{}),
+		perIP:       make(map[string]int),
+		perListener: make(map[string]int),
+		limits:      Limits{MaxConnections: math.MaxInt, MaxPerIP: math.MaxInt},
+		changed:     make(chan struct{}),
 	}
 }
 
@@ -57,8 +59,9 @@ func (cs *connSet) waitLocked(ctx context.Context) {
 	}
 }
 
-// start adds c and starts its reader. It blocks while MaxConnections are open.
+// start adds c and starts its reader. It blocks while the broker or the listener is full.
 func (cs *connSet) start(c *conn) error {
+	listener := c.session.Listener.Name
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	for {
@@ -68,13 +71,14 @@ func (cs *connSet) start(c *conn) error {
 		if cs.perIP[c.ip] >= cs.limits.maxFor(c.ip) {
 			return errTooManyFromIP
 		}
-		if len(cs.open) < cs.limits.MaxConnections {
+		if cs.makeRoomLocked(listener) {
 			break
 		}
 		cs.waitLocked(c.ctx)
 	}
 	cs.open[c] = struct{}{}
 	cs.perIP[c.ip]++
+	cs.perListener[listener]++
 	if cs.idleTimer == nil && cs.limits.MaxIdle > 0 {
 		cs.idleTimer = time.AfterFunc(cs.limits.MaxIdle, cs.closeIdle)
 	}
@@ -85,10 +89,35 @@ func (cs *connSet) start(c *conn) error {
 	return nil
 }
 
+// makeRoomLocked reports whether a listener may have another connection. It may close one for that.
+func (cs *connSet) makeRoomLocked(listener string) bool {
+	if limit, ok := cs.limits.PerListener[listener]; ok && cs.perListener[listener] >= limit {
+		return false
+	}
+	if len(cs.open) < cs.limits.MaxConnections {
+		return true
+	}
+	if listener == "" || listener != cs.limits.Protected {
+		return false
+	}
+	var idlest *conn
+	for c := range cs.open {
+		if c.session.Listener.Name != listener && c.ctx.Err() == nil &&
+			(idlest == nil || c.lastActive.Load() < idlest.lastActive.Load()) {
+			idlest = c
+		}
+	}
+	if idlest != nil {
+		idlest.close()
+	}
+	return idlest != nil
+}
+
 func (cs *connSet) remove(c *conn) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	delete(cs.open, c)
+	cs.perListener[c.session.Listener.Name]--
 	if cs.perIP[c.ip]--; cs.perIP[c.ip] <= 0 {
 		delete(cs.perIP, c.ip)
 	}

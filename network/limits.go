@@ -14,6 +14,12 @@ type Limits struct {
 	MaxPerIP       int            // further clients are disconnected
 	IPOverrides    map[string]int // replaces MaxPerIP for these addresses; read-only
 	MaxIdle        time.Duration  // 0 means no limit
+
+	PerListener map[string]int // like MaxConnections, for these listeners; read-only
+
+	// Protected names a listener whose clients do not wait for MaxConnections. Each replaces the
+	// connection of another listener that has been idle longest (KIP-402).
+	Protected string
 }
 
 func (l *Limits) maxFor(ip string) int {

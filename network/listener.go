@@ -50,9 +50,7 @@ func (s *Service) accept(l *Listener, from net.Listener) {
 			return
 		}
 		s.logger.Error("connection not accepted", "listener", l.Name, "error", err)
-		select {
-		case <-time.After(backoff):
-		case <-s.draining:
+		if !s.pause(s.ctx, backoff) {
 			return
 		}
 		backoff = min(2*backoff, maxAcceptBackoff)
@@ -63,6 +61,9 @@ func (s *Service) accept(l *Listener, from net.Listener) {
 // clients in the kernel's backlog.
 func (s *Service) startConn(l *Listener, socket net.Conn) {
 	c := newConn(&s.shared, l, socket)
+	if !s.admit(c) {
+		return
+	}
 	err := s.conns.start(c)
 	if err == nil {
 		s.metrics.accepted.Inc()

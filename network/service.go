@@ -32,6 +32,8 @@ type Options struct {
 	// the memory available to the process.
 	MaxQueuedBytes int64
 
+	ConnectionRate ConnectionRate // nil means no limit
+
 	Logger     *slog.Logger          // nil means slog.Default()
 	Registerer prometheus.Registerer // nil means that metrics are not exported
 }
@@ -42,6 +44,8 @@ type Service struct {
 	shared
 	conns     *connSet
 	listeners []*Listener
+	rate      ConnectionRate
+	held      chan struct{} // a token for each socket that is held for its rate
 	acceptors sync.WaitGroup
 	cancel    context.CancelFunc
 }
@@ -76,6 +80,7 @@ func New(o Options) *Service {
 		draining:        make(chan struct{}),
 	}}
 	s.conns = newConnSet()
+	s.rate, s.held = o.ConnectionRate, make(chan struct{}, maxHeld)
 	s.memory.reclaim = s.conns.closeStalled
 	s.metrics = newMetrics(o.Registerer, s.conns, s.memory)
 	return s
@@ -181,6 +186,17 @@ func (s *shared) isDraining() bool {
 	default:
 		return false
 	}
+}
+
+// pause sleeps for d and returns true, unless ctx is done or the service drains first.
+func (s *shared) pause(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+	case <-s.draining:
+	}
+	return false
 }
 
 func (s *shared) logPanic(r *Request, value any) {

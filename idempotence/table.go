@@ -23,7 +23,13 @@ var (
 	ErrTransaction = errors.New("invalid transaction state")
 	// ErrCoordinatorEpoch indicates a marker from a fenced transaction coordinator.
 	ErrCoordinatorEpoch = errors.New("transaction coordinator fenced")
+	// ErrTooManyProducers indicates a new producer beyond Check.MaxProducers.
+	ErrTooManyProducers = errors.New("too many producers")
 )
+
+// maxVerifications limits the verifications of a table. A connection has at most one in progress,
+// but those that the coordinator rejected remain until they expire.
+const maxVerifications = 1 << 16
 
 // Guard identifies one verification with the transaction coordinator. It becomes invalid when the
 // transaction ends, so a delayed batch cannot reopen it. The zero Guard means no verification.
@@ -45,6 +51,8 @@ type Check struct {
 	Guard  Guard // the result of Table.Verify for this append
 	// Unverified lets transactional batches begin a transaction without a guard.
 	Unverified bool
+	// MaxProducers, if positive, is the size from which the table admits no new client.
+	MaxProducers int64
 }
 
 // Verdict is the result of [Table.Check]. The zero Verdict means that the batch is new.
@@ -111,6 +119,10 @@ func (t *Table) Check(h *protocol.BatchHeader, c Check) (Verdict, error) {
 				Duplicate: true, First: b.firstOffset(), Last: b.lastOffset, Timestamp: b.timestamp,
 			}, nil
 		}
+	}
+	if p == nil && c.Origin == Client && c.MaxProducers > 0 &&
+		int64(len(t.producers)) >= c.MaxProducers {
+		return Verdict{}, ErrTooManyProducers
 	}
 	if err := t.checkGuard(h, c, p); err != nil {
 		return Verdict{}, err
@@ -226,6 +238,11 @@ func (t *Table) Verify(
 	if v == nil {
 		if t.verifications == nil {
 			t.verifications = map[int64]*verification{}
+		}
+		if len(t.verifications) >= maxVerifications { // at least half of them expire early
+			maps.DeleteFunc(t.verifications, func(_ int64, v *verification) bool {
+				return t.lastGuard-v.guard >= maxVerifications/2
+			})
 		}
 		t.lastGuard++
 		v = &verification{

@@ -51,7 +51,10 @@ func (p *Partition) Append(r AppendRequest) (a Appended, err error) {
 		p.env.flusher.admit()
 		scratch := p.env.scratch()
 		defer p.env.scratchPool.Put(scratch)
-		v := batchValidator{key: p.key(), cfg: cfg, now: r.Now.UnixMilli()}
+		v := batchValidator{
+			key: p.key(), cfg: cfg, now: r.Now.UnixMilli(),
+			maxBytes: p.env.maxDecompressedBytes.Load(),
+		}
 		op.batch, err = v.validate(r.Batch, scratch)
 	} else {
 		err = op.prepareCoordinatorBatch(cfg)
@@ -60,7 +63,9 @@ func (p *Partition) Append(r AppendRequest) (a Appended, err error) {
 		op.header = op.batch.Header()
 		err = p.commit(&op, &a)
 	}
-	if err == nil && a.Flush > 0 && !a.Duplicate {
+	if err != nil {
+		err = p.explainLimit(err, r.Now)
+	} else if a.Flush > 0 && !a.Duplicate {
 		a.SyncedHere = p.syncAppended(r.SyncHere)
 		if a.SyncedHere && p.log.Durable() >= a.Flush {
 			a.Flush = 0
@@ -116,7 +121,7 @@ func (p *Partition) commit(op *appendOp, a *Appended) error {
 	end := p.log.End()
 	op.batch.SetBase(end, o.LeaderEpoch)
 	op.header.BaseOffset, op.header.LeaderEpoch = end, o.LeaderEpoch
-	verdict, err := op.checkProducer(p.mu.producers, p.env.skipVerification.Load())
+	verdict, err := op.checkProducer(p.mu.producers, p.env)
 	if err != nil {
 		return producerError(err)
 	}
@@ -143,9 +148,7 @@ func (p *Partition) commit(op *appendOp, a *Appended) error {
 
 // checkProducer checks the batch's epoch, sequence number and transaction against the producer
 // state.
-func (op *appendOp) checkProducer(
-	table *idempotence.Table, skipVerification bool,
-) (idempotence.Verdict, error) {
+func (op *appendOp) checkProducer(table *idempotence.Table, e *env) (idempotence.Verdict, error) {
 	h := &op.header
 	if h.ProducerID < 0 {
 		return idempotence.Verdict{}, nil
@@ -156,7 +159,7 @@ func (op *appendOp) checkProducer(
 	}
 	return table.Check(h, idempotence.Check{
 		Origin: idempotence.Origin(op.req.Origin), Guard: op.req.Guard,
-		Unverified: skipVerification,
+		Unverified: e.skipVerification.Load(), MaxProducers: e.maxProducerIDs.Load(),
 	})
 }
 

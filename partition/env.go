@@ -28,6 +28,8 @@ type env struct {
 	// skipVerification lets a batch start a transaction without a guard. It is the inverse of
 	// transaction.partition.verification.enable.
 	skipVerification atomic.Bool
+	// See limits.go.
+	maxProducerIDs, maxDecompressedBytes appendLimit
 	// A change triggers the checkpoints that it affects.
 	watermarkCheckpoint, recoveryCheckpoint, cleanerCheckpoint debouncer
 

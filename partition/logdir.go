@@ -188,6 +188,8 @@ func (s *LogDir) SetBrokerConfig(cfg *config.Broker) {
 	s.mu.Unlock()
 	s.env.flusher.limit.Store(cfg.Int("log.recovery.max.bytes"))
 	s.env.skipVerification.Store(!cfg.Bool("transaction.partition.verification.enable"))
+	s.env.maxProducerIDs.Store(cfg.Int(maxProducerIDs))
+	s.env.maxDecompressedBytes.Store(cfg.Int(maxDecompressedBytes))
 	s.env.cleaner.configure(cfg)
 }
 

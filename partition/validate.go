@@ -22,10 +22,11 @@ const maxRecordErrors = 1 << 17
 // A batchValidator validates one client batch and converts it to the topic's format. It needs no
 // lock.
 type batchValidator struct {
-	key    logdir.Key
-	cfg    *config.Topic
-	now    int64 // milliseconds
-	header protocol.BatchHeader
+	key      logdir.Key
+	cfg      *config.Topic
+	now      int64 // milliseconds
+	maxBytes int64 // max.decompressed.batch.bytes
+	header   protocol.BatchHeader
 
 	maxTimestamp int64 // largest record timestamp
 	wrongDeltas  bool  // offset deltas are not 0, 1, 2…
@@ -48,11 +49,10 @@ func (v *batchValidator) validate(b protocol.Batch, scratch *[]byte) (protocol.B
 	if err := v.checkHeader(); err != nil {
 		return b, err
 	}
-	if err := b.WalkProduced(recordLimit(v.cfg), v.checkRecord); err != nil {
+	if err := b.WalkBounded(recordLimit(v.cfg), v.maxBytes, v.checkRecord); err != nil {
 		return b, batchError(err)
 	}
 	if v.rejected > 0 {
-		v.describe(b)
 		return b, v.recordErrors()
 	}
 	b, err := v.convert(b, scratch)
@@ -118,7 +118,9 @@ func (v *batchValidator) checkRecord(r protocol.RecordInfo) error {
 		}
 	case v.header.LogAppendTime():
 		v.badTimestamp = true
-		v.reject(r.Index) // describe fills in the message
+		if v.reject(r.Index) {
+			v.explainTimestampType(r)
+		}
 	}
 	v.maxTimestamp = max(v.maxTimestamp, ts)
 	return nil
@@ -139,38 +141,18 @@ func (v *batchValidator) explain(format string, args ...any) {
 	v.errs[len(v.errs)-1].Message = fmt.Sprintf(format, args...)
 }
 
-// describe fills in the messages that quote the record, in Kafka's format. For a compressed batch
+// explainTimestampType quotes the last rejected record in Kafka's format. For a compressed batch
 // that needs no recompression, Kafka prints a PartialDefaultRecord, in which null has size -1.
-func (v *batchValidator) describe(b protocol.Batch) {
-	codec, _ := v.codec()
-	partial := codec == v.header.Codec() && codec != protocol.CodecNone
-	size := func(field []byte) int {
-		if partial && field == nil {
-			return -1
-		}
-		return len(field)
+func (v *batchValidator) explainTimestampType(r protocol.RecordInfo) {
+	name, nullSize := "DefaultRecord", int32(0)
+	if codec, _ := v.codec(); codec == v.header.Codec() && codec != protocol.CodecNone {
+		name, nullSize = "PartialDefaultRecord", -1
 	}
-	name := "DefaultRecord"
-	if partial {
-		name = "PartialDefaultRecord"
-	}
-	r := b.Records(recordLimit(v.cfg))
-	defer r.Close()
-	next := 0
-	for index := int32(0); next < len(v.errs) && r.Next(); index++ {
-		if index != v.errs[next].BatchIndex {
-			continue
-		}
-		if e := &v.errs[next]; e.Message == "" {
-			rec := r.Record()
-			e.Message = fmt.Sprintf("Invalid timestamp type in message "+
-				"%s(offset=%d, timestamp=%d, key=%d bytes, value=%d bytes)."+
-				" Producer should not set timestamp type to LogAppendTime.",
-				name, rec.OffsetDelta, v.header.Timestamp(rec.TimestampDelta), size(rec.Key),
-				size(rec.Value))
-		}
-		next++
-	}
+	v.explain("Invalid timestamp type in message "+
+		"%s(offset=%d, timestamp=%d, key=%d bytes, value=%d bytes)."+
+		" Producer should not set timestamp type to LogAppendTime.",
+		name, r.OffsetDelta, v.header.Timestamp(r.TimestampDelta),
+		max(r.KeySize, nullSize), max(r.ValueSize, nullSize))
 }
 
 func (v *batchValidator) recordErrors() error {

@@ -30,7 +30,9 @@ var (
 	ErrCorrupt  = errors.New("corrupt batch")
 	ErrMagic    = errors.New("batch uses an old message format")
 	ErrTooLarge = errors.New("batch too large")
-	ErrInvalid  = errors.New("invalid record")
+	// ErrDecompressedSize is the ErrTooLarge of a batch that expands beyond a limit.
+	ErrDecompressedSize = fmt.Errorf("%w after decompression", ErrTooLarge)
+	ErrInvalid          = errors.New("invalid record")
 	// ErrDecompress reports a payload that its codec cannot read. It wraps ErrCorrupt.
 	ErrDecompress = fmt.Errorf("%w: payload does not decompress", ErrCorrupt)
 )

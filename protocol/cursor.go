@@ -17,6 +17,7 @@ type cursor struct {
 	pos, end int
 	base     int64   // decompressed bytes before buf[0]
 	src      decoder // nil if the batch is uncompressed
+	maxBytes int64   // limits the output of src, if positive
 }
 
 var windowPool = sync.Pool{New: func() any {
@@ -76,6 +77,9 @@ func (c *cursor) fill(n int) error {
 		}
 		got, err := c.src.Read(c.buf[c.end:])
 		c.end += got
+		if c.maxBytes > 0 && c.base+int64(c.end) > c.maxBytes {
+			return ErrDecompressedSize
+		}
 		if err == nil || got > 0 {
 			continue
 		}

@@ -43,7 +43,7 @@
 // Before kmsg decodes a request, its arrays are checked against a memory budget, using schemas
 // generated from kmsg's decoders (schema.go). Decompression streams through a window: Batch.Walk
 // and Batch.Rebuild use constant memory at any compression ratio, and RecordReader holds one
-// record.
+// record. Batch.WalkBounded also limits the output, and so the time.
 //
 // # Compression
 //

@@ -12,6 +12,8 @@ type RecordInfo struct {
 	Length         int32 // size after the length varint
 	TimestampDelta int64 // ms
 	OffsetDelta    int32
+	KeySize        int32 // negative if null
+	ValueSize      int32 // negative if null
 	NullKey        bool
 	NullValue      bool // a tombstone, in a compacted topic
 }
@@ -23,28 +25,37 @@ type RecordInfo struct {
 // The error is ErrInvalid for a malformed record, a record above limit or a wrong record count, and
 // ErrDecompress for a payload that its codec cannot read.
 func (b Batch) Walk(limit int64, visit func(RecordInfo) error) error {
-	return b.walk(fromLog, limit, nil, visit)
+	return b.walk(fromLog, limit, 0, nil, visit)
 }
 
 // WalkProduced is Walk for a batch that is not in a log yet. It also rejects, with ErrDecompress,
 // the framings that Kafka's Java client cannot read.
 func (b Batch) WalkProduced(limit int64, visit func(RecordInfo) error) error {
-	return b.walk(fromClient, limit, nil, visit)
+	return b.WalkBounded(limit, 0, visit)
+}
+
+// WalkBounded is like WalkProduced, but stops with ErrDecompressedSize as soon as it has
+// decompressed more than maxBytes, if that is positive.
+func (b Batch) WalkBounded(limit, maxBytes int64, visit func(RecordInfo) error) error {
+	return b.walk(fromClient, limit, maxBytes, nil, visit)
 }
 
 // WalkKeys is like Walk without a size limit, but also passes the digest of each record's key to
 // visit. The digest is undefined for a null key.
 func (b Batch) WalkKeys(visit func(r RecordInfo, id *KeyID) error) error {
 	var id KeyID
-	return b.walk(fromLog, math.MaxInt32, &id, func(r RecordInfo) error { return visit(r, &id) })
+	return b.walk(fromLog, math.MaxInt32, 0, &id, func(r RecordInfo) error { return visit(r, &id) })
 }
 
-func (b Batch) walk(from origin, limit int64, id *KeyID, visit func(RecordInfo) error) error {
+func (b Batch) walk(
+	from origin, limit, maxBytes int64, id *KeyID, visit func(RecordInfo) error,
+) error {
 	c, err := b.cursor(from)
 	if err != nil {
 		return err
 	}
 	defer c.close()
+	c.maxBytes = maxBytes
 	if c.src == nil {
 		limit = math.MaxInt64
 	}
@@ -138,6 +149,7 @@ func (c *cursor) trySkipRecord(info *RecordInfo, limit int64) bool {
 		return false
 	}
 	info.Length, info.TimestampDelta, info.OffsetDelta = length, int64(timestamp), offset
+	info.KeySize, info.ValueSize = key, value
 	info.NullKey, info.NullValue = key < 0, value < 0
 	c.pos += total
 	return true
@@ -166,11 +178,11 @@ func (c *cursor) skipRecord(info *RecordInfo, limit int64, id *KeyID) error {
 	if err != nil {
 		return err
 	}
-	info.NullKey = n < 0
+	info.KeySize, info.NullKey = n, n < 0
 	if n, err = c.skipBytes(end); err != nil {
 		return err
 	}
-	info.NullValue = n < 0
+	info.ValueSize, info.NullValue = n, n < 0
 	headers, err := c.varint()
 	if err != nil {
 		return err

@@ -1,0 +1,51 @@
+package partition
+
+import (
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"oncelog/idempotence"
+	"oncelog/protocol"
+)
+
+const limitLogInterval = time.Minute
+
+// Broker settings that limit what clients append.
+const (
+	maxProducerIDs       = "max.producer.ids"
+	maxDecompressedBytes = "max.decompressed.batch.bytes"
+)
+
+// An appendLimit is the current value of one of those settings. Zero means no limit.
+type appendLimit struct {
+	atomic.Int64
+	logged atomic.Pointer[time.Time]
+}
+
+// explainLimit replaces the error of an append that exceeded a limit with one that names the
+// setting. It also logs the message, because Produce has none before version 8.
+func (p *Partition) explainLimit(err error, now time.Time) error {
+	var limit *appendLimit
+	var refusal *RecordErrors
+	switch {
+	case errors.Is(err, idempotence.ErrTooManyProducers):
+		limit = &p.env.maxProducerIDs
+		refusal = &RecordErrors{Err: kerr.PolicyViolation, Message: fmt.Sprintf(
+			"The partition has too many producer ids; %s is %d.", maxProducerIDs, limit.Load())}
+	case errors.Is(err, protocol.ErrDecompressedSize):
+		limit = &p.env.maxDecompressedBytes
+		refusal = &RecordErrors{Err: kerr.MessageTooLarge, Message: fmt.Sprintf(
+			"The decompressed batch is too large; %s is %d.", maxDecompressedBytes, limit.Load())}
+	default:
+		return err
+	}
+	if last := limit.logged.Load(); last == nil || now.Sub(*last) >= limitLogInterval {
+		limit.logged.Store(new(now))
+		p.env.loggerFor(p.key()).Warn("batch refused", "reason", refusal.Message)
+	}
+	return refusal
+}

@@ -12,10 +12,18 @@ import (
 func (c *Controller) CreatePartitions(
 	ctx context.Context, req *kmsg.CreatePartitionsRequest,
 ) *kmsg.CreatePartitionsResponse {
+	return c.Metered(nil).CreatePartitions(ctx, req)
+}
+
+// CreatePartitions is [Controller.CreatePartitions] within the quota.
+func (m Metered) CreatePartitions(
+	ctx context.Context, req *kmsg.CreatePartitionsRequest,
+) *kmsg.CreatePartitionsResponse {
 	decide := func(d *decider) (*kmsg.CreatePartitionsResponse, []record) {
+		d.mutations = m.take
 		return d.createPartitions(req)
 	}
-	resp, err := proposeResult(ctx, c, decide)
+	resp, err := proposeResult(ctx, m.c, decide)
 	if err != nil {
 		return failCreatePartitions(req, err)
 	}
@@ -46,12 +54,16 @@ func (d *decider) createPartitions(
 		return failCreatePartitions(req, err), nil
 	}
 	var records []record
+	growth := d.newGrowth()
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		if counts[t.Topic] == 0 {
 			continue
 		}
 		rec, err := d.addPartitions(t)
+		if err == nil {
+			err = growth.addPartitions(len(rec.(partitionsRecord).partitions))
+		}
 		if err == nil {
 			records = append(records, rec)
 		}

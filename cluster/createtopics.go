@@ -19,7 +19,15 @@ const maxRecordsPerRequest = 10000
 func (c *Controller) CreateTopics(
 	ctx context.Context, req *kmsg.CreateTopicsRequest,
 ) *kmsg.CreateTopicsResponse {
-	resp, err := proposeResult(ctx, c, func(d *decider) (*kmsg.CreateTopicsResponse, []record) {
+	return c.Metered(nil).CreateTopics(ctx, req)
+}
+
+// CreateTopics is [Controller.CreateTopics] within the quota.
+func (m Metered) CreateTopics(
+	ctx context.Context, req *kmsg.CreateTopicsRequest,
+) *kmsg.CreateTopicsResponse {
+	resp, err := proposeResult(ctx, m.c, func(d *decider) (*kmsg.CreateTopicsResponse, []record) {
+		d.mutations = m.take
 		return d.createTopics(req)
 	})
 	if err != nil {
@@ -42,7 +50,7 @@ func (d *decider) createTopics(
 	}
 	var all []record
 	var duplicates, forbidden []kmsg.CreateTopicsResponseTopic // listed last, as in Kafka
-	size := 0
+	size, growth := 0, d.newGrowth()
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		switch n := counts[t.Topic]; {
@@ -62,7 +70,7 @@ func (d *decider) createTopics(
 			return failCreateTopics(req, kerr.RequestTimedOut), nil
 		}
 		result := kmsg.NewCreateTopicsResponseTopic()
-		records, err := d.createTopic(t, &result, req.Version)
+		records, err := d.createTopic(t, &result, req.Version, growth)
 		if err != nil {
 			result = createTopicFailure(t.Topic, err)
 		} else {
@@ -106,6 +114,7 @@ func (d *decider) checkPartitionTotal(req *kmsg.CreateTopicsRequest, counts map[
 
 func (d *decider) createTopic(
 	t *kmsg.CreateTopicsRequestTopic, result *kmsg.CreateTopicsResponseTopic, version int16,
+	growth *growth,
 ) ([]record, error) {
 	if err := CheckTopicName(t.Topic); err != nil {
 		return nil, err
@@ -123,6 +132,9 @@ func (d *decider) createTopic(
 	}
 	id := d.newID()
 	partitions, err := d.place(t, id)
+	if err == nil {
+		err = growth.addTopic(t.Topic, len(partitions))
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -12,13 +12,21 @@ import (
 func (c *Controller) DeleteTopics(
 	ctx context.Context, req *kmsg.DeleteTopicsRequest,
 ) *kmsg.DeleteTopicsResponse {
+	return c.Metered(nil).DeleteTopics(ctx, req)
+}
+
+// DeleteTopics is [Controller.DeleteTopics] within the quota.
+func (m Metered) DeleteTopics(
+	ctx context.Context, req *kmsg.DeleteTopicsRequest,
+) *kmsg.DeleteTopicsResponse {
 	switch {
-	case !c.options.Config.Bool("delete.topic.enable") && req.Version < 3:
+	case !m.c.options.Config.Bool("delete.topic.enable") && req.Version < 3:
 		return failDeleteTopics(req, kerr.InvalidRequest)
-	case !c.options.Config.Bool("delete.topic.enable"):
+	case !m.c.options.Config.Bool("delete.topic.enable"):
 		return failDeleteTopics(req, kerr.TopicDeletionDisabled)
 	}
-	resp, err := proposeResult(ctx, c, func(d *decider) (*kmsg.DeleteTopicsResponse, []record) {
+	resp, err := proposeResult(ctx, m.c, func(d *decider) (*kmsg.DeleteTopicsResponse, []record) {
+		d.mutations = m.take
 		return d.deleteTopics(req)
 	})
 	if err != nil {
@@ -82,6 +90,9 @@ func (d *decider) deleteTopics(
 		result.Topic, result.TopicID = e.Topic, e.TopicID
 		if t != nil {
 			result.Topic, result.TopicID = kmsg.StringPtr(t.Name), t.ID
+		}
+		if err == nil {
+			err = d.takeMutations(len(t.Partitions))
 		}
 		if err == nil {
 			records = append(records, removeTopicRecord{t.ID})

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	iradix "github.com/hashicorp/go-immutable-radix"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -40,6 +41,15 @@ type ClientQuota struct {
 func (im *Image) ClientQuotas() iter.Seq[*ClientQuota] {
 	return treeValues[*ClientQuota](im.quotas)
 }
+
+// HasClientQuotas reports whether any entity has a quota.
+func (im *Image) HasClientQuotas() bool { return im.quotas.Len() > 0 }
+
+// A QuotaVersion is comparable. Images with equal versions have the same quotas.
+type QuotaVersion struct{ root *iradix.Node }
+
+// QuotaVersion returns a version that other changes to the metadata leave unchanged.
+func (im *Image) QuotaVersion() QuotaVersion { return QuotaVersion{im.quotas.Root()} }
 
 // quotaRecord sets one limit of one entity; a nil value removes it.
 type quotaRecord struct {

@@ -28,7 +28,7 @@ const flexibleFetch = 12
 // appendHead appends the response body without its records.
 func (resp *Response) appendHead(dst []byte, splices []splice) ([]byte, []splice) {
 	flexible := resp.Version >= flexibleFetch
-	dst = binary.BigEndian.AppendUint32(dst, 0) // throttle time
+	dst = binary.BigEndian.AppendUint32(dst, uint32(resp.ThrottleMillis))
 	if resp.Version >= 7 {
 		dst = binary.BigEndian.AppendUint16(dst, uint16(resp.ErrorCode))
 		dst = binary.BigEndian.AppendUint32(dst, uint32(resp.SessionID))
@@ -201,6 +201,18 @@ func appendString(dst []byte, s string, flexible bool) []byte {
 		dst = binary.BigEndian.AppendUint16(dst, uint16(len(s)))
 	}
 	return append(dst, s...)
+}
+
+// Size returns the bytes that the response would count against a quota: its body and its length
+// field, as in Kafka. It does not change the session.
+func (resp *Response) Size() int {
+	resp.omitUnchanged()
+	resp.head, _ = resp.appendHead(resp.head[:0], make([]splice, 0, 16))
+	size := 4 + len(resp.head)
+	for i := range resp.Entries {
+		size += resp.Entries[i].Result.Slice.Len
+	}
+	return size
 }
 
 // AppendTo encodes the response in memory. Connections use WriteBody instead.

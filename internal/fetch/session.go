@@ -1,6 +1,7 @@
 package fetch
 
 import (
+	"maps"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -19,7 +20,7 @@ import (
 // larger than the new one.
 //
 // Slots do not bound the size of sessions, so each shard also limits its partitions. A new session
-// must fit within that limit, and a session that alone outgrows it is dropped. A client without a
+// must fit within that limit, and a session that outgrows it is dropped. A client without a
 // session falls back to full fetches.
 const (
 	sessionShards      = 8
@@ -67,6 +68,7 @@ type session struct {
 	mu         sync.Mutex // guards the fields below
 	epoch      int32      // expected in the next request
 	partitions map[sessionKey]*sessionPartition
+	forgotten  int              // deletions from partitions since it was allocated
 	head       sessionPartition // sentinel of a ring, in read order
 }
 
@@ -130,12 +132,12 @@ func (cache *Sessions) Begin(resp *Response, req *kmsg.FetchRequest, now time.Ti
 		cache.remove(id)
 		return nil
 	}
-	if len(resp.Entries) > maxShardPartitions || !cacheable(req) {
+	if !cacheable(req) || !cache.touch(s, len(resp.Entries), now) {
 		cache.remove(id)
+		resp.Entries = nil
 		return kerr.FetchSessionIDNotFound
 	}
 	resp.session, resp.SessionID, resp.full = s, s.id, false
-	cache.touch(s, len(resp.Entries), now)
 	return nil
 }
 
@@ -155,6 +157,18 @@ func (cache *Sessions) Reject(resp *Response, req *kmsg.FetchRequest, code *kerr
 		resp.Entries[i].Unresolved = true
 		resp.Entries[i].Fail(code.Code)
 	}
+}
+
+// Withhold empties the response to a throttled fetch. An existing session continues as if nothing
+// had been read. A new one is removed, because its first response must list every partition.
+func (cache *Sessions) Withhold(resp *Response) {
+	if resp.full && resp.session != nil {
+		cache.remove(resp.session.id)
+		resp.SessionID = 0
+	}
+	resp.ReleaseRecords()
+	clear(resp.Entries)
+	resp.session, resp.Entries = nil, resp.Entries[:0]
 }
 
 // cacheable reports whether a session may keep the topic names of req. The cache is bounded by a
@@ -183,11 +197,14 @@ func (cache *Sessions) remove(id int32) {
 	delete(shard.sessions, id)
 }
 
-func (cache *Sessions) touch(s *session, size int, now time.Time) {
+// touch records a use of s, and reports whether its shard has room for its new size.
+func (cache *Sessions) touch(s *session, size int, now time.Time) bool {
 	shard := cache.shard(s.id)
 	shard.mu.Lock()
 	defer shard.mu.Unlock()
+	grown := size > s.size
 	s.use(size, now)
+	return !grown || shard.makeRoom(0, now)
 }
 
 func (s *session) belongsTo(principal string) bool { return s != nil && s.principal == principal }
@@ -324,6 +341,9 @@ func (s *session) advance(resp *Response, req *kmsg.FetchRequest) (empty bool, e
 			s.forget(s.key(t.Topic, t.TopicID, index))
 		}
 	}
+	if s.forgotten > len(s.partitions) { // a map never shrinks, and the limit counts only entries
+		s.partitions, s.forgotten = maps.Collect(maps.All(s.partitions)), 0
+	}
 	resp.Entries = slices.Grow(resp.Entries[:0], len(s.partitions))
 	for p := s.head.next; p != &s.head; p = p.next {
 		resp.Entries = append(resp.Entries, Entry{
@@ -369,7 +389,27 @@ func (p *sessionPartition) unlink() {
 func (s *session) forget(key sessionKey) {
 	if p := s.partitions[key]; p != nil {
 		delete(s.partitions, key)
+		s.forgotten++
 		p.unlink()
+	}
+}
+
+// changedBy reports whether e has anything that the client has not received.
+func (p *sessionPartition) changedBy(e *Entry) bool {
+	return e.Result.Slice.Len > 0 || e.ErrorCode != 0 || e.Result.Diverging != nil ||
+		e.Result.HW != p.hw || e.Result.LogStart != p.start
+}
+
+// omitUnchanged omits the partitions that UpdateSession would omit.
+func (resp *Response) omitUnchanged() {
+	if resp.session == nil || resp.full {
+		return
+	}
+	resp.session.mu.Lock()
+	defer resp.session.mu.Unlock()
+	for i := range resp.Entries {
+		e := &resp.Entries[i]
+		e.omit = e.cached.next != nil && !e.cached.changedBy(e)
 	}
 }
 
@@ -389,16 +429,13 @@ func (resp *Response) UpdateSession() {
 			continue // removed by a later request
 		}
 		p.Topic = e.Topic // the topic ID may have been resolved
-		hasRecords := e.ErrorCode == 0 && e.Result.Slice.Len > 0
-		changed := hasRecords || e.ErrorCode != 0 || e.Result.Diverging != nil ||
-			e.Result.HW != p.hw || e.Result.LogStart != p.start
-		e.omit = !resp.full && !changed
+		e.omit = !resp.full && !p.changedBy(e)
 		if e.ErrorCode != 0 {
 			p.hw = -1
 			continue
 		}
 		p.hw, p.start = e.Result.HW, e.Result.LogStart
-		if hasRecords && !resp.full {
+		if e.Result.Slice.Len > 0 && !resp.full {
 			p.unlink()
 			s.pushBack(p)
 		}

@@ -124,3 +124,23 @@ func TestFetchSessionsKeepNoOverlongNames(t *testing.T) {
 		t.Errorf("the session was kept: %v", err)
 	}
 }
+
+// Sessions that start small cannot outgrow their shard together.
+func TestGrowingFetchSessionsAreBounded(t *testing.T) {
+	cache, now := NewSessions(2*sessionShards), time.Now()
+	var sessions []*session
+	for range sessionShards + 1 {
+		sessions = append(sessions, cache.create(make([]Entry, 1), request(0, 1), now))
+	}
+	cache.touch(sessions[0], maxShardPartitions-2, now)
+	for i, want := range []error{nil, kerr.FetchSessionIDNotFound} {
+		req := request(0, int32(i+1))
+		req.SessionID, req.SessionEpoch = sessions[sessionShards].id, int32(i+1)
+		if err := cache.Begin(new(Response), req, now); err != want {
+			t.Errorf("%d more partitions: %v, want %v", i+1, err, want)
+		}
+	}
+	if cache.get(sessions[0].id) == nil {
+		t.Error("an active session was evicted")
+	}
+}

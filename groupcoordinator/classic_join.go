@@ -61,6 +61,8 @@ func (m *Machine) checkJoin(j *joinRequest) *kerr.Error {
 		return kerr.InvalidRequest
 	case g == nil && j.MemberID != "":
 		return kerr.UnknownMemberID
+	case g == nil && !m.hasRoom(j.Group):
+		return kerr.PolicyViolation
 	case g != nil && g.kind != kindClassic:
 		return kerr.InconsistentGroupProtocol
 	}

@@ -109,6 +109,8 @@ func (m *Machine) checkCommit(now time.Time, groupID string, from committer) *ke
 		switch {
 		case len(groupID) > maxStringBytes:
 			return kerr.InvalidGroupID
+		case from.generation < 0 && !m.hasRoom(groupID):
+			return kerr.PolicyViolation
 		case from.generation < 0:
 			return nil // the commit creates an empty group
 		case from.supportsGroupNotFound:

@@ -34,6 +34,8 @@ type Options struct {
 	Settings Settings
 	// NewUUID returns a random 36-character UUID, used as the suffix of a member id.
 	NewUUID func() string
+	// Admit, if set, reports whether there is room for a new group. Replay does not call it.
+	Admit   func(id string) bool
 	Logger  *slog.Logger // defaults to slog.Default()
 	Metrics *Metrics     // optional
 }

@@ -16,11 +16,13 @@ type Machine struct {
 	partition, epoch int32
 	settings         Settings
 	newUUID          func() string
+	hasRoom          func(id string) bool
 	log              *slog.Logger
 	metrics          *Metrics
 
 	// Hard state, written only by Replay.
 	groups map[string]*group
+	ids    coordinator.IDCount // of groups
 	// pendingGroups maps a producer id to the groups in which it has pending offsets. It is the
 	// inverse of group.pending.
 	pendingGroups map[int64]map[*group]struct{}
@@ -38,6 +40,7 @@ func New(partition, epoch int32, o Options) *Machine {
 		epoch:         epoch,
 		settings:      o.Settings,
 		newUUID:       o.NewUUID,
+		hasRoom:       o.Admit,
 		log:           o.Logger,
 		metrics:       o.Metrics,
 		groups:        map[string]*group{},
@@ -45,6 +48,9 @@ func New(partition, epoch int32, o Options) *Machine {
 	}
 	if m.log == nil {
 		m.log = slog.Default()
+	}
+	if m.hasRoom == nil {
+		m.hasRoom = func(string) bool { return true }
 	}
 	m.sweep.Value = m.expireOffsets
 	return m
@@ -183,6 +189,7 @@ func (m *Machine) addGroup(id string) *group {
 	g := &group{id: id}
 	g.classic.since = noTimestamp
 	m.groups[id] = g
+	m.ids.Add(id)
 	return g
 }
 
@@ -193,7 +200,11 @@ func (m *Machine) removeIfUnused(g *group) {
 	}
 	m.stopTimers(g)
 	delete(m.groups, g.id)
+	m.ids.Remove(g.id)
 }
+
+// IDCount implements coordinator.CountingMachine.
+func (m *Machine) IDCount() *coordinator.IDCount { return &m.ids }
 
 // Recover implements coordinator.Machine. It rebuilds the soft state of all groups.
 func (m *Machine) Recover(now time.Time) coordinator.Output {

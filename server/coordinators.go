@@ -10,7 +10,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"oncelog/config"
 	"oncelog/coordinator"
 	"oncelog/groupcoordinator"
 	"oncelog/partition"
@@ -98,7 +97,8 @@ func (l coordinatorLog) Batches(from int64) iter.Seq2[protocol.Batch, error] {
 	return l.CoordinatorLog.Batches(max(from, l.partition.Offsets().Start))
 }
 
-func newGroupHost(cfg *config.Broker, log *slog.Logger, reg prometheus.Registerer) *groupHost {
+func newGroupHost(n *node, log *slog.Logger, reg prometheus.Registerer) *groupHost {
+	cfg := n.cfg()
 	codec := protocol.Codec(int8(cfg.Int("offsets.topic.compression.codec")))
 	if !codec.Valid() {
 		codec = protocol.CodecNone
@@ -127,6 +127,7 @@ func newGroupHost(cfg *config.Broker, log *slog.Logger, reg prometheus.Registere
 		Logger:     log,
 		Registerer: reg,
 	})
+	options.Admit = coordinator.LimitIDs(host, "max.groups", n.limit)
 	reg.MustRegister(groupCollector{host})
 	return host
 }
@@ -146,12 +147,14 @@ func newTxnHost(
 		Logger:  log,
 		Metrics: metrics,
 	})
+	var admit func(id string) bool
 	host := coordinator.NewHost(coordinator.Options[*txncoordinator.Machine]{
 		Topic: transactionsTopic,
 		New: func(_, epoch int32) *txncoordinator.Machine {
 			return txncoordinator.New(txncoordinator.Options{
 				CoordinatorEpoch: epoch,
 				NextProducerID:   ids.tryNext,
+				Admit:            admit,
 				Settings:         n.txnSettings,
 				Metrics:          metrics,
 			})
@@ -162,9 +165,13 @@ func newTxnHost(
 		Logger:     log,
 		Registerer: reg,
 	})
+	admit = coordinator.LimitIDs(host, "max.transactional.ids", n.limit)
 	reg.MustRegister(txnCollector{host})
 	return host, sender
 }
+
+// limit returns the current value of an integer setting.
+func (n *node) limit(setting string) int64 { return n.cfg().Int(setting) }
 
 // txnSettings returns the current settings of the transaction coordinator.
 func (n *node) txnSettings() txncoordinator.Settings {

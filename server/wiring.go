@@ -59,7 +59,7 @@ func (s *Server) openCoordinators(context.Context) error {
 	s.markers = markerWriter{s.node, s.replicas, &s.coordinators, s.peers}
 	s.coordinators.txns, s.sender = newTxnHost(
 		s.node, &s.markers, s.producerIDs, s.ctrl.Changed, txnLog, s.opts.Registry)
-	s.coordinators.groups = newGroupHost(s.opts.Config, groupLog, s.opts.Registry)
+	s.coordinators.groups = newGroupHost(s.node, groupLog, s.opts.Registry)
 	return nil
 }
 

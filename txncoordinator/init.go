@@ -37,6 +37,9 @@ func (m *Machine) InitProducerID(
 		if len(r.TransactionalID) > maxIDLen {
 			return to.Fail(kerr.InvalidRequest)
 		}
+		if m.opts.Admit != nil && !m.opts.Admit(r.TransactionalID) {
+			return to.Fail(kerr.PolicyViolation)
+		}
 		id, err := m.opts.NextProducerID()
 		if err != nil {
 			return to.Fail(err)

@@ -88,6 +88,8 @@ type Options struct {
 	// NextProducerID allocates an unused producer id. It must not block. Its error is returned to
 	// the client.
 	NextProducerID func() (int64, error)
+	// Admit, if set, reports whether there is room for a new id. Replay does not call it.
+	Admit func(id string) bool
 	// Settings returns the current settings.
 	Settings func() Settings
 	Metrics  *Metrics // optional
@@ -106,6 +108,7 @@ type Settings struct {
 type Machine struct {
 	opts   Options
 	txns   map[string]*txn
+	ids    coordinator.IDCount // of txns
 	timers timerheap.Heap[coordinator.Step]
 	counts [CompleteAbort + 1]int
 	clock  coordinator.Clock // started by Recover; cleanups run at whole intervals on it
@@ -160,6 +163,7 @@ func (m *Machine) add(id string) *txn {
 		epoch: noEpoch, lastEpoch: noEpoch, startMillis: -1,
 	}}
 	m.txns[id] = t
+	m.ids.Add(id)
 	m.counts[t.state]++
 	return t
 }
@@ -167,8 +171,12 @@ func (m *Machine) add(id string) *txn {
 func (m *Machine) remove(t *txn) {
 	m.counts[t.state]--
 	delete(m.txns, t.id)
+	m.ids.Remove(t.id)
 	m.timers.Stop(t.cleanup)
 }
+
+// IDCount implements coordinator.CountingMachine.
+func (m *Machine) IDCount() *coordinator.IDCount { return &m.ids }
 
 // Recover implements coordinator.Machine. It resumes all completing transactions.
 func (m *Machine) Recover(now time.Time) coordinator.Output {

@@ -1,0 +1,77 @@
+package coordinator
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+const (
+	// idUnit is the length in bytes beyond which an id counts more than once. It makes a limit on
+	// the number of ids also a limit on their memory.
+	idUnit = 512
+
+	limitLogInterval = time.Minute
+)
+
+// An IDCount counts the group ids or transactional ids of one machine. It is the only state of a
+// machine that other goroutines read.
+type IDCount struct{ n atomic.Int64 }
+
+// Add counts a new id.
+func (c *IDCount) Add(id string) { c.n.Add(idWeight(id)) }
+
+// Remove reverses Add.
+func (c *IDCount) Remove(id string) { c.n.Add(-idWeight(id)) }
+
+func idWeight(id string) int64 { return int64(1 + (len(id)-1)/idUnit) }
+
+// A CountingMachine is a machine whose ids can be limited.
+type CountingMachine interface {
+	Machine
+	IDCount() *IDCount
+}
+
+// LimitIDs returns a function that reports whether the loaded shards of h have room for a new id.
+// value returns the current value of the setting that holds the limit. Shards decide concurrently,
+// so each may add one id too many.
+//
+// The responses that refuse an id have no message, so the log names the setting.
+func LimitIDs[M CountingMachine](
+	h *Host[M], setting string, value func(setting string) int64,
+) (admit func(id string) bool) {
+	refused := prometheus.NewCounter(prometheus.CounterOpts{
+		Name:        "oncelog_coordinator_ids_refused_total",
+		Help:        "Requests for a new group or transactional id that a limit refused.",
+		ConstLabels: prometheus.Labels{"setting": setting},
+	})
+	if r := h.options.Registerer; r != nil {
+		r.MustRegister(refused)
+	}
+	var logged atomic.Pointer[time.Time]
+	return func(id string) bool {
+		limit := value(setting)
+		if countIDs(h)+idWeight(id) <= limit {
+			return true
+		}
+		refused.Inc()
+		if last := logged.Load(); last == nil || time.Since(*last) >= limitLogInterval {
+			logged.Store(new(time.Now()))
+			h.logger.Warn("new id refused because a limit is reached",
+				"setting", setting, "limit", limit, "id", id[:min(len(id), 100)])
+		}
+		return false
+	}
+}
+
+func countIDs[M CountingMachine](h *Host[M]) (n int64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, e := range h.hosted {
+		if e.state == loaded {
+			n += e.shard.machine.IDCount().n.Load()
+		}
+	}
+	return n
+}

@@ -131,7 +131,7 @@ func (l *loader) readVariable(name string) error {
 	base, isFile := strings.CutSuffix(name, "_FILE")
 	if isFile && !isDefined(key) && isDefined(l.settingOf(base)) {
 		path, _ := unquote(value)
-		text, err := readText(path)
+		text, err := ReadText(path)
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}

@@ -175,13 +175,14 @@ func readBounded(name string, r io.Reader) ([]byte, error) {
 	return raw, err
 }
 
-func readText(name string) (string, error) {
+// ReadText reads a file of up to 4 MiB in UTF-8, UTF-16 or ISO 8859-1.
+func ReadText(name string) (string, error) {
 	raw, err := readBytes(name)
 	return decode(raw), err
 }
 
 func readProperties(name string) (map[string]string, error) {
-	text, err := readText(name)
+	text, err := ReadText(name)
 	if err != nil {
 		return nil, err
 	}

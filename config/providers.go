@@ -122,7 +122,7 @@ func provideFile(dir, name, allowed string) (string, error) {
 	if name != filepath.Base(name) {
 		return "", fmt.Errorf("%s is not the name of a file in %s", name, dir)
 	}
-	return readText(filepath.Join(dir, name))
+	return ReadText(filepath.Join(dir, name))
 }
 
 // checkPath verifies that path is inside one of the allowed paths. An empty list allows any path.

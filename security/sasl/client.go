@@ -106,13 +106,9 @@ func (c *Client) Login(
 		if err != nil {
 			return 0, err
 		}
-		if c.mechanism.Name() == OAuthBearer && len(resp.SASLAuthBytes) > 0 {
-			_, err := authenticate(ctx, conn, []byte{1}) // acknowledges the error
-			return 0, cmp.Or(err, error(kerr.SaslAuthenticationFailed))
-		}
 		if done, message, err = session.Challenge(resp.SASLAuthBytes); err != nil {
 			return 0, &refused{kerr.SaslAuthenticationFailed,
-				"the broker did not prove that it knows the user's credential"}
+				"the broker's SASL answer is malformed or has a wrong signature"}
 		}
 		lifetime = time.Duration(min(resp.SessionLifetimeMillis, maxMillis)) * time.Millisecond
 	}

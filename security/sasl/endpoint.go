@@ -8,9 +8,9 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"time"
 
+	"oncelog/config"
 	"oncelog/security/tlsconfig"
 )
 
@@ -65,7 +65,7 @@ func sameOrigin(req *http.Request, via []*http.Request) error {
 
 func (e *endpoint) get(ctx context.Context) ([]byte, error) {
 	if e.file != "" {
-		text, err := os.ReadFile(e.file)
+		text, err := config.ReadText(e.file)
 		return []byte(text), err
 	}
 	return e.request(ctx, http.MethodGet, http.Header{}, nil)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
@@ -88,11 +87,11 @@ func loadModules(line, file string, sections ...string) ([]module, error) {
 }
 
 func readSection(file string, names []string) ([]module, error) {
-	text, err := os.ReadFile(file)
+	text, err := config.ReadText(file)
 	if err != nil {
 		return nil, err
 	}
-	sections, err := parseFile(string(text))
+	sections, err := parseFile(text)
 	i := slices.IndexFunc(names, func(name string) bool { return sections[name] != nil })
 	if err != nil || i < 0 {
 		return nil, err

@@ -86,7 +86,11 @@ func (s *keySet) read() ([]jose.JSONWebKey, error) {
 // parseKeys returns the public keys for signatures and skips all others, as RFC 7517 advises.
 func parseKeys(text []byte) ([]jose.JSONWebKey, error) {
 	var set struct{ Keys []json.RawMessage }
-	if json.Unmarshal(text, &set) != nil || set.Keys == nil {
+	err := json.Unmarshal(text, &set)
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		return nil, fmt.Errorf("the key set is not valid JSON at byte %d", syntax.Offset)
+	}
+	if err != nil || set.Keys == nil {
 		return nil, errors.New(`expected a key set in JSON: {"keys": [...]}`)
 	}
 	var keys []jose.JSONWebKey

@@ -13,6 +13,7 @@ import (
 	"oncelog/internal/fetch"
 	"oncelog/network"
 	"oncelog/partition"
+	"oncelog/quota"
 	"oncelog/security/access"
 )
 
@@ -26,6 +27,7 @@ import (
 //     Otherwise the request long-polls its partitions for up to MaxWaitMs.
 //   - If a partition is listed twice, its last entry wins.
 //   - Unknown and denied partitions come last in the response and do not end a long poll.
+//   - A response beyond the client's quota is sent without partitions.
 //
 // Version notes: v4 adds isolation levels and aborted transactions, v5 the log start offset, v7
 // sessions, v9 the current leader epoch, v11 the rack and reads from any replica, v12 flexible
@@ -56,12 +58,13 @@ type fetchOp struct {
 	request *network.Request
 	params  fetchParams
 	access  access.Fetch
+	quota   *quota.Fetch // nil if the client has none
 }
 
 // Release returns f to the pool.
 func (f *fetchOp) Release() {
 	f.Response.Release()
-	f.h, f.request, f.access = nil, nil, access.Fetch{}
+	f.h, f.request, f.quota, f.access = nil, nil, nil, access.Fetch{}
 	fetchPool.Put(f)
 }
 
@@ -134,6 +137,9 @@ func (f *fetchOp) setParams(req *kmsg.FetchRequest) {
 	}
 	p.anyReplica = p.replicaID < 0 && req.Version >= 11
 	p.maxBytes = min(int64(req.MaxBytes), f.h.cfg().Int("fetch.max.bytes"))
+	if f.quota = f.h.quotas.Fetch(f.request); f.quota != nil {
+		p.maxBytes = min(p.maxBytes, f.quota.MaxBytes())
+	}
 	p.minBytes = min(int64(req.MinBytes), p.maxBytes)
 	p.deadline = f.request.Received.Add(time.Duration(req.MaxWaitMillis) * time.Millisecond)
 }
@@ -339,8 +345,15 @@ func (f *fetchOp) mayBeReady() bool {
 	return false
 }
 
-// finish updates the metrics and the session, and adds leader hints.
+// finish applies the quota, updates the metrics and the session, and adds leader hints.
 func (f *fetchOp) finish() {
+	if f.quota != nil {
+		throttle, send := f.quota.Charge(f.Size(), time.Now())
+		f.ThrottleMillis = int32(throttle.Milliseconds())
+		if !send {
+			f.h.sessions.Withhold(&f.Response)
+		}
+	}
 	m := f.h.metrics
 	for i := range f.Entries {
 		e := &f.Entries[i]

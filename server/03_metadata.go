@@ -47,7 +47,7 @@ func (h *metadataHandler) handleMetadata(
 	names := metadataNames(req)
 	m := metadataBuilder{node: h.node, r: r, req: req, resp: resp, im: h.image()}
 	if missing := h.creatable(r, m.im, req, names); len(missing) > 0 {
-		h.creator.autoCreate(missing)
+		h.creator.autoCreate(r, missing)
 	}
 	m.addBrokers()
 	switch {

@@ -15,6 +15,8 @@ import (
 //   - The response waits until the new partitions accept writes on this node, up to the request's
 //     timeout.
 //   - A timeout of 0 or less creates nothing and returns REQUEST_TIMED_OUT.
+//   - From v6, a topic beyond controller_mutation_rate gets THROTTLING_QUOTA_EXCEEDED.
+//   - A topic beyond max.topics or max.partitions gets POLICY_VIOLATION.
 //   - A duplicate name gets one INVALID_REQUEST, after all other topics.
 //   - More than 10,000 records (one per topic, partition and config) fail the whole request with
 //     POLICY_VIOLATION.
@@ -24,12 +26,13 @@ import (
 // values as they were set. v7 returns the topic ID.
 
 func (h *adminHandler) handleCreateTopics(
-	_ *network.Request, req *kmsg.CreateTopicsRequest,
+	r *network.Request, req *kmsg.CreateTopicsRequest,
 ) network.Pending {
 	succeeded := func(t kmsg.CreateTopicsResponseTopic) bool { return t.ErrorCode == 0 }
 	changed := func(resp *kmsg.CreateTopicsResponse) bool {
 		return !req.ValidateOnly && slices.ContainsFunc(resp.Topics, succeeded)
 	}
-	timeout := adminTimeout(req.TimeoutMillis)
-	return network.Respond(changeMetadata(h.ctrl, timeout, h.ctrl.CreateTopics, req, changed))
+	timeout, quota := adminTimeout(req.TimeoutMillis), h.quotas.Mutations(r)
+	op := h.ctrl.Metered(quota.Take).CreateTopics
+	return quota.Respond(r, changeMetadata(h.ctrl, timeout, op, req, changed))
 }

@@ -17,6 +17,7 @@ import (
 //   - With delete.topic.enable=false, every topic gets TOPIC_DELETION_DISABLED (INVALID_REQUEST
 //     before v3).
 //   - A timeout of 0 or less deletes nothing and returns REQUEST_TIMED_OUT.
+//   - From v5, a topic beyond controller_mutation_rate gets THROTTLING_QUOTA_EXCEEDED.
 //   - A duplicate name or ID gets one INVALID_REQUEST.
 //
 // Version notes: v5 adds error messages. From v6 an entry has either a name or an ID, and the
@@ -25,12 +26,13 @@ import (
 // Where we differ: topics are in request order. Kafka shuffles them.
 
 func (h *adminHandler) handleDeleteTopics(
-	_ *network.Request, req *kmsg.DeleteTopicsRequest,
+	r *network.Request, req *kmsg.DeleteTopicsRequest,
 ) network.Pending {
 	succeeded := func(t kmsg.DeleteTopicsResponseTopic) bool { return t.ErrorCode == 0 }
 	changed := func(resp *kmsg.DeleteTopicsResponse) bool {
 		return slices.ContainsFunc(resp.Topics, succeeded)
 	}
-	timeout := adminTimeout(req.TimeoutMillis)
-	return network.Respond(changeMetadata(h.ctrl, timeout, h.ctrl.DeleteTopics, req, changed))
+	timeout, quota := adminTimeout(req.TimeoutMillis), h.quotas.Mutations(r)
+	op := h.ctrl.Metered(quota.Take).DeleteTopics
+	return quota.Respond(r, changeMetadata(h.ctrl, timeout, op, req, changed))
 }

@@ -11,6 +11,7 @@ import (
 
 	"oncelog/internal/loglevel"
 	"oncelog/network"
+	"oncelog/quota"
 	"oncelog/security/access"
 )
 
@@ -89,6 +90,7 @@ type dispatcher struct {
 	apis    apiTable
 	latency []prometheus.Observer // by API key
 	loggers *loglevel.Registry
+	quotas  *quota.Manager
 }
 
 func (d *dispatcher) Route(s *network.Session, key, version int16) (network.Route, error) {
@@ -104,7 +106,12 @@ func (d *dispatcher) Route(s *network.Session, key, version int16) (network.Rout
 	return network.Route{}, fmt.Errorf("%s v%d is not served", kmsg.NameForKey(key), version)
 }
 
+// Handle applies quotas around authorization, so that denied requests count too.
 func (d *dispatcher) Handle(r *network.Request) network.Pending {
+	return d.quotas.Handle(r, d.handle)
+}
+
+func (d *dispatcher) handle(r *network.Request) network.Pending {
 	a := d.apis[r.Header.Key]
 	if a.guard != nil {
 		return a.guard.Handle(r, a.handle)

@@ -15,6 +15,7 @@ import (
 	"oncelog/cluster"
 	"oncelog/config"
 	"oncelog/network"
+	"oncelog/quota"
 	"oncelog/security"
 	"oncelog/security/access"
 )
@@ -25,6 +26,7 @@ type node struct {
 	nodeID    int32
 	log       *slog.Logger
 	guard     *access.Guard
+	quotas    *quota.Manager
 	listeners []*network.Listener // immutable once they are open
 
 	config   atomic.Pointer[config.Broker]      // read through cfg

@@ -103,8 +103,11 @@ func New(o Options) (*Server, error) {
 	n.guard = s.guardAPIs()
 	s.brokerEpoch.Store(-1)
 	s.node.config.Store(o.Config)
+	n.quotas = newQuotas(n, o.Registry)
+	latency := newLatencyObservers(o.Registry, s.apis)
 	s.network = network.New(network.Options{
-		Handler:         &dispatcher{s.apis, newLatencyObservers(o.Registry, s.apis), loggers},
+		Handler:         &dispatcher{s.apis, latency, loggers, n.quotas},
+		ConnectionRate:  n.quotas,
 		MaxRequestBytes: o.Config.Int("socket.request.max.bytes"),
 		MaxQueuedBytes:  o.Config.Int("queued.max.request.bytes"),
 		Logger:          loggers.Logger(loglevel.Network),

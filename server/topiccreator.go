@@ -76,20 +76,21 @@ func (c *topicCreator) ensureInternalTopic(
 	}
 }
 
-// autoCreate creates topics in the background.
-func (c *topicCreator) autoCreate(names []string) {
+// autoCreate creates topics in the background, within the mutation quota of r's sender.
+func (c *topicCreator) autoCreate(r *network.Request, names []string) {
 	select {
 	case c.slots <- struct{}{}:
 	default:
 		return
 	}
+	controller := c.controller.Metered(c.quotas.Mutations(r).Take)
 	c.running.Go(func() {
-		c.createWithDefaults(names)
+		c.createWithDefaults(controller, names)
 		<-c.slots
 	})
 }
 
-func (c *topicCreator) createWithDefaults(names []string) {
+func (c *topicCreator) createWithDefaults(controller cluster.Metered, names []string) {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.SetVersion(4) // the response omits configs
 	req.TimeoutMillis = int32(autoCreateTimeout.Milliseconds())
@@ -103,7 +104,7 @@ func (c *topicCreator) createWithDefaults(names []string) {
 	}
 	ctx, cancel := context.WithTimeout(c.controller.ctx, autoCreateTimeout)
 	defer cancel()
-	for _, t := range c.controller.CreateTopics(ctx, req).Topics {
+	for _, t := range controller.CreateTopics(ctx, req).Topics {
 		if t.ErrorCode == 0 || t.ErrorCode == kerr.TopicAlreadyExists.Code {
 			continue
 		}

@@ -237,10 +237,10 @@ func TestUnsupportedFeaturesAreRejected(t *testing.T) {
 		want string // substring of the error; "" for success
 	}{
 		{nil, ""},
-		{[]string{"listeners=SSL://:1"}, "security protocol SSL"},
+		{[]string{"listeners=SSL://:1"}, ""},
 		{[]string{"listeners=PLAINTEXT://:2,IN://:1",
 			"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,IN:SASL_PLAINTEXT"},
-			"security protocol SASL_PLAINTEXT"},
+			""},
 		{[]string{"listeners=PLAINTEXT://:2,IN://:1",
 			"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,IN:PLAINTEXT"},
 			""},

@@ -12,25 +12,6 @@ import (
 func (b *Broker) Supported() error { return withOrigin(b.checkSupported(), b.entries) }
 
 func (b *Broker) checkSupported() error {
-	for _, l := range slices.Concat(b.listeners.clients, b.listeners.controllers) {
-		if l.Protocol != plaintext {
-			return &Error{
-				Key:   "listeners",
-				Value: l.Name,
-				Reason: "security protocol " + l.Protocol +
-					" is not supported yet, and the listener would be open to all",
-				Allowed: plaintext,
-			}
-		}
-	}
-	if p := b.String("security.inter.broker.protocol"); p != plaintext {
-		return &Error{
-			Key:     "security.inter.broker.protocol",
-			Value:   p,
-			Reason:  "not supported yet",
-			Allowed: plaintext,
-		}
-	}
 	const standard = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 	if s := b.String("authorizer.class.name"); s != "" && s != standard {
 		return &Error{

@@ -2,6 +2,7 @@ package network
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"net"
 	"net/netip"
@@ -49,6 +50,8 @@ type conn struct {
 	pipelining int // see Request.CanSyncInline
 	syncs      syncStreak
 	yield      yieldPolicy
+	tls        *tls.Conn // nil on a plaintext connection
+	sasl       saslSession
 
 	// out is owned by the reader while inflight is zero, and by the writer otherwise.
 	out FrameWriter
@@ -107,6 +110,9 @@ func (c *conn) run() {
 		close(c.queue)
 		<-c.writerDone
 	}
+	if c.tls != nil {
+		c.tls.CloseWrite()
+	}
 	c.close()
 }
 
@@ -137,6 +143,9 @@ func (c *conn) readLoop() (err error) {
 		}
 	}()
 	defer c.frames.admission.release()
+	if err := c.authenticate(); err != nil {
+		return err
+	}
 	for {
 		if !c.frames.buffered() && c.inflight.Load() == 0 && !c.out.empty() {
 			c.scheduler.beforeWrite(&c.yield, time.Duration(c.lastActive.Load()))
@@ -162,15 +171,21 @@ func (c *conn) readLoop() (err error) {
 
 // serve takes one frame through the stages, until its response is encoded or queued.
 func (c *conn) serve(fr frame) error {
-	r := &Request{Session: &c.session, Received: time.Now(), shared: c.shared, conn: c}
-	r.Size = len(fr.bytes())
+	r := c.newRequest(len(fr.bytes()))
 	if c.out.raw != nil {
 		c.scheduler.noteRequest(r.Received.Sub(c.clock.start))
 	}
 	x := exchange{request: r, frame: fr}
-	route, body, err := c.route(&x)
+	route, body, err := c.route(r, fr.bytes())
 	if err == nil && route.Response == nil {
 		err = c.decode(&x, route, body)
+	}
+	if err == nil && c.sasl.expires != 0 {
+		if c.startsReauthentication(r) {
+			c.frames.free(x.frame)
+			return c.reauthenticate(r)
+		}
+		err = c.checkExpiry()
 	}
 	if err == nil && route.MayBlock {
 		err = c.flushIfOwner()
@@ -188,13 +203,19 @@ func (c *conn) serve(fr frame) error {
 	return c.respond(&x)
 }
 
+func (c *conn) newRequest(size int) *Request {
+	return &Request{
+		Session: &c.session, Size: size, Received: time.Now(), shared: c.shared, conn: c,
+	}
+}
+
 // route parses the request header. It returns the handler's route and the undecoded body.
-func (c *conn) route(x *exchange) (Route, []byte, error) {
-	header, body, err := protocol.ParseRequestHeader(x.frame.bytes())
+func (c *conn) route(r *Request, frame []byte) (Route, []byte, error) {
+	header, body, err := protocol.ParseRequestHeader(frame)
 	if err != nil {
 		return Route{}, nil, protocolErrorf("unreadable request header: %v", err)
 	}
-	x.request.Header = header
+	r.Header = header
 	route, err := c.handler.Route(&c.session, header.Key, header.Version)
 	if err != nil {
 		return Route{}, nil, protocolErrorf("%v", err)

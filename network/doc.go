@@ -13,9 +13,9 @@
 // the waits of pipelined requests overlap. While the queue is empty the reader writes responses
 // itself, and requests that arrived together share one write.
 //
-// Routing sees the connection's [Session] and the request header before the body is decoded. A
-// check of the peer, such as authentication, belongs at that stage and keeps its state in the
-// Session. Transport security belongs in the net.Listener: only a plain TCP socket uses sendfile.
+// On a listener with [TLS] or [SASL], the reader first authenticates the peer and records it in the
+// [Session]. Until then only ApiVersions reaches the handler, with an empty principal. Only a plain
+// TCP socket uses sendfile.
 //
 // # Limits
 //
@@ -24,6 +24,8 @@
 //	large requests         maxAdmittedBytes            admission.go
 //	pipelined requests     maxPipelined                conn.go
 //	connections, idleness  Limits                      connset.go
+//	peers without a login  LoginOptions                pending.go
+//	connection rates       ConnectionRate              rate.go
 //	repeated results       MaxRepeatedBytes            responsebudget.go
 //
 // # Concurrency

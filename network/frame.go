@@ -74,20 +74,11 @@ func protocolErrorf(format string, args ...any) error {
 // next reads one frame. It returns io.EOF if the peer closed the connection between frames, and a
 // *protocolError if the input is not a frame.
 func (f *frameReader) next(ctx context.Context) (frame, error) {
-	if err := f.fill(sizeLen); err != nil {
+	size, err := f.readSize(f.maxBytes, "socket.request.max.bytes")
+	if err != nil {
 		return frame{}, err
 	}
-	size := int64(int32(binary.BigEndian.Uint32(f.in[f.start:])))
-	if hint := sniffProtocol(f.in[f.start:f.end]); f.first && hint != "" {
-		return frame{}, protocolErrorf("not a Kafka request: %s", hint)
-	}
-	if size <= 0 || size > f.maxBytes {
-		return frame{}, protocolErrorf(
-			"request of %d bytes, want 1 to %d (socket.request.max.bytes)", size, f.maxBytes)
-	}
-	f.first = false
-	f.start += sizeLen
-	fr, err := f.readBody(ctx, int(size))
+	fr, err := f.readBody(ctx, size)
 	if err != nil {
 		if errors.Is(err, io.EOF) {
 			err = protocolErrorf("connection ended after %d of %d bytes of a request",
@@ -96,8 +87,38 @@ func (f *frameReader) next(ctx context.Context) (frame, error) {
 		f.free(fr)
 		return frame{}, err
 	}
-	f.sizeHint = max(min(int(size), maxSizeHint), f.sizeHint-f.sizeHint/sizeHintDecay)
+	f.sizeHint = max(min(size, maxSizeHint), f.sizeHint-f.sizeHint/sizeHintDecay)
 	return fr, nil
+}
+
+// nextUnpooled reads one frame of a login, without using request memory. The result grows only as
+// data arrive.
+func (f *frameReader) nextUnpooled(maxBytes int64) (data []byte, err error) {
+	size, err := f.readSize(maxBytes, "sasl.server.max.receive.size")
+	for err == nil && len(data) < size {
+		err = f.fill(1)
+		n := min(size-len(data), f.end-f.start)
+		data = append(data, f.in[f.start:f.start+n]...)
+		f.start += n
+	}
+	return data, err
+}
+
+// readSize consumes the size of a frame, which the named setting limits to maxBytes.
+func (f *frameReader) readSize(maxBytes int64, setting string) (int, error) {
+	if err := f.fill(sizeLen); err != nil {
+		return 0, err
+	}
+	size := int64(int32(binary.BigEndian.Uint32(f.in[f.start:])))
+	if hint := sniffProtocol(f.in[f.start:f.end]); f.first && hint != "" {
+		return 0, protocolErrorf("not a Kafka request: %s", hint)
+	}
+	if size <= 0 || size > maxBytes {
+		return 0, protocolErrorf("request of %d bytes, want 1 to %d (%s)", size, maxBytes, setting)
+	}
+	f.first = false
+	f.start += sizeLen
+	return int(size), nil
 }
 
 // buffered reports whether the next frame is complete in the read buffer.

@@ -20,6 +20,8 @@ type Listener struct {
 	Protocol   string         // security protocol, such as PLAINTEXT
 	Controller bool           // listed in controller.listener.names
 	Sockets    []net.Listener // at least one
+	TLS        TLS            // nil means plaintext
+	SASL       *SASL          // nil means no login
 
 	closeOnce sync.Once
 }

@@ -1,6 +1,7 @@
 package network
 
 import (
+	"cmp"
 	"log/slog"
 	"sync"
 	"time"
@@ -13,6 +14,8 @@ const (
 
 // LogLimiter keeps clients that retry from filling the log. The zero value is ready to use.
 type LogLimiter struct {
+	window time.Duration // 0 means logWindow
+
 	mu    sync.Mutex
 	began time.Time       // start of the window
 	seen  map[string]bool // keys logged in the window
@@ -22,7 +25,7 @@ type LogLimiter struct {
 func (l *LogLimiter) Level(key string) slog.Level {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.seen == nil || time.Since(l.began) >= logWindow {
+	if l.seen == nil || time.Since(l.began) >= cmp.Or(l.window, logWindow) {
 		l.began, l.seen = time.Now(), map[string]bool{}
 	}
 	if l.seen[key] || len(l.seen) >= logWindowKeys {

@@ -10,6 +10,7 @@ type metrics struct {
 	idleClosed     prometheus.Counter
 	protocolErrors prometheus.Counter
 	panics         prometheus.Counter
+	logins         *prometheus.CounterVec
 }
 
 func newMetrics(r prometheus.Registerer, conns *connSet, memory *memoryPool) metrics {
@@ -29,7 +30,13 @@ func newMetrics(r prometheus.Registerer, conns *connSet, memory *memoryPool) met
 	gauge("oncelog_request_memory_bytes",
 		"Memory held by requests (bound: queued.max.request.bytes).",
 		func() float64 { return float64(memory.inUse()) })
+	logins := prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "oncelog_authentications_total",
+		Help: "Logins by result: success, failure, renewed, or expired without renewal.",
+	}, []string{"listener", "result"})
+	r.MustRegister(logins)
 	return metrics{
+		logins: logins,
 		bytesRead: counter("oncelog_network_received_bytes_total",
 			"Bytes received from clients."),
 		bytesWritten: counter("oncelog_network_sent_bytes_total", "Bytes sent to clients."),

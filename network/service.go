@@ -32,6 +32,7 @@ type Options struct {
 	// the memory available to the process.
 	MaxQueuedBytes int64
 
+	Login          LoginOptions
 	ConnectionRate ConnectionRate // nil means no limit
 
 	Logger     *slog.Logger          // nil means slog.Default()
@@ -61,6 +62,9 @@ type shared struct {
 	metrics         metrics
 	logger          *slog.Logger
 	logLimiter      LogLimiter
+	login           LoginOptions
+	pending         *pendingSet
+	loginLimiter    LogLimiter
 	ctx             context.Context // canceled by Close
 	draining        chan struct{}   // closed by Drain
 }
@@ -76,6 +80,9 @@ func New(o Options) *Service {
 		scheduler:       newScheduler(ctx.Done()),
 		clock:           newClock(),
 		logger:          cmp.Or(o.Logger, slog.Default()),
+		login:           o.Login,
+		pending:         newPendingSet(o.Login.MaxPending),
+		loginLimiter:    LogLimiter{window: time.Minute},
 		ctx:             ctx,
 		draining:        make(chan struct{}),
 	}}

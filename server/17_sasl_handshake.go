@@ -9,7 +9,8 @@ import (
 
 // SaslHandshake (17), versions 0 and 1.
 //
-// Behavior: a listener without SASL returns ILLEGAL_SASL_STATE and keeps the connection open.
+// Behavior: package network serves logins. Outside of one, the response is ILLEGAL_SASL_STATE, and
+// the connection stays open.
 
 func handleSASLHandshake(_ *network.Request, req *kmsg.SASLHandshakeRequest) network.Pending {
 	resp := req.ResponseKind().(*kmsg.SASLHandshakeResponse)

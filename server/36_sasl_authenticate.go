@@ -9,7 +9,8 @@ import (
 
 // SaslAuthenticate (36), versions 0 to 2.
 //
-// Behavior: a listener without SASL returns ILLEGAL_SASL_STATE and keeps the connection open.
+// Behavior: package network serves logins. Outside of one, the response is ILLEGAL_SASL_STATE, and
+// the connection stays open.
 
 func handleSASLAuthenticate(_ *network.Request, req *kmsg.SASLAuthenticateRequest) network.Pending {
 	resp := req.ResponseKind().(*kmsg.SASLAuthenticateResponse)

@@ -6,12 +6,15 @@ import (
 	"net"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
+	"oncelog/config"
 	"oncelog/protocol"
+	"oncelog/security/login"
 )
 
 // peers holds the connections to other brokers. Each broker has one pipelined connection, dialed on
@@ -19,7 +22,7 @@ import (
 type peers struct {
 	dial     func(ctx context.Context, network, address string) (net.Conn, error)
 	broker   func(id int32) *cluster.Broker
-	listener string // inter.broker.listener.name; "" selects the first plaintext listener
+	config   func() *config.Broker
 	clientID string
 
 	mu     sync.Mutex
@@ -29,9 +32,10 @@ type peers struct {
 
 // A peer is the connection to one incarnation of a broker.
 type peer struct {
-	epoch  int64
-	mu     sync.Mutex       // held while dialing
-	client *protocol.Client // guarded by mu; nil before the first request
+	epoch   int64
+	mu      sync.Mutex       // held while dialing
+	client  *protocol.Client // guarded by mu; nil before the first request
+	expires time.Time        // guarded by mu; zero unless the session ends
 }
 
 // request sends req to a broker. A failed connection is dropped, and the next request redials.
@@ -79,7 +83,10 @@ func (ps *peers) connect(
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.client != nil {
-		return p.client, nil
+		if p.expires.IsZero() || time.Now().Before(p.expires) {
+			return p.client, nil
+		}
+		p.client.Close()
 	}
 	e := ps.endpoint(b)
 	if e == nil {
@@ -90,15 +97,21 @@ func (ps *peers) connect(
 	if err != nil {
 		return nil, fmt.Errorf("broker %d: %w", b.ID, err)
 	}
-	p.client = protocol.NewClient(conn, ps.clientID)
-	return p.client, nil
+	client, lifetime, err := login.Peer(ctx, ps.config(), e, conn, ps.clientID)
+	if err != nil {
+		return nil, fmt.Errorf("broker %d: %w", b.ID, err)
+	}
+	p.client, p.expires = client, time.Time{}
+	if lifetime > 0 {
+		p.expires = time.Now().Add(lifetime - lifetime/10)
+	}
+	return client, nil
 }
 
 func (ps *peers) endpoint(b *cluster.Broker) *cluster.Endpoint {
 	for i := range b.Endpoints {
 		e := &b.Endpoints[i]
-		if e.Host != "" &&
-			(ps.listener == e.Name || ps.listener == "" && e.Protocol == "PLAINTEXT") {
+		if e.Host != "" && e.Name == ps.config().InterBrokerListener() {
 			return e
 		}
 	}

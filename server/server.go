@@ -18,6 +18,7 @@ import (
 	"oncelog/internal/vfs"
 	"oncelog/network"
 	"oncelog/partition"
+	"oncelog/security/login"
 	"oncelog/telemetry"
 	"oncelog/txncoordinator"
 )
@@ -56,6 +57,7 @@ type Server struct {
 	// Set by Start.
 	replicas     *partition.LogDirs
 	ctrl         *cluster.Controller
+	logins       *login.Listeners
 	peers        *peers
 	producerIDs  *producerIDs
 	markers      markerWriter
@@ -110,6 +112,7 @@ func New(o Options) (*Server, error) {
 		ConnectionRate:  n.quotas,
 		MaxRequestBytes: o.Config.Int("socket.request.max.bytes"),
 		MaxQueuedBytes:  o.Config.Int("queued.max.request.bytes"),
+		Login:           loginOptions(n),
 		Logger:          loggers.Logger(loglevel.Network),
 		Registerer:      o.Registry,
 	})

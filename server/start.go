@@ -34,6 +34,7 @@ func (s *Server) steps() []step {
 		{"responses", nil, s.awaitResponses},
 		{"coordinators", s.openCoordinators, s.closeCoordinators},
 		{"registration", s.register, nil},
+		{"security", s.secureListeners, s.closeLogins},
 		{"partitions", s.startReconciler, s.stopReconciler},
 		{"handlers", s.wireHandlers, nil},
 		{"create.topics", s.createInitialTopics, nil},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"strconv"
 	"time"
 
@@ -43,11 +44,10 @@ func (s *Server) createInitialTopics(ctx context.Context) error {
 
 // openCoordinators creates both coordinators. They are idle until the reconciler loads partitions.
 func (s *Server) openCoordinators(context.Context) error {
-	listener, _ := s.opts.Config.Value("inter.broker.listener.name")
 	s.peers = &peers{
 		dial:     s.opts.Dial,
 		broker:   func(id int32) *cluster.Broker { return s.node.image().Broker(id) },
-		listener: listener,
+		config:   s.node.cfg,
 		clientID: "broker-" + strconv.Itoa(int(s.node.nodeID)),
 		conns:    make(map[int32]*peer),
 	}
@@ -144,15 +144,27 @@ func (s *Server) setConfig(clusterDefault, perBroker map[string]string) *config.
 	cfg := s.opts.Config.WithDynamic(clusterDefault, perBroker)
 	s.node.config.Store(cfg)
 	s.network.SetLimits(connectionLimits(cfg))
+	s.logins.Update(cfg)
 	return cfg
 }
 
 func connectionLimits(cfg *config.Broker) network.Limits {
 	idleMillis := max(cfg.Int("connections.max.idle.ms"), 0)
-	return network.Limits{
+	limits := network.Limits{
+		PerListener:    map[string]int{},
 		MaxConnections: int(cfg.Int("max.connections")),
 		MaxPerIP:       int(cfg.Int("max.connections.per.ip")),
 		IPOverrides:    network.ResolveIPOverrides(cfg.String("max.connections.per.ip.overrides")),
 		MaxIdle:        time.Duration(idleMillis) * time.Millisecond,
 	}
+	const key = "max.connections"
+	for _, l := range slices.Concat(cfg.Listeners(), cfg.ControllerListeners()) {
+		if view := cfg.ForListener(l.Name); view.Key(key) != key {
+			limits.PerListener[l.Name] = int(view.Int(key))
+		}
+	}
+	if len(cfg.Listeners()) > 1 {
+		limits.Protected = cfg.InterBrokerListener()
+	}
+	return limits
 }

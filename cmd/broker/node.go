@@ -59,19 +59,26 @@ func newNode(
 	if err != nil {
 		return nil, err
 	}
-	if address := cfg.String("http.listener"); address != "" {
-		version, _ := buildVersion()
-		n.console = console.New(console.Options{
-			Address:  address,
-			Request:  n.server.Request,
-			Gatherer: n.registry,
-			Logger:   logger,
-			AnyPort:  !cfg.IsGiven("http.listener"),
-			Version:  version,
-		})
-	}
 	return n, nil
 }
+
+func (n *node) startConsole(ctx context.Context) error {
+	delayMillis := n.cfg.Int("connection.failed.authentication.delay.ms")
+	o := console.Options{
+		Address:      n.cfg.String("http.listener"),
+		Request:      n.server.Request,
+		Gatherer:     n.registry,
+		Logger:       n.log,
+		AnyPort:      !n.cfg.IsGiven("http.listener"),
+		FailureDelay: time.Duration(delayMillis) * time.Millisecond,
+	}
+	o.Version, _ = buildVersion()
+	o.TLS, o.Authenticate = n.server.HTTPSecurity()
+	n.console = console.New(o)
+	return n.console.Start(ctx)
+}
+
+func (n *node) stopConsole(ctx context.Context) error { return n.console.Stop(ctx) }
 
 // components returns the components in start order. They stop in reverse order.
 func (n *node) components() []component {
@@ -79,8 +86,8 @@ func (n *node) components() []component {
 		{"server", n.server.Start, n.server.Stop},
 		{"background checks", n.startChecks, n.stopChecks},
 	}
-	if n.console != nil {
-		components = append(components, component{"http", n.console.Start, n.console.Stop})
+	if n.cfg.String("http.listener") != "" {
+		components = append(components, component{"http", n.startConsole, n.stopConsole})
 	}
 	return components
 }
@@ -134,7 +141,7 @@ func (n *node) logReady(logger *slog.Logger, took time.Duration) {
 	slices.Sort(listeners)
 	attrs := []any{slog.String("listeners", strings.Join(listeners, ","))}
 	if n.console != nil {
-		attrs = append(attrs, slog.String("http", "http://"+n.console.Addr().String()))
+		attrs = append(attrs, slog.String("http", n.console.URL()))
 	}
 	attrs = append(attrs, slog.Int64("node", n.cfg.Int("node.id")),
 		slog.String("data", strings.Join(n.cfg.LogDirs(), ",")),

@@ -1,0 +1,99 @@
+package network
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"syscall"
+	"time"
+)
+
+var (
+	errLoginTimeout = errors.New("no login within connections.max.login.ms")
+	errNotTLS       = errors.New(
+		"the peer speaks plaintext, and this listener requires TLS; check security.protocol")
+)
+
+// internalErrorAlert is Kafka's answer to plaintext on a TLS listener. Clients recognize it.
+const internalErrorAlert = "\x15\x03\x03\x00\x02\x02\x50"
+
+// authenticate runs the TLS handshake and the first SASL login, as far as the listener has them.
+// It logs a failure and returns errStopReading.
+func (c *conn) authenticate() error {
+	l := c.session.Listener
+	if l.TLS == nil && l.SASL == nil {
+		return nil
+	}
+	c.session.Principal = ""
+	ctx, abort := context.WithCancelCause(c.ctx)
+	defer abort(nil)
+	defer time.AfterFunc(c.login.Timeout, func() { abort(errLoginTimeout) }).Stop()
+	disarm := context.AfterFunc(ctx, c.close)
+	pending := c.pending.add(ctx, abort, c.socket, c.ip)
+	defer pending.finish()
+	c.frames.conn = pending
+
+	var err error
+	if l.TLS != nil {
+		err = c.handshakeTLS()
+	}
+	if err == nil && l.SASL != nil {
+		err = c.firstLogin()
+	}
+	if !disarm() && err != errStopReading {
+		err = context.Cause(ctx)
+	}
+	switch {
+	case err == nil:
+		c.metrics.logins.WithLabelValues(l.Name, "success").Inc()
+		return nil
+	case err != errStopReading && !peerLeft(err) && !c.isDraining():
+		c.noteLoginFailure(err)
+	}
+	return errStopReading
+}
+
+// peerLeft reports whether err is a plain disconnect, as a port probe causes.
+func peerLeft(err error) bool {
+	return err == io.EOF || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, net.ErrClosed) ||
+		errors.Is(err, context.Canceled)
+}
+
+func (c *conn) handshakeTLS() error {
+	l := c.session.Listener
+	secured := tls.Server(c.frames.conn, l.TLS.Config())
+	err := secured.Handshake()
+	if header, ok := errors.AsType[tls.RecordHeaderError](err); ok && header.Conn != nil {
+		io.WriteString(c.socket, internalErrorAlert)
+		err = errNotTLS
+	} else if err != nil && (peerLeft(err) || c.ctx.Err() != nil || c.isDraining()) {
+		return err
+	} else if err != nil {
+		err = fmt.Errorf("TLS handshake: %w", err)
+	} else if l.SASL == nil {
+		c.session.Principal, err = l.TLS.Principal(secured.ConnectionState())
+	}
+	if err != nil {
+		c.noteLoginFailure(err)
+		c.pause(c.ctx, c.login.FailureDelay)
+		return errStopReading
+	}
+	c.tls, c.frames.conn, c.out.socket, c.out.raw = secured, secured, secured, nil
+	return nil
+}
+
+// maxReasonBytes bounds a logged reason, which may quote the peer.
+const maxReasonBytes = 512
+
+// noteLoginFailure counts a failure, and logs one a minute for each address and listener.
+func (c *conn) noteLoginFailure(err error) {
+	listener, reason := c.session.Listener.Name, err.Error()
+	c.metrics.logins.WithLabelValues(listener, "failure").Inc()
+	c.logger.Log(c.shared.ctx, c.loginLimiter.Level(c.ip+" "+listener), "authentication failed",
+		"listener", listener, "client", c.remote,
+		"reason", strings.ToValidUTF8(reason[:min(len(reason), maxReasonBytes)], ""))
+}

@@ -1,0 +1,160 @@
+package login
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"oncelog/cluster"
+	"oncelog/config"
+	"oncelog/network"
+	"oncelog/security/sasl"
+	"oncelog/security/tlsconfig"
+)
+
+// Options configure [Secure]. All are required.
+type Options struct {
+	Config     *config.Broker // with the dynamic settings
+	Image      func() *cluster.Image
+	Seed       []byte // see sasl.Credentials
+	Logger     *slog.Logger
+	Registerer prometheus.Registerer
+}
+
+// Listeners holds the TLS and SASL servers of a broker. It is safe for concurrent use.
+type Listeners struct {
+	opts        Options
+	credentials *credentials
+	tls         map[string]*tlsconfig.Server // by listener name
+	sasl        []*sasl.Server
+}
+
+// Secure sets the TLS and SASL of the listeners, which must not be served yet.
+func Secure(listeners []*network.Listener, o Options) (*Listeners, error) {
+	ls := &Listeners{
+		opts:        o,
+		credentials: &credentials{o.Image, o.Config.String("delegation.token.secret.key"), o.Seed},
+		tls:         map[string]*tlsconfig.Server{},
+	}
+	if httpListener(o.Config).UsesTLS() {
+		if _, err := ls.openTLS(config.HTTPListener); err != nil {
+			return nil, fmt.Errorf("http.listener: %w", err)
+		}
+	}
+	for _, l := range listeners {
+		if err := ls.secure(l); err != nil {
+			ls.Close()
+			return nil, fmt.Errorf("listener %s: %w", l.Name, err)
+		}
+	}
+	return ls, nil
+}
+
+func (ls *Listeners) secure(l *network.Listener) (err error) {
+	kind := config.Listener{Protocol: l.Protocol}
+	if kind.UsesTLS() {
+		if l.TLS, err = ls.openTLS(l.Name); err != nil {
+			return err
+		}
+	}
+	if kind.UsesSASL() {
+		l.SASL, err = ls.openSASL(l.Name)
+	}
+	return err
+}
+
+func (ls *Listeners) openTLS(listener string) (network.TLS, error) {
+	if server := ls.tls[listener]; server != nil {
+		return server, nil // a listener shares its name with the HTTP port
+	}
+	server, err := tlsconfig.NewServer(ls.opts.Config.ForListener(listener), ls.opts.Logger)
+	if err != nil {
+		return nil, err
+	}
+	ls.tls[listener] = server
+	return server, ls.opts.Registerer.Register(server)
+}
+
+func (ls *Listeners) openSASL(listener string) (*network.SASL, error) {
+	cfg := ls.opts.Config
+	server, err := sasl.NewServer(cfg, listener, ls.credentials, ls.opts.Logger)
+	if err != nil {
+		return nil, err
+	}
+	ls.sasl = append(ls.sasl, server)
+	reauthMillis := map[string]int64{}
+	for _, m := range server.Mechanisms() {
+		reauthMillis[m] = cfg.ForMechanism(listener, m).Int("connections.max.reauth.ms")
+	}
+	return &network.SASL{
+		Mechanisms:    server.Mechanisms(),
+		MaxFrameBytes: cfg.ForListener(listener).Int("sasl.server.max.receive.size"),
+		Start: func(mechanism string, again bool) network.LoginStep {
+			return attempt{server.Start(mechanism), mechanism, again, reauthMillis[mechanism]}.step
+		},
+	}, nil
+}
+
+// An attempt is one login.
+type attempt struct {
+	exchange     sasl.Exchange
+	mechanism    string
+	again        bool
+	reauthMillis int64
+}
+
+func (a attempt) step(
+	ctx context.Context, message []byte,
+) ([]byte, *network.Identity, *network.LoginFailure) {
+	reply, done, err := a.exchange.Step(ctx, message)
+	if err != nil {
+		return nil, nil, &network.LoginFailure{
+			Message: sasl.Message(err, a.mechanism, a.again),
+			Cause:   fmt.Errorf("%s: %w", a.mechanism, err),
+		}
+	} else if !done {
+		return reply, nil, nil
+	}
+	id := a.exchange.Identity()
+	return reply, &network.Identity{
+		Principal: userPrefix + id.User, DelegationToken: id.Token, Lifetime: a.lifetime(id.Expiry),
+	}, nil
+}
+
+// maxLifetime keeps the end of a session within a time.Duration, here and in clients.
+const maxLifetime = 100 * 365 * 24 * time.Hour
+
+// lifetime returns the shorter of the configured session and the rest of the credential's validity.
+func (a attempt) lifetime(expiry time.Time) time.Duration {
+	if a.reauthMillis <= 0 && expiry.IsZero() {
+		return 0
+	}
+	millis := maxLifetime.Milliseconds()
+	if a.reauthMillis > 0 {
+		millis = min(millis, a.reauthMillis)
+	}
+	if !expiry.IsZero() {
+		millis = min(millis, max(time.Until(expiry).Milliseconds(), 1))
+	}
+	return time.Duration(millis) * time.Millisecond
+}
+
+// Update applies dynamic settings to new connections.
+func (ls *Listeners) Update(cfg *config.Broker) {
+	for name, server := range ls.tls {
+		if err := server.Update(cfg.ForListener(name)); err != nil {
+			ls.opts.Logger.Error("new TLS settings are not usable; the previous ones remain",
+				"listener", name, "error", err)
+		}
+	}
+}
+
+// Close ends the background work of the mechanisms.
+func (ls *Listeners) Close() {
+	for _, server := range ls.sasl {
+		server.Close()
+	}
+}

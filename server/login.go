@@ -1,0 +1,56 @@
+package server
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/loglevel"
+	"oncelog/network"
+	"oncelog/security/access"
+	"oncelog/security/login"
+)
+
+func loginOptions(n *node) network.LoginOptions {
+	return network.LoginOptions{
+		Timeout:       n.duration("connections.max.login.ms"),
+		FailureDelay:  n.duration("connection.failed.authentication.delay.ms"),
+		MaxPending:    int(n.cfg().Int("max.unauthenticated.connections")),
+		ErrorResponse: errorResponse,
+	}
+}
+
+// secureListeners needs the metadata, which holds the users and may name other TLS stores.
+func (s *Server) secureListeners(context.Context) (err error) {
+	s.logins, err = login.Secure(s.node.listeners, login.Options{
+		Config:     s.node.image().BrokerConfig(s.opts.Config, s.node.nodeID),
+		Image:      s.node.image,
+		Seed:       fmt.Append(nil, s.replicas.ClusterID(), s.replicas.IDs()),
+		Logger:     s.loggers.Logger(loglevel.Network),
+		Registerer: s.opts.Registry,
+	})
+	return err
+}
+
+func (s *Server) closeLogins(context.Context) error {
+	s.logins.Close()
+	return nil
+}
+
+// HTTPSecurity returns the TLS configuration of the HTTP port, and a function that accepts the
+// users who may describe the cluster. Each is nil if it is off. It must be called after Start.
+func (s *Server) HTTPSecurity() (
+	*tls.Config, func(ctx context.Context, user, password string) (bool, error),
+) {
+	c, users := s.logins.HTTP()
+	if users == nil {
+		return c, nil
+	}
+	return c, func(ctx context.Context, user, password string) (bool, error) {
+		ok, err := users.Check(ctx, user, password)
+		r := &network.Request{Session: &network.Session{Principal: "User:" + user}}
+		return ok && s.node.guard.Allows(r, kmsg.ACLOperationDescribe, access.Cluster), err
+	}
+}

@@ -1,0 +1,94 @@
+//go:build interop
+
+package security
+
+import (
+	"crypto/tls"
+	"crypto/x509/pkix"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"oncelog/security/tlsconfig"
+)
+
+// httpsSettings returns the settings of the HTTP port, its CA and its certificate.
+func httpsSettings(protocol, clientAuth string) (_ []string, ca, leaf *tlsconfig.Identity) {
+	ca = orPanic(tlsconfig.NewAuthority("ca", time.Hour))
+	leaf = orPanic(ca.Issue(pkix.Name{CommonName: "node"}, []string{"127.0.0.1"}, time.Hour))
+	const ssl = "listener.name.http.ssl."
+	return []string{
+		"http.security.protocol=" + protocol, ssl + "client.auth=" + clientAuth,
+		ssl + "keystore.type=PEM", ssl + "keystore.key=" + string(leaf.KeyPEM()),
+		ssl + "keystore.certificate.chain=" + string(leaf.CertPEM()),
+		ssl + "truststore.type=PEM", ssl + "truststore.certificates=" + string(ca.CertPEM()),
+	}, ca, leaf
+}
+
+// expectHTTP returns the body. Status 0 stands for no response.
+func (b *saslBroker) expectHTTP(config *tls.Config, path, user, password string, want int) string {
+	b.t.Helper()
+	req := orPanic(http.NewRequestWithContext(b.t.Context(), "GET", b.URL()+path, nil))
+	if user != "" {
+		req.SetBasicAuth(user, password)
+	}
+	resp, err := (&http.Transport{TLSClientConfig: config, DisableKeepAlives: true}).RoundTrip(req)
+	if err != nil {
+		resp = &http.Response{Body: http.NoBody}
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != want {
+		b.t.Errorf("%s as %q: status %d, %v, want %d", req.URL, user, resp.StatusCode, err, want)
+	}
+	body, _ := io.ReadAll(resp.Body)
+	return string(body)
+}
+
+func TestHTTPPortHasTheSameUsers(t *testing.T) {
+	for protocol, scheme := range map[string]string{
+		"SASL_SSL": "https:", "SASL_PLAINTEXT": "http:",
+	} {
+		settings, ca, _ := httpsSettings(protocol, "none")
+		b := startSASLBroker(t, "file:"+newTokenIssuer(t).file, settings...)
+		trust := &tls.Config{RootCAs: ca.Pool()}
+		b.expectHTTP(trust, "/healthz", "", "", 200)
+		b.expectHTTP(trust, "/readyz", "", "", 200)
+		b.expectHTTP(trust, "/metrics", "", "", 401)
+		b.expectHTTP(trust, "/", "pat", "c4nary-pat", 200)
+		b.expectHTTP(trust, "/", "sam", "c4nary-sam", 200)
+		b.expectHTTP(trust, "/", "nobody", "c4nary-sam", 401)
+		b.expectHTTP(trust, "/", "sam", strings.Repeat("x", 30<<10), 431)
+		b.setSamsPassword("new")
+		b.expectHTTP(trust, "/", "sam", "c4nary-sam", 401)
+		metrics := b.expectHTTP(trust, "/metrics", "sam", "new", 200)
+		b.Stop()
+		if !strings.Contains(metrics, "oncelog_http_failed_logins_total 2\n") ||
+			strings.Count(b.Log(), "HTTP login failed") != 1 ||
+			!strings.HasPrefix(b.URL(), scheme) {
+			t.Errorf("%s: want %s and two failures in one log line", b.URL(), scheme)
+		}
+	}
+}
+
+func TestHTTPProbesNeedNoCertificate(t *testing.T) {
+	settings, ca, leaf := httpsSettings("SSL", "required")
+	_, _, stranger := httpsSettings("SSL", "required")
+	b := startSASLBroker(t, "file:"+newTokenIssuer(t).file, settings...)
+	for _, c := range []struct {
+		certificates   []tls.Certificate
+		probe, metrics int
+	}{
+		{nil, 200, 403},
+		{[]tls.Certificate{leaf.Certificate}, 200, 200},
+		{[]tls.Certificate{stranger.Certificate}, 0, 0},
+	} {
+		config := &tls.Config{
+			RootCAs: ca.Pool(), Certificates: c.certificates,
+			ClientSessionCache: tls.NewLRUClientSessionCache(1),
+		}
+		b.expectHTTP(config, "/readyz", "", "", c.probe)
+		b.expectHTTP(config, "/metrics", "", "", c.metrics)
+	}
+}

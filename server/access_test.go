@@ -279,3 +279,29 @@ func BenchmarkManyACLs(b *testing.B) {
 		}
 	})
 }
+
+// BenchmarkAuthorizer compares small requests without an authorizer and with 10,000 ACLs.
+func BenchmarkAuthorizer(b *testing.B) {
+	for _, settings := range [][]string{nil, {withAuthorizer}} {
+		s := startServerWith(b, Options{
+			Config: testConfig(b, b.TempDir(), settings...), Logger: slog.New(slog.DiscardHandler),
+		})
+		if settings != nil {
+			var names []string
+			for i := range 10000 {
+				names = append(names, fmt.Sprint("topic-", i))
+			}
+			grant(b, s, security.Anonymous, kmsg.ACLOperationAll, names...)
+		}
+		const topic = "topic-5000"
+		c := dial(b, s)
+		c.createTopic(topic, 2)
+		c.produce(topic, 0, batch(b, 1, 100))
+		for _, req := range []kmsg.Request{
+			fetchRequest(12, topic, 0, 0), produceRequest(9, topic, 1, -1, batch(b, 1, 100)),
+		} {
+			name := fmt.Sprintf("%s/on=%t", kmsg.NameForKey(req.Key()), settings != nil)
+			b.Run(name, func(b *testing.B) { roundTrips(b, c, req, 1) })
+		}
+	}
+}

@@ -2,13 +2,13 @@ package network
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"net"
 	"net/netip"
 	"os"
 	"runtime/debug"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -37,11 +37,14 @@ var errStopReading = errors.New("no further requests are read")
 type conn struct {
 	*shared
 	socket  net.Conn
+	raw     syscall.RawConn // nil unless socket is TCP
 	session Session
 	remote  string
 	ip      string
 	ctx     context.Context // canceled when the connection ends
 	cancel  context.CancelFunc
+
+	uncounted bool // guarded by connSet.mu; see connSet.start
 
 	// Owned by the reader.
 	frames     frameReader
@@ -50,8 +53,9 @@ type conn struct {
 	pipelining int // see Request.CanSyncInline
 	syncs      syncStreak
 	yield      yieldPolicy
-	tls        *tls.Conn // nil on a plaintext connection
+	tls        *tlsConn // nil on a plaintext connection
 	sasl       saslSession
+	newcomer   *pendingConn // nil once the peer has logged in, or if it need not
 
 	// out is owned by the reader while inflight is zero, and by the writer otherwise.
 	out FrameWriter
@@ -87,7 +91,8 @@ func newConn(s *shared, l *Listener, socket net.Conn) *conn {
 	}
 	c.out = FrameWriter{socket: socket, onWrite: c.noteWritten}
 	if tcp, ok := socket.(*net.TCPConn); ok {
-		c.out.raw, _ = tcp.SyscallConn() // nil on error, which disables sendfile
+		c.raw, _ = tcp.SyscallConn() // nil on error, which disables sendfile
+		c.out.raw = c.raw
 	}
 	c.lastActive.Store(int64(c.clock.now()))
 	return c
@@ -143,8 +148,8 @@ func (c *conn) readLoop() (err error) {
 		}
 	}()
 	defer c.frames.admission.release()
-	if err := c.authenticate(); err != nil {
-		return err
+	if c.newcomer != nil && (c.authenticate() != nil || c.conns.settle(c) != nil) {
+		return errStopReading
 	}
 	for {
 		if !c.frames.buffered() && c.inflight.Load() == 0 && !c.out.empty() {
@@ -172,7 +177,7 @@ func (c *conn) readLoop() (err error) {
 // serve takes one frame through the stages, until its response is encoded or queued.
 func (c *conn) serve(fr frame) error {
 	r := c.newRequest(len(fr.bytes()))
-	if c.out.raw != nil {
+	if c.raw != nil {
 		c.scheduler.noteRequest(r.Received.Sub(c.clock.start))
 	}
 	x := exchange{request: r, frame: fr}

@@ -20,6 +20,7 @@ type connSet struct {
 	open        map[*conn]struct{}
 	perIP       map[string]int
 	perListener map[string]int
+	uncounted   int // open, but not counted against MaxConnections
 	limits      Limits
 	draining    bool
 	changed     chan struct{} // closed and replaced when a waiter should check again
@@ -59,11 +60,14 @@ func (cs *connSet) waitLocked(ctx context.Context) {
 	}
 }
 
-// start adds c and starts its reader. It blocks while the broker or the listener is full.
+// start adds c and starts its reader. It blocks while the broker or the listener is full. A peer
+// of the protected listener counts for the broker only after its login, because it may take the
+// place of another client.
 func (cs *connSet) start(c *conn) error {
 	listener := c.session.Listener.Name
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
+	c.uncounted = listener == cs.limits.Protected && c.session.Listener.authenticates()
 	for {
 		if cs.draining || c.ctx.Err() != nil {
 			return errStopping
@@ -71,10 +75,19 @@ func (cs *connSet) start(c *conn) error {
 		if cs.perIP[c.ip] >= cs.limits.maxFor(c.ip) {
 			return errTooManyFromIP
 		}
-		if cs.makeRoomLocked(listener) {
+		if limit, ok := cs.limits.PerListener[listener]; ok && cs.perListener[listener] >= limit {
+			cs.awaitRoomLocked(c, func(o *conn) bool { return o.session.Listener.Name == listener })
+		} else if !c.uncounted && !cs.makeRoomLocked(listener) {
+			cs.awaitRoomLocked(c, func(o *conn) bool { return !o.uncounted })
+		} else {
 			break
 		}
-		cs.waitLocked(c.ctx)
+	}
+	if c.uncounted {
+		cs.uncounted++
+	}
+	if c.session.Listener.authenticates() {
+		c.newcomer = c.pending.add(c)
 	}
 	cs.open[c] = struct{}{}
 	cs.perIP[c.ip]++
@@ -89,12 +102,38 @@ func (cs *connSet) start(c *conn) error {
 	return nil
 }
 
-// makeRoomLocked reports whether a listener may have another connection. It may close one for that.
-func (cs *connSet) makeRoomLocked(listener string) bool {
-	if limit, ok := cs.limits.PerListener[listener]; ok && cs.perListener[listener] >= limit {
-		return false
+// awaitRoomLocked displaces a rival of c that has not logged in, if it can, and waits for a change.
+func (cs *connSet) awaitRoomLocked(c *conn, rival func(*conn) bool) {
+	ctx := c.ctx
+	if retry := c.pending.displace(rival); retry > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, retry)
+		defer cancel()
 	}
-	if len(cs.open) < cs.limits.MaxConnections {
+	cs.waitLocked(ctx)
+}
+
+// settle makes c count after its login. It blocks while the broker is full.
+func (cs *connSet) settle(c *conn) error {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	for c.uncounted {
+		switch {
+		case cs.draining || c.ctx.Err() != nil:
+			return errStopping
+		case cs.makeRoomLocked(c.session.Listener.Name):
+			c.uncounted = false
+			cs.uncounted--
+		default:
+			cs.waitLocked(c.ctx)
+		}
+	}
+	return nil
+}
+
+// makeRoomLocked reports whether the broker may have another connection. It may close one for that.
+func (cs *connSet) makeRoomLocked(listener string) bool {
+	if len(cs.open)-cs.uncounted < cs.limits.MaxConnections {
 		return true
 	}
 	if listener == "" || listener != cs.limits.Protected {
@@ -117,6 +156,9 @@ func (cs *connSet) remove(c *conn) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	delete(cs.open, c)
+	if c.uncounted {
+		cs.uncounted--
+	}
 	cs.perListener[c.session.Listener.Name]--
 	if cs.perIP[c.ip]--; cs.perIP[c.ip] <= 0 {
 		delete(cs.perIP, c.ip)
@@ -161,7 +203,7 @@ func (cs *connSet) closeIdle() {
 	for _, c := range cs.scanIdle() {
 		c.logger.Debug("idle connection closed", "client", c.remote)
 		c.metrics.idleClosed.Inc()
-		c.socket.Close()
+		c.close()
 	}
 }
 

@@ -75,6 +75,9 @@ func newHarness(t *testing.T, memory int64, more ...net.Listener) *harness {
 	h.Service = New(Options{
 		Handler: h, MaxRequestBytes: memory, MaxQueuedBytes: memory,
 		Logger: slog.New(slog.NewTextHandler(h, nil)),
+		Login: LoginOptions{
+			Timeout: loginTimeout, FailureDelay: failureDelay, MaxPending: maxPending,
+		},
 	})
 	h.Serve([]*Listener{{Name: "TEST", Sockets: append(more, h.listener)}})
 	t.Cleanup(func() {
@@ -127,6 +130,14 @@ func (h *harness) Handle(r *Request) Pending {
 		fallthrough
 	case "block":
 		return Respond(wait(r.Context()))
+	case "mute":
+		r.Mute(time.Minute)
+		r.Mute(time.Second)
+	case "mute later":
+		return Await(wait).Then(func(kmsg.Response) kmsg.Response {
+			r.Mute(time.Minute)
+			return resp
+		})
 	case "stream":
 		return Respond(h.stream)
 	case "silent":
@@ -178,10 +189,12 @@ type peer struct {
 
 func (h *harness) dial() *peer { return h.dialFrom("192.0.2.1") }
 
-func (h *harness) dialFrom(ip string) *peer {
+func (h *harness) dialFrom(ip string) *peer { return h.dialTo(h.listener, ip) }
+
+func (h *harness) dialTo(l memListener, ip string) *peer {
 	requestsIn, requestsOut := net.Pipe()
 	responsesIn, responsesOut := net.Pipe()
-	h.listener <- halfConn{requestsIn, responsesOut, &net.TCPAddr{IP: net.ParseIP(ip)}}
+	l <- halfConn{requestsIn, responsesOut, &net.TCPAddr{IP: net.ParseIP(ip)}}
 	synctest.Wait()
 	p := &peer{halfConn: halfConn{Conn: responsesIn, outgoing: requestsOut}, t: h.t}
 	h.t.Cleanup(func() { p.Close() })

@@ -29,6 +29,8 @@ type Listener struct {
 // Addr returns the address of the first socket.
 func (l *Listener) Addr() net.Addr { return l.Sockets[0].Addr() }
 
+func (l *Listener) authenticates() bool { return l.TLS != nil || l.SASL != nil }
+
 // Close closes the sockets. It may be called more than once.
 func (l *Listener) Close() {
 	l.closeOnce.Do(func() {

@@ -9,14 +9,10 @@ import (
 	"net"
 	"strings"
 	"syscall"
-	"time"
 )
 
-var (
-	errLoginTimeout = errors.New("no login within connections.max.login.ms")
-	errNotTLS       = errors.New(
-		"the peer speaks plaintext, and this listener requires TLS; check security.protocol")
-)
+var errNotTLS = errors.New(
+	"the peer speaks plaintext, and this listener requires TLS; check security.protocol")
 
 // internalErrorAlert is Kafka's answer to plaintext on a TLS listener. Clients recognize it.
 const internalErrorAlert = "\x15\x03\x03\x00\x02\x02\x50"
@@ -25,17 +21,10 @@ const internalErrorAlert = "\x15\x03\x03\x00\x02\x02\x50"
 // It logs a failure and returns errStopReading.
 func (c *conn) authenticate() error {
 	l := c.session.Listener
-	if l.TLS == nil && l.SASL == nil {
-		return nil
-	}
-	c.session.Principal = ""
-	ctx, abort := context.WithCancelCause(c.ctx)
-	defer abort(nil)
-	defer time.AfterFunc(c.login.Timeout, func() { abort(errLoginTimeout) }).Stop()
+	defer c.newcomer.finish()
+	ctx := c.newcomer.ctx
 	disarm := context.AfterFunc(ctx, c.close)
-	pending := c.pending.add(ctx, abort, c.socket, c.ip)
-	defer pending.finish()
-	c.frames.conn = pending
+	c.session.Principal, c.frames.conn = "", c.newcomer
 
 	var err error
 	if l.TLS != nil {
@@ -50,6 +39,11 @@ func (c *conn) authenticate() error {
 	switch {
 	case err == nil:
 		c.metrics.logins.WithLabelValues(l.Name, "success").Inc()
+		if c.newcomer = nil; c.tls != nil {
+			c.tls.socket.Conn = c.socket
+		} else {
+			c.frames.conn = c.socket
+		}
 		return nil
 	case err != errStopReading && !peerLeft(err) && !c.isDraining():
 		c.noteLoginFailure(err)
@@ -65,8 +59,8 @@ func peerLeft(err error) bool {
 
 func (c *conn) handshakeTLS() error {
 	l := c.session.Listener
-	secured := tls.Server(c.frames.conn, l.TLS.Config())
-	err := secured.Handshake()
+	secured := newTLSConn(c.newcomer, l.TLS.Config())
+	err := c.newcomer.runHandshake(secured.Handshake)
 	if header, ok := errors.AsType[tls.RecordHeaderError](err); ok && header.Conn != nil {
 		io.WriteString(c.socket, internalErrorAlert)
 		err = errNotTLS
@@ -78,9 +72,7 @@ func (c *conn) handshakeTLS() error {
 		c.session.Principal, err = l.TLS.Principal(secured.ConnectionState())
 	}
 	if err != nil {
-		c.noteLoginFailure(err)
-		c.pause(c.ctx, c.login.FailureDelay)
-		return errStopReading
+		return c.refuse(nil, nil, err)
 	}
 	c.tls, c.frames.conn, c.out.socket, c.out.raw = secured, secured, secured, nil
 	return nil
@@ -89,11 +81,12 @@ func (c *conn) handshakeTLS() error {
 // maxReasonBytes bounds a logged reason, which may quote the peer.
 const maxReasonBytes = 512
 
-// noteLoginFailure counts a failure, and logs one a minute for each address and listener.
+// noteLoginFailure counts a failure, and logs one a minute for each source and listener.
 func (c *conn) noteLoginFailure(err error) {
 	listener, reason := c.session.Listener.Name, err.Error()
 	c.metrics.logins.WithLabelValues(listener, "failure").Inc()
-	c.logger.Log(c.shared.ctx, c.loginLimiter.Level(c.ip+" "+listener), "authentication failed",
+	c.logger.Log(c.shared.ctx, c.loginLimiter.Level(c.source()+" "+listener),
+		"authentication failed",
 		"listener", listener, "client", c.remote,
 		"reason", strings.ToValidUTF8(reason[:min(len(reason), maxReasonBytes)], ""))
 }

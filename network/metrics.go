@@ -13,7 +13,9 @@ type metrics struct {
 	logins         *prometheus.CounterVec
 }
 
-func newMetrics(r prometheus.Registerer, conns *connSet, memory *memoryPool) metrics {
+func newMetrics(
+	r prometheus.Registerer, conns *connSet, pending *pendingSet, memory *memoryPool,
+) metrics {
 	if r == nil {
 		r = prometheus.NewRegistry()
 	}
@@ -27,6 +29,9 @@ func newMetrics(r prometheus.Registerer, conns *connSet, memory *memoryPool) met
 	}
 	gauge("oncelog_connections", "Open connections.",
 		func() float64 { return float64(conns.count()) })
+	gauge("oncelog_connections_unauthenticated",
+		"Connections in their TLS handshake or first login.",
+		func() float64 { return float64(pending.count()) })
 	gauge("oncelog_request_memory_bytes",
 		"Memory held by requests (bound: queued.max.request.bytes).",
 		func() float64 { return float64(memory.inUse()) })

@@ -4,105 +4,217 @@ import (
 	"context"
 	"errors"
 	"net"
+	"runtime"
 	"slices"
 	"sync"
+	"time"
 )
 
-// A peer may send smallLoginBytes before it has logged in, which suffices for usual certificate
-// chains and tokens. Only maxLargeLogins peers at a time may send more.
 const (
+	// A peer may send smallLoginBytes before it has logged in, which suffices for usual certificate
+	// chains and tokens. Only maxLargeLogins peers at a time may send more.
 	smallLoginBytes = 24 << 10
-	maxLargeLogins  = 16
+	maxLargeLogins  = 32
+
+	// loginGrace is how long the only login of a source keeps a place that others wait for.
+	loginGrace = time.Second
 )
 
-var errTooManyPending = errors.New("max.unauthenticated.connections reached")
+var (
+	errLoginTimeout   = errors.New("no login within connections.max.login.ms")
+	errTooManyPending = errors.New("max.unauthenticated.connections reached")
+	errTooManyLarge   = errors.New("too many large logins at once")
+	errPlaceNeeded    = errors.New("max.connections reached before the login was complete")
+)
 
-// pendingSet bounds the number and the memory of connections that have not logged in. They use none
-// of the request memory, so they cannot delay other clients.
+// pendingSet bounds the number, memory and processor time of connections that have not logged in.
+// They use none of the request memory. At a limit, the oldest login of the source that has the most
+// is aborted, so a flood displaces only itself.
 type pendingSet struct {
-	limit int
-	large chan struct{} // a token for each large login; further ones wait
+	computing chan struct{} // a token for each TLS handshake that is not waiting for its peer
 
-	mu    sync.Mutex                // guards the fields below
-	byIP  map[string][]*pendingConn // oldest first
-	count int
-	added uint64
+	mu         sync.Mutex // guards the fields below
+	all, large lobby
 }
 
 func newPendingSet(limit int) *pendingSet {
 	return &pendingSet{
-		limit: limit, large: make(chan struct{}, maxLargeLogins), byIP: map[string][]*pendingConn{},
+		computing: make(chan struct{}, max(runtime.GOMAXPROCS(0)/2, 1)),
+		all:       lobby{limit: limit, bySource: map[string][]*pendingConn{}},
+		large:     lobby{limit: maxLargeLogins, bySource: map[string][]*pendingConn{}},
 	}
 }
 
-// A pendingConn is a socket whose input is metered until its login has finished.
-type pendingConn struct {
-	net.Conn
-	set   *pendingSet
-	ip    string
-	seq   uint64
-	ctx   context.Context
-	abort context.CancelCauseFunc
-
-	// Owned by the reader.
-	read            int
-	large, finished bool
+// source names the peer's address, or its /64 in IPv6, which one host usually has to itself.
+func (c *conn) source() string {
+	if prefix, err := c.session.IP.Prefix(64); err == nil && prefix.IsValid() {
+		return prefix.String()
+	}
+	return c.ip
 }
 
-// add admits a socket. If the set is full, it aborts the oldest login of the address that has the
-// most, so a flood displaces only itself.
-func (s *pendingSet) add(
-	ctx context.Context, abort context.CancelCauseFunc, socket net.Conn, ip string,
-) *pendingConn {
+// add begins the login of c. The caller must finish the result.
+func (s *pendingSet) add(c *conn) *pendingConn {
+	p := &pendingConn{Conn: c.socket, owner: c, source: c.source(), began: time.Now()}
+	p.ctx, p.abort = context.WithCancelCause(c.ctx)
+	p.deadline = time.AfterFunc(c.login.Timeout, func() { p.abort(errLoginTimeout) })
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.added++
-	s.count++
-	p := &pendingConn{Conn: socket, set: s, ip: ip, seq: s.added, ctx: ctx, abort: abort}
-	most := append(s.byIP[ip], p)
-	s.byIP[ip] = most
-	if s.count > s.limit {
-		for _, list := range s.byIP {
-			if len(list) > len(most) || len(list) == len(most) && list[0].seq < most[0].seq {
-				most = list
-			}
-		}
-		most[0].abort(errTooManyPending)
-		s.removeLocked(most[0])
+	if others := s.all.bySource[p.source]; len(others) > 0 {
+		p.turn = others[0].turn
+	} else {
+		p.turn = make(chan struct{}, cap(s.computing))
 	}
+	s.enterLocked(&s.all, p, errTooManyPending)
 	return p
 }
 
-func (s *pendingSet) removeLocked(p *pendingConn) {
-	list := s.byIP[p.ip]
+func (s *pendingSet) enterLocked(l *lobby, p *pendingConn, full error) {
+	l.bySource[p.source] = append(l.bySource[p.source], p)
+	if l.count++; l.count > l.limit {
+		victim, _ := l.victim(func(*conn) bool { return true })
+		s.endLocked(victim, full)
+	}
+}
+
+func (s *pendingSet) endLocked(p *pendingConn, cause error) {
+	p.abort(cause)
+	s.all.remove(p)
+	s.large.remove(p)
+}
+
+// displace aborts the login of one eligible connection, unless all are within their grace. It
+// returns when to try again, or 0 if none is eligible.
+func (s *pendingSet) displace(eligible func(*conn) bool) (retry time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	victim, fromSource := s.all.victim(eligible)
+	if victim == nil {
+		return 0
+	}
+	if left := loginGrace - time.Since(victim.began); fromSource == 1 && left > 0 {
+		return left
+	}
+	s.endLocked(victim, errPlaceNeeded)
+	return loginGrace
+}
+
+func (s *pendingSet) count() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.all.count
+}
+
+// A lobby is a bounded group of logins.
+type lobby struct {
+	limit, count int
+	bySource     map[string][]*pendingConn // oldest first
+}
+
+// victim returns the oldest eligible login of the source that has the most, and how many that has.
+func (l *lobby) victim(eligible func(*conn) bool) (victim *pendingConn, most int) {
+	for _, list := range l.bySource {
+		var oldest *pendingConn
+		n := 0
+		for _, p := range slices.Backward(list) {
+			if eligible(p.owner) {
+				oldest, n = p, n+1
+			}
+		}
+		if n > most || n > 0 && n == most && oldest.began.Before(victim.began) {
+			victim, most = oldest, n
+		}
+	}
+	return victim, most
+}
+
+func (l *lobby) remove(p *pendingConn) {
+	list := l.bySource[p.source]
 	if i := slices.Index(list, p); i >= 0 {
-		s.count--
-		if s.byIP[p.ip] = slices.Delete(list, i, i+1); len(list) == 1 {
-			delete(s.byIP, p.ip)
+		l.count--
+		if l.bySource[p.source] = slices.Delete(list, i, i+1); len(list) == 1 {
+			delete(l.bySource, p.source)
 		}
 	}
 }
 
+// A pendingConn is a socket whose peer has not logged in. Only the connection's reader uses it.
+type pendingConn struct {
+	net.Conn
+	owner    *conn
+	source   string
+	began    time.Time
+	ctx      context.Context
+	abort    context.CancelCauseFunc
+	deadline *time.Timer
+	turn     chan struct{} // like pendingSet.computing, for the connections of one source
+
+	read                   int
+	handshaking, computing bool
+}
+
 func (p *pendingConn) Read(b []byte) (int, error) {
-	if !p.finished && !p.large && p.read >= smallLoginBytes {
-		select {
-		case p.set.large <- struct{}{}:
-			p.large = true
-		case <-p.ctx.Done():
-			return 0, context.Cause(p.ctx)
-		}
+	n, err := p.transfer(p.Conn.Read, b)
+	if p.read += n; p.read > smallLoginBytes && p.read-n <= smallLoginBytes {
+		s := p.owner.pending
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.enterLocked(&s.large, p, errTooManyLarge)
 	}
-	n, err := p.Conn.Read(b)
-	p.read += n
 	return n, err
+}
+
+func (p *pendingConn) Write(b []byte) (int, error) { return p.transfer(p.Conn.Write, b) }
+
+// transfer reads or writes. In a TLS handshake it then waits for its turn to compute, first within
+// its source, so that one source cannot fill the common queue.
+func (p *pendingConn) transfer(f func([]byte) (int, error), b []byte) (int, error) {
+	p.stopComputing()
+	n, err := f(b)
+	if err != nil || !p.handshaking {
+		return n, err
+	}
+	if p.take(p.turn) {
+		if p.computing = p.take(p.owner.pending.computing); p.computing {
+			return n, nil
+		}
+		<-p.turn
+	}
+	return 0, net.ErrClosed
+}
+
+func (p *pendingConn) take(tokens chan struct{}) bool {
+	select {
+	case tokens <- struct{}{}:
+		return true
+	case <-p.ctx.Done():
+		return false
+	}
+}
+
+func (p *pendingConn) stopComputing() {
+	if p.computing {
+		p.computing = false
+		<-p.owner.pending.computing
+		<-p.turn
+	}
+}
+
+// runHandshake calls f, which uses p, within the bound on processors.
+func (p *pendingConn) runHandshake(f func() error) error {
+	p.handshaking = true
+	defer func() {
+		p.handshaking = false
+		p.stopComputing()
+	}()
+	return f()
 }
 
 // finish ends the login, whatever its outcome.
 func (p *pendingConn) finish() {
-	if p.finished = true; p.large {
-		<-p.set.large
-	}
-	p.set.mu.Lock()
-	defer p.set.mu.Unlock()
-	p.set.removeLocked(p)
+	p.deadline.Stop()
+	s := p.owner.pending
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.endLocked(p, nil)
 }

@@ -99,7 +99,7 @@ func (r *Request) NoteBlocked(inline bool) {
 	}
 	c.scheduler.noteBlocked(&c.syncs)
 	// A request that arrived during the fsync could have shared it.
-	if inline && hasUnreadBytes(c.out.raw) {
+	if inline && hasUnreadBytes(c.raw) {
 		c.pipelining = pipeliningRequests
 	}
 }

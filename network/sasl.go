@@ -84,6 +84,7 @@ func (c *conn) checkExpiry() error {
 func (c *conn) logIn(r *Request) error {
 	sasl, again := c.session.Listener.SASL, c.sasl.mechanism != ""
 	mechanism := r.Body.(*kmsg.SASLHandshakeRequest).Mechanism
+	r.Body = nil // its tagged fields can take many times their size
 	resp := &kmsg.SASLHandshakeResponse{SupportedMechanisms: sasl.Mechanisms}
 	if !slices.Contains(sasl.Mechanisms, mechanism) {
 		cause := fmt.Errorf("mechanism %.40q is not in sasl.enabled.mechanisms %v",
@@ -154,13 +155,13 @@ func (c *conn) exchangeFramed(step LoginStep) (*Identity, error) {
 	r := x.request
 	req, ok := r.Body.(*kmsg.SASLAuthenticateRequest)
 	if !ok {
-		var resp kmsg.Response
+		c.noteLoginFailure(fmt.Errorf("%s request during a login", kmsg.NameForKey(r.Header.Key)))
 		if r.Body != nil {
-			resp = c.login.ErrorResponse(r.Body, kerr.IllegalSaslState.Code)
+			c.sendLoginResponse(r, c.login.ErrorResponse(r.Body, kerr.IllegalSaslState.Code))
 		}
-		cause := fmt.Errorf("%s request during a login", kmsg.NameForKey(r.Header.Key))
-		return nil, c.refuse(r, resp, cause)
+		return nil, errStopReading
 	}
+	r.Body = nil
 	reply, id, failure := step(c.ctx, req.SASLAuthBytes)
 	if old := c.session.Principal; id != nil && old != "" && id.Principal != old {
 		message := fmt.Sprintf("Cannot change principals during re-authentication from %s: %s",
@@ -182,6 +183,9 @@ func (c *conn) exchangeFramed(step LoginStep) (*Identity, error) {
 // refuse ends the connection after the failure delay, with resp as its last response unless nil.
 func (c *conn) refuse(r *Request, resp kmsg.Response, cause error) error {
 	c.noteLoginFailure(cause)
+	if c.newcomer != nil {
+		c.newcomer.deadline.Reset(c.login.FailureDelay + c.login.Timeout)
+	}
 	if c.pause(c.ctx, c.login.FailureDelay) && resp != nil {
 		c.sendLoginResponse(r, resp)
 	}
@@ -211,6 +215,7 @@ func (c *conn) readLoginRequest(expected ...kmsg.Key) (*exchange, error) {
 
 // sendLoginResponse sends resp after the responses to all earlier requests.
 func (c *conn) sendLoginResponse(r *Request, resp kmsg.Response) error {
+	r.Body = nil // the peer may never read
 	c.unanswered.Add(1)
 	if err := c.respond(&exchange{request: r, pending: Respond(resp)}); err != nil {
 		return err

@@ -43,7 +43,6 @@ type Options struct {
 // Close in that order, each at most once. The other methods are safe for concurrent use.
 type Service struct {
 	shared
-	conns     *connSet
 	listeners []*Listener
 	rate      ConnectionRate
 	held      chan struct{} // a token for each socket that is held for its rate
@@ -54,6 +53,7 @@ type Service struct {
 // shared holds what all connections of a service use. Its fields are set once.
 type shared struct {
 	handler         Handler
+	conns           *connSet
 	maxRequestBytes int64
 	memory          *memoryPool // bytes of all requests
 	admission       *memoryPool // bytes of admitted large requests
@@ -89,7 +89,7 @@ func New(o Options) *Service {
 	s.conns = newConnSet()
 	s.rate, s.held = o.ConnectionRate, make(chan struct{}, maxHeld)
 	s.memory.reclaim = s.conns.closeStalled
-	s.metrics = newMetrics(o.Registerer, s.conns, s.memory)
+	s.metrics = newMetrics(o.Registerer, s.conns, s.pending, s.memory)
 	return s
 }
 
@@ -100,6 +100,9 @@ func (s *Service) SetLimits(l Limits) { s.conns.setLimits(l) }
 func (s *Service) Serve(listeners []*Listener) {
 	s.listeners = listeners
 	for _, l := range listeners {
+		if l.authenticates() {
+			s.metrics.logins.WithLabelValues(l.Name, "failure") // lets a rate see the first one
+		}
 		for _, socket := range l.Sockets {
 			s.acceptors.Go(func() { s.accept(l, socket) })
 		}

@@ -8,16 +8,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/loglevel"
+	"oncelog/internal/vfs"
 	"oncelog/network"
 	"oncelog/security/access"
 	"oncelog/security/login"
 )
 
 func loginOptions(n *node) network.LoginOptions {
+	files := vfs.OpenFilesMax() / 4 // the rest is for the logs and for clients that have logged in
 	return network.LoginOptions{
 		Timeout:       n.duration("connections.max.login.ms"),
 		FailureDelay:  n.duration("connection.failed.authentication.delay.ms"),
-		MaxPending:    int(n.cfg().Int("max.unauthenticated.connections")),
+		MaxPending:    min(int(n.cfg().Int("max.unauthenticated.connections")), files),
 		ErrorResponse: errorResponse,
 	}
 }

@@ -36,6 +36,7 @@ type peer struct {
 	mu      sync.Mutex       // held while dialing
 	client  *protocol.Client // guarded by mu; nil before the first request
 	expires time.Time        // guarded by mu; zero unless the session ends
+	calls   sync.WaitGroup   // requests on client; added to under mu
 }
 
 // request sends req to a broker. A failed connection is dropped, and the next request redials.
@@ -53,6 +54,7 @@ func (ps *peers) request(ctx context.Context, id int32, req kmsg.Request) (kmsg.
 		return nil, err
 	}
 	resp, err := client.Request(ctx, req)
+	p.calls.Done()
 	if err != nil {
 		ps.drop(id, p)
 		return nil, fmt.Errorf("broker %d: %w", id, err)
@@ -77,6 +79,7 @@ func (ps *peers) peer(b *cluster.Broker) (*peer, error) {
 	return p, nil
 }
 
+// connect returns a client whose session has time left. The caller must call p.calls.Done.
 func (ps *peers) connect(
 	ctx context.Context, p *peer, b *cluster.Broker,
 ) (*protocol.Client, error) {
@@ -84,8 +87,10 @@ func (ps *peers) connect(
 	defer p.mu.Unlock()
 	if p.client != nil {
 		if p.expires.IsZero() || time.Now().Before(p.expires) {
+			p.calls.Add(1)
 			return p.client, nil
 		}
+		p.calls.Wait() // keeps requests in order across the two connections
 		p.client.Close()
 	}
 	e := ps.endpoint(b)
@@ -105,6 +110,7 @@ func (ps *peers) connect(
 	if lifetime > 0 {
 		p.expires = time.Now().Add(lifetime - lifetime/10)
 	}
+	p.calls.Add(1)
 	return client, nil
 }
 

@@ -19,6 +19,9 @@ import (
 func Peer(
 	ctx context.Context, cfg *config.Broker, e *cluster.Endpoint, conn net.Conn, clientID string,
 ) (client *protocol.Client, lifetime time.Duration, err error) {
+	timeout := time.Duration(cfg.Int("connections.max.login.ms")) * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
 	kind := config.Listener{Protocol: e.Protocol}
 	if kind.UsesTLS() {
 		if conn, err = handshake(ctx, cfg.ForListener(e.Name), e.Host, conn); err != nil {

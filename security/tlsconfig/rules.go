@@ -13,9 +13,9 @@ import (
 const rulesKey = "ssl.principal.mapping.rules"
 
 var (
-	// ruleSyntax matches the first rule of a list. Like Kafka, it ignores text after the flag.
+	// ruleSyntax matches the first rule of a list.
 	ruleSyntax = regexp.MustCompile(
-		`^(?:DEFAULT\s*|RULE:((?:\\.|[^\\/])*)/((?:\\.|[^\\/])*)/([LU]?)[^,]*)(?:,|$)`)
+		`^(?:DEFAULT|RULE:((?:\\.|[^\\/])*)/((?:\\.|[^\\/])*)/([LU]?))\s*(?:,|$)`)
 	// reference matches what is special in a Java replacement.
 	reference = regexp.MustCompile(`\\.|\$\d+|\$\{\w+\}|\$`)
 	// nestedClass matches Java's unions and intersections, which RE2 would read as other classes.

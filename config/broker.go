@@ -38,6 +38,7 @@ type Broker struct {
 	listeners                         listeners
 	entries                           map[string]entry // origins of the static values
 	initialTopics                     []InitialTopic
+	initialUsers                      []User
 
 	listener string            // views only
 	written  map[string]string // views only: the prefixed key that supplies each key

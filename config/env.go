@@ -71,7 +71,12 @@ var (
 	// the broker, and of Docker links.
 	envIgnored = regexp.MustCompile(`^KAFKA_((.*_)?OPTS|DEBUG|HOME|VERSION|LOG|ENABLE_KRAFT|` +
 		`MOUNTED_CONF_DIR|(LOG4J|TOOLS_LOG4J|JMX|REST|CLUSTERS|CONNECT|UI|ENV)_.*|` +
+		`TLS_(TYPE|TRUSTSTORE_FILE|(.*_)?CLIENT_AUTH)|CERTIFICATE_PASSWORD(_FILE)?|` +
+		`CLIENT_(LISTENER_NAME|SASL_MECHANISM)|` +
 		`(.*_)?PORT_\d+_(TCP|UDP|SCTP).*|NAME|)$`)
+	// continuation matches a quoted string, or a backslash at what was the end of a line. Other
+	// images copy variables into a properties file, which removes the latter.
+	continuation = regexp.MustCompile(`("(?:\\.|[^"\\])*"|'[^']*')|\\\s`)
 	// envUsers matches Bitnami's lists of users and their passwords.
 	envUsers = regexp.MustCompile(
 		`^KAFKA_(CLIENT|INTER_BROKER|CONTROLLER)_(USER|PASSWORD)S?(_FILE)?$`)
@@ -137,7 +142,9 @@ func (l *loader) readVariable(name string) error {
 		}
 		key, value = l.settingOf(base), strings.TrimRight(text, "\r\n")
 	}
-	e.value = unquoteValue(key, value)
+	if e.value = unquoteValue(key, value); baseKey(key) == "sasl.jaas.config" {
+		e.value = continuation.ReplaceAllString(e.value, "$1 ")
+	}
 	if !strings.HasPrefix(name, envPrefix) && !plausible(key, e.value) {
 		l.warnf("%s is ignored: its value is not one for %s", name, e.spell(key))
 		return nil

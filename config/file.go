@@ -39,13 +39,40 @@ func (l *loader) readFile(name string, r rank) error {
 	literal, _ := parseProperties(string(raw)) // readLine reports the relevant errors
 	maps.Copy(l.literal, literal)
 	exact := map[string]bool{}
-	for _, line := range logicalLines(text) {
+	for _, line := range joinPEM(logicalLines(text)) {
 		e := entry{origin: fmt.Sprintf("%s line %d", name, line.number), rank: r}
 		if err := l.readLine(line.text, e, exact); err != nil {
 			return fmt.Errorf("%s: %w", e.origin, err)
 		}
 	}
 	return nil
+}
+
+// pemLine matches a line of a PEM block, with an optional escaped line break.
+var pemLine = regexp.MustCompile(
+	`^(-----(BEGIN|END) .*|(Proc-Type|DEK-Info): .*|[A-Za-z0-9+/]*={0,2}(\\n)?\s*)$`)
+
+// joinPEM appends a PEM block that was pasted without backslashes to the secret setting before it.
+// Its lines would otherwise be quoted in warnings. Under any other setting they are dropped.
+func joinPEM(lines []line) []line {
+	var joined []line
+	for i := 0; i < len(lines); i++ {
+		first := lines[i]
+		parts := []string{first.text}
+		for inside := strings.Contains(first.text, "-----BEGIN "); i+1 < len(lines); i++ {
+			next := lines[i+1].text
+			if inside = inside || strings.HasPrefix(next, "-----BEGIN "); !inside ||
+				!pemLine.MatchString(next) {
+				break
+			}
+			parts, inside = append(parts, next), !strings.HasPrefix(next, "-----END ")
+		}
+		if key, _, _ := splitProperty(first.text); len(parts) > 1 && isSecret(canonicalKey(key)) {
+			first.text = strings.Join(parts, " ")
+		}
+		joined = append(joined, first)
+	}
+	return joined
 }
 
 var (

@@ -53,6 +53,8 @@ type loader struct {
 	literal   map[string]string // the same sources parsed strictly; see keepFormatted
 	alternate *Listener
 	report    Report
+
+	initialUsers []User
 }
 
 // Load reads the defaults, the file, the environment and the command line, in that order. Later
@@ -79,7 +81,7 @@ func (l *loader) load() (*Broker, error) {
 	l.expandVariables()
 	l.resolveSynonyms()
 	l.keepFormatted()
-	if err := l.deriveListeners(); err != nil {
+	if err := cmp.Or(l.deriveListeners(), l.deriveSecurity()); err != nil {
 		return nil, err
 	}
 	return l.resolve()
@@ -116,6 +118,9 @@ func (l *loader) readCommandLine() error {
 	for _, s := range l.options.Set {
 		key, value, ok := strings.Cut(s, "=")
 		if key = strings.TrimSpace(key); !ok || key == "" {
+			if name, _, _ := splitProperty(s); isSecret(canonicalKey(name)) {
+				s = name + " " + hidden
+			}
 			return &Error{Key: "--set", Value: s, Reason: "not a setting", Allowed: "key=value"}
 		}
 		l.literal[key] = value

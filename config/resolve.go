@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -41,13 +42,13 @@ func (l *loader) resolve() (*Broker, error) {
 		}
 	}
 	b := newBroker(static, extra)
-	b.entries = l.entries
+	b.entries, b.initialUsers = l.entries, l.initialUsers
 	if err := b.validate(&l.report); err != nil {
 		return nil, err
 	}
 	b.listeners.alternate = l.alternate
 	l.warnUnenforced(b)
-	if err := l.reportEffects(b); err != nil {
+	if err := cmp.Or(l.reportEffects(b), l.checkSecurityIntent(b)); err != nil {
 		return nil, err
 	}
 	return b, nil
@@ -104,10 +105,12 @@ func (r rule) matchCase(s string) string {
 	return s
 }
 
-// redact returns value, or a placeholder if the key is sensitive.
+const hidden = "[hidden]"
+
+// redact returns value, or a placeholder if the key is sensitive or a private key is misplaced.
 func (d *Def) redact(value string) string {
-	if d.Sensitive {
-		return "[hidden]"
+	if d.Sensitive || strings.Contains(value, "PRIVATE KEY") {
+		return hidden
 	}
 	return value
 }

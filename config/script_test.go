@@ -74,6 +74,9 @@ func describeLoad(o LoadOptions) string {
 	for _, t := range b.InitialTopics() {
 		fmt.Fprintln(&out, "topic:", t)
 	}
+	for _, u := range b.InitialUsers() {
+		fmt.Fprintln(&out, "user:", u.Name)
+	}
 	for _, key := range report.Unknown {
 		fmt.Fprintf(&out, "unknown: %s (%s)\n", key, report.Hints[key])
 	}

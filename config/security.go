@@ -1,13 +1,16 @@
 package config
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"oncelog/internal/spelling"
 )
 
 const (
 	allowEveryoneKey = "allow.everyone.if.no.acl.found"
+	clientAuthKey    = "ssl.client.auth"
+	mechanismsKey    = "sasl.enabled.mechanisms"
 	jaasFileKey      = "java.security.auth.login.config"
 )
 
@@ -63,9 +66,6 @@ func (b *Broker) hasEffect(key string) bool {
 		return key == name && b.AuthorizerEnabled()
 	case strings.HasPrefix(name, "ssl."):
 		reaches = Listener.UsesTLS
-		if strings.Contains(key, ".oauthbearer.") {
-			reaches = Listener.UsesSASL
-		}
 	case strings.HasPrefix(name, "sasl."), name == "connections.max.reauth.ms", name == jaasFileKey:
 		reaches = Listener.UsesSASL
 	case strings.HasPrefix(key, "delegation.token."):
@@ -88,15 +88,87 @@ func (d *Def) conditional() bool {
 
 func (l Listener) secure() bool { return l.Protocol != plaintext }
 
-// jaasOption matches the JVM option that names a JAAS file. Java allows a second "=" and a URL.
-var jaasOption = regexp.MustCompile(
-	`-Djava\.security\.auth\.login\.config==?["']?(?:file:(?://)?)?([^\s"']+)`)
+// checkSecurity rejects security settings that cannot be honored. Stores and SASL mechanisms are
+// checked by the packages that load them.
+func (b *Broker) checkSecurity() error {
+	const key = "security.inter.broker.protocol"
+	speaks := func(l Listener) bool { return l.Protocol == b.String(key) }
+	if b.String(key) != plaintext && !slices.ContainsFunc(b.Listeners(), speaks) {
+		return b.Invalid(key, "no listener has this protocol")
+	}
+	return b.CheckPlugins()
+}
 
-// readJVMOptions takes the JAAS file from the variables that carry options to Kafka's JVM.
-func (l *loader) readJVMOptions() {
-	for _, name := range []string{"JAVA_TOOL_OPTIONS", "EXTRA_ARGS", "KAFKA_OPTS"} {
-		for _, m := range jaasOption.FindAllStringSubmatch(l.env[name], -1) {
-			l.entries[jaasFileKey] = entry{value: m[1], origin: name, rank: fromEnv}
+// CheckPlugins returns an *Error if a listener's security depends on Java code.
+func (b *Broker) CheckPlugins() error {
+	for _, l := range b.endpoints() {
+		if !l.secure() && !b.AuthorizerEnabled() {
+			continue
+		}
+		v := b.ForListener(l.Name)
+		for _, p := range plugins {
+			value := strings.TrimSpace(v.String(p[0]))
+			if value != "" && !slices.Contains(p[1:], value) &&
+				(l.UsesTLS() || !strings.HasPrefix(p[0], "ssl.")) {
+				return v.Invalid(p[0], "Java classes cannot be loaded, and listener "+l.Name+
+					" depends on this one")
+			}
 		}
 	}
+	return nil
+}
+
+// plugins lists the keys that choose Java code, each followed by the choices that are built in.
+var plugins = [][]string{
+	{
+		"principal.builder.class",
+		"org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder",
+	},
+	{"ssl.engine.factory.class", "org.apache.kafka.common.security.ssl.DefaultSslEngineFactory"},
+	{"ssl.trustmanager.algorithm", "PKIX", "SunPKIX", "SunX509", "X509"},
+}
+
+// checkSecurityIntent finds settings that restrict access less than they appear to. It fails for a
+// misspelled key that decides which certificates a listener admits.
+func (l *loader) checkSecurityIntent(b *Broker) error {
+	for _, user := range b.SuperUsers() {
+		if b.AuthorizerEnabled() &&
+			(!strings.HasPrefix(user, "User:") || strings.Count(user, "User:") > 1) {
+			l.warnf("%s: super user %q matches nobody: write User:a;User:b",
+				l.entries["super.users"].origin, user)
+		}
+	}
+	for _, listener := range b.Listeners() {
+		if listener.Protocol == "SASL_SSL" && b.String(clientAuthKey) == "required" &&
+			l.entries[clientAuthKey].origin != bitnamiDefault &&
+			!l.given(prefixOf(listener.Name)+clientAuthKey) {
+			l.warnf("%s: listener %s requires no certificate, since SASL_SSL needs %s",
+				l.entries[clientAuthKey].origin, listener.Name,
+				prefixOf(listener.Name)+clientAuthKey)
+		}
+	}
+	var guards []string
+	for _, listener := range b.endpoints() {
+		for _, key := range []string{clientAuthKey, "ssl.truststore.location"} {
+			if listener.UsesTLS() && !b.ForListener(listener.Name).IsSet(key) {
+				guards = append(guards, key, prefixOf(listener.Name)+key)
+			}
+		}
+	}
+	protocols, _ := b.protocols()
+	for _, key := range b.Extra() {
+		rest, prefixed := strings.CutPrefix(key, listenerPrefix)
+		name, _, _ := strings.Cut(strings.ToUpper(rest), ".")
+		if isDefined(key) && (!prefixed || protocols[name] != "" || name == HTTPListener) {
+			continue
+		}
+		meant := spelling.Nearest(strings.TrimSuffix(key, "entication"), guards)
+		if meant != "" && (!isDefined(key) || baseKey(key) == baseKey(meant)) {
+			return &Error{
+				Key: key, Value: hidden, Suggestion: l.entries[key].spell(meant),
+				Reason: "unknown setting or listener, and without it strangers could connect",
+			}
+		}
+	}
+	return nil
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -29,7 +30,7 @@ func (b *Broker) checkSupported() error {
 			Allowed: "false",
 		}
 	}
-	return b.checkSingleNode()
+	return cmp.Or(b.checkSecurity(), b.checkSingleNode())
 }
 
 // checkSingleNode rejects the settings of a multi-node cluster.
@@ -102,7 +103,7 @@ func (b *Broker) Standalone() (single *Broker, capped []string) {
 		limit("controller.quorum.bootstrap.servers", "")
 	}
 	single = newBroker(static, b.extra)
-	single.listeners, single.entries = b.listeners, entries
+	single.listeners, single.entries, single.initialUsers = b.listeners, entries, b.initialUsers
 	for _, t := range b.initialTopics {
 		if t.Replicas > 1 {
 			capped = append(capped,

@@ -96,7 +96,7 @@ func requiresSecurity(key, value string) bool {
 	switch key {
 	case "authorizer.class.name":
 		return value != ""
-	case "listeners", "advertised.listeners":
+	case "listeners", "advertised.listeners", "http.security.protocol":
 		return secure(value)
 	case "listener.security.protocol.map":
 		return slices.ContainsFunc(splitList(value, true), func(pair string) bool {
@@ -111,6 +111,7 @@ func requiresSecurity(key, value string) bool {
 func (l *loader) warnUnenforced(b *Broker) {
 	for _, key := range []string{
 		"create.topic.policy.class.name", "alter.config.policy.class.name",
+		"client.quota.callback.class",
 	} {
 		if b.String(key) != "" {
 			l.warnf("%s: %s is not enforced, since Java classes cannot be loaded",

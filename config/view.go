@@ -40,7 +40,7 @@ func (b *Broker) view(listener string, prefixes ...string) *Broker {
 		}
 	}
 	if b.protocolOf(v.listener) == "SASL_SSL" {
-		unset("ssl.client.auth")
+		unset(clientAuthKey)
 	}
 	for _, prefix := range prefixes {
 		for i, l := range slices.Backward(b.extraLayers()) {

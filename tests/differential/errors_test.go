@@ -264,7 +264,7 @@ var unreachableErrors = map[string]map[string]string{
 		"OffsetForLeaderEpoch": "KAFKA_STORAGE_ERROR UNKNOWN_SERVER_ERROR",
 		"Produce":              "KAFKA_STORAGE_ERROR",
 	},
-	"not served yet: quota enforcement, SASL, KIP-848 groups": {
+	"needs quotas or a SASL listener, or KIP-848 groups, which are not served": {
 		"CreatePartitions": "THROTTLING_QUOTA_EXCEEDED",
 		"CreateTopics":     "THROTTLING_QUOTA_EXCEEDED",
 		"DeleteTopics":     "THROTTLING_QUOTA_EXCEEDED",

@@ -130,7 +130,8 @@ func TestGrowingFetchSessionsAreBounded(t *testing.T) {
 	cache, now := NewSessions(2*sessionShards), time.Now()
 	var sessions []*session
 	for range sessionShards + 1 {
-		sessions = append(sessions, cache.create(make([]Entry, 1), request(0, 1), now))
+		resp := &Response{Entries: make([]Entry, 1)}
+		sessions = append(sessions, cache.create(resp, request(0, 1), now))
 	}
 	cache.touch(sessions[0], maxShardPartitions-2, now)
 	for i, want := range []error{nil, kerr.FetchSessionIDNotFound} {

@@ -29,7 +29,7 @@ import (
 //     were shut down cleanly too.
 //  4. Rename each partition into place. With Copy, make a durable copy first and rename that.
 //  5. Add all topics, users and ACLs to the metadata atomically. This is the commit point.
-//  6. Remove the journal.
+//  6. Mark Kafka's metadata as superseded, and remove the journal.
 //
 // An error before the commit point rolls back step 4. After a crash, the journal prevents the
 // broker from starting, and the next import repeats steps 3 to 6, which are idempotent.
@@ -191,6 +191,9 @@ func (m *importer) execute(ctx context.Context, resumed bool) error {
 	}
 	m.advance(m.total - m.done) // partitions that were in place already
 	if err := m.register(ctx, sessions); err != nil {
+		return m.abort(err)
+	}
+	if err := m.markSuperseded(); err != nil {
 		return m.abort(err)
 	}
 	return m.removeJournal()

@@ -2,9 +2,16 @@ package inspect
 
 import (
 	"maps"
+	"path/filepath"
+	"slices"
 
 	"oncelog/cluster"
+	"oncelog/internal/vfs"
+	"oncelog/logdir"
 )
+
+// supersededFile marks a log directory in which Kafka's metadata log is no longer current.
+const supersededFile = ".superseded"
 
 // planAccess adds Kafka's users, ACLs, tokens and quotas to the journal. image is nil for a new
 // node.
@@ -27,11 +34,15 @@ func (m *importer) planAccess(image *cluster.Image, sources []*source) error {
 		m.keepExisting(image, all)
 	}
 	access := all.list()
-	if access.Empty() {
-		return nil
-	}
 	if err := access.Check(); err != nil {
 		return rejectf("%v: remove it in Kafka, or pass --access=false", err)
+	}
+	if image == nil && m.o.Access == nil && slices.ContainsFunc(sources, m.superseded) {
+		m.printf("this broker's metadata is lost, and Kafka's lacks all later changes")
+		restrictAccess(&access, m.o.Config, m.o.Tell)
+	}
+	if access.Empty() {
+		return nil
 	}
 	m.journal.Access = access.Encode()
 	m.printf("access: %v", access)
@@ -75,4 +86,26 @@ func (m *importer) keepExisting(image *cluster.Image, k kafkaAccess) {
 	for t := range image.DelegationTokens() {
 		delete(k.tokens, t.ID)
 	}
+}
+
+// markSuperseded marks the node's log directories that hold Kafka's metadata log.
+func (m *importer) markSuperseded() error {
+	for _, dir := range m.dirs {
+		present, err := exists(m.fsys, filepath.Join(dir, logdir.KafkaMetadataDir))
+		if present {
+			err = vfs.WriteFileAtomic(m.fsys, filepath.Join(dir, supersededFile), nil)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// superseded reports whether Oncelog has used a directory after Kafka. Earlier releases left no
+// mark, except at a clean stop.
+func (m *importer) superseded(s *source) bool {
+	marked, _ := exists(m.fsys, filepath.Join(s.dir, supersededFile))
+	stopped, _ := exists(m.fsys, filepath.Join(s.dir, logdir.ManifestFile))
+	return s.kafka != nil && (marked || stopped)
 }

@@ -198,7 +198,8 @@ func (r *repairer) replaceLost() error {
 		"users; a deleted topic may be back, empty")
 	r.o.Tell("retention is off for all topics (retention.ms=-1, retention.bytes=-1) until you " +
 		"set or delete both with kafka-configs --alter")
-	r.restrictAccess()
+	r.adoption.Access = r.salvaged.Access()
+	restrictAccess(&r.adoption.Access, r.o.Config, r.o.Tell)
 	return nil
 }
 

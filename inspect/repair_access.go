@@ -2,11 +2,12 @@ package inspect
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/cluster"
+	"oncelog/config"
 	"oncelog/security"
 )
 
@@ -41,30 +42,31 @@ func missingLockout(acls *security.ACLSet) (missing []security.ACL) {
 
 // restrictAccess makes up for lost entries, which may have added a denial, or removed a grant, a
 // user or a token. It expires the tokens, and locks clients out until the rest has been reviewed.
-func (r *repairer) restrictAccess() {
-	access := &r.adoption.Access
-	access.Tokens = slices.Collect(r.salvaged.DelegationTokens())
+func restrictAccess(access *cluster.Access, cfg *config.Broker, tell func(line string)) {
 	for i, t := range access.Tokens {
 		access.Tokens[i] = new(*t)
 		access.Tokens[i].ExpiryMillis = t.IssueMillis
 	}
 	if n := len(access.Tokens); n > 0 {
-		r.o.Tell(fmt.Sprintf("all %d delegation tokens are expired: a revoked one may be back", n))
+		tell(fmt.Sprintf("all %d delegation tokens are expired: a revoked one may be back", n))
 	}
-	acls := r.salvaged.ACLs()
-	if acls.Len() == 0 && !r.o.Config.AuthorizerEnabled() {
-		r.o.Tell("no ACL was found; if there were any, create them again, including each DENY")
+	acls := new(security.ACLSet)
+	for _, a := range access.ACLs {
+		acls = acls.With(a)
+	}
+	if acls.Len() == 0 && !cfg.AuthorizerEnabled() {
+		tell("no ACL was found; if there were any, create them again, including each DENY")
 		return
 	}
-	r.o.Tell(fmt.Sprintf("%d ACLs were recovered, but a DENY may be lost, and a removed ACL or "+
+	tell(fmt.Sprintf("%d ACLs were recovered, but a DENY may be lost, and a removed ACL or "+
 		"an old password may be back: only super.users have access now", acls.Len()))
-	access.ACLs = missingLockout(acls)
 	var flags []string
-	for _, a := range access.ACLs {
+	for _, a := range missingLockout(acls) {
+		access.ACLs = append(access.ACLs, a)
 		flags = append(flags, lockoutFlags[a.Resource.Type])
 	}
 	if len(flags) > 0 {
-		r.o.Tell("review the ACLs and users, then admit the others with: kafka-acls --remove " +
+		tell("review the ACLs and users, then admit the others with: kafka-acls --remove " +
 			"--deny-principal 'User:*' --operation All " + strings.Join(flags, " "))
 	}
 }

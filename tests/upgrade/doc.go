@@ -6,5 +6,7 @@
 //
 //	ONCELOG_BROKER=/path/to/its/binary go test ./tests/upgrade -run TestRecord -record NAME
 //
+// testdata/users holds directories with users, of an earlier release and of Apache Kafka.
+//
 // ONCELOG_FLIPS sets the number of bit flips that TestBitFlips tries.
 package upgrade

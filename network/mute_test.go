@@ -2,6 +2,7 @@ package network
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -21,6 +22,7 @@ func TestMuteDelaysOnlyLaterRequests(t *testing.T) {
 		h.wantHandled(3)
 		close(h.gate) // mutes while the reader is in a read
 		p.want(2)
+		synctest.Wait()
 		p.send("mute", "")
 		p.want(3)
 		wantElapsed(t, began, 2*time.Minute)

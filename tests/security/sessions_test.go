@@ -1,0 +1,135 @@
+//go:build interop
+
+package security
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+
+	"oncelog/protocol"
+	"oncelog/security/sasl"
+	"oncelog/tests/brokertest"
+)
+
+// sample returns the value of the series that matches a pattern, or 0.
+func (b *saslBroker) sample(pattern string) float64 {
+	metrics := b.expectHTTP(nil, "/metrics", "", "", 200)
+	if m := regexp.MustCompile(`(?m)^` + pattern + ` (\S+)$`).FindStringSubmatch(
+		metrics); m != nil {
+		return orPanic(strconv.ParseFloat(m[1], 64))
+	}
+	return 0
+}
+
+func (b *saslBroker) logins(result string) float64 {
+	return b.sample(`oncelog_authentications_total.*"` + result + `"}`)
+}
+
+func TestTransactionsOutliveSessions(t *testing.T) {
+	t.Parallel()
+	settings, ca, _ := httpsSettings("PLAINTEXT", "none")
+	for i := range settings {
+		settings[i] = strings.TrimPrefix(settings[i], "listener.name.http.")
+	}
+	b := &saslBroker{t: t, Broker: brokertest.StartIn(t, t.TempDir(), append(settings,
+		"listener.security.protocol.map=PLAINTEXT:SASL_SSL", "sasl.enabled.mechanisms=PLAIN",
+		"listener.name.plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain."+
+			"PlainLoginModule required user_pat=secret;",
+		"connections.max.reauth.ms=4000", "create.topics=t:1:1",
+		"transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1")...)}
+	c := b.client(plain.Auth{User: "pat", Pass: "secret"}.AsMechanism(),
+		kgo.DialTLSConfig(&tls.Config{RootCAs: ca.Pool()}), kgo.TransactionalID("x"),
+		kgo.ConsumeTopics("t"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	for pace := time.Tick(50 * time.Millisecond); b.logins("renewed") < 6; <-pace {
+		sent := &kgo.Record{Topic: "t", Value: make([]byte, 200<<10)}
+		rand.Read(sent.Value)
+		err := errors.Join(c.BeginTransaction(), c.ProduceSync(ctx, sent).FirstErr(),
+			c.EndTransaction(ctx, kgo.TryCommit))
+		var got []*kgo.Record
+		for err == nil && len(got) == 0 {
+			fetches := c.PollFetches(ctx)
+			got, err = fetches.Records(), fetches.Err()
+		}
+		if err != nil || len(got) != 1 || !bytes.Equal(got[0].Value, sent.Value) {
+			t.Fatalf("%d records, %v; want the one that was sent", len(got), err)
+		}
+	}
+	if n := b.logins("failure"); n != 0 {
+		t.Errorf("%v logins failed", n)
+	}
+}
+
+func TestDeletedUserKeepsOnlyItsSession(t *testing.T) {
+	b := startSASLBroker(t, "file:"+newTokenIssuer(t).file, "connections.max.reauth.ms=600000")
+	c := protocol.NewClient(orPanic(net.Dial("tcp", b.Addr())), "")
+	defer c.Close()
+	sam := map[string]string{
+		"sasl.mechanism": sasl.ScramSHA256, "sasl.username": "sam", "sasl.password": "c4nary-sam",
+	}
+	orPanic(0, sasl.Login(t.Context(), c, sam))
+	deletion := []kadm.DeleteSCRAM{{User: "sam", Mechanism: kadm.ScramSha256}}
+	orPanic(b.admin.AlterUserSCRAMs(t.Context(), deletion, nil))
+	if _, err := c.Request(t.Context(), &kmsg.MetadataRequest{Version: 4}); err != nil {
+		t.Errorf("the open session: %v", err)
+	}
+	err := sasl.Login(t.Context(), c, sam)
+	if !errors.Is(err, kerr.SaslAuthenticationFailed) ||
+		!strings.Contains(fmt.Sprint(err), "during re-authentication") {
+		t.Errorf("re-authentication: %v", err)
+	}
+}
+
+func TestWrongPasswordsLeaveNothingBehind(t *testing.T) {
+	const clients, attempts = 100, 50
+	b := startSASLBroker(t, "file:"+newTokenIssuer(t).file)
+	format := kmsg.NewRequestFormatter()
+	input := append(
+		format.AppendRequest(nil, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "PLAIN"}, 1),
+		format.AppendRequest(nil, &kmsg.SASLAuthenticateRequest{
+			SASLAuthBytes: []byte("\x00pat\x00x"),
+		}, 2)...)
+	files, memory := b.sample("process_open_fds"), b.sample("process_resident_memory_bytes")
+	var running sync.WaitGroup
+	for range clients {
+		running.Go(func() {
+			for range attempts {
+				c := orPanic(net.Dial("tcp", b.Addr()))
+				c.Write(input)
+				io.Copy(io.Discard, c)
+				c.Close()
+			}
+		})
+	}
+	b.expectLogin(plain.Auth{User: "pat", Pass: "c4nary-pat"}.AsMechanism(), true)
+	running.Wait()
+	failed, lines := b.logins("failure"), strings.Count(b.Log(), "authentication failed")
+	if failed != clients*attempts || lines < 1 || lines > 2 {
+		t.Errorf("%v failures in %d lines", failed, lines)
+	}
+	after, pending := b.sample("process_open_fds"), b.sample("oncelog_connections_unauthenticated")
+	if files == 0 || after > files+10 || pending > 2 {
+		t.Errorf("%v descriptors before, %v after, %v logins pending", files, after, pending)
+	}
+	t.Logf("resident: %.0f bytes before, %.0f after",
+		memory, b.sample("process_resident_memory_bytes"))
+}

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
 	"syscall"
 	"time"
 
@@ -45,6 +46,9 @@ type Options struct {
 	// Authenticate turns on basic authentication for all but the probes. An error means that it
 	// could not decide, and is not shown to the client.
 	Authenticate func(ctx context.Context, user, password string) (bool, error)
+	// Authorize, if not nil, decides on a client that has passed the other checks. user is empty
+	// without Authenticate, and state is nil without TLS.
+	Authorize    func(user string, state *tls.ConnectionState, source netip.Addr) bool
 	FailureDelay time.Duration // how long the answer to a wrong password waits
 }
 

@@ -2,10 +2,12 @@ package console
 
 import (
 	"context"
+	"crypto/tls"
 	"log/slog"
 	"maps"
 	"net"
 	"net/http"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -25,6 +27,7 @@ const (
 // gate authenticates requests.
 type gate struct {
 	authenticate func(ctx context.Context, user, password string) (bool, error)
+	authorize    func(user string, state *tls.ConnectionState, source netip.Addr) bool
 	delay        time.Duration
 	log          *slog.Logger
 	failures     prometheus.Counter
@@ -36,12 +39,12 @@ type gate struct {
 
 func newGate(o Options, registry prometheus.Registerer, log *slog.Logger) *gate {
 	g := &gate{
-		authenticate: o.Authenticate, delay: o.FailureDelay, log: log,
+		authenticate: o.Authenticate, authorize: o.Authorize, delay: o.FailureDelay, log: log,
 		logins: map[string]int{}, logged: map[string]time.Time{},
 		failures: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "oncelog_http_failed_logins_total",
 			Help: "HTTP requests refused for a wrong password, a missing client certificate or " +
-				"too many logins.",
+				"permission, or too many logins.",
 		}),
 	}
 	if o.Authenticate != nil || o.TLS != nil {
@@ -80,11 +83,16 @@ func (g *gate) decide(r *http.Request) (status int, reason string) {
 	case lacksCertificate(r):
 		status, reason = http.StatusForbidden, "a client certificate is required"
 	case g.authenticate == nil:
-		return http.StatusOK, ""
+		status, user = http.StatusOK, ""
 	case !given: // no failure: a browser's first request looks like this
 		return http.StatusUnauthorized, "a user name and password are required"
 	default:
 		status, reason = g.login(r.Context(), source, user, password)
+	}
+	ip, _ := netip.ParseAddr(source)
+	if status == http.StatusOK && g.authorize != nil &&
+		!g.authorize(user, r.TLS, ip.Unmap().WithZone("")) {
+		status, reason = http.StatusForbidden, "the permission DESCRIBE on the cluster is required"
 	}
 	if status != http.StatusOK {
 		g.failures.Inc()

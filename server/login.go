@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"crypto/tls"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -41,18 +40,11 @@ func (s *Server) closeLogins(context.Context) error {
 	return nil
 }
 
-// HTTPSecurity returns the TLS configuration of the HTTP port, and a function that accepts the
-// users who may describe the cluster. Each is nil if it is off. It must be called after Start.
-func (s *Server) HTTPSecurity() (
-	*tls.Config, func(ctx context.Context, user, password string) (bool, error),
-) {
-	c, users := s.logins.HTTP()
-	if users == nil {
-		return c, nil
-	}
-	return c, func(ctx context.Context, user, password string) (bool, error) {
-		ok, err := users.Check(ctx, user, password)
-		r := &network.Request{Session: &network.Session{Principal: "User:" + user}}
-		return ok && s.node.guard.Allows(r, kmsg.ACLOperationDescribe, access.Cluster), err
-	}
+// HTTPSecurity returns the checks of the HTTP port, which admit those who may describe the cluster.
+// It must be called after Start.
+func (s *Server) HTTPSecurity() login.HTTP {
+	return s.logins.HTTP(func(client *network.Session) bool {
+		r := &network.Request{Session: client}
+		return s.node.guard.Allows(r, kmsg.ACLOperationDescribe, access.Cluster)
+	})
 }

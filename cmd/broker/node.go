@@ -73,7 +73,8 @@ func (n *node) startConsole(ctx context.Context) error {
 		FailureDelay: time.Duration(delayMillis) * time.Millisecond,
 	}
 	o.Version, _ = buildVersion()
-	o.TLS, o.Authenticate = n.server.HTTPSecurity()
+	secured := n.server.HTTPSecurity()
+	o.TLS, o.Authenticate, o.Authorize = secured.TLS, secured.Authenticate, secured.Authorize
 	n.console = console.New(o)
 	return n.console.Start(ctx)
 }

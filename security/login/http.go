@@ -1,9 +1,12 @@
 package login
 
 import (
+	"context"
 	"crypto/tls"
+	"net/netip"
 
 	"oncelog/config"
+	"oncelog/network"
 	"oncelog/security/sasl"
 )
 
@@ -14,14 +17,49 @@ func httpListener(cfg *config.Broker) config.Listener {
 	return config.Listener{Protocol: cfg.String("http.security.protocol")}
 }
 
-// HTTP returns the TLS configuration and the users of the HTTP port. Each is nil if it is off.
-func (ls *Listeners) HTTP() (c *tls.Config, users *sasl.Passwords) {
+// secureHTTP loads the stores of the HTTP port, and the users that only it has.
+func (ls *Listeners) secureHTTP() (err error) {
+	const key = "sasl.enabled.mechanisms"
 	l := httpListener(ls.opts.Config)
 	if l.UsesTLS() {
-		c = ls.tls[config.HTTPListener].Config()
+		_, err = ls.openTLS(config.HTTPListener)
 	}
-	if l.UsesSASL() {
-		users = sasl.NewPasswords(ls.credentials, ls.sasl...)
+	if err == nil && l.UsesSASL() &&
+		ls.opts.Config.ForListener(config.HTTPListener).Key(key) != key {
+		_, err = ls.openSASL(config.HTTPListener)
 	}
-	return c, users
+	return err
+}
+
+// HTTP holds the checks of the HTTP port, as package console takes them. Each is nil if it is off.
+type HTTP struct {
+	TLS          *tls.Config
+	Authenticate func(ctx context.Context, user, password string) (bool, error)
+	Authorize    func(user string, state *tls.ConnectionState, source netip.Addr) bool
+}
+
+// HTTP returns the checks of the HTTP port. If the port asks for a password or a certificate,
+// allows decides on each request.
+func (ls *Listeners) HTTP(allows func(*network.Session) bool) (h HTTP) {
+	l, server := httpListener(ls.opts.Config), ls.tls[config.HTTPListener]
+	if l.UsesTLS() {
+		h.TLS = server.Config()
+	}
+	clientAuth := ls.opts.Config.ForListener(config.HTTPListener).String("ssl.client.auth")
+	switch {
+	case l.UsesSASL():
+		h.Authenticate = sasl.NewPasswords(ls.credentials, ls.sasl...).Check
+		h.Authorize = func(user string, _ *tls.ConnectionState, source netip.Addr) bool {
+			return allows(&network.Session{Principal: userPrefix + user, IP: source})
+		}
+	case l.UsesTLS():
+		h.Authorize = func(_ string, state *tls.ConnectionState, source netip.Addr) bool {
+			if clientAuth == "none" && len(state.VerifiedChains) == 0 {
+				return true
+			}
+			principal, err := server.Principal(*state)
+			return err == nil && allows(&network.Session{Principal: principal, IP: source})
+		}
+	}
+	return h
 }

@@ -39,10 +39,8 @@ func Secure(listeners []*network.Listener, o Options) (*Listeners, error) {
 		credentials: &credentials{o.Image, o.Config.String("delegation.token.secret.key"), o.Seed},
 		tls:         map[string]*tlsconfig.Server{},
 	}
-	if httpListener(o.Config).UsesTLS() {
-		if _, err := ls.openTLS(config.HTTPListener); err != nil {
-			return nil, fmt.Errorf("http.listener: %w", err)
-		}
+	if err := ls.secureHTTP(); err != nil {
+		return nil, fmt.Errorf("http.listener: %w", err)
 	}
 	for _, l := range listeners {
 		if err := ls.secure(l); err != nil {

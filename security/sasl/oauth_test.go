@@ -40,6 +40,7 @@ func goodClaims(changes claims) claims {
 	return c
 }
 
+// sign embeds a key without an id in the token.
 func sign(key jose.JSONWebKey, algorithm jose.SignatureAlgorithm, changes claims) string {
 	signer := must(jose.NewSigner(jose.SigningKey{Algorithm: algorithm, Key: key},
 		&jose.SignerOptions{EmbedJWK: key.KeyID == ""}))
@@ -86,7 +87,7 @@ func TestSignatures(t *testing.T) {
 			sign(p521, jose.ES512, nil):                           "",
 			sign(jose.JSONWebKey{Key: p256.Key}, jose.ES256, nil): "",
 			sign(ec(elliptic.P256()), jose.ES256, nil):            "signature is wrong",
-			sign(edKey(""), jose.EdDSA, nil):                      "signature is wrong", // embeds its key
+			sign(edKey(""), jose.EdDSA, nil):                      "signature is wrong",
 			sign(weak, jose.RS256, nil):                           "no key",
 			sign(pinned, jose.RS256, nil):                         "no key",
 			sign(enc, jose.RS256, nil):                            "no key",

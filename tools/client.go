@@ -33,6 +33,7 @@ const dialTimeout = 3 * time.Second
 type client struct {
 	bootstrap    []string
 	clientID     string
+	login        login
 	retryTimeout time.Duration // how long retry keeps trying
 	timeout      time.Duration // per request
 	backoff      time.Duration
@@ -45,7 +46,8 @@ type client struct {
 
 type conn struct {
 	*protocol.Client
-	apis []kmsg.ApiVersionsResponseApiKey
+	apis   []kmsg.ApiVersionsResponseApiKey
+	expiry time.Time // shortly before the SASL session ends; zero if it does not
 }
 
 // networkError is a failure to reach a broker or to get its response.
@@ -58,17 +60,25 @@ func (c *command) connect(wait time.Duration) error {
 
 // connectWith sets up the client from p, whose other keys the caller has already read.
 func (c *command) connectWith(p *properties, clientID string, wait time.Duration) error {
-	p.choice("security.protocol", "PLAINTEXT")
-	c.client = &client{
+	p.values["bootstrap.servers"] = cmp.Or(c.value("bootstrap-server"),
+		p.values["bootstrap.servers"])
+	c.client = newClient(p, clientID, wait)
+	c.onSlow = func(err error) { c.notef("Still trying: %v", err) }
+	return c.finish(p)
+}
+
+// newClient records its errors in p.
+func newClient(p *properties, clientID string, wait time.Duration) *client {
+	c := &client{
+		login:        p.login(),
 		clientID:     p.text("client.id", clientID),
 		retryTimeout: p.duration("default.api.timeout.ms", wait),
 		timeout:      p.duration("request.timeout.ms", 30*time.Second),
 		backoff:      p.duration("retry.backoff.ms", 100*time.Millisecond),
-		onSlow:       func(err error) { c.notef("Still trying: %v", err) },
 		conns:        map[string]*conn{},
 		leaders:      map[partition]int32{},
 	}
-	servers := cmp.Or(c.value("bootstrap-server"), p.text("bootstrap.servers", ""))
+	servers := p.text("bootstrap.servers", "")
 	for server := range strings.FieldsSeq(strings.ReplaceAll(servers, ",", " ")) {
 		if _, address, ok := strings.Cut(server, "://"); ok {
 			server = address
@@ -82,7 +92,7 @@ func (c *command) connectWith(p *properties, clientID string, wait time.Duration
 	if c.bootstrap == nil {
 		p.failf("--bootstrap-server must be specified")
 	}
-	return c.finish(p)
+	return c
 }
 
 // fork returns a client with the same settings and its own connections, for another goroutine.
@@ -104,7 +114,11 @@ func (c *client) close() {
 // dial returns the connection to address, and opens it if there is none.
 func (c *client) dial(ctx context.Context, address string) (*conn, error) {
 	if conn := c.conns[address]; conn != nil {
-		return conn, nil
+		if conn.expiry.IsZero() || time.Now().Before(conn.expiry) {
+			return conn, nil
+		}
+		conn.Close()
+		delete(c.conns, address)
 	}
 	socket, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", address)
 	if err != nil {
@@ -112,22 +126,11 @@ func (c *client) dial(ctx context.Context, address string) (*conn, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(c.timeout, max(c.retryTimeout, queryTimeout)))
 	defer cancel()
-	pc := protocol.NewClient(socket, c.clientID)
-	req := kmsg.ApiVersionsRequest{
-		Version: 3, ClientSoftwareName: "oncelog-tools", ClientSoftwareVersion: KafkaVersion,
-	}
-	resp, err := req.RequestWith(ctx, pc)
+	conn, err := c.open(ctx, socket, address)
 	if err == nil {
-		err = codeError(resp.ErrorCode, nil)
+		c.conns[address] = conn
 	}
-	if err != nil {
-		pc.Close()
-		return nil, networkError{
-			fmt.Errorf("%s does not respond as a PLAINTEXT Kafka listener: %w", address, err),
-		}
-	}
-	c.conns[address] = &conn{pc, resp.ApiKeys}
-	return c.conns[address], nil
+	return conn, err
 }
 
 // maxVersion returns the last version of an API whose fields this package fills. Later ones

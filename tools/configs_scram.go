@@ -53,7 +53,6 @@ func describeCredentials(ctx context.Context, c *command, user entity) error {
 	return codeError(resp.ErrorCode, resp.ErrorMessage)
 }
 
-// alterCredentials sends one request per mechanism, because a request may name a user only once.
 func alterCredentials(
 	ctx context.Context, c *command, entities []entity, changes map[string]*string,
 ) error {
@@ -61,6 +60,13 @@ func alterCredentials(
 	if len(entities) > 1 || user.quota != "user" || user.name == "" {
 		return usagef("SCRAM credentials can only be altered for one named user")
 	}
+	return c.alterCredentials(ctx, user.name, changes)
+}
+
+// alterCredentials sends one request per mechanism, because a request may name a user only once.
+func (c *client) alterCredentials(
+	ctx context.Context, user string, changes map[string]*string,
+) error {
 	requests := make([]kmsg.AlterUserSCRAMCredentialsRequest, len(changes))
 	for i, key := range sortedKeys(changes) {
 		switch mechanism := int8(slices.Index(scramMechanisms, key) + 1); {
@@ -68,10 +74,10 @@ func alterCredentials(
 			return usagef("Cannot alter both quota and SCRAM credential configs simultaneously")
 		case changes[key] == nil:
 			requests[i].Deletions = []kmsg.AlterUserSCRAMCredentialsRequestDeletion{
-				{Name: user.name, Mechanism: mechanism},
+				{Name: user, Mechanism: mechanism},
 			}
 		default:
-			credential, err := newCredential(user.name, mechanism, *changes[key])
+			credential, err := newCredential(user, mechanism, *changes[key])
 			if err != nil {
 				return usagef("Invalid credential property %s: %v", key, err)
 			}

@@ -8,5 +8,5 @@
 // megabytes to the binary. It does no work at init time.
 //
 // A tool runs on its caller's goroutine. The console consumer starts another for heartbeats, and
-// the console producer one to read its input.
+// the console producer and kafka-acls one to read their input.
 package tools

@@ -72,8 +72,12 @@ func withException(err error) string {
 		name = "Timeout"
 	case kerr.UnknownTopicOrPartition, kerr.GroupIDNotFound, kerr.InvalidPartitions,
 		kerr.InvalidRequest, kerr.InvalidReplicationFactor, kerr.InvalidReplicaAssignment,
-		kerr.GroupSubscribedToTopic:
-		for word := range strings.SplitSeq(e.Message, "_") {
+		kerr.GroupSubscribedToTopic, kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed,
+		kerr.ClusterAuthorizationFailed, kerr.DelegationTokenAuthorizationFailed,
+		kerr.SaslAuthenticationFailed, kerr.UnsupportedSaslMechanism, kerr.IllegalSaslState,
+		kerr.SecurityDisabled, kerr.DelegationTokenNotFound, kerr.DelegationTokenExpired,
+		kerr.DelegationTokenOwnerMismatch:
+		for word := range strings.SplitSeq(strings.TrimSuffix(e.Message, "_FAILED"), "_") {
 			name += word[:1] + strings.ToLower(word[1:])
 		}
 	default:

@@ -17,7 +17,7 @@ Options:
                                  the brokers to connect to, comma-separated
   -c, --config FILE              client properties
   -s, --security, --security-protocol NAME
-                                 only PLAINTEXT
+                                 overrides security.protocol
   -h, --help                     print this help
 `
 

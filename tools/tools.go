@@ -32,6 +32,8 @@ var allTools = []tool{
 	{"kafka-console-producer", producerHelp, 0, runProducer},
 	{"kafka-console-consumer", consumerHelp, 0, runConsumer},
 	{"kafka-get-offsets", getOffsetsHelp, 0, runGetOffsets},
+	{"kafka-acls", aclsHelp, 0, runACLs},
+	{"kafka-delegation-tokens", tokensHelp, 0, runTokens},
 	{"cub", readyHelp, 3, runReady},
 	{"ub", readyHelp, 3, runReady},
 }

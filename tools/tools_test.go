@@ -44,7 +44,7 @@ func TestUsageErrorsAreReportedBeforeConnecting(t *testing.T) {
 	const producer = "kafka-console-producer --topic t "
 	const reset = "kafka-consumer-groups --reset-offsets --group g --all-topics "
 	for _, test := range [][2]string{
-		{"kafka-topics --list --command-config sasl", "security.protocol=SASL_SSL"},
+		{"kafka-topics --list --command-config sasl", "sasl.mechanism must be"},
 		{"kafka-topics --list --command-config missing", "open missing"},
 		{"kafka-topics --list=yes", "list does not take"},
 		{"kafka-topics --create --topic a --topic b", "multiple arguments for option topic"},
@@ -57,12 +57,12 @@ func TestUsageErrorsAreReportedBeforeConnecting(t *testing.T) {
 			"iterations"},
 		{"kafka-get-offsets --partitions 1,x", "'x'"},
 		{"cub sr-ready host 1 1", "sr-ready"},
-		{"cub kafka-ready 1 1 -s SSL", "security.protocol=SSL"},
+		{"cub kafka-ready 1 1 -s TLS", "security.protocol=TLS"},
 		{producer + "--broker-list x", "use --bootstrap-server"},
-		{producer + "--producer.config sasl", "SASL_SSL"},
+		{producer + "--producer.config sasl", "sasl.mechanism"},
 		{producer + "--compression-codec brotli", "brotli"},
 		{producer + "--producer-property transactional.id=x", "transactional.id"},
-		{consumer + "--consumer.config sasl", "SASL_SSL"},
+		{consumer + "--consumer.config sasl", "sasl.mechanism"},
 		{consumer + "--formatter my.Formatter", "my.Formatter"},
 		{consumer + "--value-deserializer my.Avro", "my.Avro"},
 		{consumer + "--group g --command-property group.protocol=consumer", "group.protocol"},

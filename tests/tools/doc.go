@@ -5,6 +5,8 @@
 //
 //	BOOTSTRAP=host:port KAFKA_BIN=/opt/kafka/bin go test ./tests/tools -run Transcripts -record
 //
+// Those named locked_* need a broker with the settings in the variable locked.
+//
 // In a transcript, "$ " begins a shell command and "! " a text that its standard error must
 // contain. The other lines are recorded: standard output, and the exit code unless it is 0.
 package tools

@@ -42,6 +42,12 @@ func newShell(t *testing.T, address string) *shell {
 		s.preamble += fmt.Sprintf("%s() { kafka-%s.sh --bootstrap-server $B \"$@\"; }\n",
 			short, name)
 	}
+	for _, name := range []string{"acls", "delegation-tokens"} {
+		links = append(links, "kafka-"+name+".sh")
+		s.preamble += fmt.Sprintf(
+			"%s() { kafka-%s.sh --bootstrap-server $B --command-config admin \"$@\"; }\n",
+			strings.TrimPrefix(name, "delegation-"), name)
+	}
 	if bin == s.dir {
 		for _, link := range links {
 			must(t, os.Symlink(brokertest.Binary(t), filepath.Join(bin, link)))
@@ -100,13 +106,41 @@ func TestTranscripts(t *testing.T) {
 	}
 }
 
+// locked are the broker's settings for the transcripts named locked_*.
+var locked = []string{
+	"listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT", "super.users=User:admin",
+	"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+	"sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512", "delegation.token.secret.key=token-secret",
+	"listener.name.plaintext.plain.sasl.jaas.config=" + plainModule +
+		`user_admin="admin-secret" user_dave="dave-secret";`,
+}
+
+const plainModule = "org.apache.kafka.common.security.plain.PlainLoginModule required "
+
+// startLocked is like startBroker, and writes each user's properties to a file of that name.
+func startLocked(t *testing.T, settings ...string) (*brokertest.Broker, *shell) {
+	b, s := startBroker(t, append(settings, locked...)...)
+	for _, user := range []string{"admin", "dave", "stranger"} {
+		must(t, os.WriteFile(filepath.Join(s.dir, user), fmt.Appendf(nil,
+			"security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n"+
+				"sasl.jaas.config=%susername=%q password=%q;\n",
+			plainModule, user, user+"-secret"), 0o600))
+	}
+	return b, s
+}
+
 func replay(t *testing.T, file string) {
-	b, s := startBroker(t)
+	start := startBroker
+	if strings.Contains(file, "locked_") {
+		start = startLocked
+	}
+	b, s := start(t)
 	text, err := os.ReadFile(file)
 	must(t, err)
 	_, port, _ := net.SplitHostPort(b.Addr())
 	names := strings.NewReplacer(s.prefix, "prefix", port, "PORT.", "localhost", "127.0.0.1")
-	varying := regexp.MustCompile(`((?:TopicId|Cluster ?I[Dd]): +)[\w-]{22}|(HighWatermark: +|LeaderEpoch: +)\d+|\b\d{13}\b`)
+	varying := regexp.MustCompile(`((?:TopicId|Cluster ?I[Dd]): +)[\w-]{22}|(HighWatermark: +|LeaderEpoch: +)\d+|\b\d{13}\b` +
+		`|(tokenId : )\S+|(?:\S{22} )?[\w+/]{86}==|\b[\d-]{10}T\d\d:\d\d\b(?:( )|(\n))`)
 	var recorded strings.Builder
 	for _, want := range regexp.MustCompile(`(?m)^\$ `).Split(string(text), -1)[1:] {
 		script, rest, _ := strings.Cut(want, "\n")
@@ -120,7 +154,7 @@ func replay(t *testing.T, file string) {
 				}
 			}
 		}
-		got += varying.ReplaceAllString(names.Replace(stdout), "$1$2*")
+		got += varying.ReplaceAllString(names.Replace(stdout), "$1$2$3*$4$5")
 		recorded.WriteString("$ " + got)
 		if got != want && !*record {
 			t.Errorf("got:\n%swant:\n%sstandard error:\n%s", got, want, stderr)

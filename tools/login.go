@@ -1,0 +1,110 @@
+package tools
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/protocol"
+	"oncelog/security/sasl"
+	"oncelog/security/tlsconfig"
+)
+
+// login is the immutable way in which a client secures its connections.
+type login struct {
+	protocol string
+	tls      *tls.Config  // nil without TLS
+	sasl     *sasl.Client // nil without SASL
+}
+
+// login reads security.protocol and the keys that this protocol uses.
+func (p *properties) login() login {
+	l := login{
+		protocol: p.choice("security.protocol", "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"),
+	}
+	var tlsErr, saslErr error
+	if strings.HasSuffix(l.protocol, "SSL") {
+		l.tls, tlsErr = tlsconfig.Client(p.family("ssl."))
+	}
+	if strings.HasPrefix(l.protocol, "SASL") {
+		const fileKey = "java.security.auth.login.config"
+		values := p.family("sasl.")
+		option := regexp.MustCompile(`-D` + fileKey + `=["']?([^\s"']+)`)
+		if m := option.FindStringSubmatch(os.Getenv("KAFKA_OPTS")); m != nil {
+			values[fileKey] = m[1]
+		}
+		l.sasl, saslErr = sasl.NewClient(values)
+	}
+	p.err = cmp.Or(p.err, tlsErr, saslErr)
+	return l
+}
+
+// family reads all keys with a prefix.
+func (p *properties) family(prefix string) map[string]string {
+	values := map[string]string{}
+	for key := range p.values {
+		if strings.HasPrefix(key, prefix) {
+			values[key] = p.text(key, "")
+		}
+	}
+	return values
+}
+
+// open takes ownership of a socket and logs in on it. As in Kafka's clients, a refused certificate
+// or password is not a transient error.
+func (c *client) open(ctx context.Context, socket net.Conn, address string) (*conn, error) {
+	if c.login.tls != nil {
+		host, _, _ := net.SplitHostPort(address)
+		socket = tls.Client(socket, tlsconfig.ForHost(c.login.tls, host))
+	}
+	opened := &conn{Client: protocol.NewClient(socket, c.clientID)}
+	defer context.AfterFunc(ctx, func() { socket.Close() })() // ends a stalled TLS handshake
+	err := opened.greet(ctx, c.login.sasl)
+	if err == nil {
+		return opened, nil
+	}
+	opened.Close()
+	op, _ := errors.AsType[*net.OpError](err)
+	switch {
+	case errors.As(err, new(*tls.CertificateVerificationError)),
+		op != nil && op.Op == "remote error":
+		return nil, failf("SSL handshake failed with %s: %v", address, err)
+	case isAny(err, kerr.SaslAuthenticationFailed, kerr.UnsupportedSaslMechanism,
+		kerr.IllegalSaslState):
+		return nil, err
+	case opened.apis != nil:
+		return nil, networkError{fmt.Errorf("login at %s: %w", address, err)}
+	}
+	return nil, networkError{fmt.Errorf("%s does not respond as a %s Kafka listener: %w",
+		address, c.login.protocol, err)}
+}
+
+func (c *conn) greet(ctx context.Context, user *sasl.Client) error {
+	req := kmsg.ApiVersionsRequest{
+		Version: 3, ClientSoftwareName: "oncelog-tools", ClientSoftwareVersion: KafkaVersion,
+	}
+	resp, err := req.RequestWith(ctx, c)
+	if err != nil {
+		return err
+	}
+	c.apis = resp.ApiKeys
+	if err := codeError(resp.ErrorCode, nil); err != nil || user == nil {
+		return err
+	}
+	start := time.Now()
+	lifetime, err := user.Login(ctx, c)
+	if lifetime > 0 {
+		c.expiry = start.Add(lifetime - lifetime/5)
+	}
+	return err
+}

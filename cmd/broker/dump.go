@@ -13,7 +13,8 @@ var dumpCommand = command{
 	usage:   "[flags] FILE...",
 	summary: "print files of a partition as kafka-dump-log does",
 	details: `It reads .log, .index, .timeindex, .txnindex and .snapshot files, and the
-.checkpoint files of Kafka's metadata log.`,
+.checkpoint files of Kafka's metadata log. Given raft/metadata.db, it lists
+topics, users, ACLs, tokens and quotas.`,
 	setup: setupDump,
 }
 

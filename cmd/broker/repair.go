@@ -18,7 +18,8 @@ rebuilt from its readable parts and from the partitions. Records, transactions
 and group offsets are not modified, and the damaged files are kept.
 
 If metadata entries are lost, it turns retention off for every topic, so that a
-lost setting deletes no records, and prints each topic's last known settings.`,
+lost setting deletes no records, and prints each topic's last known settings.
+It then also expires delegation tokens and, with ACLs, admits only super.users.`,
 	setup: setupRepair,
 }
 

@@ -17,7 +17,7 @@ import (
 var version, commit string
 
 // dataFormat is the newest data directory format; see docs/compatibility.md.
-const dataFormat = 2
+const dataFormat = 3
 
 var versionCommand = command{
 	name:    "version",

@@ -19,6 +19,10 @@ type LoadOptions struct {
 	Env   []string  // NAME=value, as from os.Environ
 	Set   []string  // key=value, as given on the command line
 	Stdin io.Reader // if not nil, the contents of the file "-"
+
+	// Override, if not nil, sees the configuration of these sources and returns settings that take
+	// precedence, or nil. An empty value unsets a key that has no listener prefix.
+	Override func(*Broker) (settings map[string]string, origin string, err error)
 }
 
 // OutOfTheBox holds the startup defaults of a broker without a configuration file. The variable
@@ -84,7 +88,7 @@ func (l *loader) load() (*Broker, error) {
 	if err := cmp.Or(l.deriveListeners(), l.deriveSecurity()); err != nil {
 		return nil, err
 	}
-	return l.resolve()
+	return l.resolveWithOverride()
 }
 
 // readFiles reads the startup defaults and the configuration file.

@@ -18,6 +18,7 @@ const (
 	LogStartFile        = "log-start-offset-checkpoint"
 	CleanerFile         = "cleaner-offset-checkpoint"
 	ManifestFile        = "segments-checkpoint" // ours; Kafka ignores it
+	SecureDir           = "secure"              // ours; Kafka refuses to start beside it
 	probeFile           = ".probe"              // ours; see Probe
 	lostAndFound        = "lost+found"
 	KafkaMetadataDir    = "__cluster_metadata-0" // Kafka's metadata log
@@ -83,5 +84,6 @@ func ParseDirName(name string) (topic string, index int32, suffix string, ok boo
 // IsOtherDir reports whether name is a known subdirectory of a log directory that is not a
 // partition.
 func IsOtherDir(name string) bool {
-	return name == lostAndFound || name == KafkaMetadataDir || name == remoteIndexCacheDir
+	return name == lostAndFound || name == KafkaMetadataDir || name == remoteIndexCacheDir ||
+		name == SecureDir
 }

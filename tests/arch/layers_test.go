@@ -24,6 +24,8 @@ console            -> protocol
 tools              -> config protocol internal/spelling security security/sasl security/tlsconfig
 security/access    -> security network cluster config protocol
 security/login     -> security security/sasl security/tlsconfig network cluster config protocol
+security/setup     -> tools network cluster logdir security security/tlsconfig config protocol
+                      internal/spelling internal/vfs
 security/sasl      -> security/tlsconfig config protocol
 security/tlsconfig -> config
 security           ->

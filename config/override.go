@@ -1,0 +1,28 @@
+package config
+
+import "strings"
+
+// resolveWithOverride is like resolve, but applies LoadOptions.Override. The report describes only
+// the final settings.
+func (l *loader) resolveWithOverride() (*Broker, error) {
+	report := l.report
+	b, err := l.resolve()
+	if err != nil || l.options.Override == nil {
+		return b, err
+	}
+	settings, origin, err := l.options.Override(b)
+	if err != nil {
+		return nil, err
+	}
+	if settings == nil {
+		return b, nil
+	}
+	for key, value := range settings {
+		l.entries[key] = entry{value: value, origin: origin, rank: fromFile}
+		if value == "" && !strings.HasPrefix(key, listenerPrefix) {
+			delete(l.entries, key)
+		}
+	}
+	l.report = report
+	return l.resolve()
+}

@@ -1,0 +1,161 @@
+package setup
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/rand"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"time"
+
+	"oncelog/internal/vfs"
+	"oncelog/security/tlsconfig"
+)
+
+const (
+	day               = 24 * time.Hour
+	authorityValidity = 20 * 365 * day
+	// validity is just below the 825 days that Apple's systems accept from a private authority.
+	validity = 820 * day
+)
+
+// readIdentity reads a key and its chain from the files whose names are not empty.
+func readIdentity(files ...string) (*tlsconfig.Identity, error) {
+	var parts [][]byte
+	for _, name := range files {
+		if name == "" {
+			continue
+		}
+		data, err := vfs.ReadFile(vfs.OS, name, maxFileBytes)
+		if err != nil {
+			return nil, err
+		}
+		parts = append(parts, data)
+	}
+	id, err := tlsconfig.ParseIdentity(bytes.Join(parts, []byte("\n")), "")
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", files[0], err)
+	}
+	return id, nil
+}
+
+func (n *Node) identity() (*tlsconfig.Identity, error) {
+	return readIdentity(cmp.Or(n.Policy.Cert, n.path(keyFile)), n.Policy.Key)
+}
+
+func namesOf(c *x509.Certificate) []string {
+	names := slices.Clone(c.DNSNames)
+	for _, ip := range c.IPAddresses {
+		names = append(names, ip.String())
+	}
+	return names
+}
+
+// trust returns the file that clients must trust and its certificates. Both are empty for a public
+// authority.
+func (n *Node) trust() (file string, certificates []byte, err error) {
+	if file = n.Policy.CA; n.Policy.Cert == "" {
+		file = n.path(caFile)
+	} else if file == "" {
+		return "", nil, nil
+	}
+	data, err := n.read(file)
+	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
+		if block.Type == "CERTIFICATE" { // the file may hold a key as well
+			certificates = append(certificates, pem.EncodeToMemory(block)...)
+		}
+	}
+	return file, certificates, err
+}
+
+// verify checks the broker's certificate as clients of the hosts would at a given time.
+func (n *Node) verify(hosts []string, at time.Time) error {
+	id, err := n.identity()
+	file, roots, trustErr := n.trust()
+	if err = cmp.Or(err, trustErr); err != nil {
+		return err
+	}
+	o := x509.VerifyOptions{Intermediates: x509.NewCertPool(), CurrentTime: at}
+	o.Intermediates.AppendCertsFromPEM(id.CertPEM())
+	if file != "" {
+		o.Roots = x509.NewCertPool()
+		o.Roots.AppendCertsFromPEM(roots)
+	}
+	_, err = id.Certificate.Leaf.Verify(o)
+	for _, host := range hosts {
+		if err == nil {
+			err = id.Certificate.Leaf.VerifyHostname(host)
+		}
+	}
+	return err
+}
+
+// hosts returns the names and addresses under which clients may reach this machine.
+func (n *Node) hosts() []string {
+	name, _ := os.Hostname()
+	http, _, _ := net.SplitHostPort(n.Config.String("http.listener"))
+	hosts := append([]string{"localhost", "127.0.0.1", "::1", name, http}, n.Policy.Hosts...)
+	for _, l := range slices.Concat(n.Config.Listeners(), n.Config.ControllerListeners(),
+		n.Config.AdvertisedListeners()) {
+		hosts = append(hosts, l.Host)
+	}
+	addrs, _ := net.InterfaceAddrs()
+	for _, addr := range addrs {
+		if a, ok := addr.(*net.IPNet); ok && a.IP.IsGlobalUnicast() {
+			hosts = append(hosts, a.IP.String())
+		}
+	}
+	return sortedSet(slices.DeleteFunc(hosts, isWildcard))
+}
+
+// EnsureCertificate renews the lock's own certificate if it lacks a name or has passed half of its
+// life. Another certificate is only checked.
+func (n *Node) EnsureCertificate() error {
+	keyless := n.exists(caFile) && !n.exists(caKeyFile)
+	if n.Policy.Cert == "" && !keyless {
+		if n.verify(n.hosts(), time.Now().Add(validity/2)) == nil {
+			return nil
+		}
+		return n.Renew()
+	}
+	var hosts []string
+	for _, name := range n.listeners {
+		hosts = append(hosts, n.publicAddress(name).Host)
+	}
+	if err := n.verify(hosts, time.Now()); err != nil {
+		return fmt.Errorf("clients would reject the certificate: %w (see --ca and --host)", err)
+	}
+	return nil
+}
+
+// Renew gives the broker a new key and certificate from the same authority, so clients need no
+// change. It creates the authority if there is none.
+func (n *Node) Renew() error {
+	if n.Policy.Cert != "" {
+		return fmt.Errorf("the certificate is your own: replace %s, and the broker reloads it",
+			n.Policy.Cert)
+	}
+	if !n.exists(caFile) && !n.exists(caKeyFile) {
+		ca, err := tlsconfig.NewAuthority("Oncelog CA "+rand.Text()[:8], authorityValidity)
+		if err == nil {
+			err = n.write(caKeyFile, append(ca.KeyPEM(), ca.CertPEM()...), secret)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	ca, err := readIdentity(n.path(caKeyFile))
+	if err != nil {
+		return err
+	}
+	id, err := ca.Issue(pkix.Name{CommonName: "Oncelog broker"}, n.hosts(), validity)
+	if err = cmp.Or(err, n.write(caFile, ca.CertPEM(), public)); err != nil {
+		return err
+	}
+	return n.write(keyFile, append(id.KeyPEM(), id.CertPEM()...), secret)
+}

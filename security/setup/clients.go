@@ -1,0 +1,145 @@
+package setup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"oncelog/internal/vfs"
+)
+
+const mechanism = "SCRAM-SHA-512"
+
+// Formats lists the clients that a Login can configure.
+var Formats = []string{"java", "librdkafka", "kcat", "franz-go"}
+
+// A Login is what a client needs to connect. User and Password are printable ASCII.
+type Login struct {
+	User, Password string
+
+	address string
+	caFile  string // "" for a public authority
+	ca      []byte
+}
+
+// Login returns the login of a user.
+func (n *Node) Login(user, password string) (l Login, err error) {
+	l = Login{User: user, Password: password, address: n.addresses()[0]}
+	l.caFile, l.ca, err = n.trust()
+	return l, err
+}
+
+// Settings returns the login in one of the Formats. That for Java contains the authority.
+func (l Login) Settings(format string) string {
+	var lines []string
+	switch format {
+	case "java":
+		lines = l.java()
+	case "librdkafka":
+		lines = l.librdkafka()
+	case "kcat":
+		lines = []string{"kcat -L -b " + ShellQuote(l.address)}
+		for _, setting := range l.librdkafka()[1:] {
+			lines[0] += " \\\n  -X " + ShellQuote(setting)
+		}
+	case "franz-go":
+		lines = l.franz()
+	}
+	return strings.Join(lines, "\n") + "\n"
+}
+
+func (l Login) java() []string {
+	escape := strings.NewReplacer(`\`, `\\`, "\n", "\\n\\\n  ").Replace
+	lines := []string{
+		"bootstrap.servers=" + l.address, "security.protocol=" + saslSSL,
+		"sasl.mechanism=" + mechanism,
+		"sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required " +
+			escape(fmt.Sprintf("username=%q password=%q;", l.User, l.Password)),
+	}
+	if l.caFile == "" {
+		return lines
+	}
+	trust := "ssl.truststore.location=" + l.caFile
+	if l.ca != nil {
+		trust = "ssl.truststore.certificates=" + strings.TrimSpace(string(l.ca))
+	}
+	return append(lines, "ssl.truststore.type=PEM", escape(trust))
+}
+
+func (l Login) librdkafka() []string {
+	lines := []string{
+		"bootstrap.servers=" + l.address, "security.protocol=" + saslSSL,
+		"sasl.mechanism=" + mechanism, "sasl.username=" + l.User, "sasl.password=" + l.Password,
+	}
+	if l.caFile != "" {
+		lines = append(lines, "ssl.ca.location="+l.caFile)
+	}
+	return lines
+}
+
+func (l Login) franz() (lines []string) {
+	dial := "kgo.DialTLS()"
+	if l.caFile != "" {
+		dial = "kgo.DialTLSConfig(&tls.Config{RootCAs: roots})"
+		lines = []string{
+			"ca, err := os.ReadFile(" + strconv.Quote(l.caFile) + ")",
+			"roots := x509.NewCertPool()", "roots.AppendCertsFromPEM(ca)",
+		}
+	}
+	return append(lines,
+		"client, err := kgo.NewClient(kgo.SeedBrokers("+strconv.Quote(l.address)+"),",
+		"\t"+dial+",",
+		fmt.Sprintf("\tkgo.SASL(scram.Auth{User: %q, Pass: %q}.AsSha512Mechanism()))",
+			l.User, l.Password))
+}
+
+// Overview returns the login in all formats.
+func (l Login) Overview() string {
+	l.ca = nil // the file's name is shorter
+	var b strings.Builder
+	for i, title := range []string{
+		"Java", "librdkafka (C, Python, .NET, Node)", "kcat", "franz-go",
+	} {
+		fmt.Fprintf(&b, "\n# %s\n%s", title, l.Settings(Formats[i]))
+	}
+	return b.String()
+}
+
+// WriteFiles writes USER.properties, USER.conf and USER-ca.pem to an existing directory.
+func (l Login) WriteFiles(dir string) error {
+	base, err := filepath.Abs(filepath.Join(dir, l.User))
+	if err == nil && l.caFile != "" {
+		l.caFile = base + "-" + caFile
+		err = replace(vfs.OS, l.caFile, l.ca, public)
+	}
+	if err != nil {
+		return err
+	}
+	return errors.Join(replace(vfs.OS, base+".properties", []byte(l.Settings("java")), secret),
+		replace(vfs.OS, base+".conf", []byte(l.Settings("librdkafka")), secret))
+}
+
+func (n *Node) writeAdminSettings() error {
+	if !n.exists(passwordFile) {
+		return nil // the operator keeps it elsewhere
+	}
+	password, err := n.password(passwordFile)
+	l, loginErr := n.Login(Admin, password)
+	if err := cmp.Or(err, loginErr); err != nil {
+		return err
+	}
+	return errors.Join(n.write(Admin+".properties", []byte(l.Settings("java")), secret),
+		n.write(Admin+".conf", []byte(l.Settings("librdkafka")), secret))
+}
+
+// ShellQuote returns s as one word of a shell command.
+func ShellQuote(s string) string {
+	if regexp.MustCompile(`^[\w./:=,@-]+$`).MatchString(s) {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}

@@ -1,0 +1,23 @@
+// Package setup locks a broker with one command, and manages its users and their rights.
+//
+// The lock is the directory "secure" beside the metadata. It travels with the data and is applied
+// after all other settings, so no file, variable or flag opens the broker again.
+//
+//	policy.json       what "secure" was told; see Policy
+//	ca.pem, ca.key    the authority; ca.key may be kept elsewhere between renewals
+//	broker.key        the broker's key and certificate, in one file so that they change together
+//	admin.password    the password of the super user
+//	admin.pending     a password that the next start writes to the metadata
+//	admin.properties  admin's settings for Java; admin.conf, for librdkafka
+//	running.json      the addresses and settings of the last start
+//	refusal.txt       why the broker did not restart in place
+//	clients.json      who has used the open listeners
+//
+// A new lock is written to ".secure.new". The commit point is the rename of that directory. Later
+// changes replace single files, policy.json last. A new admin password is written to admin.pending,
+// then to the metadata, and then renamed; a start repeats the last two steps. Nothing but a start
+// changes the listeners, so every command is safe beside a running broker. Sockets hides a
+// restart from clients.
+//
+// A Node is owned by one goroutine. A Census is safe for concurrent use and writes from a timer.
+package setup

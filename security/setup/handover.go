@@ -1,0 +1,123 @@
+package setup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"time"
+
+	"oncelog/config"
+	"oncelog/network"
+)
+
+// Sockets opens a server's listening sockets, and keeps them open for its successor in the same
+// process. Clients then wait in the kernel's queue during a restart, whereas some report a refused
+// connection to the application. The zero value is ready, and calls must not overlap.
+type Sockets struct {
+	opened []socket
+	kept   map[string][]*os.File // by configured address, in the order of use; nil for a new one
+}
+
+type socket struct {
+	*net.TCPListener
+	host string // as configured
+}
+
+// Listen is for server.Options.
+func (s *Sockets) Listen(ctx context.Context, kind, address string) (l net.Listener, err error) {
+	var f *os.File
+	if queue := s.kept[address]; len(queue) > 0 {
+		f, s.kept[address] = queue[0], queue[1:]
+	}
+	if f != nil {
+		defer f.Close()
+		l, err = net.FileListener(f)
+	} else {
+		l, err = new(net.ListenConfig).Listen(ctx, kind, address)
+	}
+	if tcp, ok := l.(*net.TCPListener); ok {
+		host, _, _ := net.SplitHostPort(address)
+		s.opened = append(s.opened, socket{tcp, host})
+	}
+	return l, err
+}
+
+// HandOver returns the sockets for a server with the configuration next. addrs are the running
+// server's addresses. It fails if a new port is taken.
+func (s *Sockets) HandOver(addrs map[string]net.Addr, next *config.Broker) (*Sockets, error) {
+	wanted := slices.Concat(next.Listeners(), next.ControllerListeners())
+	required := len(wanted)
+	if l, ok := next.AlternateListener(); ok {
+		wanted = append(wanted, l)
+	}
+	heir := &Sockets{kept: map[string][]*os.File{}}
+	var files []*os.File
+	for i, l := range wanted {
+		address := l.Address()
+		if l.Port == 0 && addrs[l.Name] != nil {
+			_, l.Port = network.SplitAddr(addrs[l.Name])
+		}
+		f, err := s.duplicate(l)
+		if err != nil && i < required {
+			for _, f := range files {
+				f.Close()
+			}
+			return nil, err
+		}
+		files, heir.kept[address] = append(files, f), append(heir.kept[address], f)
+	}
+	return heir, nil
+}
+
+// duplicate returns the socket at the address of l, or nil if a new one can be opened there.
+func (s *Sockets) duplicate(l config.Listener) (*os.File, error) {
+	for _, old := range s.opened {
+		if _, port := network.SplitAddr(old.Addr()); port == l.Port {
+			if old.host == l.Host {
+				return old.File()
+			}
+			l.Port = 0 // it becomes free, so only the host is in doubt
+		}
+	}
+	trial, err := net.Listen("tcp", l.Address())
+	if err != nil {
+		return nil, err
+	}
+	return nil, trial.Close()
+}
+
+// Refuse tells Apply why the broker does not restart.
+func (n *Node) Refuse(reason error) {
+	_ = n.write(refusalFile, []byte(reason.Error()), secret) // Apply then times out
+}
+
+// Apply calls restart and waits until the broker has started again. alive reports whether its
+// process still exists.
+func (n *Node) Apply(ctx context.Context, restart, alive func() error) error {
+	last := func() time.Time {
+		var r run
+		_ = n.readJSON(runningFile, &r) // an open broker has none
+		return r.Started
+	}
+	before := last()
+	_ = n.fsys.Remove(n.path(refusalFile))
+	if err := restart(); err != nil {
+		return err
+	}
+	for tick := time.Tick(20 * time.Millisecond); last().Equal(before); <-tick {
+		reason, err := n.read(refusalFile)
+		switch {
+		case err == nil:
+			return fmt.Errorf("the broker runs on unchanged: %s", reason)
+		case alive() != nil:
+			return errors.New("the broker has stopped: see its log")
+		case ctx.Err() != nil:
+			return errors.New("the broker has not restarted yet: see its log; " +
+				"an earlier release has to be stopped and started")
+		}
+	}
+	return nil
+}

@@ -1,0 +1,252 @@
+package setup
+
+import (
+	"bytes"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+
+	"oncelog/config"
+	"oncelog/internal/vfs"
+	"oncelog/logdir"
+)
+
+// Admin is the name of the super user.
+const Admin = "admin"
+
+const (
+	policyFile   = "policy.json"
+	caFile       = "ca.pem"
+	caKeyFile    = "ca.key"
+	keyFile      = "broker.key"
+	passwordFile = "admin.password"
+	pendingFile  = "admin.pending"
+	runningFile  = "running.json"
+	refusalFile  = "refusal.txt"
+	clientsFile  = "clients.json"
+
+	public, secret fs.FileMode = 0o644, 0o600
+
+	maxFileBytes = 4 << 20
+)
+
+// A Node is a broker's configuration together with the lock in its data directory.
+type Node struct {
+	Config *config.Broker // with the policy applied
+	Report config.Report
+	Dir    string  // absolute path of the lock, whether or not it exists
+	Policy *Policy // nil if the node is neither locked nor about to be
+
+	fsys      vfs.FS
+	logDir    string   // absolute path of the first
+	saved     bool     // Dir exists
+	started   *run     // set in the broker's own process
+	listeners []string // the client listeners that have the lock's certificate and mechanisms
+}
+
+// Load loads a configuration and applies the lock of its data directory. If change is not nil, the
+// result shows its effect, which Save makes durable.
+func Load(o config.LoadOptions, change *Change) (*Node, error) {
+	n := &Node{fsys: vfs.OS}
+	o.Override = func(base *config.Broker) (map[string]string, string, error) {
+		err := n.find(base)
+		if err == nil && change != nil {
+			n.Policy, err = change.apply(n.Policy, base)
+		}
+		if err != nil || n.Policy == nil {
+			return nil, "", err
+		}
+		settings, err := n.overrides(base)
+		return settings, n.Dir, err
+	}
+	var err error
+	n.Config, n.Report, err = config.Load(o)
+	return n, err
+}
+
+// find looks for the lock in every data directory, so that their order does not matter.
+func (n *Node) find(base *config.Broker) (err error) {
+	dirs := base.LogDirs()
+	if n.logDir, err = filepath.Abs(dirs[0]); err != nil {
+		return err
+	}
+	if dir := base.String("metadata.log.dir"); dir != "" {
+		dirs = slices.Concat([]string{dir}, dirs)
+	}
+	home := dirs[0]
+	for _, dir := range dirs {
+		// A broken link counts as a lock. A directory that cannot be searched serves no data.
+		info, err := os.Lstat(filepath.Join(dir, logdir.SecureDir))
+		if n.saved = err == nil && !info.Mode().IsRegular(); n.saved {
+			home = dir
+			break
+		}
+		if dir == dirs[0] && errors.Is(err, syscall.EIO) {
+			return err
+		}
+	}
+	if home, err = filepath.Abs(home); err != nil {
+		return err
+	}
+	if n.Dir = filepath.Join(home, logdir.SecureDir); !n.saved {
+		return nil
+	}
+	n.Policy = new(Policy)
+	if err := n.readJSON(policyFile, n.Policy); err != nil {
+		return fmt.Errorf(`the data directory is locked, but %w: restore the file, or move %s `+
+			`out of the data directory and run "broker secure"`, err, n.Dir)
+	}
+	return nil
+}
+
+// DataDir returns the directory that holds the lock.
+func (n *Node) DataDir() string { return filepath.Dir(n.Dir) }
+
+// Is reports whether both nodes have the same data directory, under whatever names.
+func (n *Node) Is(other *Node) bool {
+	a, errA := n.fsys.Stat(n.DataDir())
+	b, errB := n.fsys.Stat(other.DataDir())
+	return errA == nil && errB == nil && vfs.SameFile(a, b)
+}
+
+// Used reports whether the data directory has been formatted.
+func (n *Node) Used() bool { return n.exists(filepath.Join(n.logDir, logdir.PropertiesFile)) }
+
+// Running reports whether another process uses the data directory.
+func (n *Node) Running() bool {
+	name := filepath.Join(n.logDir, logdir.LockFile)
+	if !n.exists(name) {
+		return false
+	}
+	lock, err := n.fsys.Lock(name)
+	if err == nil {
+		lock.Close()
+	}
+	return errors.Is(err, vfs.ErrLocked)
+}
+
+// Save creates or updates the lock.
+func (n *Node) Save() error {
+	if err := n.fsys.MkdirAll(n.DataDir(), 0o755); err != nil {
+		return err
+	}
+	lock, err := n.fsys.Lock(filepath.Join(n.DataDir(), ".secure.lock"))
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	if n.saved {
+		err = n.writeLock()
+	} else {
+		err = n.create()
+	}
+	if err != nil {
+		return err
+	}
+	return n.writeAdminSettings()
+}
+
+func (n *Node) create() error {
+	staged := *n
+	staged.Dir = filepath.Join(n.DataDir(), ".secure.new")
+	if err := n.fsys.RemoveAll(staged.Dir); err != nil {
+		return err
+	}
+	if err := n.fsys.MkdirAll(staged.Dir, 0o755); err != nil {
+		return err
+	}
+	if err := staged.writeLock(); err != nil {
+		return errors.Join(err, n.fsys.RemoveAll(staged.Dir))
+	}
+	if err := n.fsys.Rename(staged.Dir, n.Dir); err != nil {
+		return err
+	}
+	n.saved = true
+	_ = n.fsys.SyncDir(filepath.Dir(n.DataDir())) // for a new data directory; may be unreadable
+	return n.fsys.SyncDir(n.DataDir())
+}
+
+func (n *Node) writeLock() error {
+	if err := n.EnsureCertificate(); err != nil {
+		return err
+	}
+	if !n.saved {
+		password := []byte(rand.Text() + "\n")
+		err := errors.Join(n.write(pendingFile, password, secret),
+			n.write(passwordFile, password, secret))
+		if err != nil {
+			return err
+		}
+	}
+	return n.writeJSON(policyFile, n.Policy)
+}
+
+// path resolves a name that is absolute or in the lock.
+func (n *Node) path(name string) string {
+	if filepath.IsAbs(name) {
+		return name
+	}
+	return filepath.Join(n.Dir, name)
+}
+
+func (n *Node) exists(name string) bool {
+	_, err := n.fsys.Stat(n.path(name))
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+func (n *Node) read(name string) ([]byte, error) {
+	return vfs.ReadFile(n.fsys, n.path(name), maxFileBytes)
+}
+
+// readJSON rejects unknown fields, which may be restrictions of a later release.
+func (n *Node) readJSON(name string, v any) error {
+	data, err := n.read(name)
+	if err != nil {
+		return err
+	}
+	d := json.NewDecoder(bytes.NewReader(data))
+	d.DisallowUnknownFields()
+	if err := d.Decode(v); err != nil {
+		return fmt.Errorf("%s is unusable (%w)", n.path(name), err)
+	}
+	return nil
+}
+
+func (n *Node) writeJSON(name string, v any) error {
+	data, err := json.MarshalIndent(v, "", "  ")
+	if err != nil {
+		return err
+	}
+	return n.write(name, append(data, '\n'), public)
+}
+
+// write replaces a file unless it is up to date.
+func (n *Node) write(name string, data []byte, mode fs.FileMode) error {
+	if old, err := n.read(name); err == nil && bytes.Equal(old, data) {
+		return nil
+	}
+	return replace(n.fsys, n.path(name), data, mode)
+}
+
+// replace is like vfs.WriteFileAtomic, but takes a mode and allows concurrent writers.
+func replace(fsys vfs.FS, name string, data []byte, mode fs.FileMode) error {
+	temporary := name + "." + rand.Text()[:8] + ".tmp"
+	f, err := fsys.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteAt(data, 0)
+	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
+		err = fsys.Rename(temporary, name)
+	}
+	if err != nil {
+		return errors.Join(err, fsys.Remove(temporary))
+	}
+	return fsys.SyncDir(filepath.Dir(name))
+}

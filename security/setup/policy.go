@@ -1,0 +1,299 @@
+package setup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"oncelog/config"
+	"oncelog/security"
+)
+
+const (
+	plaintext = "PLAINTEXT"
+	saslSSL   = "SASL_SSL"
+
+	// firstNewPort follows the customary ports of the client and controller listeners.
+	firstNewPort = 9094
+)
+
+// A Policy says how a broker is locked. With the zero value, every plaintext listener keeps its
+// address and requires TLS and a password.
+type Policy struct {
+	Listen    []string `json:"listen,omitempty"`    // addresses that replace those listeners
+	Advertise []string `json:"advertise,omitempty"` // parallel to Listen; may be shorter or hold ""
+	KeepOpen  bool     `json:"keepOpen,omitempty"`  // the plaintext ports stay, with all rights
+	Hosts     []string `json:"hosts,omitempty"`     // certified; the first is advertised
+
+	// The absolute paths of the user's own files. Key and CA are optional.
+	Cert string `json:"cert,omitempty"`
+	Key  string `json:"key,omitempty"`
+	CA   string `json:"ca,omitempty"`
+}
+
+// A Change modifies a policy. Its zero fields keep what the policy has.
+type Change struct {
+	Policy
+	Close bool // end KeepOpen
+	Reset bool // begin with the zero policy
+}
+
+// NotLocked is the error for a command that needs a lock.
+func (n *Node) NotLocked() error {
+	return fmt.Errorf(`%s is not locked: run "broker secure", or pass the broker's --config or `+
+		`--set log.dirs=DIR`, n.DataDir())
+}
+
+func (c *Change) check(old *Policy, base *config.Broker) error {
+	switch {
+	case old == nil &&
+		(base.AuthorizerEnabled() || slices.ContainsFunc(base.Listeners(), isSecure)):
+		return errors.New("the configuration already has an authorizer or a listener with TLS " +
+			"or SASL, whose users could lose access: remove those settings first")
+	case old != nil && c.KeepOpen && !old.KeepOpen && !c.Reset:
+		return errors.New("--keep-open would open a locked broker; add --reset if you mean that")
+	case c.Cert == "" && c.Key+c.CA != "":
+		return errors.New("--key and --ca need --cert")
+	case len(c.Advertise) > len(c.Listen):
+		return errors.New("each --advertise needs a --listen")
+	}
+	name := regexp.MustCompile(`^(\*\.)?[\w-]+(\.[\w-]+)*$`)
+	for _, host := range c.Hosts {
+		if ip := net.ParseIP(host); ip.IsUnspecified() || ip == nil && !name.MatchString(host) {
+			return fmt.Errorf("--host %q: expected a name or an address, without a port", host)
+		}
+	}
+	return nil
+}
+
+func (c *Change) apply(old *Policy, base *config.Broker) (*Policy, error) {
+	if err := c.check(old, base); err != nil {
+		return nil, err
+	}
+	var p Policy
+	if old != nil && !c.Reset {
+		p = *old
+	}
+	p.KeepOpen = (p.KeepOpen || c.KeepOpen) && !c.Close
+	if c.Listen != nil {
+		p.Listen, p.Advertise = c.Listen, c.Advertise
+	}
+	if c.Cert != "" {
+		id, err := readIdentity(c.Cert, c.Key)
+		if err != nil {
+			return nil, err
+		}
+		p.Cert, p.Key, p.CA, p.Hosts = c.Cert, c.Key, c.CA, namesOf(id.Certificate.Leaf)
+	}
+	if c.Hosts != nil {
+		p.Hosts = c.Hosts
+	}
+	if p.KeepOpen && p.Listen == nil {
+		p.addTwins(base)
+	}
+	return &p, nil
+}
+
+func isSecure(l config.Listener) bool { return l.Protocol != plaintext }
+
+// addTwins gives each open listener a locked one on another port of the same hosts.
+func (p *Policy) addTwins(base *config.Broker) {
+	taken := slices.Concat(base.Listeners(), base.ControllerListeners())
+	for _, l := range slices.DeleteFunc(slices.Clone(base.Listeners()), isSecure) {
+		if l.Port != 0 {
+			l.Port = firstNewPort
+			for slices.ContainsFunc(taken, func(t config.Listener) bool {
+				return t.Port == l.Port
+			}) {
+				l.Port++
+			}
+		}
+		taken, p.Listen = append(taken, l), append(p.Listen, l.Address())
+		address := ""
+		if l.Host = advertised(base, l.Name).Host; l.Host != "" {
+			address = l.Address()
+		}
+		p.Advertise = append(p.Advertise, address)
+	}
+}
+
+func named(ls []config.Listener, name string) (l config.Listener) {
+	if i := slices.IndexFunc(ls, func(l config.Listener) bool { return l.Name == name }); i >= 0 {
+		l = ls[i]
+	}
+	return l
+}
+
+func advertised(cfg *config.Broker, name string) config.Listener {
+	return named(cfg.AdvertisedListeners(), name)
+}
+
+func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
+
+func isWildcard(host string) bool { return host == "" || net.ParseIP(host).IsUnspecified() }
+
+func parseAddress(address string) (config.Listener, error) {
+	host, text, _ := net.SplitHostPort(address)
+	port, err := strconv.ParseUint(text, 10, 16)
+	if err != nil {
+		return config.Listener{}, fmt.Errorf("%q is not an address: expected HOST:PORT", address)
+	}
+	return config.Listener{Host: host, Port: int32(port), Protocol: saslSSL}, nil
+}
+
+// An endpoint is a listener with the address that it advertises, if any.
+type endpoint struct {
+	config.Listener
+	public config.Listener
+}
+
+// clientEndpoints returns the client listeners under the policy. New ones have no name yet.
+func (p *Policy) clientEndpoints(base *config.Broker) (all []endpoint, err error) {
+	for _, l := range base.Listeners() {
+		e := endpoint{l, advertised(base, l.Name)}
+		if !isSecure(l) && !p.KeepOpen {
+			if len(p.Listen) > 0 {
+				continue
+			}
+			if e.Protocol = saslSSL; strings.Contains(l.Name, plaintext) {
+				e.Name = "" // it would mislead
+			}
+		}
+		all = append(all, e)
+	}
+	for i, address := range p.Listen {
+		var e endpoint
+		e.Listener, err = parseAddress(address)
+		if err == nil && i < len(p.Advertise) && p.Advertise[i] != "" {
+			e.public, err = parseAddress(p.Advertise[i])
+		} else if first := base.AdvertisedListeners(); len(first) == 1 && !isLoopback(e.Host) {
+			e.public = e.Listener
+			e.public.Host = first[0].Host
+		}
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, e)
+	}
+	return all, nil
+}
+
+// advertiseHost makes e advertise the policy's first host, unless the user has chosen another or
+// only this machine can connect.
+func (p *Policy) advertiseHost(e *endpoint, base *config.Broker) {
+	i := slices.IndexFunc(p.Hosts, func(h string) bool { return !strings.HasPrefix(h, "*") })
+	chosen := e.public.Host != "" &&
+		(base.IsGiven("advertised.listeners") || !isLoopback(e.public.Host))
+	if i >= 0 && !chosen && (p.Cert != "" || !isLoopback(e.Host)) {
+		e.public = config.Listener{Host: p.Hosts[i], Port: cmp.Or(e.public.Port, e.Port)}
+	}
+}
+
+// overrides returns the settings that enforce the policy. It leaves alone the listeners that the
+// user has secured in another way.
+func (n *Node) overrides(base *config.Broker) (map[string]string, error) {
+	all, err := n.Policy.clientEndpoints(base)
+	if err != nil {
+		return nil, err
+	}
+	clients := len(all)
+	for _, l := range base.ControllerListeners() {
+		if !isSecure(l) && !n.Policy.KeepOpen {
+			l.Protocol = saslSSL
+		}
+		all = append(all, endpoint{Listener: l})
+	}
+	s := n.Policy.authorizer(base)
+	add := func(key, element string) { s[key] = strings.TrimPrefix(s[key]+","+element, ",") }
+	s["advertised.listeners"], s["inter.broker.listener.name"] = "", ""
+	for i := range all {
+		e := &all[i]
+		e.Name = cmp.Or(e.Name, freeName(all))
+		if e.UsesTLS() && n.protect(s, base, e.Name) && e.UsesSASL() && i < clients {
+			n.listeners = append(n.listeners, e.Name)
+			n.Policy.advertiseHost(e, base)
+		}
+		add("listeners", e.String())
+		add("listener.security.protocol.map", e.Name+":"+e.Protocol)
+		if e.public != (config.Listener{}) {
+			add("advertised.listeners", e.Name+"://"+e.public.Address())
+		}
+		if strings.EqualFold(e.Name, base.String("inter.broker.listener.name")) {
+			delete(s, "inter.broker.listener.name")
+		}
+	}
+	if n.listeners == nil {
+		return nil, errors.New(`the data directory is locked, but no listener is left for its ` +
+			`admin: add one with "broker secure --listen 127.0.0.1:PORT"`)
+	}
+	if base.String("http.listener") != "" && !n.Policy.KeepOpen {
+		s["http.security.protocol"] = saslSSL
+		n.protect(s, base, config.HTTPListener)
+	}
+	return s, nil
+}
+
+func freeName(all []endpoint) string {
+	name := saslSSL
+	for i := 2; slices.ContainsFunc(all, func(e endpoint) bool { return e.Name == name }); i++ {
+		name = fmt.Sprint(saslSSL, i)
+	}
+	return name
+}
+
+func (p *Policy) authorizer(base *config.Broker) map[string]string {
+	supers := slices.DeleteFunc(base.SuperUsers(), func(user string) bool {
+		return user == security.Anonymous || user == principal(Admin)
+	})
+	if supers = append(supers, principal(Admin)); p.KeepOpen {
+		supers = append(supers, security.Anonymous)
+	}
+	return map[string]string{
+		"authorizer.class.name": cmp.Or(base.String("authorizer.class.name"),
+			"org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+		"allow.everyone.if.no.acl.found": "false",
+		"super.users":                    strings.Join(supers, ";"),
+	}
+}
+
+// protect adds the certificate and SCRAM to the settings of a listener, unless it has a keystore
+// under its own prefix. It hides general settings, which an open broker may have left over.
+func (n *Node) protect(s map[string]string, base *config.Broker, listener string) bool {
+	view, prefix := base.ForListener(listener), "listener.name."+strings.ToLower(listener)+"."
+	own := func(key string) bool { return view.Key(key) != key }
+	if own("ssl.keystore.location") || own("ssl.keystore.key") {
+		return false
+	}
+	hidden := strings.Fields("ssl.keystore.password ssl.key.password ssl.keystore.key " +
+		"ssl.keystore.key.location ssl.keystore.certificate.chain sasl.jaas.config")
+	if view.String("ssl.client.auth") == "none" {
+		hidden = append(hidden, "ssl.truststore.location", "ssl.truststore.certificates")
+	}
+	mechanisms := []string{"SCRAM-SHA-512", "SCRAM-SHA-256"}
+	if own("sasl.enabled.mechanisms") {
+		mechanisms = sortedSet(append(mechanisms, view.List("sasl.enabled.mechanisms")...))
+	} else {
+		hidden = append(hidden, "java.security.auth.login.config")
+	}
+	for _, key := range hidden {
+		if view.IsSet(key) {
+			s[prefix+key] = ""
+		}
+	}
+	if listener != config.HTTPListener {
+		s[prefix+"sasl.enabled.mechanisms"] = strings.Join(mechanisms, ",")
+	}
+	s[prefix+"ssl.keystore.type"] = "PEM"
+	s[prefix+"ssl.keystore.location"] = cmp.Or(n.Policy.Cert, n.path(keyFile))
+	if n.Policy.Key != "" {
+		s[prefix+"ssl.keystore.key.location"] = n.Policy.Key
+	}
+	return true
+}
+
+func sortedSet(s []string) []string { return slices.Compact(slices.Sorted(slices.Values(s))) }

@@ -1,0 +1,206 @@
+package setup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/protocol"
+	"oncelog/security"
+	"oncelog/tools"
+)
+
+const (
+	topic         = kmsg.ACLResourceTypeTopic
+	group         = kmsg.ACLResourceTypeGroup
+	transactional = kmsg.ACLResourceTypeTransactionalId
+	literal       = kmsg.ACLResourcePatternTypeLiteral
+	prefixed      = kmsg.ACLResourcePatternTypePrefixed
+	allow         = kmsg.ACLPermissionTypeAllow
+	deny          = kmsg.ACLPermissionTypeDeny
+	read          = kmsg.ACLOperationRead
+	write         = kmsg.ACLOperationWrite
+)
+
+// A Rule is a user, actions and resources, as written on the command line.
+type Rule struct {
+	User      string
+	Actions   string   // separated by commas
+	Resources []string // [TYPE:]NAME[*]
+	From      string   // an address or a range; "" for all
+
+	// What the user reads and writes topics with. The default is the user's own names.
+	Groups, TransactionalIDs []string
+}
+
+// A companion is the right that an action on topics needs besides.
+type companion struct {
+	op   kmsg.ACLOperation
+	kind kmsg.ACLResourceType
+	need string
+}
+
+var companions = []companion{
+	{read, group, "A consumer also needs its group"},
+	{write, transactional, "A transactional producer also needs its id"},
+}
+
+// neededBy reports whether a allows the action on topics that c accompanies.
+func (c companion) neededBy(a security.ACL) bool { return c.allowedOn(topic, a) }
+
+func (c companion) allowedOn(kind kmsg.ACLResourceType, a security.ACL) bool {
+	return a.Resource.Type == kind && a.Permission == allow &&
+		(a.Operation == c.op || a.Operation == kmsg.ACLOperationAll)
+}
+
+func principal(user string) string { return "User:" + userOf(user) }
+
+func userOf(principal string) string { return strings.TrimPrefix(principal, "User:") }
+
+// word turns one of Kafka's constants into a word of the command line.
+func word(constant any) string {
+	return strings.ToLower(strings.ReplaceAll(fmt.Sprint(constant), "_", "-"))
+}
+
+// Actions returns the actions on topics.
+func Actions() []string { return actionsOn(topic) }
+
+func actionsOn(kind kmsg.ACLResourceType) (words []string) {
+	for name := range tools.Operations(kind) {
+		words = append(words, word(name))
+	}
+	return sortedSet(words)
+}
+
+// Check reports a mistake in the rule.
+func (r Rule) Check() error {
+	_, err := r.acls(allow)
+	return err
+}
+
+// acls returns the ACLs that the rule spells out.
+func (r Rule) acls(permission kmsg.ACLPermissionType) (acls []security.ACL, err error) {
+	_, rangeErr := netip.ParsePrefix(r.From)
+	if _, err := netip.ParseAddr(r.From); r.From != "" && err != nil && rangeErr != nil {
+		return nil, fmt.Errorf("--from %q: expected an IP address or a range", r.From)
+	}
+	if userOf(r.User) == "" {
+		return nil, errors.New("the user's name is empty")
+	}
+	add := func(action, resource string) {
+		a, parseErr := r.acl(action, resource)
+		a.Permission = permission
+		acls, err = append(acls, a), cmp.Or(err, parseErr)
+	}
+	for _, resource := range r.Resources {
+		for action := range strings.SplitSeq(r.Actions, ",") {
+			add(action, resource)
+		}
+	}
+	for _, name := range r.Groups {
+		add("read", "group:"+name)
+	}
+	for _, name := range r.TransactionalIDs {
+		add("write", "transactional-id:"+name)
+	}
+	return acls, err
+}
+
+func (r Rule) acl(action, resource string) (a security.ACL, err error) {
+	kind, name, typed := strings.Cut(resource, ":")
+	if !typed {
+		kind, name = "topic", resource
+	}
+	a = security.ACL{
+		Principal: principal(r.User), Host: cmp.Or(r.From, security.Wildcard), Pattern: literal,
+	}
+	if a.Resource.Type, _ = kmsg.ParseACLResourceType(kind); a.Resource.Type < topic {
+		return a, fmt.Errorf("%q: the types are topic, group, transactional-id, cluster, "+
+			"delegation-token and user", resource)
+	}
+	if a.Resource.Type == kmsg.ACLResourceTypeCluster {
+		name = security.ClusterName
+	}
+	if prefix, ok := strings.CutSuffix(name, "*"); ok && prefix != "" {
+		name, a.Pattern = prefix, prefixed
+	}
+	if name == "" || a.Resource.Type == topic && name != security.Wildcard &&
+		protocol.CheckTopicName(name) != nil {
+		return a, fmt.Errorf("%q is not the name of a %s, a PREFIX* or *", resource, kind)
+	}
+	a.Resource.Name = name
+	for constant, op := range tools.Operations(a.Resource.Type) {
+		if word(constant) == word(action) {
+			a.Operation = op
+			return a, nil
+		}
+	}
+	return a, fmt.Errorf("%q is not an action on a %s: use %s",
+		action, kind, strings.Join(actionsOn(a.Resource.Type), ", "))
+}
+
+// withCreation adds the right to create the topics that acls allow to write, as Kafka's producer
+// role does.
+func withCreation(acls []security.ACL) []security.ACL {
+	for _, a := range acls {
+		if a.Resource.Type == topic && a.Operation == write && a.Permission == allow {
+			a.Operation = kmsg.ACLOperationCreate
+			acls = append(acls, a)
+		}
+	}
+	return acls
+}
+
+// ownNames returns the default for a companion that acls need and do not name: USER and USER-*. A
+// right to all names would let the user move others' offsets and abort their transactions.
+func (c companion) ownNames(acls []security.ACL) []security.ACL {
+	i := slices.IndexFunc(acls, c.neededBy)
+	if i < 0 || acls[i].Principal == security.AnyUser ||
+		slices.ContainsFunc(acls, func(a security.ACL) bool { return a.Resource.Type == c.kind }) {
+		return nil
+	}
+	exact := acls[i]
+	exact.Resource = security.Resource{Type: c.kind, Name: userOf(exact.Principal)}
+	exact.Operation, exact.Pattern = c.op, literal
+	family := exact
+	family.Resource.Name, family.Pattern = exact.Resource.Name+"-", prefixed
+	return []security.ACL{exact, family}
+}
+
+// quote makes a name from the broker safe for a terminal and a shell.
+func quote(s string) string {
+	if strings.ContainsFunc(s, func(r rune) bool { return !strconv.IsPrint(r) }) {
+		s = strconv.Quote(s)
+	}
+	return ShellQuote(s)
+}
+
+func formatResource(a security.ACL) string {
+	name := a.Resource.Name
+	if a.Pattern == prefixed {
+		name += "*"
+	}
+	if a.Resource.Type != topic {
+		name = word(a.Resource.Type) + ":" + name
+	}
+	return quote(name)
+}
+
+func formatAction(a security.ACL) string {
+	return word(tools.OperationName(a.Operation)) + " " + formatResource(a)
+}
+
+// format returns the command that creates a.
+func format(a security.ACL) string {
+	s := word(a.Permission) + " " + quote(userOf(a.Principal)) + " " + formatAction(a)
+	if a.Host != security.Wildcard {
+		s += " --from " + quote(a.Host)
+	}
+	return s
+}

@@ -1,0 +1,153 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"net"
+	"os"
+	"reflect"
+	"strings"
+	"time"
+
+	"oncelog/config"
+	"oncelog/network"
+	"oncelog/security"
+)
+
+// A run describes the last start, for commands that may not have the broker's settings.
+type run struct {
+	Started    time.Time `json:"started"`
+	Local      string    `json:"local"`  // where this machine reaches the first locked listener
+	Public     []string  `json:"public"` // where clients reach the locked listeners
+	SuperUsers []string  `json:"superUsers"`
+	Policy     Policy    `json:"policy"`
+}
+
+// Prepare readies a locked node for its start: it applies a pending admin password, and keeps the
+// certificate in line with the machine's names and addresses.
+func (n *Node) Prepare(ctx context.Context, stopped Store, log *slog.Logger) error {
+	if n.Running() {
+		return nil // the start fails, and must not disturb the other broker
+	}
+	if err := n.EnsureCertificate(); err != nil {
+		log.Warn("the certificate needs attention", "error", err)
+	}
+	if !n.exists(pendingFile) {
+		return nil
+	}
+	return n.applyPassword(ctx, stopped)
+}
+
+// Started records the addresses of a locked node that has started.
+func (n *Node) Started(addrs map[string]net.Addr) error {
+	r := run{Started: time.Now(), SuperUsers: n.Config.SuperUsers(), Policy: *n.Policy}
+	for _, name := range n.listeners {
+		var local config.Listener
+		if local.Host, local.Port = network.SplitAddr(addrs[name]); isWildcard(local.Host) {
+			local.Host = "127.0.0.1"
+		}
+		l := n.publicAddress(name)
+		l.Port = cmp.Or(l.Port, local.Port)
+		r.Local, r.Public = cmp.Or(r.Local, local.Address()), append(r.Public, l.Address())
+	}
+	if err := n.writeJSON(runningFile, r); err != nil {
+		return err
+	}
+	n.started = &r
+	return n.writeAdminSettings()
+}
+
+// run returns the start of the broker, or nil unless it is running and locked.
+func (n *Node) run() *run {
+	var r run
+	if n.started == nil && n.Running() && n.readJSON(runningFile, &r) == nil {
+		return &r
+	}
+	return n.started
+}
+
+// inForce reports whether r, which may be nil, has the node's policy.
+func (n *Node) inForce(r *run) bool {
+	return r != nil && len(r.Public) > 0 && reflect.DeepEqual(r.Policy, *n.Policy)
+}
+
+func (n *Node) publicAddress(listener string) config.Listener {
+	l := cmp.Or(advertised(n.Config, listener), named(n.Config.Listeners(), listener))
+	if isWildcard(l.Host) {
+		l.Host, _ = os.Hostname()
+	}
+	return l
+}
+
+// addresses returns where clients reach the locked listeners.
+func (n *Node) addresses() (all []string) {
+	if r := n.run(); n.inForce(r) {
+		return r.Public
+	}
+	for _, name := range n.listeners {
+		all = append(all, n.publicAddress(name).Address())
+	}
+	return all
+}
+
+// Authorizer returns the settings that decide besides the ACLs.
+func (n *Node) Authorizer() *security.Authorizer {
+	if r := n.run(); r != nil {
+		return &security.Authorizer{SuperUsers: r.SuperUsers}
+	}
+	return &security.Authorizer{
+		SuperUsers:   n.Config.SuperUsers(),
+		AllowIfNoACL: n.Config.Bool("allow.everyone.if.no.acl.found"),
+	}
+}
+
+const recoveryAdvice = `run "broker user passwd admin" and "broker secure apply"`
+
+func (n *Node) password(file string) (string, error) {
+	data, err := n.read(file)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		err = fmt.Errorf("%w: %s", err, recoveryAdvice)
+	case errors.Is(err, fs.ErrPermission):
+		err = fmt.Errorf("%v: run this as root or as the broker's user", err)
+	}
+	return strings.TrimRight(string(data), "\r\n"), err
+}
+
+// applyPassword makes the pending password that of the admin.
+func (n *Node) applyPassword(ctx context.Context, s Store) error {
+	password, err := n.password(pendingFile)
+	if err != nil {
+		return err
+	}
+	if err := s.SetPassword(ctx, Admin, password); err != nil {
+		return err
+	}
+	if err := n.fsys.Rename(n.path(pendingFile), n.path(passwordFile)); err != nil {
+		return err
+	}
+	return n.fsys.SyncDir(n.Dir)
+}
+
+// ErrPending means that a new admin password is saved, but not in force yet.
+var ErrPending = errors.New(`the new password takes effect with "secure apply" or the next start`)
+
+// SetAdminPassword changes the admin's password. It works without the old one.
+func (n *Node) SetAdminPassword(ctx context.Context, stopped Store, password string) error {
+	if err := n.write(pendingFile, []byte(password+"\n"), secret); err != nil {
+		return err
+	}
+	s, err := n.Connect(ctx, stopped)
+	if err == nil {
+		defer s.Close()
+		err = n.applyPassword(ctx, s)
+	}
+	if err != nil {
+		return ErrPending
+	}
+	return n.writeAdminSettings()
+}

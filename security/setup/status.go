@@ -1,0 +1,103 @@
+package setup
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"oncelog/config"
+)
+
+// Closed reports whether nobody can use the broker without logging in.
+func (n *Node) Closed() bool {
+	r := n.run()
+	return !n.Policy.KeepOpen && (!n.Running() || r != nil && !r.Policy.KeepOpen)
+}
+
+// PrintSettings prints the admin's settings. They lack the password, as output often ends in logs.
+func (n *Node) PrintSettings(w io.Writer) error {
+	l, err := n.Login(Admin, "PASSWORD")
+	if err == nil {
+		fmt.Fprintf(w, `Client settings; PASSWORD is in %s
+%s
+# The same as complete files
+kafka-topics --bootstrap-server %s --command-config %s --list
+kcat -F %s -L
+
+`, n.path(passwordFile), l.Overview(), ShellQuote(l.address),
+			ShellQuote(n.path(Admin+".properties")), ShellQuote(n.path(Admin+".conf")))
+	}
+	return err
+}
+
+// PrintStatus describes the lock and says what to do next. program is the name of the executable.
+func (n *Node) PrintStatus(out io.Writer, program string) error {
+	id, err := n.identity()
+	visits, visitsErr := n.visits()
+	if err := cmp.Or(err, visitsErr); err != nil {
+		return err
+	}
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	data := n.DataDir()
+	if !n.Used() {
+		data += " (new)"
+	}
+	fmt.Fprintf(w, "Data directory\t%s\nClients use\t%s\n",
+		data, strings.Join(n.addresses(), " or "))
+	for _, l := range slices.Concat(n.Config.Listeners(), n.Config.ControllerListeners()) {
+		fmt.Fprintf(w, "Listener\t%v (%s)\n", l, protection(l.Protocol))
+	}
+	if address := n.Config.String("http.listener"); address != "" {
+		fmt.Fprintf(w, "HTTP\t%s (%s)\n",
+			address, protection(n.Config.String("http.security.protocol")))
+	}
+	leaf := id.Certificate.Leaf
+	fmt.Fprintf(w, "Certificate\tuntil %s, for %s\n\n",
+		leaf.NotAfter.Format(time.DateOnly), strings.Join(namesOf(leaf), ", "))
+	if n.Policy.KeepOpen && n.exists(runningFile) {
+		fmt.Fprintf(w, "Clients of the open listeners: %d\n", len(visits))
+		for _, v := range visits {
+			fmt.Fprintf(w, "  %v\t%q\tlast seen %v ago\n", v.Address, v.ClientID, v.age())
+		}
+		fmt.Fprintln(w)
+	}
+	fmt.Fprintln(w, strings.ReplaceAll(strings.Join(n.advice(), "\n"), "PROGRAM", program))
+	return w.Flush()
+}
+
+func protection(protocol string) string {
+	words := map[string]string{plaintext: "OPEN to everyone", saslSSL: "TLS and login"}
+	return cmp.Or(words[protocol], protocol)
+}
+
+func (n *Node) advice() (lines []string) {
+	if !slices.ContainsFunc(n.Config.Listeners(),
+		func(l config.Listener) bool { return !isLoopback(l.Host) }) {
+		lines = append(lines,
+			"Only this machine can connect. For others: PROGRAM secure --listen :PORT --host NAME")
+	}
+	stale := n.Running() && !n.inForce(n.run())
+	if n.Used() && !n.Policy.KeepOpen && (!n.exists(runningFile) || !n.Closed()) {
+		lines = append(lines,
+			"Anyone can add users to an open broker. Review them: PROGRAM user list")
+	}
+	switch {
+	case n.Policy.KeepOpen && stale:
+		return append(lines, "STILL OPEN. To add the locked listeners, run: PROGRAM secure apply")
+	case n.Policy.KeepOpen:
+		return append(lines, "STILL OPEN. When all clients have moved, run: PROGRAM secure close")
+	case !n.Closed():
+		return append(lines, "STILL OPEN. To shut out clients without a login, run: "+
+			"PROGRAM secure apply")
+	case stale:
+		return append(lines, "Locked. To put the changes in force, run: PROGRAM secure apply")
+	case n.Running():
+		return append(lines, "Locked and running.")
+	}
+	return append(lines, "Locked. Start the broker as usual. To let someone in:",
+		"    PROGRAM user add alice", "    PROGRAM allow alice read,write orders")
+}

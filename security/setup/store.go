@@ -1,0 +1,124 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"oncelog/cluster"
+	"oncelog/security"
+	"oncelog/tools"
+)
+
+// A Store holds the users and ACLs of a broker.
+type Store interface {
+	Users(context.Context) ([]string, error)
+	SetPassword(ctx context.Context, user, password string) error
+	DeleteUser(ctx context.Context, user string) error
+	ACLs(context.Context) ([]security.ACL, error)
+	CreateACLs(context.Context, []security.ACL) error
+	DeleteACLs(context.Context, []security.ACL) error
+	Close()
+}
+
+// Connect logs in at the running broker as its admin, or else returns stopped.
+func (n *Node) Connect(ctx context.Context, stopped Store) (Store, error) {
+	if n.Policy == nil {
+		return nil, n.NotLocked()
+	}
+	password, err := n.password(passwordFile)
+	if !n.Running() && (err == nil || !n.exists(passwordFile)) {
+		return stopped, nil
+	}
+	id, idErr := n.identity()
+	_, roots, trustErr := n.trust()
+	if err := cmp.Or(err, idErr, trustErr); err != nil {
+		return nil, err
+	}
+	r := n.run()
+	if r == nil {
+		return nil, errors.New(`the running broker is not locked yet: run "broker secure apply"`)
+	}
+	// The certificate need not name the local address, so it is pinned instead.
+	admin, err := tools.NewAdmin(map[string]string{
+		"bootstrap.servers": r.Local, "security.protocol": saslSSL,
+		"sasl.mechanism": mechanism, "sasl.username": Admin, "sasl.password": password,
+		"ssl.ca.pem": string(id.CertPEM()) + string(roots),
+
+		"ssl.endpoint.identification.algorithm": "none",
+	})
+	if err != nil {
+		return nil, err
+	}
+	if _, err = admin.Users(ctx); err == nil {
+		return admin, nil
+	}
+	if admin.Close(); errors.Is(err, kerr.SaslAuthenticationFailed) {
+		err = fmt.Errorf("the broker refuses %s: %s", n.path(passwordFile), recoveryAdvice)
+	}
+	return nil, err
+}
+
+// Stopped is the Store of a broker that is not running. It cannot remove anything.
+type Stopped struct {
+	MetadataDir string
+	Provision   func(context.Context, cluster.Access) error
+}
+
+var errStopped = errors.New("the broker is not running: start it to remove users or rights")
+
+// image returns nil for a new directory.
+func (s Stopped) image() (*cluster.Image, error) {
+	if found, err := cluster.HasMetadata(s.MetadataDir); !found {
+		return nil, err
+	}
+	return cluster.ReadImage(s.MetadataDir)
+}
+
+// Users includes the admin, whom the first start creates.
+func (s Stopped) Users(context.Context) ([]string, error) {
+	names := []string{Admin}
+	im, err := s.image()
+	if im != nil {
+		for u := range im.ScramUsers() {
+			names = append(names, u.Name)
+		}
+	}
+	return sortedSet(names), err
+}
+
+// ACLs implements Store.
+func (s Stopped) ACLs(context.Context) ([]security.ACL, error) {
+	im, err := s.image()
+	if im == nil {
+		return nil, err
+	}
+	return slices.Collect(im.ACLs().All()), nil
+}
+
+// SetPassword implements Store.
+func (s Stopped) SetPassword(ctx context.Context, user, password string) error {
+	u, err := cluster.NewScramUser(user, password)
+	if err != nil {
+		return err
+	}
+	return s.Provision(ctx, cluster.Access{Users: []*cluster.ScramUser{u}})
+}
+
+// CreateACLs implements Store.
+func (s Stopped) CreateACLs(ctx context.Context, acls []security.ACL) error {
+	return s.Provision(ctx, cluster.Access{ACLs: acls})
+}
+
+// DeleteUser always fails.
+func (Stopped) DeleteUser(context.Context, string) error { return errStopped }
+
+// DeleteACLs always fails.
+func (Stopped) DeleteACLs(context.Context, []security.ACL) error { return errStopped }
+
+// Close does nothing.
+func (Stopped) Close() {}

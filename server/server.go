@@ -36,6 +36,8 @@ type Options struct {
 
 	// Progress, if not nil, is called while Start loads the logs; see partition.Options.
 	Progress func(done, total int64)
+	// Observe, if not nil, sees each request before it is handled. It is called concurrently.
+	Observe func(*network.Request)
 }
 
 // A Server is one broker. It starts, connects and stops the broker's components. Start and Stop may
@@ -108,7 +110,7 @@ func New(o Options) (*Server, error) {
 	n.quotas = newQuotas(n, o.Registry)
 	latency := newLatencyObservers(o.Registry, s.apis)
 	s.network = network.New(network.Options{
-		Handler:         &dispatcher{s.apis, latency, loggers, n.quotas},
+		Handler:         observed(&dispatcher{s.apis, latency, loggers, n.quotas}, o.Observe),
 		ConnectionRate:  n.quotas,
 		MaxRequestBytes: o.Config.Int("socket.request.max.bytes"),
 		MaxQueuedBytes:  o.Config.Int("queued.max.request.bytes"),

@@ -31,6 +31,19 @@ func commands() []command {
 		healthCommand,
 		configCheckCommand,
 		configGetCommand,
+		secureCommand(),
+		secureStatusCommand(),
+		secureApplyCommand(),
+		secureCloseCommand(),
+		secureRenewCommand(),
+		userAddCommand(),
+		userPasswdCommand(),
+		userRemoveCommand(),
+		userListCommand(),
+		allowCommand(),
+		denyCommand(),
+		revokeCommand(),
+		whyCommand(),
 		importCommand,
 		checkCommand,
 		repairCommand,
@@ -59,14 +72,15 @@ func (p *process) run(args []string) int {
 		return code
 	}
 	var group []command
-	for _, c := range slices.Concat(commands(), scriptCommands()) {
+	// Backward, so that "secure status" is tried before "secure".
+	for _, c := range slices.Backward(slices.Concat(commands(), scriptCommands())) {
 		words := strings.Fields(c.name)
 		if slices.Equal(words, args[:min(len(words), len(args))]) {
 			p.command = c.name
 			return p.execute(c, args[len(words):])
 		}
 		if words[0] == args[0] {
-			group = append(group, c)
+			group = slices.Insert(group, 0, c)
 		}
 	}
 	if group == nil {

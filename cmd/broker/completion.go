@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"oncelog/config"
+	"oncelog/security/setup"
 )
 
 // completionScripts pass the words before the cursor to "completion --words". They fall back to
@@ -71,19 +72,25 @@ func (p *process) completions(args []string) (words []string) {
 		return words
 	case line == "config get ":
 		return brokerKeys()
+	case strings.HasSuffix(line, " --format "):
+		return setup.Formats
+	case len(args) == 2 && slices.ContainsFunc(commands(),
+		func(c command) bool { return c.name == args[0] && c.usage == ruleUsage }):
+		return setup.Actions()
 	}
 	if impliesServe(args) {
 		line = "serve "
 	}
+	var flags []string // of the longest command that matches
 	for _, c := range slices.Concat(commands(), scriptCommands()) {
 		if rest, ok := strings.CutPrefix(c.name, line); ok {
 			words = append(words, rest)
 		} else if strings.HasPrefix(line, c.name+" ") {
 			fs, _ := p.bind(c)
-			words = append(words, flagNames(fs)...)
+			flags = flagNames(fs)
 		}
 	}
-	return words
+	return append(words, flags...)
 }
 
 // brokerKeys returns the keys that have an effect.

@@ -37,6 +37,8 @@ func (f *configFlags) define(fs *flag.FlagSet) {
 	fs.Var(&f.set, "override", "the same as --set `key=value`")
 }
 
+func (f *configFlags) empty() bool { return f.file == "" && len(f.set) == 0 }
+
 // takeFile accepts the configuration file as a positional argument, as Kafka's start script does.
 func (f *configFlags) takeFile(args []string) error {
 	if len(args) > 0 && f.file == "" {
@@ -50,23 +52,11 @@ func (f *configFlags) takeFile(args []string) error {
 
 // loadConfig returns the configuration that a broker would run with.
 func (p *process) loadConfig(f configFlags) (*config.Broker, config.Report, error) {
-	cfg, report, err := config.Load(config.LoadOptions{
-		File: f.file, Env: p.env, Set: f.set, Stdin: p.stdin,
-	})
+	n, err := p.source(f).load(nil)
 	if err != nil {
-		return nil, report, err
+		return nil, config.Report{}, err
 	}
-	cfg, capped := cfg.Standalone()
-	if len(capped) > 0 {
-		report.Warnings = append(report.Warnings,
-			"this node runs alone, with replication factor 1 "+
-				"and as its own controller; capped: "+strings.Join(capped, " "))
-	}
-	if !cfg.IsSet("log.dirs") && !cfg.IsSet("log.dir") {
-		report.Warnings = append(report.Warnings, "log.dirs is not set: data is stored in "+
-			cfg.String("log.dir")+", which the system may clear")
-	}
-	return cfg, report, nil
+	return n.Config, n.Report, nil
 }
 
 var configCheckCommand = command{

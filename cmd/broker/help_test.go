@@ -41,7 +41,7 @@ func TestHelpIsConsistentAndFitsWidth(t *testing.T) {
 func TestCompletion(t *testing.T) {
 	for line, want := range map[string]string{
 		"": "health", "help": "kafka-topics", "config": "check", "config check x": "--all",
-		"check": "--live",
+		"check": "--live", "secure": "renew", "secure close": "--force", "allow alice": "read",
 		"--set": "log.dirs=", "--set a=b": "--log-level", "config get": "listeners",
 	} {
 		_, stdout, _ := execute(t, nil, strings.Fields("completion --words -- "+line)...)

@@ -142,9 +142,9 @@ func runningBrokers(glob string) (pids []int) {
 		if err != nil || self == "" || identity(dir) != self {
 			continue
 		}
-		cmdline, _ := os.ReadFile(dir + "/cmdline")
-		args := arguments(strings.Split(strings.TrimSuffix(string(cmdline), "\x00"), "\x00"))
-		if len(cmdline) > 0 && (impliesServe(args) || args[0] == "serve" ||
+		argv := readWords(dir + "/cmdline")
+		args := arguments(argv)
+		if argv[0] != "" && (impliesServe(args) || args[0] == "serve" ||
 			strings.HasPrefix(args[0], serverStartCommand.name)) {
 			pids = append(pids, pid)
 		}

@@ -58,7 +58,7 @@ func (p *process) fail(code int, err error) int {
 		prefix += ": " + p.command
 	}
 	// Errors from other packages suggest commands as "broker ...". Substitute the actual name.
-	suggestion := regexp.MustCompile(`\bbroker (import|check|dump|config|repair)\b`)
+	suggestion := regexp.MustCompile(`\bbroker (import|check|dump|config|repair|secure|user)\b`)
 	text := suggestion.ReplaceAllString(err.Error(), p.name+" $1")
 	fmt.Fprintf(p.stderr, "%s: %s\n", prefix, strings.ReplaceAll(text, "\n", "; "))
 	return code

@@ -76,6 +76,10 @@ var commandLineTests = []struct {
 	{args: "check --lve", code: 2, stderr: "did you mean --live?"},
 	{args: "dump -- -a.log -b.log", code: 1, stderr: "-a.log"},
 	{args: "version", stdout: "formats:"},
+	{args: "secure clsoe", code: 2, stderr: "use status, apply"},
+	{args: "user add alice secret", code: 2, stderr: "--password-stdin"},
+	{args: "allow alice raed orders", code: 2, stderr: `"raed" is not an action on a topic`},
+	{args: "user list --set log.dirs=/does/not/exist", code: 1, stderr: "is not locked"},
 	{args: "health a b", code: 2, stderr: "at most one URL"},
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"oncelog/config"
 	"oncelog/console"
+	"oncelog/security/setup"
 	"oncelog/server"
 )
 
@@ -37,6 +38,9 @@ type component struct {
 // node wires together the components of one broker process.
 type node struct {
 	cfg      *config.Broker
+	lock     *setup.Node
+	sockets  *setup.Sockets
+	census   *setup.Census // nil unless the lock keeps listeners open
 	log      *slog.Logger
 	registry *prometheus.Registry
 	server   *server.Server
@@ -47,15 +51,23 @@ type node struct {
 }
 
 func newNode(
-	cfg *config.Broker, logger *slog.Logger, progress func(done, total int64),
+	lock *setup.Node, sockets *setup.Sockets, logger *slog.Logger,
+	progress func(done, total int64),
 ) (*node, error) {
-	n := &node{cfg: cfg, log: logger, registry: prometheus.NewRegistry()}
+	cfg := lock.Config
+	n := &node{
+		cfg: cfg, lock: lock, sockets: sockets, log: logger, registry: prometheus.NewRegistry(),
+	}
 	n.registry.MustRegister(collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), buildInfo())
-	var err error
-	n.server, err = server.New(server.Options{
+	o := server.Options{
 		Config: cfg, Logger: logger, Registry: n.registry, Progress: progress,
-	})
+		Listen: sockets.Listen,
+	}
+	err := n.prepareLock(&o)
+	if err == nil {
+		n.server, err = server.New(o)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +96,7 @@ func (n *node) stopConsole(ctx context.Context) error { return n.console.Stop(ct
 // components returns the components in start order. They stop in reverse order.
 func (n *node) components() []component {
 	components := []component{
-		{"server", n.server.Start, n.server.Stop},
+		{"server", n.startServer, n.stopServer},
 		{"background checks", n.startChecks, n.stopChecks},
 	}
 	if n.cfg.String("http.listener") != "" {
@@ -149,6 +161,9 @@ func (n *node) logReady(logger *slog.Logger, took time.Duration) {
 		slog.Int64("tookMs", took.Milliseconds()))
 	if addr := n.server.AlternateAddr(); addr != nil {
 		attrs = append(attrs, "alsoOn", addr.String())
+	}
+	if policy := n.lock.Policy; policy != nil {
+		attrs = append(attrs, "locked", !policy.KeepOpen)
 	}
 	startup := n.server.Startup()
 	if startup.Partitions > 0 {

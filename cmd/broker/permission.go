@@ -6,12 +6,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
 
 	"oncelog/config"
+	"oncelog/security/setup"
 )
 
 // explainPermission adds a suggested fix to an error about an unwritable data directory.
@@ -33,10 +33,10 @@ func explainPermission(err error, cfg *config.Broker) error {
 				cause, dir)
 		case errors.Is(cause, fs.ErrPermission):
 			fix := fmt.Sprintf("chown -R %d:%d %s && chmod -R u+rwX %[3]s",
-				os.Geteuid(), os.Getegid(), shellQuote(dir))
+				os.Geteuid(), os.Getegid(), setup.ShellQuote(dir))
 			if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 				fix = fmt.Sprintf("install -d -o %d -g %d %s",
-					os.Geteuid(), os.Getegid(), shellQuote(dir))
+					os.Geteuid(), os.Getegid(), setup.ShellQuote(dir))
 			}
 			return fmt.Errorf("%w: user id %d cannot write to %s; run as root (for a container, "+
 				"on the mounted directory): %s",
@@ -44,11 +44,4 @@ func explainPermission(err error, cfg *config.Broker) error {
 		}
 	}
 	return err
-}
-
-func shellQuote(s string) string {
-	if regexp.MustCompile(`^[\w./-]+$`).MatchString(s) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"oncelog/config"
+	"oncelog/security/setup"
 )
 
 // secondSignalDelay is how long further signals are ignored after the first. Shells, supervisors
@@ -81,17 +81,20 @@ func (p *process) serve(f serveFlags, args []string) int {
 	if err != nil {
 		return p.usageError("%v", err)
 	}
-	cfg, report, err := p.loadConfig(f.configFlags)
+	n, err := p.source(f.configFlags).load(nil)
 	if err == nil {
-		err = cfg.Supported()
+		err = n.Config.Supported()
 	}
 	if err != nil {
 		return p.fail(1, err)
 	}
 	slog.SetDefault(log.Logger)
-	log.report(report)
-	if err := runNode(cfg, log, parent, p.stopSignals()); err != nil {
-		return p.fail(1, explainPermission(err, cfg))
+	s := service{
+		source: p.source(f.configFlags), log: log, parent: parent, signals: p.stopSignals(),
+		next: n,
+	}
+	if err := s.run(); err != nil {
+		return p.fail(1, explainPermission(err, n.Config))
 	}
 	return 0
 }
@@ -110,39 +113,82 @@ func (p *process) stopSignals() chan os.Signal {
 	return signals
 }
 
-// runNode runs a broker until it receives a signal or fails.
-func runNode(cfg *config.Broker, log *brokerLog, parent supervisor, signals chan os.Signal) error {
-	start := time.Now()
+// A service runs the process's nodes, one after another.
+type service struct {
+	source  source
+	log     *brokerLog
+	parent  supervisor
+	signals chan os.Signal // to stop
+	apply   chan os.Signal // capacity 1, as one restart serves all who asked
+
+	// What the next node starts with; next is nil if there is none.
+	next    *setup.Node
+	sockets *setup.Sockets
+}
+
+// run runs a broker until it receives a signal to stop or fails.
+func (s *service) run() (err error) {
 	defer raiseHeapFloor()()
 	defer trimHeap(heapIdleDelay)()
+	s.apply, s.sockets = make(chan os.Signal, 1), new(setup.Sockets)
+	signal.Notify(s.apply, applySignal)
+	for err == nil && s.next != nil {
+		err = s.runNode()
+	}
+	if err == nil {
+		s.log.Info("stopped")
+	}
+	return err
+}
 
-	n, err := newNode(cfg, log.Logger, log.loading.show)
-	if err != nil {
+func (s *service) runNode() error {
+	start, log := time.Now(), s.log
+	log.report(s.next.Report)
+	n, err := newNode(s.next, s.sockets, log.Logger, log.loading.show)
+	if s.next = nil; err != nil {
 		return err
 	}
-	started, err := startAll(n.components(), signals)
+	started, err := startAll(n.components(), s.signals)
 	log.loading.clear()
 	if err == nil {
 		n.logReady(log.ready, time.Since(start))
-		if err := parent.notifyReady(cfg.Int("node.id")); err != nil {
+		if err := s.parent.notifyReady(n.cfg.Int("node.id")); err != nil {
 			log.Warn("cannot notify the supervisor that the broker is ready",
 				slog.Any("error", err))
 		}
-		select {
-		case sig := <-signals:
-			log.Info("stopping", slog.String("signal", sig.String()))
-		case err = <-n.server.Failed():
-			log.Error("stopping after a fatal error", slog.Any("error", err))
-		}
+		s.parent = supervisor{} // it is told once
+		err = s.wait(n)
 	} else if errors.Is(err, errInterrupted) {
 		log.Info("stopping during startup")
 		err = nil
 	}
-	go exitOnSecondSignal(signals, log.Logger)
-	if err = errors.Join(err, stopAll(started)); err == nil {
-		log.Info("stopped")
+	if s.next == nil {
+		go exitOnSecondSignal(s.signals, log.Logger)
 	}
-	return err
+	return errors.Join(err, stopAll(started))
+}
+
+// wait returns when n has to stop.
+func (s *service) wait(n *node) error {
+	for {
+		select {
+		case sig := <-s.signals:
+			s.log.Info("stopping", slog.String("signal", sig.String()))
+			return nil
+		case err := <-n.server.Failed():
+			s.log.Error("stopping after a fatal error", slog.Any("error", err))
+			return err
+		case <-s.apply:
+			next, sockets, err := n.successor(s.source)
+			if err == nil {
+				s.log.Info("restarting to apply the lock")
+				s.next, s.sockets = next, sockets
+				return nil
+			}
+			s.log.Warn("cannot apply the lock; running on unchanged", slog.Any("error", err))
+			n.lock.Refuse(err)
+		}
+	}
 }
 
 // exitOnSecondSignal exits the process if another signal arrives during the shutdown. It never

@@ -5,3 +5,5 @@ package main
 import "syscall"
 
 func newSession() *syscall.SysProcAttr { return nil }
+
+const applySignal = syscall.Signal(-1) // never delivered

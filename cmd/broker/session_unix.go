@@ -6,3 +6,6 @@ import "syscall"
 
 // newSession detaches a child from the terminal.
 func newSession() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
+
+// applySignal asks a broker to apply its lock.
+const applySignal = syscall.SIGUSR2

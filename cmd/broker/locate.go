@@ -1,0 +1,154 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"oncelog/config"
+	"oncelog/security/setup"
+)
+
+// The files of the systemd service.
+const (
+	installedConfig      = "/etc/oncelog/server.properties"
+	installedEnvironment = "/etc/oncelog/environment"
+)
+
+// A source is where a broker takes its settings from.
+type source struct {
+	config.LoadOptions
+	dir string // the working directory; "" for this process's
+
+	// Set by runningSources.
+	node *setup.Node
+	pid  int
+}
+
+var errUnrepeatable = errors.New("settings from a pipe cannot be read again")
+
+func (s source) repeatable() bool {
+	file := cmp.Or(s.File, (&process{env: s.Env}).getenv("ONCELOG_CONFIG"), os.DevNull)
+	info, err := os.Stat(file)
+	return file == os.DevNull || file != "-" && !strings.HasPrefix(file, "/dev/std") &&
+		!strings.Contains(file, "/fd/") && (err != nil || info.Mode().IsRegular())
+}
+
+func (p *process) source(f configFlags) source {
+	return source{LoadOptions: config.LoadOptions{
+		File: f.file, Env: p.env, Set: f.set, Stdin: p.stdin,
+	}}
+}
+
+// load returns the node that a broker would run as, after the change if that is not nil.
+func (s source) load(change *setup.Change) (*setup.Node, error) {
+	if s.dir != "" {
+		if back, err := os.Getwd(); err == nil {
+			defer os.Chdir(back)
+		}
+		if err := os.Chdir(s.dir); err != nil {
+			return nil, err
+		}
+	}
+	n, err := setup.Load(s.LoadOptions, change)
+	if err != nil {
+		return nil, err
+	}
+	var capped []string
+	if n.Config, capped = n.Config.Standalone(); len(capped) > 0 {
+		n.Report.Warnings = append(n.Report.Warnings,
+			"this node runs alone, with replication factor 1 "+
+				"and as its own controller; capped: "+strings.Join(capped, " "))
+	}
+	if !n.Config.IsSet("log.dirs") && !n.Config.IsSet("log.dir") {
+		n.Report.Warnings = append(n.Report.Warnings, "log.dirs is not set: data is stored in "+
+			n.Config.String("log.dir")+", which the system may clear")
+	}
+	return n, nil
+}
+
+// locate finds the broker that a command means: the one that the flags, the environment or ./data
+// describe, or else the only locked one that is running, or else the installed one.
+func (p *process) locate(f configFlags) source {
+	return p.search(f, func(n *setup.Node) bool { return n.Policy != nil })
+}
+
+// locateOwn is like locate, but for a command that may mean a new directory. It takes an unrelated
+// running broker only in the image, where there is no other.
+func (p *process) locateOwn(f configFlags) source {
+	return p.search(f, func(*setup.Node) bool { return p.getenv("ONCELOG_DEFAULTS") != "" })
+}
+
+func (p *process) search(f configFlags, eligible func(*setup.Node) bool) source {
+	own := p.source(f)
+	if f.file != "" || slices.ContainsFunc(f.set,
+		func(s string) bool { return !strings.HasPrefix(s, "log.dir") }) {
+		return own
+	}
+	n, err := own.load(nil)
+	if err != nil {
+		return own
+	}
+	var others []source
+	for _, s := range runningSources() {
+		if s.node.Is(n) {
+			return s // it may have further flags
+		} else if eligible(s.node) {
+			others = append(others, s)
+		}
+	}
+	if n.Policy != nil || n.Used() || n.Config.IsGiven("log.dirs") || n.Config.IsGiven("log.dir") ||
+		p.getenv("ONCELOG_CONFIG") != "" {
+		return own
+	}
+	if len(others) == 1 {
+		fmt.Fprintf(p.stderr, "Using the broker that runs on %s.\n", others[0].node.DataDir())
+		return others[0]
+	}
+	if _, err := os.Stat(installedConfig); !os.IsNotExist(err) && p.name == "oncelog" {
+		fmt.Fprintf(p.stderr, "Using %s.\n", installedConfig)
+		variables, _ := os.ReadFile(installedEnvironment)
+		own.File = installedConfig
+		own.Env = slices.Concat(own.Env, strings.Split(string(variables), "\n"))
+	}
+	return own
+}
+
+// runningSources returns the sources of the brokers that run this executable.
+func runningSources() (all []source) {
+	for _, pid := range runningBrokers("[0-9]*") {
+		dir := fmt.Sprintf("/proc/%d/", pid)
+		args := arguments(readWords(dir + "cmdline"))
+		if !impliesServe(args) {
+			args = args[1:]
+		}
+		var f serveFlags
+		other := &process{env: readWords(dir + "environ")}
+		fs := flag.NewFlagSet("", flag.ContinueOnError)
+		fs.SetOutput(io.Discard)
+		f.define(other, fs)
+		args, err := parseInterspersed(fs, args)
+		if err != nil || f.takeFile(args) != nil {
+			continue
+		}
+		s := other.source(f.configFlags)
+		if s.dir, s.pid = dir+"cwd", pid; !s.repeatable() {
+			continue
+		}
+		if s.node, err = s.load(nil); err == nil {
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+// readWords returns the words of a file in /proc. There is at least one.
+func readWords(name string) []string {
+	data, _ := os.ReadFile(name)
+	return strings.Split(strings.TrimSuffix(string(data), "\x00"), "\x00")
+}

@@ -1,0 +1,61 @@
+package main
+
+import (
+	"context"
+
+	"oncelog/security/setup"
+	"oncelog/server"
+)
+
+// prepareLock runs before the server is created, which reads the certificate.
+func (n *node) prepareLock(o *server.Options) error {
+	if n.lock.Policy == nil {
+		return nil
+	}
+	if n.lock.Policy.KeepOpen {
+		n.log.Warn("the plaintext listeners are open to everyone until you run: secure close")
+		n.census = n.lock.Census(n.log)
+		o.Observe = n.census.Observe
+	}
+	return n.lock.Prepare(context.Background(), stoppedStore(n.lock), n.log)
+}
+
+func (n *node) startServer(ctx context.Context) error {
+	if err := n.server.Start(ctx); err != nil || n.lock.Policy == nil {
+		return err
+	}
+	if err := n.lock.Started(n.server.Addrs()); err != nil {
+		n.log.Warn("cannot record the addresses for local commands", "error", err)
+	}
+	return nil
+}
+
+func (n *node) stopServer(ctx context.Context) error {
+	if n.census != nil {
+		defer n.census.Flush()
+	}
+	return n.server.Stop(ctx)
+}
+
+// successor returns the settings and sockets for a restart in place. It checks what it can while
+// this node still runs.
+func (n *node) successor(s source) (*setup.Node, *setup.Sockets, error) {
+	if !s.repeatable() {
+		return nil, nil, errUnrepeatable
+	}
+	next, err := s.load(nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	if next.Policy == nil || !next.Is(n.lock) {
+		return nil, nil, n.lock.NotLocked()
+	}
+	if err := next.Config.Supported(); err != nil {
+		return nil, nil, err
+	}
+	if err := next.EnsureCertificate(); err != nil {
+		return nil, nil, err
+	}
+	sockets, err := n.sockets.HandOver(n.server.Addrs(), next.Config)
+	return next, sockets, err
+}

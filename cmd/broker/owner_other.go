@@ -1,0 +1,5 @@
+//go:build !unix
+
+package main
+
+func asOwner(_ string, f func() error) error { return f() }

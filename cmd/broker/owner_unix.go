@@ -1,0 +1,37 @@
+//go:build unix
+
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/user"
+	"strconv"
+	"syscall"
+)
+
+// asOwner runs f as the owner of dir if the process is root's. So the broker can read what f
+// writes, and f fails on a file that the broker could not read.
+func asOwner(dir string, f func() error) error {
+	var st syscall.Stat_t
+	if os.Geteuid() != 0 || syscall.Stat(dir, &st) != nil || st.Uid == 0 {
+		return f()
+	}
+	var groups []int
+	if owner, err := user.LookupId(fmt.Sprint(st.Uid)); err == nil {
+		ids, _ := owner.GroupIds()
+		for _, id := range ids {
+			if n, err := strconv.Atoi(id); err == nil {
+				groups = append(groups, n)
+			}
+		}
+	}
+	gid := os.Getegid()
+	_ = syscall.Setgroups(groups) // a user namespace may forbid it
+	err := errors.Join(syscall.Setegid(int(st.Gid)), syscall.Seteuid(int(st.Uid)))
+	if err != nil {
+		return fmt.Errorf("run this as user %d, who owns %s: %w", st.Uid, dir, err)
+	}
+	return errors.Join(f(), syscall.Seteuid(0), syscall.Setegid(gid))
+}

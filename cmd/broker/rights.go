@@ -1,0 +1,186 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"os"
+
+	"oncelog/cluster"
+	"oncelog/config"
+	"oncelog/security"
+	"oncelog/security/setup"
+	"oncelog/server"
+	"oncelog/tools"
+)
+
+const ruleUsage = "USER ACTION[,ACTION] RESOURCE... [flags]"
+
+const ruleDetails = `
+
+ACTION is read, write, create, delete, alter, describe, describe-configs,
+alter-configs or all. RESOURCE is a topic, group:NAME, transactional-id:NAME or
+"cluster:". A name that ends in * is a prefix, and USER * is every user; quote
+them. On the machine of a locked broker, no flags are needed.`
+
+type ruleAction = func(*setup.Rights, context.Context, setup.Rule) error
+
+func allowCommand() command {
+	return command{
+		name:    "allow",
+		usage:   ruleUsage,
+		summary: "give a user a right",
+		details: `Reading a topic includes the groups USER and USER-*, unless --group names others.
+Writing includes creating it, and likewise the transactional ids USER and
+USER-*, unless --transactional-id names others.
+
+Examples:
+    PROGRAM allow alice read orders
+    PROGRAM allow bob read,write 'shop.*' --group billing --from 10.0.0.0/8` + ruleDetails,
+		setup: setupRule((*setup.Rights).Allow),
+	}
+}
+
+func denyCommand() command {
+	return command{
+		name:    "deny",
+		usage:   ruleUsage,
+		summary: "forbid something, whatever other rules allow",
+		details: "Example:\n    PROGRAM deny bob all shop.salaries" + ruleDetails,
+		setup:   setupRule((*setup.Rights).Deny),
+	}
+}
+
+func revokeCommand() command {
+	return command{
+		name:    "revoke",
+		usage:   ruleUsage,
+		summary: "undo an allow or a deny",
+		details: `It takes effect on open connections. The groups and transactional ids that allow
+added by default go with the user's last topic.` + ruleDetails,
+		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
+			denial := fs.Bool("deny", false, "undo a deny instead of an allow")
+			return setupRule(func(r *setup.Rights, ctx context.Context, rule setup.Rule) error {
+				if *denial {
+					return r.RevokeDenial(ctx, rule)
+				}
+				return r.Revoke(ctx, rule)
+			})(p, fs)
+		},
+	}
+}
+
+func whyCommand() command {
+	return command{
+		name:    "why",
+		usage:   ruleUsage,
+		summary: "show which rule allows or denies a request",
+		details: `The arguments are those of allow, without patterns. The exit code is 0 if
+everything is allowed.
+
+Example:
+    PROGRAM why alice read orders --group billing --from 10.1.2.3`,
+		setup: setupRule((*setup.Rights).Why),
+	}
+}
+
+func setupRule(action ruleAction) func(*process, *flag.FlagSet) func([]string) int {
+	return func(p *process, fs *flag.FlagSet) func([]string) int {
+		var t target
+		var rule setup.Rule
+		t.define(fs)
+		fs.StringVar(&rule.From, "from", "", "only for clients at this IP `ADDRESS` or range")
+		listFlag(fs, &rule.Groups, "group", "also reading as the group `NAME`")
+		listFlag(fs, &rule.TransactionalIDs, "transactional-id", "also writing with this `ID`")
+		return func(args []string) int {
+			if len(args) < 3 {
+				return p.usageError("expected a user, an action and a topic: alice read orders")
+			}
+			rule.User, rule.Actions, rule.Resources = args[0], args[1], args[2:]
+			if err := rule.Check(); err != nil {
+				return p.usageError("%v", err)
+			}
+			return p.exit(t.withRights(p, func(ctx context.Context, r *setup.Rights) error {
+				return action(r, ctx, rule)
+			}))
+		}
+	}
+}
+
+// A target is the broker whose users and rights a command manages.
+type target struct {
+	configFlags
+	server, properties string
+	node               *setup.Node // set by find; nil for a remote broker with unknown settings
+}
+
+func (t *target) define(fs *flag.FlagSet) {
+	t.configFlags.define(fs)
+	fs.StringVar(&t.server, "bootstrap-server", "", "manage the broker at `HOST:PORT` instead")
+	fs.StringVar(&t.properties,
+		"command-config", "", "connect with the client properties in `FILE`")
+}
+
+func (t *target) remote() bool { return t.server != "" || t.properties != "" }
+
+func (t *target) find(p *process) (err error) {
+	if t.node != nil || t.remote() && t.empty() {
+		return nil
+	}
+	t.node, err = p.locate(t.configFlags).load(nil)
+	if err == nil && !t.remote() && t.node.Policy == nil {
+		if t.node.Config.AuthorizerEnabled() {
+			return errors.New("this broker is secured by its own settings: pass " +
+				"--bootstrap-server and an admin's --command-config")
+		}
+		return t.node.NotLocked()
+	}
+	return err
+}
+
+func (t *target) connect(ctx context.Context) (setup.Store, error) {
+	if !t.remote() {
+		return t.node.Connect(ctx, stoppedStore(t.node))
+	}
+	text, readErr := os.ReadFile(cmp.Or(t.properties, os.DevNull))
+	values, err := config.ClientProperties(string(text))
+	if err := cmp.Or(readErr, err); err != nil {
+		return nil, err
+	}
+	values["bootstrap.servers"] = cmp.Or(t.server, values["bootstrap.servers"])
+	return tools.NewAdmin(values)
+}
+
+func (t *target) withRights(p *process, use func(context.Context, *setup.Rights) error) error {
+	if err := t.find(p); err != nil {
+		return err
+	}
+	ctx := context.Background()
+	store, err := t.connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer store.Close()
+	var authorizer *security.Authorizer
+	if t.node != nil {
+		authorizer = t.node.Authorizer()
+	}
+	rights, err := setup.ReadRights(ctx, store, authorizer, p.stdout)
+	switch {
+	case err != nil:
+		return err
+	case t.remote():
+		return use(ctx, rights)
+	}
+	return asOwner(t.node.DataDir(), func() error { return use(ctx, rights) })
+}
+
+func stoppedStore(n *setup.Node) setup.Store {
+	return setup.Stopped{
+		MetadataDir: server.MetadataDir(n.Config),
+		Provision: func(ctx context.Context, access cluster.Access) error {
+			return server.Provision(ctx, n.Config, access)
+		},
+	}
+}

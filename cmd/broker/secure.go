@@ -1,0 +1,230 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"oncelog/security/setup"
+)
+
+func secureCommand() command {
+	return command{
+		name:    "secure",
+		usage:   "[flags] [FILE]",
+		summary: "lock the broker with TLS, passwords and ACLs",
+		details: `It creates a certificate authority, a certificate for this machine and the super
+user admin in the data directory, and prints settings for clients. From its next
+start, the broker requires TLS and a login on every port, whatever its other
+settings say. Only health checks need no login.
+
+Pass the same FILE and settings as to serve. The broker may be running. A second
+run keeps the authority, the passwords and the earlier flags.
+
+Examples:
+    PROGRAM secure
+    PROGRAM secure --listen :9092 --host kafka.example.org
+    PROGRAM secure --listen :9092 --cert fullchain.pem --key privkey.pem
+
+To lock a broker without failing its clients:
+    PROGRAM secure --keep-open && PROGRAM secure apply
+    PROGRAM user add ...; PROGRAM allow ...    # and move each client
+    PROGRAM secure status                      # who has not moved
+    PROGRAM secure close && PROGRAM secure apply`,
+		setup: setupSecure,
+	}
+}
+
+// listFlag defines a flag that may be repeated.
+func listFlag(fs *flag.FlagSet, list *[]string, name, usage string) {
+	fs.Func(name, usage+"; repeatable", func(s string) error {
+		*list = append(*list, s)
+		return nil
+	})
+}
+
+func pathFlag(fs *flag.FlagSet, path *string, name, usage string) {
+	fs.Func(name, usage, func(s string) (err error) {
+		*path, err = filepath.Abs(s)
+		return err
+	})
+}
+
+func setupSecure(p *process, fs *flag.FlagSet) func([]string) int {
+	var f configFlags
+	var c setup.Change
+	f.define(fs)
+	listFlag(fs, &c.Hosts, "host", "a `NAME` or address that clients connect to")
+	listFlag(fs, &c.Listen, "listen", "listen on `HOST:PORT` instead of the plaintext listeners")
+	listFlag(fs, &c.Advertise, "advertise", "the `HOST:PORT` that clients reach a --listen at")
+	pathFlag(fs, &c.Cert,
+		"cert", "use your own certificate chain, a PEM `FILE` that stays in place")
+	pathFlag(fs, &c.Key, "key", "the PEM `FILE` with its key, unless --cert contains it")
+	pathFlag(fs, &c.CA, "ca", "the PEM `FILE` with its authority, unless that is a public one")
+	fs.BoolVar(&c.KeepOpen, "keep-open", false,
+		"leave the present ports open, and add locked ones from 9094 or at --listen")
+	fs.BoolVar(&c.Reset, "reset", false, "forget the flags of earlier runs")
+	return func(args []string) int {
+		if len(args) > 0 && !impliesServe(args) {
+			return p.usageError("unknown command %q: use status, apply, close or renew", args[0])
+		}
+		if err := f.takeFile(args); err != nil {
+			return p.usageError("%v", err)
+		}
+		n, err := p.locateOwn(f).load(&c)
+		if err == nil {
+			err = n.Config.Supported()
+		}
+		if err != nil {
+			return p.fail(1, err)
+		}
+		if err = asOwner(n.DataDir(), n.Save); err == nil {
+			err = errors.Join(n.PrintSettings(p.stdout), n.PrintStatus(p.stdout, p.name))
+		}
+		if err == nil && !n.Used() && f.empty() {
+			for _, other := range runningSources() {
+				fmt.Fprintf(p.stderr, "Note: this does not affect the broker that runs on %s; "+
+					"to lock that one, pass its settings.\n", other.node.DataDir())
+			}
+		}
+		return p.exit(explainPermission(err, n.Config))
+	}
+}
+
+// exit reports err, if any, and returns the exit code.
+func (p *process) exit(err error) int {
+	switch {
+	case err == nil:
+		return 0
+	case errors.Is(err, setup.ErrDenied), errors.Is(err, errOpen):
+		return 1 // the output says so
+	}
+	return p.fail(1, err)
+}
+
+var errOpen = errors.New("the broker is open")
+
+// onLock returns a command that works on an existing lock.
+func (p *process) onLock(fs *flag.FlagSet, run func(source, *setup.Node) error) func([]string) int {
+	var f configFlags
+	f.define(fs)
+	return func(args []string) int {
+		if err := f.takeFile(args); err != nil {
+			return p.usageError("%v", err)
+		}
+		s := p.locate(f)
+		n, err := s.load(nil)
+		switch {
+		case err != nil:
+			return p.exit(err)
+		case n.Policy == nil:
+			return p.exit(n.NotLocked())
+		}
+		return p.exit(run(s, n))
+	}
+}
+
+func secureStatusCommand() command {
+	return command{
+		name:    "secure status",
+		usage:   "[flags] [FILE]",
+		summary: "show the lock, and who still uses open listeners",
+		details: "The exit code is 0 only if the broker is locked and no listener is kept open.",
+		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
+			return p.onLock(fs, func(_ source, n *setup.Node) error {
+				if err := n.PrintStatus(p.stdout, p.name); err != nil || n.Closed() {
+					return err
+				}
+				return errOpen
+			})
+		},
+	}
+}
+
+func secureCloseCommand() command {
+	return command{
+		name:    "secure close",
+		usage:   "[flags] [FILE]",
+		summary: "close the listeners that --keep-open left open",
+		details: `It refuses if a client has used them in the last six minutes. They close with
+"secure apply" or the next start. The HTTP and controller ports then require TLS
+and a login too.`,
+		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
+			force := fs.Bool("force", false, "close them even if they are in use")
+			return p.onLock(fs, func(s source, old *setup.Node) error {
+				if err := old.CheckUnused(); err != nil && !*force {
+					return err
+				}
+				if !s.repeatable() {
+					return errUnrepeatable
+				}
+				n, err := s.load(&setup.Change{Close: true})
+				if err == nil {
+					err = asOwner(n.DataDir(), n.Save)
+				}
+				if err != nil {
+					return err
+				}
+				return n.PrintStatus(p.stdout, p.name)
+			})
+		},
+	}
+}
+
+func secureRenewCommand() command {
+	return command{
+		name:    "secure renew",
+		usage:   "[flags] [FILE]",
+		summary: "replace the broker's key and certificate",
+		details: `A running broker takes them within seconds, and clients need no change. Each
+start does the same if the certificate is over 410 days old or lacks one of the
+machine's names and addresses.`,
+		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
+			return p.onLock(fs, func(_ source, n *setup.Node) error {
+				if err := asOwner(n.DataDir(), n.Renew); err != nil {
+					return err
+				}
+				return n.PrintStatus(p.stdout, p.name)
+			})
+		},
+	}
+}
+
+func secureApplyCommand() command {
+	return command{
+		name:    "secure apply",
+		usage:   "[flags] [FILE]",
+		summary: "put the lock in force on the running broker",
+		details: `The broker reads its settings again and restarts within its process. The Kafka
+ports that stay keep accepting connections, so clients only reconnect. Sending
+SIGUSR2 to the broker does the same.`,
+		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
+			return p.onLock(fs, p.apply)
+		},
+	}
+}
+
+func (p *process) apply(_ source, n *setup.Node) error {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*stopTimeout)
+	defer cancel()
+	for _, s := range runningSources() {
+		broker, err := os.FindProcess(s.pid)
+		if err != nil || !s.node.Is(n) {
+			continue
+		}
+		err = n.Apply(ctx, func() error { return broker.Signal(applySignal) },
+			func() error { return broker.Signal(syscall.Signal(0)) })
+		if err != nil {
+			return err
+		}
+		return s.node.PrintStatus(p.stdout, p.name)
+	}
+	if n.Running() {
+		return errors.New("cannot find the broker's process: send it SIGUSR2, or restart it")
+	}
+	return n.PrintStatus(p.stdout, p.name)
+}

@@ -7,15 +7,15 @@ func observed(h network.Handler, observe func(*network.Request)) network.Handler
 	if observe == nil {
 		return h
 	}
-	return observer{h, observe}
+	return observedHandler{h, observe}
 }
 
-type observer struct {
+type observedHandler struct {
 	network.Handler
 	observe func(*network.Request)
 }
 
-func (o observer) Handle(r *network.Request) network.Pending {
+func (o observedHandler) Handle(r *network.Request) network.Pending {
 	o.observe(r)
 	return o.Handler.Handle(r)
 }

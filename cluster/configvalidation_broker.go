@@ -100,7 +100,25 @@ func checkBrokerConfigs(
 	if err := d.checkThreads(changed); err != nil {
 		return err
 	}
-	return checkMinInsync(name, changed, merged)
+	return cmp.Or(checkMinInsync(name, changed, merged), d.checkWithNode(next, name, keys, merged))
+}
+
+// checkWithNode passes the assigned keys, and those that merged drops, to Options.CheckConfig.
+func (d *decider) checkWithNode(
+	next *config.Broker, name string, keys []string, merged map[string]string,
+) error {
+	if d.checkConfig == nil {
+		return nil
+	}
+	for key := range d.im.Config(kmsg.ConfigResourceTypeBroker, name) {
+		if _, kept := merged[key]; !kept {
+			keys = append(keys, key)
+		}
+	}
+	if err := d.checkConfig(next, keys); err != nil {
+		return reject(kerr.InvalidRequest, "%s", configException(err.Error()))
+	}
+	return nil
 }
 
 // checkDependentSettings validates settings that constrain each other.

@@ -27,6 +27,9 @@ type Options struct {
 	Registerer prometheus.Registerer
 	// Failed, if not nil, is called when the stores have failed permanently.
 	Failed func(error)
+	// CheckConfig, if not nil, may reject this node's next configuration, in which a request has
+	// set or removed keys.
+	CheckConfig func(next *config.Broker, keys []string) error
 }
 
 // Stores holds raft's log, its term and vote, and its snapshots.
@@ -259,6 +262,7 @@ func (c *Controller) commitBatch(term uint64, ps []*proposal) error {
 	start := time.Now()
 	d := decider{
 		im: c.Image(), static: c.options.Config, nodeID: c.options.NodeID, newID: newTopicID,
+		checkConfig: c.options.CheckConfig,
 	}
 	var all []record
 	results := make([]error, len(ps))

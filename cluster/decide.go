@@ -16,7 +16,8 @@ type decider struct {
 	nodeID int32          // the node that received the request
 	newID  func() [16]byte
 
-	mutations func(partitions int) error // see Controller.Metered; may be nil
+	mutations   func(partitions int) error           // see Controller.Metered; may be nil
+	checkConfig func(*config.Broker, []string) error // see Options.CheckConfig; may be nil
 
 	defaults       []kmsg.CreateTopicsResponseTopicConfig // cached result of topicDefaults
 	replicasPerDir map[[16]byte]int                       // computed on first use

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"crypto/tls"
 	"fmt"
 	"reflect"
 	"slices"
@@ -60,6 +61,7 @@ var dynamicSettings = []dynamicSetting{
 	{"log.roll.ms", "6", topicField("SegmentMs"), "6"},
 	{"log.segment.bytes", "2000000", topicField("SegmentBytes"), "2000000"},
 	{"log.segment.delete.delay.ms", "8", topicField("FileDeleteDelayMs"), "8"},
+	{"max.connection.creation.rate", "5000", brokerSetting, "5000"},
 	{"max.connections", "1000", limitField("MaxConnections"), "1000"},
 	{"max.connections.per.ip", "100", limitField("MaxPerIP"), "100"},
 	{"max.connections.per.ip.overrides", "10.0.0.1:7", limitField("IPOverrides"),
@@ -88,7 +90,8 @@ func TestDynamicSettingsTakeEffect(t *testing.T) {
 		d, ok := byName[def.Name]
 		supported := def.Scope > config.StaticOnly && def.Use == config.Used &&
 			!slices.Contains(rejectedDynamicSettings, def.Name)
-		if supported && !ok {
+		family, _, _ := strings.Cut(def.Name, ".")
+		if supported && !ok && family != "ssl" && family != "sasl" { // see TestDynamicSecurity
 			t.Errorf("%s is dynamic but has no test case", def.Name)
 		}
 		if !ok {
@@ -142,5 +145,40 @@ func TestDynamicSettingsSurviveRestart(t *testing.T) {
 				t.Errorf("max.connections.per.ip %v", got)
 			}
 		})
+	}
+}
+
+// TLS settings are checked before the response and are in effect after it. SASL settings are fixed.
+func TestDynamicSecurity(t *testing.T) {
+	const own, dir = "listener.name.sasl_ssl.", "../security/tlsconfig/testdata/"
+	const location = own + "ssl.keystore.location"
+	s := startServer(t, "listeners=PLAINTEXT://127.0.0.1:0,SASL_SSL://127.0.0.1:0",
+		"sasl.enabled.mechanisms=SCRAM-SHA-256", "ssl.keystore.password=store-secret",
+		"ssl.keystore.location="+dir+"openssl.p12")
+	c := dial(t, s)
+	for _, step := range [][3]string{
+		{location + "=missing", "SSLFactory failed: " + location + "=missing: no such", "ECDSA"},
+		{own + "ssl.keystore.password=s3cr3t", "password is wrong", "ECDSA"},
+		{"ssl.enabled.protocols=TLSv1", "neither", "ECDSA"},
+		{location + "=" + dir + "openssl-legacy.p12", "0 null", "RSA"},
+		{own + "sasl.enabled.mechanisms=PLAIN", "only at startup", "RSA"},
+		{own + "scram-sha-256.sasl.jaas.config=s3cr3t", "only at startup", "RSA"},
+		{"principal.builder.class=a.B", "cannot be loaded", "RSA"},
+		{own + "ssl.key.password=key-secret", "0 null", "RSA"},
+		{location + "=" + dir + "keytool.jks", "0 null", "ECDSA"},
+		{"!" + own + "ssl.key.password", "password is wrong", "ECDSA"},
+	} {
+		got := c.alter(brokerResource, "1", step[0])
+		if !strings.Contains(got, step[1]) || strings.Contains(got, "s3cr3t") {
+			t.Errorf("%s: %s", step[0], got)
+		}
+		conn, err := tls.Dial("tcp", s.Addrs()["SASL_SSL"].String(),
+			&tls.Config{InsecureSkipVerify: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		leaf := conn.ConnectionState().PeerCertificates[0]
+		equal(t, step[0], leaf.PublicKeyAlgorithm.String(), step[2])
+		conn.Close()
 	}
 }

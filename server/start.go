@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"oncelog/cluster"
+	"oncelog/config"
 	"oncelog/internal/loglevel"
 	"oncelog/partition"
 )
@@ -114,6 +115,9 @@ func (s *Server) openMetadata(context.Context) (err error) {
 		Logger:     s.loggers.Logger(loglevel.Metadata),
 		Registerer: s.opts.Registry,
 		Failed:     s.fail,
+		CheckConfig: func(next *config.Broker, keys []string) error {
+			return s.logins.CheckUpdate(next, keys)
+		},
 	})
 	s.node.metadata.Store(s.ctrl)
 	return err

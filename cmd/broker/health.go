@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"flag"
 	"fmt"
@@ -49,10 +50,13 @@ func (p *process) health(f configFlags, args []string) int {
 		if strings.HasSuffix(args[0], ".properties") ||
 			err == nil && strings.ContainsAny(args[0], "./") {
 			f.file = args[0]
-		} else if _, err := url.Parse(readyURL(args[0])); err != nil {
+		} else if u, err := url.Parse(readyURL(args[0])); err != nil {
 			return p.usageError("%v", err)
+		} else if host := u.Hostname(); host == "localhost" || net.ParseIP(host).IsLoopback() ||
+			net.ParseIP(host).IsUnspecified() {
+			check = probeHTTP(args[0], localClient())
 		} else {
-			check = probeHTTP(args[0])
+			check = probeHTTP(args[0], http.DefaultClient)
 		}
 	}
 	if check == nil {
@@ -90,19 +94,25 @@ func (p *process) findProbe(f configFlags) (probe, error) {
 	}
 	address, listener := cfg.String("http.listener"), cfg.Listeners()[0]
 	hasHTTP := address != "" && !strings.HasSuffix(address, ":0")
+	overHTTP := probeHTTP(dialable(address), http.DefaultClient)
+	if (config.Listener{Protocol: cfg.String("http.security.protocol")}).UsesTLS() {
+		overHTTP = probeHTTP("https://"+dialable(address), localClient())
+		hasHTTP = hasHTTP &&
+			cfg.ForListener(config.HTTPListener).String("ssl.client.auth") != "required"
+	}
 	switch {
 	case hasHTTP && (cfg.IsGiven("http.listener") || listener.Port == 0):
-		return probeHTTP(dialable(address)), nil
+		return overHTTP, nil
 	case listener.Port == 0:
 		return nil, errors.New("no fixed port is configured: pass the URL from the ready line")
 	case !hasHTTP || cfg.IsGiven("listeners") || f.file != "":
 		// Another broker on this host may hold the default HTTP port.
-		return probeKafka(dialable(listener.Address())), nil
+		return probeKafka(listener), nil
 	}
 	return func(ctx context.Context) (string, error) {
-		status, err := probeHTTP(dialable(address))(ctx)
+		status, err := overHTTP(ctx)
 		if err != nil && !errors.Is(err, errNotReady) {
-			return probeKafka(dialable(listener.Address()))(ctx)
+			return probeKafka(listener)(ctx)
 		}
 		return status, err
 	}, nil
@@ -130,13 +140,21 @@ func readyURL(s string) string {
 
 var errNotReady = errors.New("503 Service Unavailable")
 
-func probeHTTP(address string) probe {
+// localClient returns a client for a broker on this machine. It accepts any certificate, since that
+// need not name a local address, and a probe sends no secret.
+func localClient() *http.Client {
+	return &http.Client{Transport: &http.Transport{
+		TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true,
+	}}
+}
+
+func probeHTTP(address string, client *http.Client) probe {
 	return func(ctx context.Context) (string, error) {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, readyURL(address), nil)
 		if err != nil {
 			return "", err
 		}
-		resp, err := http.DefaultClient.Do(req)
+		resp, err := client.Do(req)
 		if err != nil {
 			return "", err
 		}
@@ -153,19 +171,46 @@ func probeHTTP(address string) probe {
 	}
 }
 
-// probeKafka returns a probe that sends ApiVersions. A response implies readiness, because the
-// broker serves no connection earlier.
-func probeKafka(address string) probe {
+// probeKafka returns a probe that sends ApiVersions or begins a TLS handshake. A response implies
+// readiness, because the broker serves no connection earlier.
+func probeKafka(l config.Listener) probe {
+	address := dialable(l.Address())
 	return func(ctx context.Context) (string, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 		if err != nil {
 			return "", err
 		}
-		client := protocol.NewClient(conn, "oncelog-health")
-		defer client.Close()
-		if _, err := client.Request(ctx, kmsg.NewPtrApiVersionsRequest()); err != nil {
+		defer conn.Close()
+		if l.UsesTLS() {
+			err = awaitCertificate(ctx, conn)
+		} else {
+			client := protocol.NewClient(conn, "oncelog-health")
+			defer client.Close()
+			_, err = client.Request(ctx, kmsg.NewPtrApiVersionsRequest())
+		}
+		if err != nil {
 			return "", fmt.Errorf("%s: %w", address, err)
 		}
 		return "ready", nil
 	}
+}
+
+// awaitCertificate closes conn once the broker has shown an unexpired certificate. To go on without
+// a client certificate could count as a failed login.
+func awaitCertificate(ctx context.Context, conn net.Conn) error {
+	var expiry time.Time
+	err := tls.Client(conn, &tls.Config{
+		InsecureSkipVerify: true,
+		VerifyConnection: func(state tls.ConnectionState) error {
+			expiry = state.PeerCertificates[0].NotAfter
+			return conn.Close()
+		},
+	}).HandshakeContext(ctx)
+	switch {
+	case expiry.IsZero():
+		return err
+	case time.Now().After(expiry):
+		return fmt.Errorf("the certificate expired on %s", expiry.Format(time.RFC3339))
+	}
+	return nil
 }

@@ -4,11 +4,13 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 
 	"oncelog/config"
 	"oncelog/internal/spelling"
+	"oncelog/security/login"
 )
 
 // settings collects repeated key=value flags.
@@ -77,6 +79,11 @@ settings. Settings that were altered at run time are not shown.`,
 			cfg, report, err := p.loadConfig(f)
 			if err == nil {
 				err = cfg.Supported()
+			}
+			if err == nil {
+				warnings := slog.NewTextHandler(p.stderr,
+					&slog.HandlerOptions{Level: slog.LevelWarn})
+				err = login.Check(cfg, slog.New(warnings))
 			}
 			if err != nil {
 				return p.fail(1, err)

@@ -67,6 +67,8 @@ var commandLineTests = []struct {
 	{args: "config check - --set num.partition=1", stderr: "did you mean num.partitions?"},
 	{args: "config check --set min.insync.replicas=2", stdout: "capped for a single node from 2"},
 	{args: "config check --set authorizer.class.name=x.SSL", code: 1, stderr: "SSL"},
+	{args: "config check --set listeners=SSL://:0", code: 1, stderr: "needs a key"},
+	{args: "config check --set listeners=SASL_PLAINTEXT://:0", code: 1, stderr: "GSSAPI"},
 	{args: "config get log.dirs - --set log.dir=/d", stdout: "/d\n"},
 	{args: "config get ssl.key.password --set ssl.key.password=x", stdout: "[hidden]"},
 	{args: "config get num.partition", code: 2, stderr: "did you mean num.partitions?"},

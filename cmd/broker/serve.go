@@ -93,7 +93,10 @@ func (p *process) serve(f serveFlags, args []string) int {
 		source: p.source(f.configFlags), log: log, parent: parent, signals: p.stopSignals(),
 		next: n,
 	}
-	if err := s.run(); err != nil {
+	if err = prepareFirstStart(n.Config); err == nil {
+		err = s.run()
+	}
+	if err != nil {
 		return p.fail(1, explainPermission(err, n.Config))
 	}
 	return 0

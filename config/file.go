@@ -48,24 +48,24 @@ func (l *loader) readFile(name string, r rank) error {
 	return nil
 }
 
-// pemLine matches a line of a PEM block, with an optional escaped line break.
-var pemLine = regexp.MustCompile(
-	`^(-----(BEGIN|END) .*|(Proc-Type|DEK-Info): .*|[A-Za-z0-9+/]*={0,2}(\\n)?\s*)$`)
+// notPEM matches what settings contain and the lines of a PEM block do not.
+var notPEM = regexp.MustCompile(`[._]|://`)
 
 // joinPEM appends a PEM block that was pasted without backslashes to the secret setting before it.
 // Its lines would otherwise be quoted in warnings. Under any other setting they are dropped.
 func joinPEM(lines []line) []line {
+	const begin, end = "-----BEGIN", "-----END"
 	var joined []line
 	for i := 0; i < len(lines); i++ {
 		first := lines[i]
 		parts := []string{first.text}
-		for inside := strings.Contains(first.text, "-----BEGIN "); i+1 < len(lines); i++ {
+		inside := strings.LastIndex(first.text, begin) > strings.LastIndex(first.text, end)
+		for ; i+1 < len(lines); i++ {
 			next := lines[i+1].text
-			if inside = inside || strings.HasPrefix(next, "-----BEGIN "); !inside ||
-				!pemLine.MatchString(next) {
+			if !inside && !strings.HasPrefix(next, begin) || notPEM.MatchString(next) {
 				break
 			}
-			parts, inside = append(parts, next), !strings.HasPrefix(next, "-----END ")
+			parts, inside = append(parts, next), !strings.Contains(next, end)
 		}
 		if key, _, _ := splitProperty(first.text); len(parts) > 1 && isSecret(canonicalKey(key)) {
 			first.text = strings.Join(parts, " ")

@@ -10,18 +10,17 @@ import (
 
 const maxConnections = 512
 
-// connections bounds the open connections. One too many closes the one that has waited longest for
-// a request, so silent peers cannot lock out the probes.
+// connections bounds the open connections. One too many closes the oldest of the waiting or of the
+// active ones, whichever are more. So peers that never send or never read cannot lock out probes.
 type connections struct {
 	limit int
 
-	mu      sync.Mutex
-	open    map[net.Conn]bool
-	waiting []net.Conn // those of open without a complete request, oldest first
+	mu              sync.Mutex
+	waiting, active []net.Conn // without and with a complete request, oldest first
 }
 
 func newConnections(limit int) *connections {
-	return &connections{limit: limit, open: map[net.Conn]bool{}}
+	return &connections{limit: limit}
 }
 
 func (c *connections) track(conn net.Conn, state http.ConnState) {
@@ -36,18 +35,21 @@ func (c *connections) track(conn net.Conn, state http.ConnState) {
 func (c *connections) update(conn net.Conn, state http.ConnState) (evicted net.Conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.waiting = slices.DeleteFunc(c.waiting, func(other net.Conn) bool { return other == conn })
-	switch {
-	case state == http.StateNew, state == http.StateIdle && c.open[conn]:
-		c.open[conn] = true
+	same := func(other net.Conn) bool { return other == conn }
+	before := len(c.waiting) + len(c.active)
+	c.waiting, c.active = slices.DeleteFunc(c.waiting, same), slices.DeleteFunc(c.active, same)
+	switch open := len(c.waiting)+len(c.active) < before; {
+	case state == http.StateNew, state == http.StateIdle && open:
 		c.waiting = append(c.waiting, conn)
-	case state == http.StateClosed, state == http.StateHijacked:
-		delete(c.open, conn)
+	case state == http.StateActive && open:
+		c.active = append(c.active, conn)
 	}
-	if len(c.open) > c.limit {
-		evicted = c.waiting[0]
-		c.waiting = slices.Delete(c.waiting, 0, 1)
-		delete(c.open, evicted)
+	switch {
+	case len(c.waiting)+len(c.active) <= c.limit:
+	case len(c.waiting) > len(c.active):
+		evicted, c.waiting = c.waiting[0], c.waiting[1:]
+	default:
+		evicted, c.active = c.active[0], c.active[1:]
 	}
 	return evicted
 }

@@ -56,7 +56,7 @@ func newGate(o Options, registry prometheus.Registerer, log *slog.Logger) *gate 
 func (g *gate) protect(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ContentLength != 0 {
-			// No route reads a body. Waiting for one would keep the connection from being evicted.
+			// No route reads a body. Waiting for one would only hold the connection.
 			w.Header().Set("Connection", "close")
 			defer http.NewResponseController(w).SetReadDeadline(time.Now())
 		}

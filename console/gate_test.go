@@ -125,16 +125,17 @@ func TestSilentPeersLoseTheirPlace(t *testing.T) {
 	}
 }
 
-func TestBusyConnectionsAreNotEvicted(t *testing.T) {
-	c, a, b := newConnections(1), new(net.TCPConn), new(net.TCPConn)
+func TestNewcomersEvictTheLargerGroup(t *testing.T) {
+	c, a, b, d := newConnections(2), new(net.TCPConn), new(net.TCPConn), new(net.TCPConn)
 	for i, step := range []struct {
 		conn    net.Conn
 		state   http.ConnState
 		evicted net.Conn
 	}{
-		{a, http.StateNew, nil}, {a, http.StateActive, nil}, {b, http.StateNew, b},
-		{b, http.StateClosed, nil}, {a, http.StateIdle, nil}, {b, http.StateNew, a},
-		{a, http.StateIdle, nil}, {b, http.StateClosed, nil}, {a, http.StateNew, nil},
+		{a, http.StateNew, nil}, {a, http.StateActive, nil}, {b, http.StateNew, nil},
+		{d, http.StateNew, b}, {b, http.StateActive, nil}, {d, http.StateActive, nil},
+		{b, http.StateNew, a}, {a, http.StateIdle, nil}, {b, http.StateClosed, nil},
+		{d, http.StateIdle, nil}, {a, http.StateNew, nil}, {b, http.StateNew, d},
 	} {
 		if c.update(step.conn, step.state) != step.evicted {
 			t.Fatalf("step %d evicts the wrong connection", i)

@@ -2,7 +2,9 @@ package sasl
 
 import (
 	"context"
+	"crypto/hmac"
 	"crypto/rand"
+	"crypto/subtle"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -51,7 +53,10 @@ type scramServer struct {
 // counts, even if the password changes meanwhile.
 type scramLogin struct {
 	conversation *scram.ServerConversation
-	clientNonce  string
+	hash         scramHash
+	credential   Credential
+	transcript   string // the first two messages, as the proof covers them
+	doubled      string // the final message up to the proof, with the client's nonce twice
 	identity     Identity
 	denied       error // if set, the peer got a decoy, and fails with this error at the proof
 }
@@ -68,7 +73,7 @@ func (s *scramServer) login(ctx context.Context, message string) (outcome, error
 	byToken := slices.ContainsFunc(fields[4:], func(extension string) bool {
 		return strings.EqualFold(extension, "tokenauth=true")
 	})
-	l := &scramLogin{clientNonce: fields[3][len("r="):]}
+	l := &scramLogin{hash: s.hash}
 	server, err := s.hash.new.NewServer(func(name string) (scram.StoredCredentials, error) {
 		c := decoy(s.credentials, s.hash, name) // for known users too, to take the same time
 		if byToken {
@@ -78,6 +83,7 @@ func (s *scramServer) login(ctx context.Context, message string) (outcome, error
 		} else {
 			l.denied = wrongPassword(name, false)
 		}
+		l.credential = c
 		return c.stored(), nil
 	})
 	if err != nil {
@@ -91,6 +97,10 @@ func (s *scramServer) login(ctx context.Context, message string) (outcome, error
 	if id := l.conversation.AuthzID(); id != "" && id != l.conversation.Username() {
 		return outcome{}, errAuthorizationID
 	}
+	nonces, _, _ := strings.Cut(strings.TrimPrefix(reply, "r="), ",")
+	binding := base64.StdEncoding.EncodeToString([]byte("n," + fields[1] + ","))
+	l.transcript = strings.Join(fields[2:], ",") + "," + reply
+	l.doubled = "c=" + binding + "," + fields[3] + nonces
 	return outcome{reply: reply, next: l.finish}, nil
 }
 
@@ -121,19 +131,43 @@ func (l *scramLogin) finish(_ context.Context, message string) (outcome, error) 
 	if len(message) > maxScramMessage {
 		return outcome{}, errMalformedScram
 	}
-	reply, err := l.conversation.Step(message)
+	reply, valid := l.verify(message)
 	switch {
 	case l.denied != nil:
 		return outcome{}, l.denied
-	case err == nil && l.conversation.Valid():
+	case valid:
 		return outcome{reply: reply, identity: l.identity}, nil
 	case reply == scram.ErrInvalidProof && l.identity.Token:
 		return outcome{}, fmt.Errorf("wrong HMAC for a delegation token of %.64q", l.identity.User)
 	case reply == scram.ErrInvalidProof:
 		return outcome{}, wrongPassword(l.identity.User, true)
-	case strings.Contains(message, ",r="+l.clientNonce+l.clientNonce):
-		return outcome{}, errors.New("the client repeats its SCRAM nonce, as librdkafka does " +
-			"before 2.6.1: upgrade the client, or use PLAIN over TLS")
 	}
 	return outcome{}, errMalformedScram
+}
+
+// verify checks the proof. librdkafka before 2.6.1 repeats its nonce, which the library refuses.
+// That one form is checked here. Its proof still covers the server's nonce, so it cannot be reused.
+func (l *scramLogin) verify(message string) (reply string, valid bool) {
+	encoded, doubled := strings.CutPrefix(message, l.doubled+",p=")
+	if !doubled {
+		reply, err := l.conversation.Step(message)
+		return reply, err == nil && l.conversation.Valid()
+	}
+	sign := func(key []byte) []byte {
+		mac := hmac.New(l.hash.new, key)
+		mac.Write([]byte(l.transcript + "," + l.doubled))
+		return mac.Sum(nil)
+	}
+	digest := l.hash.new()
+	proof, err := base64.StdEncoding.DecodeString(encoded)
+	if err != nil || len(proof) != digest.Size() {
+		return "", false
+	}
+	clientKey := sign(l.credential.StoredKey)
+	subtle.XORBytes(clientKey, clientKey, proof)
+	digest.Write(clientKey)
+	if !hmac.Equal(digest.Sum(nil), l.credential.StoredKey) {
+		return scram.ErrInvalidProof, false
+	}
+	return "v=" + base64.StdEncoding.EncodeToString(sign(l.credential.ServerKey)), true
 }

@@ -2,6 +2,9 @@ package sasl
 
 import (
 	"context"
+	"crypto/hmac"
+	"crypto/pbkdf2"
+	"crypto/subtle"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -206,6 +209,7 @@ func FuzzExchange(f *testing.F) {
 		}
 	}
 	f.Add("n,,n=id,r=a,tokenauth=true", "c=biws,r=NONCE,p=")
+	f.Add("n,,n=alice,r=a", "c=biws,r=aNONCE,p="+strings.Repeat("A", 43)+"=")
 	f.Fuzz(func(t *testing.T, first, second string) {
 		for _, mechanism := range s.Mechanisms() {
 			e := s.Start(mechanism)
@@ -213,8 +217,8 @@ func FuzzExchange(f *testing.F) {
 			if done && mechanism != OAuthBearer && !strings.HasSuffix(first, "\x00pat\x00s3cret") {
 				t.Fatalf("%s: logged in without the password", mechanism)
 			}
-			nonce, _, _ := strings.Cut(string(reply), ",")
-			_, _, err := e.Step(t.Context(), []byte(strings.Replace(second, "r=NONCE", nonce, 1)))
+			nonce, _, _ := strings.Cut(strings.TrimPrefix(string(reply), "r="), ",")
+			_, _, err := e.Step(t.Context(), []byte(strings.Replace(second, "NONCE", nonce, 1)))
 			if err == nil || len(err.Error()) > 2000 || done != (e.Identity().User != "") {
 				t.Fatalf("%s: second step: %v, %+v", mechanism, err, e.Identity())
 			}
@@ -261,7 +265,7 @@ func TestScramWithChangedMessages(t *testing.T) {
 		step                  int
 		pattern, with, reason string
 	}{
-		{3, `r=(.*)(.{26}),p`, "r=$1$1$2,p", "librdkafka"},
+		{3, `r=(.*)(.{26}),p`, "r=$1$1$2,p", "wrong password"},
 		{3, `,p=.*`, ",p=AAAA", "malformed"},
 		{1, `$`, ",a=b", "wrong password"},
 		{1, `$`, strings.Repeat("a", maxScramMessage), "malformed"},
@@ -287,6 +291,36 @@ func TestScramWithChangedMessages(t *testing.T) {
 	}}
 	for _, want := range []string{"", invalid} {
 		expectError(t, "new password", w.login(ScramSHA256, "username=alice password=s3cret"), want)
+	}
+}
+
+func TestDoubledNonce(t *testing.T) {
+	users, encode := newStore("alice"), base64.StdEncoding.EncodeToString
+	s := serveAll(users)
+	for mechanism, hash := range scramHashes {
+		sign := func(key []byte, text string) []byte {
+			mac := hmac.New(hash.new, key)
+			mac.Write([]byte(text))
+			return mac.Sum(nil)
+		}
+		c := users.users["alice"][hash.mechanism]
+		salted := must(pbkdf2.Key(hash.new, secret, c.Salt, defaultIterations, len(c.StoredKey)))
+		for prefix, want := range map[string]bool{"": true, "a": true, "x": false, "aa": false} {
+			e, replay := s.Start(mechanism), s.Start(mechanism)
+			first, _, _ := e.Step(t.Context(), []byte("n,,n=alice,r=a"))
+			final := "c=biws,r=" + prefix + strings.Split(string(first[2:]), ",")[0]
+			signed := "n=alice,r=a," + string(first) + "," + final
+			proof := sign(salted, "Client Key")
+			subtle.XORBytes(proof, proof, sign(c.StoredKey, signed))
+			final += ",p=" + encode(proof)
+			reply, done, err := e.Step(t.Context(), []byte(final))
+			if done != want || done && string(reply) != "v="+encode(sign(c.ServerKey, signed)) {
+				t.Errorf("%s, prefix %q: %s, %v", mechanism, prefix, reply, err)
+			}
+			replay.Step(t.Context(), []byte("n,,n=alice,r=a"))
+			_, _, err = replay.Step(t.Context(), []byte(final))
+			expectError(t, "replay", err, "malformed")
+		}
 	}
 }
 

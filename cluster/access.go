@@ -15,6 +15,10 @@ type Access struct {
 	ACLs   []security.ACL
 	Tokens []*DelegationToken
 	Quotas []*ClientQuota
+
+	// Distrust makes an Adoption first remove all tokens and the dynamic TLS and SASL settings,
+	// which anyone may have stored in an open cluster. It is not encoded.
+	Distrust bool
 }
 
 // Access returns the image's users, ACLs, tokens and quotas.

@@ -44,7 +44,11 @@ func (d *decider) adopt(a Adoption) ([]record, error) {
 	if err := a.Access.Check(); err != nil {
 		return nil, err
 	}
-	records := append(d.format(a.ClusterID), a.Access.records()...)
+	records := d.format(a.ClusterID)
+	if a.Access.Distrust {
+		records = append(records, d.im.distrust()...)
+	}
+	records = append(records, a.Access.records()...)
 	for i := range a.Topics {
 		more, err := d.adoptTopic(&a.Topics[i])
 		if err != nil {

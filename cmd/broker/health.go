@@ -77,7 +77,17 @@ func (p *process) health(f configFlags, args []string) int {
 
 // findProbe returns the probe for the broker that these settings would start.
 func (p *process) findProbe(f configFlags) (probe, error) {
-	cfg, _, err := p.loadConfig(f)
+	s := p.source(f)
+	n, err := s.load(nil)
+	var cfg *config.Broker
+	switch {
+	case err != nil:
+	case n.Policy != nil && n.WasOpen() && s.repeatable():
+		// The lock may not be in force yet.
+		cfg, _, err = config.Load(s.LoadOptions)
+	default:
+		cfg = n.Config
+	}
 	if err != nil && f.file == "" && len(f.set) == 0 {
 		// The environment may be incomplete, because a start script sets variables only for the
 		// broker's process. Use just the HTTP listener from it.

@@ -176,7 +176,7 @@ func (t *target) withRights(p *process, use func(context.Context, *setup.Rights)
 	return asOwner(t.node.DataDir(), func() error { return use(ctx, rights) })
 }
 
-func stoppedStore(n *setup.Node) setup.Store {
+func stoppedStore(n *setup.Node) setup.Stopped {
 	return setup.Stopped{
 		MetadataDir: server.MetadataDir(n.Config),
 		Provision: func(ctx context.Context, access cluster.Access) error {

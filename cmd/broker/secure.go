@@ -216,8 +216,17 @@ func (p *process) apply(_ source, n *setup.Node) error {
 		if err != nil || !s.node.Is(n) {
 			continue
 		}
+		wasOpen := n.WasOpen()
 		err = n.Apply(ctx, func() error { return broker.Signal(applySignal) },
 			func() error { return broker.Signal(syscall.Signal(0)) })
+		if t := (target{node: s.node}); err == nil && wasOpen {
+			err = t.withRights(p, func(_ context.Context, r *setup.Rights) error {
+				fmt.Fprintln(p.stdout, "Review these users; anyone can add some to an open broker:")
+				r.List()
+				fmt.Fprintln(p.stdout)
+				return nil
+			})
+		}
 		if err != nil {
 			return err
 		}

@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"oncelog/cluster"
 	"oncelog/config"
 	"oncelog/internal/testenv"
 	"oncelog/internal/vfs"
@@ -182,11 +183,12 @@ func TestInterruptedSaveLocksWhollyOrNotAtAll(t *testing.T) {
 func TestStartRenewsTheCertificateWhenNeeded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := locked(t, Policy{})
+		stopped := Stopped{t.TempDir(), func(context.Context, cluster.Access) error { return nil }}
 		ca := content(t, n, caFile)
 		renews := func(after time.Duration, settings string) bool {
 			time.Sleep(after)
 			old := content(t, n, keyFile)
-			must(t, load(t, n.DataDir(), settings, nil).Prepare(t.Context(), new(memory), discard))
+			must(t, load(t, n.DataDir(), settings, nil).Prepare(t.Context(), stopped, discard))
 			return content(t, n, keyFile) != old
 		}
 		got := fmt.Sprint(renews(400*day, ""), renews(20*day, ""), renews(0, compose),
@@ -247,8 +249,7 @@ type memory struct {
 func (*memory) Users(context.Context) ([]string, error) {
 	return []string{"al", Admin}, nil
 }
-func (*memory) SetPassword(context.Context, string, string) error { return nil }
-func (m *memory) ACLs(context.Context) ([]security.ACL, error)    { return m.acls, nil }
+func (m *memory) ACLs(context.Context) ([]security.ACL, error) { return m.acls, nil }
 
 func (m *memory) CreateACLs(_ context.Context, acls []security.ACL) error {
 	m.acls = append(m.acls, acls...)

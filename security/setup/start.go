@@ -3,6 +3,7 @@ package setup
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -13,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"oncelog/cluster"
 	"oncelog/config"
 	"oncelog/network"
 	"oncelog/security"
@@ -29,17 +31,56 @@ type run struct {
 
 // Prepare readies a locked node for its start: it applies a pending admin password, and keeps the
 // certificate in line with the machine's names and addresses.
-func (n *Node) Prepare(ctx context.Context, stopped Store, log *slog.Logger) error {
+func (n *Node) Prepare(ctx context.Context, stopped Stopped, log *slog.Logger) error {
 	if n.Running() {
 		return nil // the start fails, and must not disturb the other broker
 	}
 	if err := n.EnsureCertificate(); err != nil {
 		log.Warn("the certificate needs attention", "error", err)
 	}
+	if n.WasOpen() && (!n.Policy.KeepOpen || !n.exists(runningFile)) {
+		if err := n.distrust(ctx, stopped, log); err != nil {
+			return err
+		}
+	}
 	if !n.exists(pendingFile) {
 		return nil
 	}
 	return n.applyPassword(ctx, stopped)
+}
+
+// WasOpen reports whether the last start, if any, admitted everyone.
+func (n *Node) WasOpen() bool {
+	var r run
+	return n.readJSON(runningFile, &r) != nil || r.Policy.KeepOpen
+}
+
+// distrust removes the hidden ways in that anyone could have left on an open broker, including
+// another password for the admin. Only the operator can judge the other users.
+func (n *Node) distrust(ctx context.Context, stopped Stopped, log *slog.Logger) error {
+	file := passwordFile
+	if n.exists(pendingFile) {
+		file = pendingFile
+	}
+	password, err := n.password(file)
+	if err != nil {
+		log.Warn("admin gets an unknown password", "error", err)
+		password = rand.Text()
+	}
+	admin, err := cluster.NewScramUser(Admin, password)
+	if err != nil {
+		return err
+	}
+	err = stopped.Provision(ctx, cluster.Access{Distrust: true, Users: []*cluster.ScramUser{admin}})
+	if err != nil {
+		return err
+	}
+	users, err := stopped.Users(ctx)
+	if len(users) > 1 {
+		log.Warn("these users are older than the lock; review them with: user list",
+			"count", len(users), "users", fmt.Sprintf("%.1000s", strings.Join(users, ",")))
+	}
+	return err
 }
 
 // Started records the addresses of a locked node that has started.

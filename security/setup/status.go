@@ -81,7 +81,7 @@ func (n *Node) advice() (lines []string) {
 			"Only this machine can connect. For others: PROGRAM secure --listen :PORT --host NAME")
 	}
 	stale := n.Running() && !n.inForce(n.run())
-	if n.Used() && !n.Policy.KeepOpen && (!n.exists(runningFile) || !n.Closed()) {
+	if n.Used() && !n.Policy.KeepOpen && n.WasOpen() {
 		lines = append(lines,
 			"Anyone can add users to an open broker. Review them: PROGRAM user list")
 	}

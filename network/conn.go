@@ -55,6 +55,7 @@ type conn struct {
 	yield      yieldPolicy
 	tls        *tlsConn // nil on a plaintext connection
 	sasl       saslSession
+	failed     bool         // a failed login has been counted
 	newcomer   *pendingConn // nil once the peer has logged in, or if it need not
 
 	// out is owned by the reader while inflight is zero, and by the writer otherwise.

@@ -81,8 +81,12 @@ func (c *conn) handshakeTLS() error {
 // maxReasonBytes bounds a logged reason, which may quote the peer.
 const maxReasonBytes = 512
 
-// noteLoginFailure counts a failure, and logs one a minute for each source and listener.
+// noteLoginFailure counts a connection once, and logs one a minute for each source and listener.
 func (c *conn) noteLoginFailure(err error) {
+	if c.failed {
+		return
+	}
+	c.failed = true
 	listener, reason := c.session.Listener.Name, err.Error()
 	c.metrics.logins.WithLabelValues(listener, "failure").Inc()
 	c.logger.Log(c.shared.ctx, c.loginLimiter.Level(c.source()+" "+listener),

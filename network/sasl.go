@@ -1,6 +1,7 @@
 package network
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -109,7 +110,7 @@ func (c *conn) logIn(r *Request) error {
 	if r.Header.Version == 0 {
 		exchangeMessage = c.exchangeBare
 	}
-	step := sasl.Start(mechanism, again)
+	step := c.acknowledged(sasl.Start(mechanism, again))
 	for {
 		id, err := exchangeMessage(step)
 		if err != nil {
@@ -118,6 +119,22 @@ func (c *conn) logIn(r *Request) error {
 			c.startSession(id, again)
 			return nil
 		}
+	}
+}
+
+// acknowledged postpones a failure that has a reply until the client's next message. It counts the
+// failure at once, because some clients hang up instead.
+func (c *conn) acknowledged(step LoginStep) LoginStep {
+	var failure *LoginFailure
+	return func(ctx context.Context, message []byte) (reply []byte, id *Identity, _ *LoginFailure) {
+		if failure == nil {
+			reply, id, failure = step(ctx, message)
+		}
+		if failure != nil && reply != nil {
+			c.noteLoginFailure(failure.Cause)
+			return reply, nil, nil
+		}
+		return reply, id, failure
 	}
 }
 

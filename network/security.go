@@ -26,6 +26,7 @@ type SASL struct {
 }
 
 // A LoginStep answers the client's next message. A login ends with an identity or a failure.
+// A reply that comes with a failure is sent first, and the client acknowledges it (RFC 7628).
 type LoginStep func(ctx context.Context, message []byte) ([]byte, *Identity, *LoginFailure)
 
 // An Identity is the result of a login.

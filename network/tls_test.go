@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"io"
 	"net"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -57,13 +58,13 @@ func TestSourcesTakeTurnsAtHandshakes(t *testing.T) {
 		defer close(h.gate)
 		l, began := h.listen(&Listener{Name: "SSL", TLS: fixedTLS{config}}), time.Now()
 		h.dialTo(l, stranger).sendBytes([]byte{0x16, 3}) // a silent peer holds no turn
-		for _, ip := range []string{stranger, stranger, stranger, friend} {
+		for _, ip := range append(slices.Repeat([]string{stranger}, 8), friend) {
 			go tls.Client(h.dialTo(l, ip), config).Handshake()
 			synctest.Wait()
 		}
-		for _, want := range []string{stranger, friend, stranger} {
-			if got := <-hellos; got != want || len(hellos) > 0 {
-				t.Fatalf("computing for %s and %d more, want only %s", got, len(hellos), want)
+		for before := 0; <-hellos != friend; before++ { // a hello may take several turns
+			if synctest.Wait(); len(hellos) > 0 || before == 4 {
+				t.Fatalf("%d handshakes at once, after %d of one source", 1+len(hellos), before)
 			}
 			h.gate <- struct{}{}
 		}

@@ -108,8 +108,11 @@ func (a attempt) step(
 	ctx context.Context, message []byte,
 ) ([]byte, *network.Identity, *network.LoginFailure) {
 	reply, done, err := a.exchange.Step(ctx, message)
+	if err == nil && !done && a.mechanism == sasl.OAuthBearer {
+		_, _, err = a.exchange.Step(ctx, nil) // its only challenge reports a bad token
+	}
 	if err != nil {
-		return nil, nil, &network.LoginFailure{
+		return reply, nil, &network.LoginFailure{
 			Message: sasl.Message(err, a.mechanism, a.again),
 			Cause:   fmt.Errorf("%s: %w", a.mechanism, err),
 		}

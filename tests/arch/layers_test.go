@@ -61,7 +61,7 @@ topology/internal/codec ->
 // outside does the same for the directories that are not part of the broker. An entry that ends in
 // a slash stands for all packages below it.
 var outside = map[string]string{
-	"tests":    "protocol topology security/tlsconfig tests/",
+	"tests":    "protocol topology security/sasl security/tlsconfig tests/",
 	"examples": "topology",
 }
 

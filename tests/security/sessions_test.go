@@ -99,6 +99,54 @@ func TestDeletedUserKeepsOnlyItsSession(t *testing.T) {
 	}
 }
 
+func TestSessionEndsWithItsDelegationToken(t *testing.T) {
+	t.Parallel()
+	b := startSASLBroker(t, "file:"+newTokenIssuer(t).file, "delegation.token.expiry.time.ms=5000")
+	token, _ := b.delegationToken()
+	c := protocol.NewClient(orPanic(net.Dial("tcp", b.Addr())), "")
+	defer c.Close()
+	lifetime, err := orPanic(sasl.NewClient(map[string]string{
+		"sasl.mechanism": sasl.ScramSHA256, "sasl.username": token.User,
+		"sasl.password":    token.Pass,
+		"sasl.jaas.config": "ScramLoginModule required tokenauth=true;",
+	})).Login(t.Context(), c)
+	if err != nil || lifetime <= 0 || lifetime > 5*time.Second {
+		t.Fatalf("lifetime %v, %v", lifetime, err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for pace := time.Tick(50 * time.Millisecond); err == nil; <-pace {
+		_, err = c.Request(ctx, &kmsg.MetadataRequest{Version: 4})
+	}
+	if n := b.logins("expired"); n != 1 {
+		t.Errorf("%v sessions expired: %v", n, err)
+	}
+	b.expectLogin(token.AsSha256Mechanism(), false)
+}
+
+func TestBadBearerTokenCountsOnceAndAtOnce(t *testing.T) {
+	idp := newTokenIssuer(t)
+	b := startSASLBroker(t, "file:"+idp.file)
+	c := protocol.NewClient(orPanic(net.Dial("tcp", b.Addr())), "")
+	defer c.Close()
+	orPanic(c.Request(t.Context(), &kmsg.SASLHandshakeRequest{
+		Version: 1, Mechanism: "OAUTHBEARER",
+	}))
+	bearer := "n,,\x01auth=Bearer " + idp.issue("other").Token + "\x01\x01"
+	for i, message := range []string{bearer, "\x01"} {
+		orPanic(c.Request(t.Context(), &kmsg.SASLAuthenticateRequest{
+			SASLAuthBytes: []byte(message),
+		}))
+		if n := b.logins("failure"); n != 1 {
+			t.Errorf("%v failures after message %d", n, i)
+		}
+	}
+	if b.Stop(); !regexp.MustCompile("authentication failed.*OAUTHBEARER.*aud").MatchString(
+		b.Log()) {
+		t.Error("the log lacks the reason")
+	}
+}
+
 func TestWrongPasswordsLeaveNothingBehind(t *testing.T) {
 	const clients, attempts = 100, 50
 	b := startSASLBroker(t, "file:"+newTokenIssuer(t).file)

@@ -2,6 +2,7 @@ package network
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"net"
 	"net/netip"
@@ -53,7 +54,7 @@ type conn struct {
 	pipelining int // see Request.CanSyncInline
 	syncs      syncStreak
 	yield      yieldPolicy
-	tls        *tlsConn // nil on a plaintext connection
+	tls        *tls.Conn // nil on a plaintext connection
 	sasl       saslSession
 	failed     bool         // a failed login has been counted
 	newcomer   *pendingConn // nil once the peer has logged in, or if it need not

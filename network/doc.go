@@ -30,7 +30,6 @@
 //
 // # Concurrency
 //
-// No lock of this package is held during a handler or a wait, and only batchingConn.mu during a
-// write. admissionSlot.mu is acquired before memoryPool.mu, and connSet.mu before pendingSet.mu;
-// the other locks are leaves.
+// No lock of this package is held during a handler, a write or a wait. admissionSlot.mu is acquired
+// before memoryPool.mu, and connSet.mu before pendingSet.mu; the other locks are leaves.
 package network

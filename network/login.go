@@ -39,9 +39,7 @@ func (c *conn) authenticate() error {
 	switch {
 	case err == nil:
 		c.metrics.logins.WithLabelValues(l.Name, "success").Inc()
-		if c.newcomer = nil; c.tls != nil {
-			c.tls.socket.Conn = c.socket
-		} else {
+		if c.newcomer = nil; c.tls == nil {
 			c.frames.conn = c.socket
 		}
 		return nil
@@ -59,7 +57,7 @@ func peerLeft(err error) bool {
 
 func (c *conn) handshakeTLS() error {
 	l := c.session.Listener
-	secured := newTLSConn(c.newcomer, l.TLS.Config())
+	secured := tls.Server(c.newcomer, l.TLS.Config())
 	err := c.newcomer.runHandshake(secured.Handshake)
 	if header, ok := errors.AsType[tls.RecordHeaderError](err); ok && header.Conn != nil {
 		io.WriteString(c.socket, internalErrorAlert)

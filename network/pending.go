@@ -138,7 +138,8 @@ func (l *lobby) remove(p *pendingConn) {
 	}
 }
 
-// A pendingConn is a socket whose peer has not logged in. Only the connection's reader uses it.
+// A pendingConn is a socket whose peer has not logged in. Only the connection's reader uses it
+// until finish. After that it passes reads and writes through, for TLS.
 type pendingConn struct {
 	net.Conn
 	owner    *conn
@@ -155,7 +156,8 @@ type pendingConn struct {
 
 func (p *pendingConn) Read(b []byte) (int, error) {
 	n, err := p.transfer(p.Conn.Read, b)
-	if p.read += n; p.read > smallLoginBytes && p.read-n <= smallLoginBytes {
+	p.read += n
+	if p.read > smallLoginBytes && p.read-n <= smallLoginBytes && p.ctx.Err() == nil {
 		s := p.owner.pending
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -1,13 +1,11 @@
 package network
 
 import (
-	"bytes"
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"io"
-	"net"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -72,55 +70,16 @@ func TestSourcesTakeTurnsAtHandshakes(t *testing.T) {
 	})
 }
 
-type writeCounter struct {
-	net.Conn
-	writes int
-}
-
-func (c *writeCounter) Write(b []byte) (int, error) { c.writes++; return c.Conn.Write(b) }
-
-func TestTLSRecordsShareWrites(t *testing.T) {
-	near, far := net.Pipe()
-	config, socket, received := selfSigned(t), &writeCounter{Conn: near}, make(chan []byte)
-	go func() {
-		data, _ := io.ReadAll(tls.Client(far, config))
-		received <- data
-	}()
-	c, data := newTLSConn(socket, config), make([]byte, 2*tlsBatchBytes+1)
-	rand.Read(data)
-	c.Handshake()
-	socket.writes = 0
-	if n, err := c.Write(data); n != len(data) || err != nil || socket.writes != 3 {
-		t.Errorf("%d bytes in %d writes, %v; want 3 writes", n, socket.writes, err)
-	}
-	if near.Close(); !bytes.Equal(<-received, data) {
-		t.Error("the data changed")
-	}
-	if _, err := c.Write(data); err == nil {
-		t.Error("no error from a closed socket")
-	}
-}
-
-func BenchmarkTLSWrite(b *testing.B) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer l.Close()
-	far, _ := net.Dial("tcp", l.Addr().String())
-	defer far.Close()
-	near, _ := l.Accept()
-	defer near.Close()
-	config, data := selfSigned(b), make([]byte, flushBytes)
-	go io.Copy(io.Discard, tls.Client(far, config))
-	c := newTLSConn(near, config)
-	c.Handshake()
-	for name, w := range map[string]io.Writer{"batched": c, "single": c.Conn} {
-		b.Run(name, func(b *testing.B) {
-			b.SetBytes(flushBytes)
-			for b.Loop() {
-				w.Write(data)
-			}
-		})
-	}
+func TestLimitsOfALoginEndWithIt(t *testing.T) {
+	run(t, 1<<20, func(t *testing.T, h *harness) {
+		config := selfSigned(t)
+		p := h.dialTo(h.listen(&Listener{Name: "SSL", TLS: fixedTLS{config}}), friend)
+		secured := tls.Client(p, config)
+		secured.Handshake()
+		time.Sleep(2 * loginTimeout)
+		secured.Write(p.frame(plainVersion, "", 2*smallLoginBytes))
+		if h.wantHandled(1); h.pending.count()+h.pending.large.count != 0 {
+			t.Error("the connection still counts as a login")
+		}
+	})
 }

@@ -95,7 +95,7 @@ func (s *Server) Check(cfg *config.Broker) error {
 		return err
 	}
 	old := s.current.Load()
-	if len(old.trusted) > 0 && len(m.trusted) == 0 && m.config.ClientAuth != tls.NoClientCert {
+	if m.trustsPublic() && !old.trustsPublic() {
 		return cfg.Invalid(trustFile, "the listener would trust every public authority")
 	}
 	for _, before := range old.config.Certificates {
@@ -220,7 +220,7 @@ func (s *Server) build(snap *snapshot, now time.Time) (*material, error) {
 	case "requested":
 		c.ClientAuth = tls.VerifyClientCertIfGiven
 	}
-	if c.ClientAuth != tls.NoClientCert && c.ClientCAs == nil {
+	if m.trustsPublic() {
 		m.warnf("without %s, client certificates of every public authority are accepted", trustFile)
 	}
 	return m, nil
@@ -271,6 +271,11 @@ func (s *Server) remindLocked(now time.Time) {
 		log.Warn("TLS certificate expires soon")
 	}
 	s.remind = now.Add(min(wait, left))
+}
+
+// trustsPublic reports whether client certificates are verified against the system's authorities.
+func (m *material) trustsPublic() bool {
+	return m.config.ClientAuth != tls.NoClientCert && len(m.trusted) == 0
 }
 
 func (m *material) leaves() []*x509.Certificate {

@@ -278,6 +278,8 @@ func TestDynamicUpdatesAreChecked(t *testing.T) {
 	s.serves("first")
 	wantError(t, s.Update(s.view()), "")
 	wantError(t, s.Check(s.view("ssl.client.auth=required", trustFile+"=")), "public authority")
+	wantError(t, s.Update(s.view(trustFile+"=")), "") // nor in two steps
+	wantError(t, s.Check(s.view("ssl.client.auth=required", trustFile+"=")), "public authority")
 	s.write(other, bundle(must(s.ca.Issue(pkix.Name{CommonName: "first"}, nil, year))))
 	wantError(t, s.Check(s.view(moved)), `lacks the name "localhost"`)
 	wantError(t, s.Check(s.view(moved, "ssl.allow.san.changes=true")), "")

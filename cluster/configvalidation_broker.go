@@ -52,7 +52,7 @@ func checkBrokerConfigs(
 	for _, key := range keys {
 		switch def, ok := config.BrokerDef(key); {
 		case !ok:
-		case def.ReadOnly:
+		case def.ReadOnly, d.static.IsFixed(key):
 			readOnly = append(readOnly, key)
 		case strings.HasPrefix(key, "ssl.keystore.") || strings.HasPrefix(key, "ssl.truststore.") ||
 			key == "ssl.key.password":

@@ -39,6 +39,7 @@ type Broker struct {
 	entries                           map[string]entry // origins of the static values
 	initialTopics                     []InitialTopic
 	initialUsers                      []User
+	overridden                        bool // LoadOptions.Override supplied settings
 
 	listener string            // views only
 	written  map[string]string // views only: the prefixed key that supplies each key
@@ -105,6 +106,7 @@ func (b *Broker) WithDynamic(clusterDefault, perBroker map[string]string) *Broke
 		listeners:      b.listeners,
 		entries:        b.entries,
 		initialTopics:  b.initialTopics,
+		overridden:     b.overridden,
 		clusterDefault: filterDynamic(clusterDefault, ClusterWide),
 		perBroker:      filterDynamic(perBroker, PerBroker),
 		extraDefault:   filterExtra(clusterDefault),

@@ -24,5 +24,15 @@ func (l *loader) resolveWithOverride() (*Broker, error) {
 		}
 	}
 	l.report = report
-	return l.resolve()
+	if b, err = l.resolve(); err == nil {
+		b.overridden = true
+	}
+	return b, err
+}
+
+// IsFixed reports whether listeners ignore dynamic values of a key, with or without a prefix. Under
+// LoadOptions.Override that is true of TLS and SASL, since anybody may have stored them before.
+func (b *Broker) IsFixed(key string) bool {
+	family, _, _ := strings.Cut(baseKey(key), ".")
+	return b.overridden && (family == "ssl" || family == "sasl" || family == "principal")
 }

@@ -48,7 +48,8 @@ func (l *loader) resolve() (*Broker, error) {
 	}
 	b.listeners.alternate = l.alternate
 	l.warnUnenforced(b)
-	if err := cmp.Or(l.reportEffects(b), l.checkSecurityIntent(b)); err != nil {
+	l.warnLenient(b)
+	if err := cmp.Or(l.reportEffects(b), l.checkGuardSpelling(b)); err != nil {
 		return nil, err
 	}
 	return b, nil

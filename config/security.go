@@ -1,6 +1,7 @@
 package config
 
 import (
+	"net"
 	"slices"
 	"strings"
 
@@ -128,9 +129,24 @@ var plugins = [][]string{
 	{"ssl.trustmanager.algorithm", "PKIX", "SunPKIX", "SunX509", "X509"},
 }
 
-// checkSecurityIntent finds settings that restrict access less than they appear to. It fails for a
-// misspelled key that decides which certificates a listener admits.
-func (l *loader) checkSecurityIntent(b *Broker) error {
+// warnLenient warns about settings that restrict access less than they appear to.
+func (l *loader) warnLenient(b *Broker) {
+	address := b.String("http.listener")
+	host, _, _ := net.SplitHostPort(address)
+	http := Listener{Protocol: b.String("http.security.protocol")}
+	if (b.AuthorizerEnabled() || slices.ContainsFunc(b.Listeners(), Listener.secure)) &&
+		address != "" && host != "localhost" && !net.ParseIP(host).IsLoopback() &&
+		!http.UsesSASL() &&
+		(!http.UsesTLS() || b.ForListener(HTTPListener).String(clientAuthKey) != "required") {
+		l.warnf("http.listener=%s needs no login and reveals the names of topics and groups: "+
+			"set http.security.protocol, or use a loopback address", address)
+	}
+	const tokenKey = "delegation.token.secret.key"
+	if b.String(tokenKey) != "" && b.hasEffect(tokenKey) &&
+		(!b.AuthorizerEnabled() || b.Bool(allowEveryoneKey)) {
+		l.warnf("%s: any user can create a delegation token for any other: use an authorizer "+
+			"with %s=false", l.entries[tokenKey].origin, allowEveryoneKey)
+	}
 	for _, user := range b.SuperUsers() {
 		if b.AuthorizerEnabled() &&
 			(!strings.HasPrefix(user, "User:") || strings.Count(user, "User:") > 1) {
@@ -147,6 +163,10 @@ func (l *loader) checkSecurityIntent(b *Broker) error {
 				prefixOf(listener.Name)+clientAuthKey)
 		}
 	}
+}
+
+// checkGuardSpelling fails for a misspelled key that decides which certificates a listener admits.
+func (l *loader) checkGuardSpelling(b *Broker) error {
 	var guards []string
 	for _, listener := range b.endpoints() {
 		for _, key := range []string{clientAuthKey, "ssl.truststore.location"} {

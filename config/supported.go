@@ -104,6 +104,7 @@ func (b *Broker) Standalone() (single *Broker, capped []string) {
 	}
 	single = newBroker(static, b.extra)
 	single.listeners, single.entries, single.initialUsers = b.listeners, entries, b.initialUsers
+	single.overridden = b.overridden
 	for _, t := range b.initialTopics {
 		if t.Replicas > 1 {
 			capped = append(capped,

@@ -2,7 +2,6 @@ package config
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 )
@@ -32,7 +31,11 @@ func (b *Broker) view(listener string, prefixes ...string) *Broker {
 	}
 	layers := v.layers()
 	for i, l := range b.layers() {
-		maps.Copy(layers[i].values, l.values)
+		for key, text := range l.values {
+			if l.source == StaticBroker || !b.IsFixed(key) {
+				layers[i].values[key] = text
+			}
+		}
 	}
 	unset := func(key string) {
 		for _, l := range layers {
@@ -47,7 +50,7 @@ func (b *Broker) view(listener string, prefixes ...string) *Broker {
 			for written, text := range l.values {
 				key, ok := strings.CutPrefix(written, prefix)
 				d := brokerKeys().find(key)
-				if !ok || d == nil || d.ReadOnly && l.source != StaticBroker {
+				if !ok || d == nil || (d.ReadOnly || b.IsFixed(key)) && l.source != StaticBroker {
 					continue
 				}
 				if parsed, err := d.parse(text); err == nil {

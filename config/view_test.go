@@ -57,3 +57,20 @@ func TestSecretsAreHiddenUnderEveryPrefix(t *testing.T) {
 		t.Errorf("%+v: want an entry without a value, as in Kafka", e)
 	}
 }
+
+func TestStoredSecuritySettingsDoNotUndoAnOverride(t *testing.T) {
+	const own = "listener.name.a."
+	b, _ := load(t, LoadOptions{Override: func(*Broker) (map[string]string, string, error) {
+		return map[string]string{own + "ssl.keystore.location": "lock"}, "lock", nil
+	}}).Standalone()
+	for _, key := range []string{
+		own + "ssl.keystore.location", own + "ssl.truststore.certificates", "ssl.cipher.suites",
+		own + "plain.sasl.jaas.config", "principal.builder.class", own + "max.connections",
+	} {
+		stored := map[string]string{key: "7"}
+		got := b.WithDynamic(stored, stored).ForMechanism("A", "PLAIN").String(baseKey(key))
+		if (got == "7") != (key == own+"max.connections") {
+			t.Errorf("%s=%s", key, got)
+		}
+	}
+}

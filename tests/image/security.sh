@@ -31,7 +31,7 @@ case_security_of_apache_and_confluent() {
     -e KAFKA_SSL_KEYSTORE_FILENAME=keytool.jks -e KAFKA_SSL_KEYSTORE_CREDENTIALS=store
     -e KAFKA_SSL_TRUSTSTORE_FILENAME=trust.jks -e KAFKA_SSL_TRUSTSTORE_CREDENTIALS=store)
   up "${tls[@]}" -e KAFKA_ADVERTISED_LISTENERS=SSL://localhost:9092 \
-    -e KAFKA_SSL_CLIENT_AUTH=required
+    -e KAFKA_SSL_CLIENT_AUTH=required -e KAFKA_HTTP_LISTENER=
   healthy
   quiet
   needs_certificate
@@ -64,6 +64,7 @@ case_security_of_bitnami() {
   for _ in new used; do
     up -v data:/var/lib/oncelog -v pem:/bitnami/kafka/config/certs -e KAFKA_TLS_TYPE=PEM \
       -e KAFKA_CFG_ADVERTISED_LISTENERS=SASL_SSL://localhost:9092 \
+      -e KAFKA_HTTP_SECURITY_PROTOCOL=SASL_SSL \
       -e KAFKA_CLIENT_USERS=alice,bob@shop -e 'KAFKA_CLIENT_PASSWORDS=a-secret,b"secret'
     healthy
     for mechanism in PLAIN SCRAM-SHA-{256,512}; do
@@ -85,6 +86,7 @@ case_security_of_testcontainers() {
     sh -c 'kafka-storage format -t 4L6g3nShT-eMCtK--X86sw -c /etc/kafka/kafka.properties \
       --add-scram "SCRAM-SHA-512=[name=app,password=secret]" && exec /etc/confluent/docker/run'
   healthy
+  grep -q 'http.listener.* needs no login' stderr.log
   log_in SASL_PLAINTEXT PLAIN test secret
   log_in SASL_PLAINTEXT SCRAM-SHA-512 app secret
   expect 1 'Authentication failed' log_in SASL_PLAINTEXT PLAIN test guess

@@ -18,6 +18,7 @@ import (
 
 	"oncelog/config"
 	"oncelog/protocol"
+	"oncelog/security/setup"
 )
 
 const healthTimeout = 5 * time.Second
@@ -194,7 +195,7 @@ func probeKafka(l config.Listener) probe {
 		if l.UsesTLS() {
 			err = awaitCertificate(ctx, conn)
 		} else {
-			client := protocol.NewClient(conn, "oncelog-health")
+			client := protocol.NewClient(conn, setup.ProbeID)
 			defer client.Close()
 			_, err = client.Request(ctx, kmsg.NewPtrApiVersionsRequest())
 		}

@@ -2,7 +2,9 @@ package main
 
 import (
 	"context"
+	"log/slog"
 
+	"oncelog/security/login"
 	"oncelog/security/setup"
 	"oncelog/server"
 )
@@ -54,6 +56,9 @@ func (n *node) successor(s source) (*setup.Node, *setup.Sockets, error) {
 		return nil, nil, err
 	}
 	if err := next.EnsureCertificate(); err != nil {
+		return nil, nil, err
+	}
+	if err := login.Check(next.Config, slog.New(slog.DiscardHandler)); err != nil {
 		return nil, nil, err
 	}
 	sockets, err := n.sockets.HandOver(n.server.Addrs(), next.Config)

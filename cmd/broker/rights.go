@@ -31,9 +31,9 @@ func allowCommand() command {
 		name:    "allow",
 		usage:   ruleUsage,
 		summary: "give a user a right",
-		details: `Reading a topic includes the groups USER and USER-*, unless --group names others.
-Writing includes creating it, and likewise the transactional ids USER and
-USER-*, unless --transactional-id names others.
+		details: `Reading a topic includes the groups USER and USER-*, unless --group names
+others. Writing includes creating it, and the transactional ids USER and USER-*,
+unless --transactional-id names others.
 
 Examples:
     PROGRAM allow alice read orders

@@ -93,12 +93,23 @@ case_security_of_testcontainers() {
 }
 
 case_security_in_one_command() {
-  run -v data:/var/lib/oncelog secure
-  run -v data:/var/lib/oncelog user add alice
-  up --read-only -v data:/var/lib/oncelog
+  local admin=/var/lib/oncelog/secure/admin.properties
+  expect 0 'localhost:9092.*Locked' run --read-only -v new:/var/lib/oncelog secure
+  up --read-only -v new:/var/lib/oncelog
   healthy
-  inside broker allow alice read orders
-  inside broker why alice read orders
-  for tool in kafka-acls /opt/kafka/bin/kafka-delegation-tokens.sh; do inside $tool --version; done
+  inside kafka-topics --command-config $admin --list
+  stop
   quiet
+
+  up -v used:/var/lib/kafka/data
+  round_trip localhost:9092
+  expect 0 '/var/lib/kafka/data.*STILL OPEN' inside broker secure
+  healthy
+  expect 0 'Locked and running' inside broker secure apply
+  eventually $runtime healthy
+  inside broker user add alice --out /tmp
+  inside broker allow alice read records
+  expect 0 hello inside kafka-console-consumer --command-config /tmp/alice.properties \
+    --topic records --from-beginning --max-messages 1
+  expect 1 PLAINTEXT inside kafka-broker-api-versions --bootstrap-server localhost:9092
 }

@@ -105,3 +105,32 @@ func TestChangeIsAuditedIfItsClientDisconnects(t *testing.T) {
 			strings.Repeat("DeleteGroups group=g outcome=UNKNOWN\n", 2))
 	})
 }
+
+func TestRequestsWithoutEffectDoNotFloodTheAudit(t *testing.T) {
+	s, lines := startGuarded(t, withAuthorizer, asSuperUser)
+	c := dial(t, s)
+	c.createTopic("a", 1)
+	create := &kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: 0}
+	topic := kmsg.IncrementalAlterConfigsRequestResource{
+		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "a",
+	}
+	for i := range 400 {
+		name := "x" + strconv.Itoa(i)
+		create.Topics = append(create.Topics, kmsg.CreateTopicsRequestTopic{Topic: name})
+		topic.Configs = append(topic.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{
+			Name: name, Op: kmsg.IncrementalAlterConfigOpDelete,
+		})
+	}
+	do(c, create)
+	do(c, &kmsg.IncrementalAlterConfigsRequest{
+		Resources: []kmsg.IncrementalAlterConfigsRequestResource{topic},
+	})
+	equal(t, "lines", strconv.Itoa(lines.count("msg=audit")), "31")
+}
+
+func TestAuditHidesAMisplacedKey(t *testing.T) {
+	s, lines := startGuarded(t, withAuthorizer, asSuperUser)
+	dial(t, s).alter(kmsg.ConfigResourceTypeBroker, "1",
+		"listener.name.x.ssl.keystore.location=-----BEGIN PRIVATE KEY-----")
+	equal(t, "hidden values", strconv.Itoa(lines.count("value=[hidden]")), "1")
+}

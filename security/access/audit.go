@@ -3,6 +3,7 @@ package access
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -45,7 +46,9 @@ func (g *Guard) handleAudited(r *network.Request, next Handler, audit auditor) n
 	if !responded {
 		// A client that disconnects ends the wait, but not its allowed changes.
 		logAllowed := audit(r.Body)
-		stop = context.AfterFunc(ctx, func() { logAllowed(trail{g, t.client, true}, nil) })
+		stop = context.AfterFunc(ctx, func() {
+			logAllowed(trail{g: g, client: t.client, unknown: true}, nil)
+		})
 	}
 	return pending
 }
@@ -55,6 +58,7 @@ type trail struct {
 	g       *Guard
 	client  client
 	unknown bool // the response does not tell whether the changes took effect
+	inert   bool // the changes have no effect, whatever their outcome
 }
 
 // add logs one change of the resource with the given type and name. It never drops a change that
@@ -67,7 +71,7 @@ func (t trail) add(code int16, kind, name string, details ...any) {
 		outcome, failed = err.Message, err != kerr.RequestTimedOut
 	}
 	attrs := slices.Concat([]any{kind, name}, details, []any{"outcome", outcome})
-	if failed {
+	if failed || t.inert {
 		what := [...]string{kind, clip(name), outcome}
 		t.g.audit.limited(t.g.auditLevel, t.client, what, auditMessage, attrs...)
 	} else {
@@ -102,8 +106,21 @@ func shown(kind kmsg.ConfigResourceType, key string, value *string) string {
 		levels := []string{"TRACE", "DEBUG", "INFO", "WARN", "ERROR", "FATAL"}
 		known = slices.Contains(levels, orEmpty(value))
 	}
-	if value != nil && (!known || def.Sensitive) {
+	if value != nil && (!known || def.Sensitive || strings.Contains(*value, "PRIVATE KEY")) {
 		return "[hidden]"
 	}
 	return orEmpty(value)
+}
+
+// storable reports whether a resource can have a config. Deleting any other has no effect.
+func storable(kind kmsg.ConfigResourceType, key string) (ok bool) {
+	switch kind {
+	case kmsg.ConfigResourceTypeTopic:
+		_, ok = config.TopicDef(key)
+	case kmsg.ConfigResourceTypeGroupConfig:
+		_, ok = config.GroupDef(key)
+	default:
+		ok = true
+	}
+	return ok
 }

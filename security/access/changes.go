@@ -28,6 +28,7 @@ func auditCreateTopics(t trail, req *kmsg.CreateTopicsRequest, resp *kmsg.Create
 	if req.ValidateOnly {
 		return
 	}
+	t.inert = req.TimeoutMillis <= 0
 	code := codes(resp.Topics, func(r kmsg.CreateTopicsResponseTopic) (string, int16) {
 		return r.Topic, r.ErrorCode
 	})
@@ -35,13 +36,18 @@ func auditCreateTopics(t trail, req *kmsg.CreateTopicsRequest, resp *kmsg.Create
 		t.add(code[e.Topic], "topic", e.Topic,
 			"partitions", cmp.Or(len(e.ReplicaAssignment), int(e.NumPartitions)))
 		owner := configOwner{kmsg.ConfigResourceTypeTopic, e.Topic}
+		values := map[string]*string{} // the last value of a key counts
 		for _, c := range e.Configs {
-			t.addConfig(code[e.Topic], owner, kmsg.IncrementalAlterConfigOpSet, c.Name, c.Value)
+			values[c.Name] = c.Value
+		}
+		for _, key := range slices.Sorted(maps.Keys(values)) {
+			t.addConfig(code[e.Topic], owner, kmsg.IncrementalAlterConfigOpSet, key, values[key])
 		}
 	}
 }
 
-func auditDeleteTopics(t trail, _ *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopicsResponse) {
+func auditDeleteTopics(t trail, req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopicsResponse) {
+	t.inert = req.TimeoutMillis <= 0
 	for _, r := range resp.Topics {
 		t.add(r.ErrorCode, "topic", orEmpty(r.Topic),
 			"topicId", base64.RawURLEncoding.EncodeToString(r.TopicID[:]))
@@ -54,6 +60,7 @@ func auditCreatePartitions(
 	if req.ValidateOnly {
 		return
 	}
+	t.inert = req.TimeoutMillis <= 0
 	code := codes(resp.Topics, func(r kmsg.CreatePartitionsResponseTopic) (string, int16) {
 		return r.Topic, r.ErrorCode
 	})
@@ -161,6 +168,7 @@ func auditIncrementalAlterConfigs(
 	for _, e := range req.Resources {
 		o := configOwner{e.ResourceType, e.ResourceName}
 		for _, c := range e.Configs {
+			t.inert = !storable(e.ResourceType, c.Name)
 			t.addConfig(code[o], o, c.Op, c.Name, c.Value)
 		}
 	}

@@ -8,8 +8,10 @@
 //
 // To use another broker, which must be empty, set BOOTSTRAP to its address, and BROKER_START,
 // BROKER_STOP and BROKER_KILL to shell commands that return when it is ready or gone. A single node
-// of Apache Kafka 4.4 needs controlled.shutdown.enable=false. Its controlled shutdown can skip the
-// commit markers of partitions that have lost their leader, which blocks their readers.
+// of Apache Kafka 4.4 needs controlled.shutdown.enable=false. Kafka skips the commit markers of
+// partitions without a leader, which blocks their readers. That happens in a controlled shutdown,
+// and at a start that finds a commit in progress. So BROKER_STOP and BROKER_KILL must also pause
+// the examples with SIGSTOP, from a second or two before the broker goes down until it is gone.
 //
 // # Faults
 //

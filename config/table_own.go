@@ -3,7 +3,7 @@ package config
 // ownTable defines the broker keys that are specific to Oncelog.
 var ownTable = []Def{
 	{Name: "cluster.id", Type: String, check: clusterID, ReadOnly: true, Own: true, Use: Used, Doc: "Cluster id that new log directories are formatted with; empty means a random one."},
-	{Name: "connections.max.login.ms", Type: Int, Default: "10000", check: atLeast(1), ReadOnly: true, Own: true, Use: Used, Doc: "How long a new connection may take for the TLS handshake and the login."},
+	{Name: "connections.max.login.ms", Type: Int, Default: "30000", check: atLeast(1), ReadOnly: true, Own: true, Use: Used, Doc: "How long a new connection may take for the TLS handshake and the login."},
 	{Name: "create.topics", Type: String, ReadOnly: true, Own: true, Use: Used, Doc: "Topics to create at startup unless they exist, each as name:partitions:replicas[:cleanup.policy]."},
 	{Name: "create.topics.separator", Type: String, Default: ",", ReadOnly: true, Own: true, Use: Used, Doc: "Separator between the entries of create.topics, in addition to white space."},
 	{Name: "http.listener", Type: String, Default: "127.0.0.1:9644", check: hostPort, ReadOnly: true, Own: true, Use: Used, Doc: "Address of the console, /metrics, /healthz and /readyz, as host:port; empty turns them off."},

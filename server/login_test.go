@@ -119,8 +119,8 @@ var loginScripts = []string{
 	strings.Repeat("versions99=35 ", 8) + "versions99 .",
 	"cluster . @0s", "produce .", "unknown .", "alice .",
 	"plain=0 cluster=34 . @0s", "plain=0 plain=34 .", "plain=0 versions=34 .", "plain=0 produce .",
-	"negative . @0s", "zero . @0s", "huge . @0s", "toolarge . @0s", "largest . @10s", ". @10s",
-	"plain=0 toolarge . @0s", "plain0=0 toolarge . @0s", "scram=0 first=0 . @10s",
+	"negative . @0s", "zero . @0s", "huge . @0s", "toolarge . @0s", "largest . @30s", ". @30s",
+	"plain=0 toolarge . @0s", "plain0=0 toolarge . @0s", "scram=0 first=0 . @30s",
 
 	"lowercase=33 @100ms .", "plain=0 wrong=58 @100ms .", "plain0=0 barewrong . @100ms",
 	"scram=0 first=0 proof=58 .", "scram=0 token=0 proof=58 .", "scram=0 first=0 cluster=34 .",

@@ -215,6 +215,18 @@ func TestControllerListenerRequiresLogin(t *testing.T) {
 	})
 }
 
+func TestUsersStoredInAnOpenBrokerCannotLogIn(t *testing.T) {
+	dir := t.TempDir()
+	s, stop := startStoppable(t, Options{Config: testConfig(t, dir)})
+	planted := strings.ReplaceAll(plainUsers("x"), "secret", "guess")
+	equal(t, "stored", dial(t, s).alter(brokerResource, "1", planted), "0 null")
+	stop()
+	s = startServerWith(t, Options{Config: testConfig(t, dir,
+		withLogin(t, "SASL_PLAINTEXT", "connection.failed.authentication.delay.ms=0")...)})
+	dial(t, s).play("plain=0 wrong=58 .")
+	dial(t, s).play("plain=0 alice=0")
+}
+
 // idleFetch waits for a record in the topic "t".
 func idleFetch(millis int32) kmsg.Request {
 	return &kmsg.FetchRequest{

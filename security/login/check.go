@@ -52,13 +52,13 @@ func (ls *Listeners) CheckUpdate(next *config.Broker, keys []string) error {
 }
 
 // checkSASLUnchanged rejects dynamic SASL settings. They would seem to remove a user, but have no
-// effect until the next start, which they might prevent.
+// effect.
 func (ls *Listeners) checkSASLUnchanged(next *config.Broker, l config.Listener) error {
 	if !l.UsesSASL() {
 		return nil
 	}
 	const mechanisms = "sasl.enabled.mechanisms"
-	for _, m := range ls.opts.Config.ForListener(l.Name).List(mechanisms) {
+	for _, m := range static(next).ForListener(l.Name).List(mechanisms) {
 		before, after := ls.opts.Config.ForMechanism(l.Name, m), next.ForMechanism(l.Name, m)
 		for _, key := range []string{mechanisms, "sasl.jaas.config"} {
 			if after.Source(key) < config.StaticBroker && after.String(key) != before.String(key) {

@@ -2,5 +2,5 @@
 // SASL that the configuration names. It connects the mechanisms of package sasl to the users and
 // tokens in the metadata. Package network runs the conversation.
 //
-// TLS stores follow dynamic settings. SASL settings are read once, as in Kafka.
+// TLS stores follow dynamic settings. SASL settings are static.
 package login

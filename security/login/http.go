@@ -22,10 +22,11 @@ func (ls *Listeners) secureHTTP() (err error) {
 	const key = "sasl.enabled.mechanisms"
 	l := httpListener(ls.opts.Config)
 	if l.UsesTLS() {
+		ls.http.Store(ls.opts.Config.ForListener(config.HTTPListener))
 		_, err = ls.openTLS(config.HTTPListener)
 	}
 	if err == nil && l.UsesSASL() &&
-		ls.opts.Config.ForListener(config.HTTPListener).Key(key) != key {
+		static(ls.opts.Config).ForListener(config.HTTPListener).Key(key) != key {
 		_, err = ls.openSASL(config.HTTPListener)
 	}
 	return err
@@ -45,7 +46,6 @@ func (ls *Listeners) HTTP(allows func(*network.Session) bool) (h HTTP) {
 	if l.UsesTLS() {
 		h.TLS = server.Config()
 	}
-	clientAuth := ls.opts.Config.ForListener(config.HTTPListener).String("ssl.client.auth")
 	switch {
 	case l.UsesSASL():
 		h.Authenticate = sasl.NewPasswords(ls.credentials, ls.sasl...).Check
@@ -54,7 +54,8 @@ func (ls *Listeners) HTTP(allows func(*network.Session) bool) (h HTTP) {
 		}
 	case l.UsesTLS():
 		h.Authorize = func(_ string, state *tls.ConnectionState, source netip.Addr) bool {
-			if clientAuth == "none" && len(state.VerifiedChains) == 0 {
+			if ls.http.Load().String("ssl.client.auth") == "none" &&
+				len(state.VerifiedChains) == 0 {
 				return true
 			}
 			principal, err := server.Principal(*state)

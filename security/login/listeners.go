@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -30,7 +31,12 @@ type Listeners struct {
 	credentials *credentials
 	tls         map[string]*tlsconfig.Server // by listener name
 	sasl        []*sasl.Server
+	http        atomic.Pointer[config.Broker] // the HTTP port's current settings
 }
+
+// static returns cfg without its dynamic settings. SASL uses no others, because anyone may have
+// stored some while the broker was open.
+func static(cfg *config.Broker) *config.Broker { return cfg.WithDynamic(nil, nil) }
 
 // Secure sets the TLS and SASL of the listeners, which must not be served yet.
 func Secure(listeners []*network.Listener, o Options) (*Listeners, error) {
@@ -77,7 +83,7 @@ func (ls *Listeners) openTLS(listener string) (network.TLS, error) {
 }
 
 func (ls *Listeners) openSASL(listener string) (*network.SASL, error) {
-	cfg := ls.opts.Config
+	cfg := static(ls.opts.Config)
 	server, err := sasl.NewServer(cfg, listener, ls.credentials, ls.opts.Logger)
 	if err != nil {
 		return nil, err
@@ -86,6 +92,12 @@ func (ls *Listeners) openSASL(listener string) (*network.SASL, error) {
 	reauthMillis := map[string]int64{}
 	for _, m := range server.Mechanisms() {
 		reauthMillis[m] = cfg.ForMechanism(listener, m).Int("connections.max.reauth.ms")
+		stored := ls.opts.Config.ForMechanism(listener, m)
+		for _, key := range []string{"sasl.enabled.mechanisms", "sasl.jaas.config"} {
+			if stored.Source(key) < config.StaticBroker {
+				ls.opts.Logger.Warn("a dynamic SASL setting is ignored", "key", stored.Key(key))
+			}
+		}
 	}
 	return &network.SASL{
 		Mechanisms:    server.Mechanisms(),
@@ -146,7 +158,11 @@ func (a attempt) lifetime(expiry time.Time) time.Duration {
 // Update applies dynamic settings to new connections.
 func (ls *Listeners) Update(cfg *config.Broker) {
 	for name, server := range ls.tls {
-		if err := server.Update(cfg.ForListener(name)); err != nil {
+		view := cfg.ForListener(name)
+		if name == config.HTTPListener {
+			ls.http.Store(view)
+		}
+		if err := server.Update(view); err != nil {
 			ls.opts.Logger.Error("new TLS settings are not usable; the previous ones remain",
 				"listener", name, "error", err)
 		}

@@ -31,7 +31,7 @@ func Peer(
 	}
 	client = protocol.NewClient(conn, clientID)
 	if kind.UsesSASL() {
-		if lifetime, err = logIn(ctx, cfg, e.Name, client); err != nil {
+		if lifetime, err = logIn(ctx, static(cfg), e.Name, client); err != nil {
 			client.Close()
 			return nil, 0, err
 		}

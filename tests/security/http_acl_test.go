@@ -35,5 +35,10 @@ func TestHTTPPortNeedsDescribeOnTheCluster(t *testing.T) {
 		expect(kadm.NewACLs().Allow(c.principal).AllowHosts("192.0.2.1"), c.denied)
 		expect(kadm.NewACLs().Allow(c.principal).AllowHosts("127.0.0.0/8"), 200)
 		expect(kadm.NewACLs().Deny(c.principal).DenyHosts("127.0.0.1"), c.denied)
+		change := []kadm.AlterConfig{
+			{Name: "listener.name.http.ssl.client.auth", Value: new("requested")},
+		}
+		orPanic(0, orPanic(b.admin.AlterBrokerConfigs(t.Context(), change, 1))[0].Err)
+		b.expectHTTP(&tls.Config{RootCAs: ca.Pool()}, "/metrics", c.user, "secret", 403)
 	}
 }

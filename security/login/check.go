@@ -16,7 +16,7 @@ import (
 // Check loads the stores and mechanisms of cfg as a broker would, without serving anything.
 func Check(cfg *config.Broker, log *slog.Logger) error {
 	var listeners []*network.Listener
-	for _, l := range cfg.Listeners() {
+	for _, l := range slices.Concat(cfg.Listeners(), cfg.ControllerListeners()) {
 		listeners = append(listeners, &network.Listener{Name: l.Name, Protocol: l.Protocol})
 	}
 	ls, err := Secure(listeners, Options{
@@ -43,7 +43,7 @@ func (ls *Listeners) CheckUpdate(next *config.Broker, keys []string) error {
 			return fmt.Errorf("Validation of dynamic config update of SSLFactory failed: %w", err)
 		}
 	}
-	for _, l := range next.Listeners() {
+	for _, l := range slices.Concat(next.Listeners(), next.ControllerListeners()) {
 		if err := ls.checkSASLUnchanged(next, l); err != nil {
 			return err
 		}

@@ -76,7 +76,8 @@ free_port() {
 }
 
 # broker NAME [KEY=VALUE]...: starts an empty broker with these settings, unless GIVEN names one.
-# Sets ADDRESS[NAME], and also BOOTSTRAP if NAME is main.
+# Sets ADDRESS[NAME], and also BOOTSTRAP if NAME is main. Settings with spaces go into the file
+# OUT/NAME.properties.
 broker() {
   local name=$1 kv; shift
   for kv in $GIVEN; do [ "${kv%%=*}" = "$name" ] && ADDRESS[$name]=${kv#*=}; done
@@ -94,10 +95,27 @@ broker() {
   [ "$name" != main ] || BOOTSTRAP=${ADDRESS[main]}
 }
 
+AUTHORIZER=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+OPEN_AUTHORIZER="$AUTHORIZER allow.everyone.if.no.acl.found=true"
+MODULES=org.apache.kafka.common.security
+
+# broker_with_sasl [KEY=VALUE]...: starts the main broker with the authorizer and a second listener,
+# SASL, for the PLAIN user adminplain with password admin-secret. With an external broker, SASL
+# comes from the environment.
+broker_with_sasl() {
+  [ -n "$GIVEN" ] || SASL=127.0.0.1:$(free_port)
+  PORT[main]=$(free_port)
+  echo "listener.name.sasl_plaintext.plain.sasl.jaas.config=$MODULES.plain.PlainLoginModule" \
+    'required user_adminplain="admin-secret";' >"$OUT/main.properties"
+  broker main "listeners=PLAINTEXT://127.0.0.1:${PORT[main]},SASL_PLAINTEXT://${SASL:-}" \
+    sasl.enabled.mechanisms=PLAIN $OPEN_AUTHORIZER super.users=User:ANONYMOUS "$@"
+}
+
 # broker_up NAME: starts or restarts the broker and waits until it is ready.
 broker_up() {
   local name=$1 log=$OUT/broker-$1.log kv from i
   local set=(--config /dev/null --set node.id=1) # with a file, all defaults are Kafka's
+  [ ! -e "$OUT/$name.properties" ] || set[1]=$OUT/$name.properties
   for kv in ${SETTINGS[$name]}; do set+=(--set "$kv"); done
   touch "$log"; from=$(wc -l <"$log")
   # Unset the suite's KAFKA_* variables, which the broker would read as settings.
@@ -314,7 +332,8 @@ LOG4J="-Dlog4j2.configurationFile=$SUITES/kafka/log4j2.properties"
 # kafka TOOL ARGUMENT...: runs one of Kafka's tools. Call kafka_jars first.
 kafka() { "$SUITES/kafka/tool" "$@"; }
 
-# apache_kafka: starts a single-node Apache Kafka as a peer; ADDRESS[apache] soon accepts clients.
+# apache_kafka [LINE]...: starts a single-node Apache Kafka as a peer; ADDRESS[apache] soon accepts
+# clients. The lines override its settings.
 apache_kafka() {
   local controller=127.0.0.1:$(free_port) file=$OUT/apache.properties
   kafka_jars
@@ -324,7 +343,7 @@ apache_kafka() {
     controller.listener.names=CONTROLLER \
     "controller.quorum.voters=1@$controller" group.initial.rebalance.delay.ms=0 \
     {offsets.topic,transaction.state.log}.{replication.factor,num.partitions}=1 \
-    transaction.state.log.min.isr=1 >"$file"
+    transaction.state.log.min.isr=1 "$@" >"$file"
   kafka kafka.tools.StorageTool format -c "$file" -t c3VpdGVzLWFwYWNoZS0wMQ >"$OUT/apache.log" \
     2>&1 ||
     die "could not format Apache Kafka's directory, see $OUT/apache.log"

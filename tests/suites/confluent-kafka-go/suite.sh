@@ -1,7 +1,6 @@
 # Go, confluent-kafka-go v2.11.1 (its librdkafka through cgo): its integration tests
 #   (3 min; builds 3 to 15 min once)
-# Each test and each case of TestIntegration runs in its own process. SASL=ADDRESS enables more
-# cases. It names a SASL/PLAIN listener with user adminplain and password admin-secret.
+# Each test and each case of TestIntegration runs in its own process.
 need go cc
 compile_ckg() {
   local from package=github.com/confluentinc/confluent-kafka-go/v2/kafka
@@ -23,7 +22,7 @@ compile_ckg() {
     grep -vx TestIntegration | sort -u >tests
 }
 build confluent-kafka-go compile_ckg v2.11.1
-broker main auto.create.topics.enable=true num.partitions=4
+broker_with_sasl auto.create.topics.enable=true num.partitions=4
 cat >testconf.json <<JSON
 {"Brokers": "$BOOTSTRAP", "BrokersSasl": "${SASL:-}",
  "SaslUsername": "adminplain", "SaslPassword": "admin-secret", "SaslMechanism": "PLAIN",

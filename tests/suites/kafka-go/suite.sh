@@ -1,7 +1,6 @@
 # Go, segmentio/kafka-go v0.4.51: its tests that talk to a broker (6 min)
 # Each test runs in its own process. Many have deadlines of 10 s. KAFKA_VERSION is 2.8.1, because
-# the transaction tests are skipped from 3.0 on. SASL=ADDRESS enables two more tests. It names a
-# SASL/PLAIN listener with user adminplain and password admin-secret.
+# the transaction tests are skipped from 3.0 on.
 need go
 compile_kafka_go() {
   local f
@@ -52,7 +51,7 @@ GO
   GOFLAGS=-mod=mod go test -c -o ../topics.test ./topics
 }
 build kafka-go compile_kafka_go v0.4.51
-broker main auto.create.topics.enable=true message.max.bytes=200000010
+broker_with_sasl auto.create.topics.enable=true message.max.bytes=200000010
 export SUITE_ADDR=$BOOTSTRAP SUITE_SASL=${SASL:-} KAFKA_VERSION=${KAFKA_VERSION:-2.8.1}
 
 one() { # BINARY DIRECTORY TEST

@@ -1,9 +1,7 @@
 # kcat on the system's librdkafka (Debian: 1.7.1 on 2.0.2): codecs, headers, offsets, groups,
 #   transactions (2 min)
-# SASL=ADDRESS enables another step. It names a SASL/PLAIN listener with user adminplain and
-# password admin-secret.
 need kcat python3
-broker main num.partitions=4
+broker_with_sasl num.partitions=4
 T=kc-$RUN
 
 kc() { timeout 60 kcat -b "$BOOTSTRAP" -q "$@"; }

@@ -1,7 +1,6 @@
 # Go, franz-go v1.22.3: the integration tests of its kgo package (2 min)
 # Like all Go suites, it is built from the public sources as a separate module. franz-go's test
 # variables apply, such as KGO_TEST_RECORDS (default 50000).
-need go
 tests='Issue325|ConsumeTopicRetrieval|ConsumeTopicRetrieval_Many|ConsumeRegex
 ConsumeRegexShareSkipsInternal|848RegexBrokerResolves|Issue337|DirectPartitionPurge|Issue434
 AddRemovePartitions|PauseIssue489|PauseIssueOct2023|Issue523|Issue648|Issue810|Issue865
@@ -10,14 +9,7 @@ UnknownGroupOffsetFetchPinned|Ping|Issue1034|GroupSimple|GroupETL|Client_Produce
 IssueProduceBrokerTooOldFailsRecords|IssueProduceSyncManualPartitionNegativeDoesNotPanic|Issue831
 Client_ProduceLargeMessages|TxnEtl|ShareGroup|ShareGroupETL|ShareGroupAckOnClose
 ShareGroupOffsetsAdmin|SCRAMAuth|SCRAMAuthBadCredentials|OAuthAuth'
-compile_kgo() {
-  go mod init suite
-  go get -t "github.com/twmb/franz-go@$1"
-  printf 'package suite\n\nimport _ "github.com/twmb/franz-go/pkg/kgo"\n' >suite.go
-  go mod tidy
-  go test -c -o kgo.test github.com/twmb/franz-go/pkg/kgo
-}
-build kgo compile_kgo v1.22.3
+. "$DIR/build.sh"
 broker main num.partitions=4
 KGO_SEEDS=$BOOTSTRAP KGO_TEST_RF=1 KGO_TEST_RECORDS=${KGO_TEST_RECORDS:-50000} \
   KGO_LOG_LEVEL=${KGO_LOG_LEVEL:-none} \

@@ -6,37 +6,15 @@
 #   full    all tests, including connection faults, at most 900 s a test
 # JOBS (default 2) processes run at a time, and a failed test is retried alone. librdkafka's
 # TEST_DEBUG, TEST_LEVEL and SUBTESTS variables apply.
-need npm make cc c++ perl zlib.h openssl/ssl.h zstd.h lz4.h sasl/sasl.h rapidjson/document.h
 [ ${#PARTS[@]} -gt 0 ] || PARTS=(quick)
 kafka_jars # some tests call Kafka's scripts
-compile_librdkafka() { # the npm package carries librdkafka and its tests
-  npm pack --silent "@confluentinc/kafka-javascript@$1"
-  tar xf ./*.tgz package/deps/librdkafka; rm ./*.tgz
-  cd package/deps/librdkafka
-  # The tests create topics with three replicas, but there is only one broker.
-  local edit='s/(void test_admin_create_topic\(.*?\n)(        newt\[0\] =\n)/'
-  edit+='$1        if (replication_factor > 1)\n                replication_factor = 1;\n$2/s'
-  perl -0pi -e "$edit" tests/test.c
-  grep -q 'if (replication_factor > 1)' tests/test.c
-  # Without an authorizer, test 0081 stops at its first ACL, so make those cases optional. It also
-  # deletes groups after 6 s, which races with the session timeout of their static members.
-  edit='s/(do_test_(?:Create|Describe|Delete)Acls\([^)]*\) \{\n)/'
-  edit+='$1        if (getenv("SUITE_NO_ACLS"))\n                return;\n/g;'
-  edit+=' s/rd_sleep\(6\)/rd_sleep(7)/'
-  perl -0pi -e "$edit" tests/0081-admin.c
-  [ "$(grep -cE 'SUITE_NO_ACLS|rd_sleep\(7\)' tests/0081-admin.c)" = 4 ]
-  ./configure --disable-curl
-  make -j2 libs
-  make -j2 -C tests build
-}
-build librdkafka compile_librdkafka 1.10.1
-export TESTS=$BUILD/package/deps/librdkafka/tests
+. "$DIR/build.sh"
 
 # One test depends on the default group.initial.rebalance.delay.ms of 3000.
 broker main auto.create.topics.enable=true num.partitions=4 \
-  group.share.min.record.lock.duration.ms=1000
+  group.share.min.record.lock.duration.ms=1000 $OPEN_AUTHORIZER
 broker noauto auto.create.topics.enable=false num.partitions=4 \
-  group.share.min.record.lock.duration.ms=1000
+  group.share.min.record.lock.duration.ms=1000 $OPEN_AUTHORIZER
 mkdir -p kafka/bin kafka/libs
 ln -s "$KAFKA_JARS"/kafka-clients-[0-9.]*[0-9].jar kafka/libs/
 script() {
@@ -114,10 +92,4 @@ for p in "${PARTS[@]}"; do
       [ "$u" != "$t" ] || record "$state" "$prefix/$u"
     done < <(table | awk -v t="$t" '$3 == t' | xargs -L1 bash -c 'number "$@"' number)
   done
-  if [ "$p" != brief ] && wanted 0081_admin_but_acls; then
-    for t in 1 2; do
-      read -r state _ < <(SUITE_NO_ACLS=1 number 0081 main 0081_admin); [ "$state" = FAIL ] || break
-    done
-    record "$state" "$prefix/0081_admin_but_acls"
-  fi
 done

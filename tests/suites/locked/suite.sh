@@ -1,0 +1,13 @@
+# Clients and tools against a broker with TLS, SASL and ACLs: each mechanism, client certificates,
+#   delegation tokens, re-authentication during transactions (7 min)
+# Its parts are tools, librdkafka and the libraries in clients.sh. APACHE=1 runs it against Apache
+# Kafka with the same settings.
+need go openssl
+[ -z "$GIVEN" ] || { say "starts its own broker; APACHE=1 selects Apache Kafka"; exit 3; }
+kafka_jars
+. "$SUITES/java-tools/checks.sh"
+. "$DIR/broker.sh"
+. "$DIR/clients.sh"
+for p in kgo tools librdkafka; do
+  if part "$p"; then . "$DIR/$p.sh"; fi
+done

@@ -28,6 +28,7 @@ type brokerSpec struct {
 	name    string
 	command string
 	port    int
+	acls    int // if positive, the authorizer is on, with this many ACLs
 }
 
 // broker is a running broker process.
@@ -49,6 +50,9 @@ func (c brokerSpec) start(ctx context.Context, dir string, settings []string) (*
 		return nil, fmt.Errorf("%s: %w; choose another -port", c.name, err)
 	}
 	l.Close()
+	if c.acls > 0 {
+		settings = append(authorizerSettings(), settings...)
+	}
 	var set strings.Builder
 	for _, s := range settings {
 		set.WriteString(" --set " + s)

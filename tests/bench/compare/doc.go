@@ -15,12 +15,16 @@
 // -peer selects Apache Kafka (kafka, the default), franz-go's in-memory broker (kfake), or a second
 // Oncelog (baseline). kfake keeps all records in memory, so choose its loads with -load.
 //
+// -acls turns on Oncelog's authorizer. This measures its cost:
+//
+//	compare -peer baseline -acls 10000 -load '^(produce|consume|single)/'
+//
 // Environment variables hold the shell commands that start the brokers:
 //
 //	BENCH_ONCELOG   Oncelog; the default is a build of this module
 //	BENCH_KAFKA     Apache Kafka; if unset, only Oncelog is measured
 //	BENCH_KFAKE     kfake; the default is a build of the module in ./kfake
-//	BENCH_BASELINE  the second Oncelog
+//	BENCH_BASELINE  the second Oncelog; the default is the same as the first
 //	BENCH_TOOL      Kafka's bin/kafka-run-class.sh; if unset, the java/ loads are skipped
 //
 // In a command, {dir} expands to a new directory, {port} to the port to bind on 127.0.0.1, and

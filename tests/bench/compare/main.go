@@ -35,6 +35,7 @@ func main() {
 	var o options
 	flag.StringVar(&o.loads, "load", "", "run only the loads that match `pattern`")
 	flag.StringVar(&o.peer, "peer", peerKafka, peerUsage)
+	flag.UintVar(&o.acls, "acls", 0, "run Oncelog, not the peer, with the authorizer and `n` ACLs")
 	flag.BoolVar(&o.list, "list", false, "list the loads")
 	flag.IntVar(&o.rounds, "rounds", 5, "number of measured pairs")
 	flag.Float64Var(&o.scale, "scale", 1, "scale factor for the length of each load")
@@ -57,6 +58,7 @@ func exitOn(err error) {
 type options struct {
 	loads     string
 	peer      string
+	acls      uint
 	list      bool
 	rounds    int
 	scale     float64
@@ -79,6 +81,9 @@ func (o options) run(ctx context.Context) (err error) {
 	}
 	if o.page != "" && o.peer != peerKafka {
 		return errors.New("-page requires -peer kafka; use -out for other peers")
+	}
+	if err := o.checkACLs(loads); err != nil {
+		return err
 	}
 	r := &runner{tool: os.Getenv("BENCH_TOOL"), rounds: o.rounds, scale: o.scale, log: os.Stderr}
 	r.limits = o.peer == peerKafka

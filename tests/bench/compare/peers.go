@@ -1,8 +1,8 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -29,13 +29,6 @@ const oncelogArgs = " --config /dev/null --set node.id=1" +
 
 // brokerSpecs returns the brokers to compare, building binaries in dir where needed.
 func (o options) brokerSpecs(ctx context.Context, dir string) (specs []brokerSpec, err error) {
-	peer, err := peerCommand(ctx, o.peer, dir)
-	if err != nil {
-		return nil, err
-	}
-	if peer != "" {
-		specs = append(specs, brokerSpec{o.peer, peer, o.port + portsPerBroker})
-	}
 	oncelog := os.Getenv("BENCH_ONCELOG")
 	if oncelog == "" {
 		if oncelog, err = build(ctx, "cmd/broker", dir); err != nil {
@@ -43,11 +36,18 @@ func (o options) brokerSpecs(ctx context.Context, dir string) (specs []brokerSpe
 		}
 		oncelog += oncelogArgs
 	}
-	return append(specs, brokerSpec{"oncelog", oncelog, o.port}), nil
+	peer, err := peerCommand(ctx, o.peer, oncelog, dir)
+	if err != nil {
+		return nil, err
+	}
+	if peer != "" {
+		specs = append(specs, brokerSpec{o.peer, peer, o.port + portsPerBroker, 0})
+	}
+	return append(specs, brokerSpec{"oncelog", oncelog, o.port, int(o.acls)}), nil
 }
 
 // peerCommand returns the command that starts peer, or "" to measure Oncelog alone.
-func peerCommand(ctx context.Context, peer, dir string) (string, error) {
+func peerCommand(ctx context.Context, peer, oncelog, dir string) (string, error) {
 	switch peer {
 	case peerKafka:
 		return os.Getenv("BENCH_KAFKA"), nil
@@ -58,10 +58,7 @@ func peerCommand(ctx context.Context, peer, dir string) (string, error) {
 		binary, err := build(ctx, "tests/bench/compare/kfake", dir)
 		return binary + " -port {port} {settings}", err
 	case peerBaseline:
-		if command := os.Getenv("BENCH_BASELINE"); command != "" {
-			return command, nil
-		}
-		return "", errors.New("-peer baseline requires BENCH_BASELINE")
+		return cmp.Or(os.Getenv("BENCH_BASELINE"), oncelog), nil
 	}
 	return "", fmt.Errorf("unknown peer %q, want kafka, kfake or baseline", peer)
 }

@@ -91,6 +91,9 @@ func (r *runner) runShared(ctx context.Context, loads []load) (all []outcome, er
 			return nil, err
 		}
 		beds = append(beds, &testbed{broker: b, address: c.address(), tool: r.tool, scale: r.scale})
+		if err := c.createACLs(ctx); err != nil {
+			return nil, err
+		}
 	}
 	for _, l := range loads {
 		o, err := r.alternate(ctx, l, beds)

@@ -13,12 +13,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+const topicPrefix = "compare-"
+
 // createTopic creates a uniquely named topic and blocks until all its partitions are readable.
 // configs holds alternating keys and values.
 func (b *testbed) createTopic(
 	ctx context.Context, partitions int, configs ...string,
 ) (name string, err error) {
-	name = fmt.Sprint("compare-", time.Now().UnixNano())
+	name = fmt.Sprint(topicPrefix, time.Now().UnixNano())
 	cl, err := dial(ctx, b.address)
 	if err != nil {
 		return "", err

@@ -38,9 +38,8 @@ SASL=127.0.0.1:$(free_port)  # SASL_SSL
 BRIEF=127.0.0.1:$(free_port) # SASL_SSL, sessions of 4 s
 CLEAR=127.0.0.1:$(free_port) # SASL_PLAINTEXT, sessions of 10 s, unsigned tokens
 MTLS=127.0.0.1:$(free_port)  # SSL with client certificates
-OLD=127.0.0.1:$(free_port)   # the same with TLS 1.2
-listeners=SASL://$SASL,BRIEF://$BRIEF,CLEAR://$CLEAR,MTLS://$MTLS,OLD://$OLD
-protocols=SASL:SASL_SSL,BRIEF:SASL_SSL,CLEAR:SASL_PLAINTEXT,MTLS:SSL,OLD:SSL,CONTROLLER:SSL
+listeners=SASL://$SASL,BRIEF://$BRIEF,CLEAR://$CLEAR,MTLS://$MTLS
+protocols=SASL:SASL_SSL,BRIEF:SASL_SSL,CLEAR:SASL_PLAINTEXT,MTLS:SSL,CONTROLLER:SSL
 settings=(
   "listener.security.protocol.map=$protocols" inter.broker.listener.name=MTLS
   ssl.{key,trust}store.type=PEM "ssl.keystore.location=$OUT/broker.pem"
@@ -49,7 +48,6 @@ settings=(
   sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER
   connections.max.reauth.ms=10000 listener.name.sasl.connections.max.reauth.ms=0
   listener.name.brief.connections.max.reauth.ms=4000
-  listener.name.old.ssl.enabled.protocols=TLSv1.2
   "$AUTHORIZER" 'super.users=User:admin;User:broker' delegation.token.secret.key=token-secret
   group.initial.rebalance.delay.ms=0 num.partitions=4
 )

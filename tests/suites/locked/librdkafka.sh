@@ -20,8 +20,7 @@ ssl_verify() {
   cat issuer.crt ca.crt >cas.pem
   openssl pkcs12 -export -in admin.pem -certfile ca.crt -passout pass:secret -out admin.p12
   for name in admin ca; do openssl x509 -in $name.crt -outform der -out $name.der; done
-  # The test expects a refusal during the handshake, which TLS 1.3 sends after it.
-  rd 0097 "" "$OLD" security.protocol=ssl "ssl.key.location=$SSL_priv_pem" \
+  rd 0097 "" "$MTLS" security.protocol=ssl "ssl.key.location=$SSL_priv_pem" \
     ssl.key.password=secret "ssl.certificate.location=$SSL_pub_pem"
 }
 

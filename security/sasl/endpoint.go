@@ -38,7 +38,7 @@ func newEndpoint(address string, options map[string]string) (*endpoint, error) {
 		}
 		return &endpoint{file: cmp.Or(u.Opaque, u.Path)}, nil
 	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "":
-		return nil, errors.New("expected a URL that starts with https://, http:// or file:")
+		return nil, errors.New("expected an https://, http:// or file: URL")
 	}
 	transport := &http.Transport{
 		Proxy:                  http.ProxyFromEnvironment,

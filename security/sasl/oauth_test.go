@@ -258,7 +258,7 @@ func TestProviderWithItsOwnCA(t *testing.T) {
 func FuzzSignedToken(f *testing.F) {
 	s := must(serveSigned("file:"+writeFile(f, keysJSON(edKey("k"))), ""))
 	s.Close() // no waiting for unknown keys
-	signed := must(jose.ParseSigned(sign(edKey("k"), jose.EdDSA, nil), algorithms))
+	signed := must(jose.ParseSignedCompact(sign(edKey("k"), jose.EdDSA, nil), algorithms))
 	good := signed.UnsafePayloadWithoutVerification()
 	for _, header := range []string{
 		`{"alg":"EdDSA","kid":"k"}`, `{"alg":"none"}`, `{"alg":"RS256","crit":["b64"],"b64":false}`,

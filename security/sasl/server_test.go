@@ -408,7 +408,7 @@ func TestSettings(t *testing.T) {
 		{"expected.audience", OAuthBearer, url},
 		{"expected.issuer", OAuthBearer, url, audience},
 		{"no such file", OAuthBearer, url, audience, issuer},
-		{"expected a URL", OAuthBearer, jwksKey + "=s3cret", audience, issuer},
+		{"or file: URL", OAuthBearer, jwksKey + "=s3cret", audience, issuer},
 	} {
 		_, err := NewServer(load(c[1], c[2:]...), "L", newStore(), quiet)
 		expectError(t, fmt.Sprint(c[1:]), err, c[0])

@@ -77,7 +77,7 @@ func (n *Node) distrust(ctx context.Context, stopped Stopped, log *slog.Logger) 
 	}
 	users, err := stopped.Users(ctx)
 	if len(users) > 1 {
-		log.Warn("these users are older than the lock; review them with: user list",
+		log.Warn("these users predate the first locked start; review them with: user list",
 			"count", len(users), "users", fmt.Sprintf("%.1000s", strings.Join(users, ",")))
 	}
 	return err

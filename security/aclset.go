@@ -10,13 +10,13 @@ import (
 // An ACLSet is an immutable set of ACLs. The zero value is empty. Its methods panic on a resource
 // type that Kafka does not define.
 type ACLSet struct {
-	byType [kmsg.ACLResourceTypeUser + 1]*trie[patterns] // keyed by resource name
+	byType [kmsg.ACLResourceTypeUser + 1]trie[patterns] // keyed by resource name
 	size   int
 }
 
 // patterns holds the ACLs of one resource name, keyed by principal.
 type patterns struct {
-	literal, prefixed *trie[[]rule]
+	literal, prefixed trie[[]rule]
 }
 
 // Len returns the number of ACLs.
@@ -88,7 +88,7 @@ func (s *ACLSet) withRules(a ACL, rules []rule, size int) *ACLSet {
 	} else {
 		p.literal = p.literal.set(a.Principal, value)
 	}
-	if *p == (patterns{}) {
+	if p.literal.empty() && p.prefixed.empty() {
 		p = nil
 	}
 	next := &ACLSet{s.byType, size}

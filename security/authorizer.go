@@ -1,6 +1,7 @@
 package security
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -38,7 +39,7 @@ func (a *Authorizer) Authorize(
 	if slices.Contains(a.SuperUsers, who.Principal) {
 		return Decision{Allowed: true, Reason: SuperUser}
 	}
-	m := match{who: who, op: op}
+	m := match{principal: who.Principal, addr: who.Addr, op: op}
 	m.addResource(acls, r, true)
 	switch {
 	case m.deny != nil:
@@ -61,7 +62,7 @@ func (a *Authorizer) AuthorizeAny(
 		return true
 	}
 	grants := func(principals *trie[[]rule], literal bool) bool {
-		m := match{who: who, op: op}
+		m := match{principal: who.Principal, addr: who.Addr, op: op}
 		if m.addPattern(principals); m.allow == nil {
 			return false
 		}
@@ -69,13 +70,14 @@ func (a *Authorizer) AuthorizeAny(
 		return m.deny == nil
 	}
 	return !acls.byType[kind].each(func(p *patterns) bool {
-		return !grants(p.literal, true) && !grants(p.prefixed, false)
+		return !grants(&p.literal, true) && !grants(&p.prefixed, false)
 	})
 }
 
 // A match collects the ACLs that apply to one subject and operation.
 type match struct {
-	who         Subject
+	principal   string
+	addr        netip.Addr
 	op          kmsg.ACLOperation
 	hasACLs     bool // a pattern matched, for any subject
 	allow, deny *ACL // the most specific of each
@@ -83,31 +85,33 @@ type match struct {
 
 // addResource adds the wildcard, all prefixes of r's name and, if literal is set, the name itself.
 func (m *match) addResource(acls *ACLSet, r Resource, literal bool) {
-	m.addPattern(acls.patterns(Resource{r.Type, Wildcard}).literal)
-	name, root := r.Name, acls.byType[r.Type]
-	for t := root; t != nil && len(t.key) <= len(name); t = t.child(name[len(t.key):]) {
+	name, root := r.Name, &acls.byType[r.Type]
+	if p := root.get(Wildcard); p != nil {
+		m.addPattern(&p.literal)
+	}
+	for t := root; t != nil; t = t.child(name) {
 		if t.value == nil || !strings.HasPrefix(name, t.key) {
 			continue
 		}
-		m.addPattern(t.value.prefixed)
+		m.addPattern(&t.value.prefixed)
 		if literal && len(t.key) == len(name) {
-			m.addPattern(t.value.literal)
+			m.addPattern(&t.value.literal)
 		}
 	}
 }
 
 func (m *match) addPattern(principals *trie[[]rule]) {
-	if principals != nil {
+	if !principals.empty() {
 		m.hasACLs = true
 		m.addRules(orZero(principals.get(AnyUser)))
-		m.addRules(orZero(principals.get(m.who.Principal)))
+		m.addRules(orZero(principals.get(m.principal)))
 	}
 }
 
 func (m *match) addRules(rules []rule) {
 	for i := range rules {
 		switch r := &rules[i]; {
-		case !r.matches(m.op, m.who.Addr):
+		case !r.matches(m.op, m.addr):
 		case r.allows():
 			m.allow = &r.ACL
 		default:

@@ -83,7 +83,7 @@ func TestDecisionsMatchTheModel(t *testing.T) {
 	for _, acl := range list {
 		set = set.Without(acl)
 	}
-	if *set != (ACLSet{}) {
+	if !set.byType[topic].empty() || !set.byType[group].empty() {
 		t.Errorf("the emptied set still has nodes: %v", set)
 	}
 }

@@ -43,7 +43,7 @@ func (s *ACLSet) Select(f Filter) iter.Seq[ACL] {
 	candidates := *s
 	if f.Name != nil && f.Pattern != kmsg.ACLResourcePatternTypeMatch {
 		for i, names := range s.byType {
-			candidates.byType[i] = &trie[patterns]{value: names.get(*f.Name)}
+			candidates.byType[i] = trie[patterns]{value: names.get(*f.Name)}
 		}
 	}
 	return func(yield func(ACL) bool) {

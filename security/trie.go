@@ -1,20 +1,37 @@
 package security
 
-// A trie is an immutable radix tree; nil is the empty one. An update copies one path.
+import (
+	"math/bits"
+	"slices"
+)
+
+// A trie is an immutable radix tree; the zero value is empty. An update copies one path. Nodes
+// hold their children by value, because cache misses dominate a lookup.
 //
-// Invariant: a node has a value or at least two children.
+// Invariant: a node that is not empty has a value or at least two children.
 type trie[V any] struct {
 	key      string // a prefix of all keys below
 	value    *V
-	children []*trie[V] // indexed by the next byte minus first; not nil at either end
-	first    byte
+	children []trie[V] // sorted by the byte after key
+	edges    [4]uint64 // the set of those bytes
+}
+
+func (t *trie[V]) empty() bool { return t.value == nil && len(t.children) == 0 }
+
+// search returns the index at which the child for edge is or belongs.
+func (t *trie[V]) search(edge byte) (i int, found bool) {
+	for _, word := range t.edges[:edge/64] {
+		i += bits.OnesCount64(word)
+	}
+	word, bit := t.edges[edge/64], uint64(1)<<(edge%64)
+	return i + bits.OnesCount64(word&(bit-1)), word&bit != 0
 }
 
 // child returns the child under which key belongs, or nil.
 func (t *trie[V]) child(key string) *trie[V] {
-	if key != "" {
-		if i := int(key[0] - t.first); i < len(t.children) {
-			return t.children[i]
+	if len(t.key) < len(key) {
+		if i, found := t.search(key[len(t.key)]); found {
+			return &t.children[i]
 		}
 	}
 	return nil
@@ -23,7 +40,7 @@ func (t *trie[V]) child(key string) *trie[V] {
 // get returns the value of key, or nil. It compares the key once, at the end of the path.
 func (t *trie[V]) get(key string) *V {
 	for t != nil && len(t.key) < len(key) {
-		t = t.child(key[len(t.key):])
+		t = t.child(key)
 	}
 	if t == nil || t.key != key {
 		return nil
@@ -32,62 +49,53 @@ func (t *trie[V]) get(key string) *V {
 }
 
 // set returns a trie in which key has the given value. A nil value removes the key.
-func (t *trie[V]) set(key string, value *V) *trie[V] {
-	if t == nil {
-		return (&trie[V]{key: key, value: value}).compact()
+func (t *trie[V]) set(key string, value *V) trie[V] {
+	if t == nil || t.empty() {
+		return trie[V]{key: key, value: value}
 	}
 	n := 0
 	for n < len(key) && n < len(t.key) && key[n] == t.key[n] {
 		n++
 	}
-	next := new(*t)
+	next := *t
 	if n < len(t.key) {
-		next = &trie[V]{key: key[:n], first: t.key[n], children: []*trie[V]{t}}
+		next = trie[V]{key: key[:n]}
+		next.setChild(t.key[n], *t)
 	}
 	if n == len(key) {
 		next.value = value
 	} else {
-		next.setChild(key[n], next.child(key[n:]).set(key, value))
+		next.setChild(key[n], next.child(key).set(key, value))
 	}
-	return next.compact()
+	if next.value == nil && len(next.children) == 1 {
+		return next.children[0]
+	}
+	return next
 }
 
 // setChild replaces, adds or removes a child of a node that is not shared yet.
-func (t *trie[V]) setChild(edge byte, child *trie[V]) {
-	var all [256]*trie[V]
-	copy(all[t.first:], t.children)
-	all[edge] = child
-	from, to := int(min(t.first, edge)), max(int(t.first)+len(t.children), int(edge)+1)
-	for from < to && all[to-1] == nil {
-		to--
+func (t *trie[V]) setChild(edge byte, child trie[V]) {
+	i, found := t.search(edge)
+	before, after := t.children[:i], t.children[i:]
+	if found {
+		after = after[1:]
 	}
-	for from < to && all[from] == nil {
-		from++
+	if child.empty() {
+		t.children = slices.Concat(before, after)
+		t.edges[edge/64] &^= 1 << (edge % 64)
+	} else {
+		t.children = slices.Concat(before, []trie[V]{child}, after)
+		t.edges[edge/64] |= 1 << (edge % 64)
 	}
-	t.first, t.children = byte(from), append([]*trie[V](nil), all[from:to]...)
-}
-
-// compact returns the equivalent of t that satisfies the invariant.
-func (t *trie[V]) compact() *trie[V] {
-	switch {
-	case t.value != nil || len(t.children) > 1:
-		return t
-	case len(t.children) == 0:
-		return nil
-	}
-	return t.children[0]
 }
 
 // each calls yield for the values in key order. It reports whether all calls returned true.
 func (t *trie[V]) each(yield func(*V) bool) bool {
-	if t == nil {
-		return true
-	}
 	if t.value != nil && !yield(t.value) {
 		return false
 	}
-	for _, child := range t.children {
-		if !child.each(yield) {
+	for i := range t.children {
+		if !t.children[i].each(yield) {
 			return false
 		}
 	}

@@ -19,10 +19,11 @@ const (
 //	   |  \--undecodable records----------------------------> dead letters, process the rest
 //	   \--Attempts failures--> process each record alone ---> dead letters, process the rest
 type batch struct {
-	id      int64
-	end     int64 // input offset after the batch
-	count   int
-	records []Record
+	id          int64
+	end         int64 // input offset after the batch
+	count       int
+	first, last int64    // offsets of its records
+	records     []Record // nil once it is processed
 
 	failures int // of process, since the last search
 	searches int
@@ -33,6 +34,7 @@ type batch struct {
 	sealed  bool        // see Progress.Sealed
 
 	processed      *Attempt // the successful attempt, or nil
+	timeMillis     int64    // the latest of the processed records
 	commitFailures int
 	outages        int   // those commitFailures that do not count toward Stage.Attempts
 	fatal          error // stops the lane once all earlier batches are committed
@@ -50,6 +52,15 @@ func (b *batch) live() []Record {
 		}
 	}
 	return live
+}
+
+// noteSuccess keeps the result and releases the input, which only process needs.
+func (b *batch) noteSuccess(a *Attempt, result any) {
+	for i := range a.Records {
+		b.timeMillis = max(b.timeMillis, a.Records[i].TimeMillis)
+	}
+	a.Result, a.Records = result, nil
+	b.processed, b.records, b.suspects = a, nil, nil
 }
 
 // noteOutcome records a failed attempt or a step of a search, and returns the delay before the next
@@ -98,8 +109,8 @@ func (b *batch) reject(stage *Stage, bad BadRecords) {
 }
 
 func (b *batch) stop(format string, args ...any) {
-	b.fatal = Fatalf("batch %d, offsets %d to %d: %w", b.id,
-		b.records[0].Offset, b.records[b.count-1].Offset, fmt.Errorf(format, args...))
+	b.fatal = Fatalf("batch %d, offsets %d to %d: %w",
+		b.id, b.first, b.last, fmt.Errorf(format, args...))
 }
 
 // writeLetters moves the unwritten dead letters to out and returns their number.

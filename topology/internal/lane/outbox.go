@@ -2,6 +2,7 @@ package lane
 
 import (
 	"bytes"
+	"encoding/binary"
 	"iter"
 	"sync"
 	"time"
@@ -36,12 +37,10 @@ type Message struct {
 // transaction may have millions. The zero value is empty.
 type Outbox struct {
 	data    []byte // keys and values, back to back
-	entries []outboxEntry
+	entries []byte // per message, three varints: route, key length, value length; -1 means nil
 	routes  []Route
+	count   int
 }
-
-// outboxEntry locates one message. A length of -1 means nil.
-type outboxEntry struct{ route, keyLen, valueLen int32 }
 
 // Send encodes a message into o. After an error o is unchanged.
 func Send[V any](o *Outbox, r Route, key string, value V, c *codec.Codec[V]) error {
@@ -70,29 +69,36 @@ func (o *Outbox) index(r Route, keyLen, valueLen int) {
 	if n := len(o.routes); n == 0 || o.routes[n-1] != r {
 		o.routes = append(o.routes, r)
 	}
-	entry := outboxEntry{int32(len(o.routes) - 1), int32(keyLen), int32(valueLen)}
-	o.entries = append(o.entries, entry)
+	for _, n := range [...]int{len(o.routes) - 1, keyLen, valueLen} {
+		o.entries = binary.AppendVarint(o.entries, int64(n))
+	}
+	o.count++
 }
 
 // Len returns the number of messages.
-func (o *Outbox) Len() int { return len(o.entries) }
+func (o *Outbox) Len() int { return o.count }
 
 // All yields the messages in order. They alias o, which is reused after its commit is confirmed.
 func (o *Outbox) All(yield func(Message) bool) { o.since(outboxMark{})(yield) }
 
 func (o *Outbox) since(m outboxMark) iter.Seq[Message] {
 	return func(yield func(Message) bool) {
-		data := o.data[m.data:]
-		next := func(n int32) (b []byte) {
-			if n == 0 {
+		data, entries := o.data[m.data:], o.entries[m.entries:]
+		number := func() int64 {
+			n, size := binary.Varint(entries)
+			entries = entries[size:]
+			return n
+		}
+		next := func() (b []byte) {
+			if n := number(); n == 0 {
 				b = []byte{}
 			} else if n > 0 {
 				b, data = data[:n:n], data[n:]
 			}
 			return b
 		}
-		for _, e := range o.entries[m.entries:] {
-			if !yield(Message{&o.routes[e.route], next(e.keyLen), next(e.valueLen)}) {
+		for len(entries) > 0 {
+			if !yield(Message{&o.routes[number()], next(), next()}) {
 				return
 			}
 		}
@@ -100,19 +106,24 @@ func (o *Outbox) since(m outboxMark) iter.Seq[Message] {
 }
 
 // outboxMark is a length of an Outbox.
-type outboxMark struct{ data, entries, routes int }
+type outboxMark struct{ data, entries, routes, count int }
 
-func (o *Outbox) mark() outboxMark { return outboxMark{len(o.data), len(o.entries), len(o.routes)} }
+func (o *Outbox) mark() outboxMark {
+	return outboxMark{len(o.data), len(o.entries), len(o.routes), o.count}
+}
 
 func (o *Outbox) truncate(m outboxMark) {
 	o.data, o.entries, o.routes = o.data[:m.data], o.entries[:m.entries], o.routes[:m.routes]
+	o.count = m.count
 }
 
 // size approximates the size of the messages on the wire.
-func (o *Outbox) size() int { return len(o.data) + 10*len(o.entries) }
+func (o *Outbox) size() int { return len(o.data) + 10*o.count }
 
 // outboxes lets busy lanes reuse memory that idle lanes do not keep.
 var outboxes = sync.Pool{New: func() any { return new(Outbox) }}
 
 // Detach returns the messages of o with keys and values that stay valid when o is reused.
-func (o *Outbox) Detach() *Outbox { return &Outbox{bytes.Clone(o.data), o.entries, o.routes} }
+func (o *Outbox) Detach() *Outbox {
+	return &Outbox{bytes.Clone(o.data), o.entries, o.routes, o.count}
+}

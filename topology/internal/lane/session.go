@@ -98,6 +98,7 @@ func (s *Session) Cut() (*Attempt, error) {
 		return s.Cut()
 	}
 	b.count, b.records, s.buffer = n, s.buffer[:n:n], s.buffer[n:]
+	b.first, b.last = b.records[0].Offset, b.records[n-1].Offset
 	if len(s.buffer) == 0 {
 		s.buffer = nil
 	}
@@ -144,7 +145,7 @@ func (s *Session) newAttempt(b *batch, records []Record, delay time.Duration) *A
 func (s *Session) Finish(a *Attempt, result any, err error) *Attempt {
 	b := s.batches[a.BatchID-s.progress.ID-1]
 	if err == nil && len(b.suspects) == 0 {
-		a.Result, b.processed = result, a
+		b.noteSuccess(a, result)
 		return nil
 	}
 	delay := b.noteOutcome(s.stage, err)

@@ -52,9 +52,9 @@ type Changeset interface {
 type Attempt struct {
 	BatchID   int64
 	Partition int32
-	Claim     int64 // offset of the session's claim
-	Number    int64 // counts the attempts of the session
-	Records   []Record
+	Claim     int64         // offset of the session's claim
+	Number    int64         // counts the attempts of the session
+	Records   []Record      // nil once Result is set
 	Delay     time.Duration // the driver waits this long before Run
 	Result    any           // set by Session.Finish
 

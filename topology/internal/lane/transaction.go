@@ -68,12 +68,8 @@ func (s *Session) commitGroup(ctx context.Context, tx *Transaction) error {
 		if b.processed == nil || b.fatal != nil || s.stage.Outside && !b.sealed {
 			break
 		}
-		step := commitStep{
-			commit, overlay, tx.Out, tx.Out.mark(), b.processed, tx.progress.TimeMillis,
-		}
-		for _, r := range b.processed.Records {
-			step.timeMillis = max(step.timeMillis, r.TimeMillis)
-		}
+		timeMillis := max(tx.progress.TimeMillis, b.timeMillis)
+		step := commitStep{commit, overlay, tx.Out, tx.Out.mark(), b.processed, timeMillis}
 		err := step.run(ctx, s.Audit)
 		if err == nil && s.Audit && !s.stage.Outside {
 			err = step.repeat(ctx)
@@ -92,7 +88,7 @@ func (s *Session) commitGroup(ctx context.Context, tx *Transaction) error {
 		}
 		tx.progress.ID, tx.progress.Next, tx.progress.TimeMillis = b.id, b.end, step.timeMillis
 		tx.Batches++
-		tx.Records += len(b.processed.Records)
+		tx.Records += b.count - len(b.dead)
 		tx.DeadLetters += b.writeLetters(s.stage, s.partition, tx.Out)
 		// Stop early if another batch of average size would be undone.
 		if b.commitFailures > 0 || size+size/tx.Batches > maxTransactionBytes {

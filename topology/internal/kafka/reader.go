@@ -133,7 +133,7 @@ func appendFetched(chunk *lane.Chunk, p *kgo.FetchPartition) {
 
 func (r *Reader) seek(ctx context.Context, topic string, from int64) error {
 	if r.topic != "" {
-		r.client.RemoveConsumePartitions(map[string][]int32{r.topic: {r.partition}})
+		r.client.PurgeTopicsFromConsuming(r.topic) // it has a cursor for each of its partitions
 		r.topic = ""
 	}
 	offset := kgo.NoResetOffset().AtStart()

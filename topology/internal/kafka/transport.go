@@ -99,6 +99,8 @@ func (t *Transport) ReadInput(ctx context.Context, from int64, limit int) (lane.
 // Commit outlives ctx by up to stopGrace, because an abandoned transaction blocks the readers of
 // its partitions until the next claim.
 func (t *Transport) Commit(ctx context.Context, out *lane.Outbox) (last int64, err error) {
+	defer sharedBudget.Reserve(ctx, min(out.Len(), windowRecords))()
+
 	// Only Close interrupts every call of the client.
 	deadline := time.AfterFunc(transactionTimeout, t.Close)
 	defer deadline.Stop()

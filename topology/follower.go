@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync/atomic"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -26,12 +27,9 @@ type follower struct {
 }
 
 // awaitTopic blocks until topic exists.
-func awaitTopic(ctx context.Context, o *Options, topic string) (found kafka.Topic, err error) {
-	client, err := o.clientConfig().NewClient(kgo.RequestRetries(3))
-	if err != nil {
-		return found, err
-	}
-	defer client.Close()
+func awaitTopic(
+	ctx context.Context, client *kgo.Client, o *Options, topic string,
+) (found kafka.Topic, err error) {
 	err = retry(ctx, o.Logger, "cannot follow yet, retrying", func() error {
 		topics, err := kafka.Describe(ctx, client, topic)
 		if found = topics[topic]; err == nil && found.Partitions == 0 {
@@ -40,6 +38,27 @@ func awaitTopic(ctx context.Context, o *Options, topic string) (found kafka.Topi
 		return err
 	})
 	return found, err
+}
+
+// awaitReady blocks until the table is published or ctx ends. Once per Options.Timeout it warns
+// if the same transaction is still open.
+func (f *follower) awaitReady(ctx context.Context, client *kgo.Client) {
+	p := kafka.Partition{Topic: f.topic, Index: f.partition}
+	for stable := int64(-1); ; {
+		select {
+		case <-f.ready:
+			return
+		case <-ctx.Done():
+			return
+		case <-time.After(f.options.Timeout):
+		}
+		extent := kafka.Extents(ctx, client, map[kafka.Partition]bool{p: true})[p]
+		if extent.Stable < extent.End && extent.Stable == stable {
+			f.options.Logger.Warn("view is blocked",
+				"cause", waitsForTransaction("following", p, stable))
+		}
+		stable = extent.Stable
+	}
 }
 
 func (f *follower) run(ctx context.Context) error {

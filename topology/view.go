@@ -7,6 +7,8 @@ import (
 	"iter"
 	"sync"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"oncelog/topology/internal/codec"
 )
 
@@ -42,7 +44,12 @@ func (v *View[S]) start(o *Options, topic string) error {
 	if err := cmp.Or(checkName(topic), checkDir(o.Dir)); err != nil {
 		return err
 	}
-	metadata, err := awaitTopic(v.ctx, o, topic)
+	client, err := o.clientConfig().NewClient(kgo.RequestRetries(3))
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	metadata, err := awaitTopic(v.ctx, client, o, topic)
 	if err != nil {
 		return err
 	}
@@ -56,10 +63,7 @@ func (v *View[S]) start(o *Options, topic string) error {
 		v.running.Go(func() { v.stop(f.run(v.ctx)) })
 	}
 	for _, f := range v.followers {
-		select {
-		case <-f.ready:
-		case <-v.ctx.Done():
-		}
+		f.awaitReady(v.ctx, client)
 	}
 	return v.Err()
 }

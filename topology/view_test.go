@@ -3,11 +3,14 @@ package topology
 import (
 	"context"
 	"errors"
+	"fmt"
+	"log/slog"
 	"maps"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -138,4 +141,30 @@ func TestViewStopsWhenItsTopicIsRecreated(t *testing.T) {
 	await(t, view.ctx.Done())
 	wantError(t, view.Err(), "call Follow again")
 	equal(t, view.Get("a"), 1)
+}
+
+func TestFollowBehindAnOpenTransactionWarns(t *testing.T) {
+	s := newSite(t, 1)
+	s.send(0, "a")
+	s.runUntil(Options{}, counts{"a": 1})
+	other, open := s.newClient(kgo.TransactionalID(s.name)), kgo.KeyStringRecord("x", "1")
+	open.Topic = s.table
+	check(t, other.BeginTransaction())
+	check(t, other.ProduceSync(t.Context(), open).FirstErr())
+
+	var log logBuffer
+	o := s.options(Options{Timeout: 20 * time.Millisecond})
+	o.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	followed := make(chan error, 1)
+	go func() {
+		view, err := Follow[int](t.Context(), o, s.table)
+		if err == nil {
+			view.Close()
+		}
+		followed <- err
+	}()
+	warning := fmt.Sprintf("waits for the open transaction at offset %d;", open.Offset)
+	eventually(t, true, func() bool { return log.count(warning) > 0 })
+	check(t, other.EndTransaction(t.Context(), kgo.TryAbort))
+	check(t, <-followed)
 }

@@ -73,10 +73,14 @@ func (w *worker) diagnose(s stats, extents map[kafka.Partition]kafka.Extent) str
 		return "process, commit or their transaction keeps failing or has not returned; see " +
 			"earlier warnings, and check the services that the stage calls"
 	case extent.Stable < extent.End && extent.Stable <= next:
-		return fmt.Sprintf("%s topic %s waits for the open transaction at offset %d; if that "+
-			"outlasts its timeout, run Kafka's kafka-transactions.sh find-hanging --topic %[2]s "+
-			"--partition %[4]d", reading, topic, extent.Stable, w.partition)
+		return waitsForTransaction(reading, w.partitionOf(topic), extent.Stable)
 	}
 	return fmt.Sprintf("%s topic %s gets no records at offset %d; check the partition's leader",
 		reading, topic, next)
+}
+
+func waitsForTransaction(activity string, p kafka.Partition, offset int64) string {
+	return fmt.Sprintf("%s topic %s waits for the open transaction at offset %d; if that "+
+		"outlasts its timeout, run Kafka's kafka-transactions.sh find-hanging --topic %[2]s "+
+		"--partition %[4]d", activity, p.Topic, offset, p.Index)
 }

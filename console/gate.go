@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"log/slog"
-	"maps"
 	"net"
 	"net/http"
 	"net/netip"
@@ -12,16 +11,15 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"oncelog/internal/loglimit"
 )
 
 const (
 	// loginTimeout limits how long a password waits for its check.
 	loginTimeout = 10 * time.Second
-	// maxLoginsPerSource bounds the logins of one address that are being checked or delayed.
+	// maxLoginsPerSource bounds the logins of one source that are being checked or delayed.
 	maxLoginsPerSource = 16
-	// Failures are logged once in logInterval for each of up to maxLoggedSources addresses.
-	logInterval      = time.Minute
-	maxLoggedSources = 256
 )
 
 // gate authenticates requests.
@@ -30,17 +28,17 @@ type gate struct {
 	authorize    func(user string, state *tls.ConnectionState, source netip.Addr) bool
 	delay        time.Duration
 	log          *slog.Logger
+	logLimiter   loglimit.Limiter
 	failures     prometheus.Counter
 
 	mu     sync.Mutex
-	logins map[string]int       // in progress, by source
-	logged map[string]time.Time // by source
+	logins map[string]int // in progress, by source
 }
 
 func newGate(o Options, registry prometheus.Registerer, log *slog.Logger) *gate {
 	g := &gate{
 		authenticate: o.Authenticate, authorize: o.Authorize, delay: o.FailureDelay, log: log,
-		logins: map[string]int{}, logged: map[string]time.Time{},
+		logins: map[string]int{}, logLimiter: loglimit.Limiter{Window: time.Minute},
 		failures: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "oncelog_http_failed_logins_total",
 			Help: "HTTP requests refused for a wrong password, a missing client certificate or " +
@@ -75,7 +73,8 @@ func (g *gate) protect(next http.Handler) http.Handler {
 }
 
 func (g *gate) decide(r *http.Request) (status int, reason string) {
-	source, _, _ := net.SplitHostPort(r.RemoteAddr)
+	host, _, _ := net.SplitHostPort(r.RemoteAddr)
+	source := loglimit.Source(host)
 	user, password, given := r.BasicAuth()
 	switch {
 	case isProbe(r):
@@ -89,16 +88,15 @@ func (g *gate) decide(r *http.Request) (status int, reason string) {
 	default:
 		status, reason = g.login(r.Context(), source, user, password)
 	}
-	ip, _ := netip.ParseAddr(source)
+	ip, _ := netip.ParseAddr(host)
 	if status == http.StatusOK && g.authorize != nil &&
 		!g.authorize(user, r.TLS, ip.Unmap().WithZone("")) {
 		status, reason = http.StatusForbidden, "the permission DESCRIBE on the cluster is required"
 	}
 	if status != http.StatusOK {
 		g.failures.Inc()
-		if g.logDue(source, time.Now()) {
-			g.log.Warn("HTTP login failed", "source", source, "reason", reason)
-		}
+		g.log.Log(r.Context(), g.logLimiter.Level(source, nil), "HTTP login failed",
+			"source", host, "reason", reason)
 	}
 	return status, reason
 }
@@ -131,17 +129,4 @@ func (g *gate) addLogins(source string, n int) int {
 		delete(g.logins, source)
 	}
 	return g.logins[source]
-}
-
-func (g *gate) logDue(source string, now time.Time) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	maps.DeleteFunc(g.logged, func(_ string, at time.Time) bool {
-		return now.Sub(at) >= logInterval
-	})
-	if _, logged := g.logged[source]; logged || len(g.logged) == maxLoggedSources {
-		return false
-	}
-	g.logged[source] = now
-	return true
 }

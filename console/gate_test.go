@@ -77,7 +77,7 @@ func TestFailedLogins(t *testing.T) {
 			t.Errorf("failures took %v and the others %v", time.Since(start), others)
 		}
 		expectStatus(t, ctx, c, "b", "/", "stuck", 503)
-		time.Sleep(logInterval)
+		time.Sleep(time.Minute)
 		expectStatus(t, ctx, c, "a", "/", "guess", 401)
 		if text := log.String(); strings.Count(text, "source=a") != 2 ||
 			strings.Count(text, "source=b") != 1 || strings.Contains(text, "guess") {
@@ -91,10 +91,22 @@ func TestFailedLogins(t *testing.T) {
 }
 
 func TestLoggedSourcesAreBounded(t *testing.T) {
-	g, now := newGate(Options{}, nil, nil), time.Now()
-	for i := range maxLoggedSources + 1 {
-		if due := g.logDue(fmt.Sprint(i), now); due != (i < maxLoggedSources) {
-			t.Fatalf("source %d: due = %v", i, due)
+	for format, want := range map[string]int{
+		"192.0.2.%d": 100, "[2001:db8:%d::1]": 100, "[2001:db8::%d]": 1,
+	} {
+		var log bytes.Buffer
+		synctest.Test(t, func(t *testing.T) {
+			c := lockedConsole(&log)
+			var wg sync.WaitGroup
+			for i := range 110 {
+				source := fmt.Sprintf(format, i)
+				wg.Go(func() { expectStatus(t, t.Context(), c, source, "/", "guess", 401) })
+				time.Sleep(time.Second / 10)
+			}
+			wg.Wait()
+		})
+		if n := strings.Count(log.String(), "login failed"); n != want {
+			t.Errorf("%s: %d lines, want %d", format, n, want)
 		}
 	}
 }

@@ -87,7 +87,7 @@ func (c *conn) noteLoginFailure(err error) {
 	c.failed = true
 	listener, reason := c.session.Listener.Name, err.Error()
 	c.metrics.logins.WithLabelValues(listener, "failure").Inc()
-	c.logger.Log(c.shared.ctx, c.loginLimiter.Level(c.source()+" "+listener),
+	c.logger.Log(c.shared.ctx, c.loginLimiter.Level(c.source(), listener),
 		"authentication failed",
 		"listener", listener, "client", c.remote,
 		"reason", strings.ToValidUTF8(reason[:min(len(reason), maxReasonBytes)], ""))

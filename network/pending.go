@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"oncelog/internal/loglimit"
 )
 
 const (
@@ -45,13 +47,7 @@ func newPendingSet(limit int) *pendingSet {
 	}
 }
 
-// source names the peer's address, or its /64 in IPv6, which one host usually has to itself.
-func (c *conn) source() string {
-	if prefix, err := c.session.IP.Prefix(64); err == nil && prefix.IsValid() {
-		return prefix.String()
-	}
-	return c.ip
-}
+func (c *conn) source() string { return loglimit.Source(c.ip) }
 
 // add begins the login of c. The caller must finish the result.
 func (s *pendingSet) add(c *conn) *pendingConn {

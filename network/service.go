@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/loglimit"
 	"oncelog/protocol"
 )
 
@@ -64,7 +65,7 @@ type shared struct {
 	logLimiter      LogLimiter
 	login           LoginOptions
 	pending         *pendingSet
-	loginLimiter    LogLimiter
+	loginLimiter    loglimit.Limiter
 	ctx             context.Context // canceled by Close
 	draining        chan struct{}   // closed by Drain
 }
@@ -82,7 +83,7 @@ func New(o Options) *Service {
 		logger:          cmp.Or(o.Logger, slog.Default()),
 		login:           o.Login,
 		pending:         newPendingSet(o.Login.MaxPending),
-		loginLimiter:    LogLimiter{window: time.Minute},
+		loginLimiter:    loglimit.Limiter{Window: time.Minute},
 		ctx:             ctx,
 		draining:        make(chan struct{}),
 	}}

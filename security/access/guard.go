@@ -39,8 +39,8 @@ func New(o Options) *Guard {
 		image:      o.Image,
 		autoCreate: o.Config.Bool("auto.create.topics.enable"),
 		auditLevel: slog.LevelDebug,
-		decisions:  limitedLog{Logger: o.DecisionLog},
-		audit:      limitedLog{Logger: o.AuditLog},
+		decisions:  newLimitedLog(o.DecisionLog),
+		audit:      newLimitedLog(o.AuditLog),
 		denials: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Namespace: "oncelog", Name: "authorization_denials_total",
 			Help: "Operations on resources that the authorizer denied.",

@@ -5,19 +5,12 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/loglimit"
 	"oncelog/network"
-)
-
-// Limits on the lines that clients can cause without changing anything.
-const (
-	logWindow         = time.Minute
-	linesPerWindow    = 300
-	linesPerPrincipal = 30 // so that one client cannot crowd out the others
 )
 
 // maxValueBytes limits each value in a line. It leaves room for an ACL on the longest topic name.
@@ -38,18 +31,12 @@ func clientOf(r *network.Request) client {
 // A limitedLog writes lines about clients, with bounded values and optionally at a bounded rate.
 type limitedLog struct {
 	*slog.Logger
-
-	mu         sync.Mutex // guards the fields below
-	began      time.Time  // start of the window
-	events     map[event]bool
-	lines      map[string]int // by principal
-	suppressed int            // since the last limited line
+	limiter *loglimit.Limiter // by principal
 }
 
-type event struct {
-	principal string
-	api       int16
-	what      any
+// newLimitedLog has the limits for the lines that clients can cause without changing anything.
+func newLimitedLog(log *slog.Logger) limitedLog {
+	return limitedLog{log, &loglimit.Limiter{Window: time.Minute, Lines: 300, LinesPerClient: 30}}
 }
 
 func (l *limitedLog) enabled(level slog.Level) bool {
@@ -88,28 +75,11 @@ func (l *limitedLog) limited(level slog.Level, c client, what any, message strin
 	if !l.enabled(level) {
 		return
 	}
-	suppressed, ok := l.admit(event{c.principal, c.api, what}, time.Now())
+	suppressed, ok := l.limiter.Admit(c.principal, [2]any{c.api, what})
 	if suppressed > 0 {
 		attrs = append(attrs, "suppressed", suppressed)
 	}
 	if ok {
 		l.write(level, c, message, attrs)
 	}
-}
-
-// admit reports whether to log e, and if so, how many lines were dropped before it.
-func (l *limitedLog) admit(e event, now time.Time) (suppressed int, ok bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if now.Sub(l.began) >= logWindow {
-		l.began, l.events, l.lines = now, make(map[event]bool), make(map[string]int)
-	}
-	if len(l.events) >= linesPerWindow || l.lines[e.principal] >= linesPerPrincipal || l.events[e] {
-		l.suppressed++
-		return 0, false
-	}
-	l.events[e] = true
-	l.lines[e.principal]++
-	suppressed, l.suppressed = l.suppressed, 0
-	return suppressed, true
 }

@@ -20,9 +20,9 @@ server             -> network telemetry txncoordinator groupcoordinator coordina
                       internal/loglevel internal/vfs security security/ quota
 inspect            -> cluster partition logdir log idempotence controlmarkers config protocol
                       internal/vfs security
-console            -> protocol
+console            -> protocol internal/loglimit
 tools              -> config protocol internal/spelling security security/sasl security/tlsconfig
-security/access    -> security network cluster config protocol
+security/access    -> security network cluster config protocol internal/loglimit
 security/login     -> security security/sasl security/tlsconfig network cluster config protocol
 security/setup     -> tools network cluster logdir security security/tlsconfig config protocol
                       internal/spelling internal/vfs
@@ -30,7 +30,7 @@ security/sasl      -> security/tlsconfig config protocol
 security/tlsconfig -> config
 security           ->
 quota              -> network cluster config protocol
-network            -> protocol
+network            -> protocol internal/loglimit
 telemetry          -> cluster config protocol
 txncoordinator     -> coordinator controlmarkers internal/timerheap
 groupcoordinator   -> coordinator internal/timerheap
@@ -47,6 +47,7 @@ config             -> internal/spelling
 protocol           ->
 internal/fetch     -> network partition protocol
 internal/loglevel  ->
+internal/loglimit  ->
 internal/spelling  ->
 internal/testenv   ->
 internal/timerheap ->

@@ -185,6 +185,41 @@ func TestFalseFollowerGetsNoSession(t *testing.T) {
 	}
 }
 
+// The partition has one record, which its follower has not confirmed.
+func TestOnlyBrokersSeeBeyondTheHighWatermark(t *testing.T) {
+	for superUsers, visible := range map[string]bool{asSuperUser: true, "super.users=": false} {
+		s, _ := startGuarded(t, withAuthorizer, superUsers)
+		grant(t, s, security.Anonymous, kmsg.ACLOperationAll, "t")
+		c := dial(t, s)
+		id := c.createTopic("t", 1)
+		if err := s.replicas.Get("t", 0).Lead(9, []int32{1, 2}, []int32{1, 2}); err != nil {
+			t.Fatal(err)
+		}
+		do(c, produceRequest(9, "t", 0, 1, batch(t, 1, 1)))
+		for _, version := range []int16{12, 15} {
+			req := fetchRequest(version, "t", 0, 0)
+			if req.ReplicaID = movingReplicaID; version >= 15 {
+				req.ReplicaState.ID = movingReplicaID
+			}
+			req.Topics[0].TopicID, req.MaxWaitMillis = id, 0
+			p := do(c, req).Topics[0].Partitions[0]
+			if p.ErrorCode != 0 || (len(p.RecordBatches) > 0) != visible {
+				t.Errorf("%s: Fetch v%d: %+v", superUsers, version, p)
+			}
+		}
+		latest := []kmsg.ListOffsetsRequestTopic{{
+			Topic: "t", Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: -1}},
+		}}
+		for _, replica := range []int32{-3, -2, 0} {
+			req := &kmsg.ListOffsetsRequest{Version: 2, ReplicaID: replica, Topics: latest}
+			p := do(c, req).Topics[0].Partitions[0]
+			if p.ErrorCode != 0 || (p.Offset > 0) != visible {
+				t.Errorf("%s: ListOffsets of replica %d: %+v", superUsers, replica, p)
+			}
+		}
+	}
+}
+
 func TestACLHostIsTheAddressOfTheConnection(t *testing.T) {
 	s, lines := startLogged(t, withAuthorizer)
 	grant(t, s, security.AnyUser, kmsg.ACLOperationAll, "*")

@@ -72,14 +72,28 @@ func fetch(c check, req *kmsg.FetchRequest) network.Pending {
 	if req.SessionEpoch == 0 && fromFollower(req) && !c.allows(opClusterAction, Cluster) {
 		req.SessionEpoch = -1
 	}
+	if !fromFollower(req) {
+		c.isolate(replicaID(req))
+	}
 	return c.pass()
 }
 
-func fromFollower(req *kmsg.FetchRequest) bool {
+func fromFollower(req *kmsg.FetchRequest) bool { return *replicaID(req) >= 0 }
+
+func replicaID(req *kmsg.FetchRequest) *int32 {
 	if req.Version >= 15 {
-		return req.ReplicaState.ID >= 0
+		return &req.ReplicaState.ID
 	}
-	return req.ReplicaID >= 0
+	return &req.ReplicaID
+}
+
+// isolate makes a consumer of a client without CLUSTER_ACTION. Other replica IDs see beyond the
+// high watermark.
+func (c check) isolate(replicaID *int32) {
+	const consumer = -1
+	if *replicaID != consumer && !c.allows(opClusterAction, Cluster) {
+		*replicaID = consumer
+	}
 }
 
 // A Fetch authorizes the partitions of one Fetch request. A consumer needs READ on each topic, and
@@ -120,6 +134,7 @@ func (f *Fetch) denies(name string) bool {
 
 // listOffsets requires DESCRIBE on each topic.
 func listOffsets(c check, req *kmsg.ListOffsetsRequest) network.Pending {
+	c.isolate(&req.ReplicaID)
 	removed := split(&req.Topics, func(t kmsg.ListOffsetsRequestTopic) *refusal {
 		return c.require(opDescribe, topic(t.Topic))
 	})

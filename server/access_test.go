@@ -176,12 +176,23 @@ func TestDeniedMetadataDoesNotRevealWhichTopicsExist(t *testing.T) {
 	}
 }
 
-func TestFalseFollowerGetsNoSession(t *testing.T) {
+func TestOnlyReadersGetAFetchSession(t *testing.T) {
 	s, _ := startGuarded(t, withAuthorizer)
-	req := fetchRequest(11, "t", 0, 0)
-	req.ReplicaID, req.SessionEpoch = 2, 0
-	if resp := do(dial(t, s), req); resp.SessionID != 0 {
-		t.Errorf("session %d", resp.SessionID)
+	grant(t, s, security.Anonymous, kmsg.ACLOperationCreate, "mine", "other")
+	grant(t, s, security.Anonymous, kmsg.ACLOperationRead, "mine")
+	c := dial(t, s)
+	for _, name := range []string{"mine", "other"} {
+		id := c.createTopic(name, 1)
+		for _, version := range []int16{12, 13} {
+			for _, replica := range []int32{consumerID, 2} {
+				req := fetchRequest(version, name, 0, 0)
+				req.Topics[0].TopicID, req.ReplicaID, req.SessionEpoch = id, replica, 0
+				want := name == "mine" && replica == consumerID
+				if got := do(c, req).SessionID; (got != 0) != want {
+					t.Errorf("%s, v%d, replica %d: session %d", name, version, replica, got)
+				}
+			}
+		}
 	}
 }
 

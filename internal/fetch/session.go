@@ -1,6 +1,7 @@
 package fetch
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"math/rand/v2"
@@ -16,8 +17,8 @@ import (
 )
 
 // The cache is split into shards with equal shares of the slots and the IDs. A full shard evicts a
-// session that has been unused for sessionIdle, or one that is older than sessionIdle and not
-// larger than the new one.
+// session that has been unused for sessionIdle, or one of the same principal that is older than
+// sessionIdle and not larger than the new one. Between principals, see reclaim.
 //
 // Slots do not bound the size of sessions, so each shard also limits its partitions. A new session
 // must fit within that limit, and a session that outgrows it is dropped. A client without a
@@ -204,7 +205,7 @@ func (cache *Sessions) touch(s *session, size int, now time.Time) bool {
 	defer shard.mu.Unlock()
 	grown := size > s.size
 	s.use(size, now)
-	return !grown || shard.makeRoom(0, now)
+	return !grown || shard.makeRoom(s.principal, 0, now)
 }
 
 func (s *session) belongsTo(principal string) bool { return s != nil && s.principal == principal }
@@ -239,8 +240,9 @@ func (cache *Sessions) create(resp *Response, req *kmsg.FetchRequest, now time.T
 	}
 	shard := &cache.shards[cache.next.Add(1)%sessionShards]
 	shard.mu.Lock()
-	if !shard.makeRoom(len(entries), now) ||
-		len(shard.sessions) >= shard.slots && !shard.evict(s.privileged, len(entries), now) {
+	if !shard.makeRoom(s.principal, len(entries), now) ||
+		len(shard.sessions) >= shard.slots && !shard.evict(s, len(entries), now) &&
+			!shard.reclaim(s.principal, 1, 1, func(*session) int { return 1 }) {
 		shard.mu.Unlock()
 		return nil
 	}
@@ -261,8 +263,9 @@ func (cache *Sessions) create(resp *Response, req *kmsg.FetchRequest, now time.T
 	return s
 }
 
-// makeRoom evicts idle sessions as needed and reports whether the given number of partitions fits.
-func (shard *sessionShard) makeRoom(partitions int, now time.Time) bool {
+// makeRoom evicts sessions as needed and reports whether more partitions of a principal fit.
+func (shard *sessionShard) makeRoom(principal string, more int, now time.Time) bool {
+	partitions := more
 	for _, s := range shard.sessions {
 		partitions += s.size
 	}
@@ -275,17 +278,55 @@ func (shard *sessionShard) makeRoom(partitions int, now time.Time) bool {
 			partitions -= s.size
 		}
 	}
-	return partitions <= maxShardPartitions
+	size, excess := func(s *session) int { return s.size }, partitions-maxShardPartitions
+	return excess <= 0 || shard.reclaim(principal, more, excess, size)
+}
+
+// reclaim frees excess slots or partitions, as measured by cost, for a principal that wants more of
+// them. It takes only from consumers whose principal holds more than this one then would, so nobody
+// can keep the others out. If that is not enough, it evicts nothing.
+func (shard *sessionShard) reclaim(
+	principal string, more, excess int, cost func(*session) int,
+) bool {
+	held := map[string]int{principal: more}
+	for _, s := range shard.sessions {
+		held[s.principal] += cost(s)
+	}
+	if len(held) == 1 {
+		return false // always so without logins
+	}
+	spared := func(s *session) bool { return s.privileged || held[s.principal] <= held[principal] }
+	candidates := slices.DeleteFunc(slices.Collect(maps.Values(shard.sessions)), spared)
+	slices.SortFunc(candidates, func(a, b *session) int {
+		return cmp.Or(held[b.principal]-held[a.principal], cost(b)-cost(a), a.size-b.size)
+	})
+	var victims []int32
+	for _, s := range candidates {
+		if excess > 0 && !spared(s) {
+			victims = append(victims, s.id)
+			held[s.principal] -= cost(s)
+			excess -= cost(s)
+		}
+	}
+	if excess > 0 {
+		return false
+	}
+	for _, id := range victims {
+		delete(shard.sessions, id)
+	}
+	return true
 }
 
 // evict tries to free a slot for a session of the given size.
-func (shard *sessionShard) evict(privileged bool, size int, now time.Time) bool {
+func (shard *sessionShard) evict(newcomer *session, size int, now time.Time) bool {
+	privileged := newcomer.privileged
 	var oldest, smallest *session
 	for _, s := range shard.sessions {
 		if oldest == nil || s.lastUsed.Before(oldest.lastUsed) {
 			oldest = s
 		}
-		if !s.evictable && !(privileged && !s.privileged) {
+		rival := privileged || s.principal == newcomer.principal
+		if !(s.evictable && rival) && !(privileged && !s.privileged) {
 			continue
 		}
 		if smallest == nil || s.less(smallest) {

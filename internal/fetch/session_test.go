@@ -145,3 +145,37 @@ func TestGrowingFetchSessionsAreBounded(t *testing.T) {
 		t.Error("an active session was evicted")
 	}
 }
+
+// Whoever comes first and however often they ask, two principals end with equal shares.
+func TestPrincipalsShareTheFetchSessions(t *testing.T) {
+	for _, full := range []struct{ slots, size int }{{4, 1}, {100, maxShardPartitions / 4}} {
+		cache, now := NewSessions(full.slots*sessionShards), time.Now()
+		fill := func(principal string) (created []*session) {
+			for range 10 {
+				cache.next.Store(0) // always the same shard
+				resp := &Response{Principal: principal, Entries: make([]Entry, 1)}
+				if s := cache.create(resp, request(0, 1), now); s == nil {
+					continue
+				} else if cache.touch(s, full.size, now) {
+					created = append(created, s)
+				} else {
+					cache.remove(s.id)
+				}
+			}
+			return created
+		}
+		first, second := fill("a"), fill("b")
+		if len(first) != 4 || len(second) != 2 {
+			t.Fatalf("%+v: %d and %d sessions", full, len(first), len(second))
+		}
+		now = now.Add(2 * sessionIdle)
+		for _, s := range append(first, second...) {
+			cache.touch(s, full.size, now)
+		}
+		fill("a")
+		if n, _ := cache.Count(); n != 4 ||
+			cache.get(second[0].id) == nil || cache.get(second[1].id) == nil {
+			t.Errorf("%+v: %d sessions; want 4, with both of the second principal", full, n)
+		}
+	}
+}

@@ -1,6 +1,8 @@
 package access
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/network"
@@ -67,15 +69,27 @@ func produceResults(removed []refused[kmsg.ProduceRequestTopic]) []kmsg.ProduceR
 }
 
 // fetch leaves the partitions to [Guard.Fetch], because the request omits those of its session. A
-// client that only claims to be a follower gets no session, which could evict those of consumers.
+// client that may read none of them gets no session, which could evict that of another.
 func fetch(c check, req *kmsg.FetchRequest) network.Pending {
-	if req.SessionEpoch == 0 && fromFollower(req) && !c.allows(opClusterAction, Cluster) {
+	if req.SessionEpoch == 0 && !c.mayFetchAny(req) {
 		req.SessionEpoch = -1
 	}
 	if !fromFollower(req) {
 		c.isolate(replicaID(req))
 	}
 	return c.pass()
+}
+
+func (c check) mayFetchAny(req *kmsg.FetchRequest) bool {
+	if fromFollower(req) {
+		return c.allows(opClusterAction, Cluster)
+	}
+	return slices.ContainsFunc(req.Topics, func(t kmsg.FetchRequestTopic) bool {
+		if known := c.im.TopicByID(t.TopicID); known != nil {
+			t.Topic = known.Name
+		}
+		return c.allows(opRead, topic(t.Topic))
+	})
 }
 
 func fromFollower(req *kmsg.FetchRequest) bool { return *replicaID(req) >= 0 }

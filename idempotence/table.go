@@ -365,6 +365,9 @@ func (t *Table) Len() (producers, verifications int) {
 	return len(t.producers), len(t.verifications)
 }
 
+// Has reports whether the table has an entry for a producer.
+func (t *Table) Has(producerID int64) bool { return t.producers[producerID] != nil }
+
 // Entries iterates over the snapshot entries of all producers, in unspecified order.
 func (t *Table) Entries() iter.Seq[Entry] {
 	return func(yield func(Entry) bool) {

@@ -26,6 +26,26 @@ type appendLimit struct {
 	logged atomic.Pointer[time.Time]
 }
 
+// CheckProducerLimit returns an error if a producer is new to the partition and max.producer.ids is
+// reached. It is for markers from clients, since [Partition.WriteMarker] has no limit.
+func (p *Partition) CheckProducerLimit(producerID int64, now time.Time) (err error) {
+	defer p.failOnPanic(&err)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if _, err := p.view.checkLeader(-1); err != nil {
+		return err
+	}
+	if err := p.loadProducersLocked(); err != nil {
+		return err
+	}
+	n, _ := p.mu.producers.Len()
+	limit := p.env.maxProducerIDs.Load()
+	if limit == 0 || int64(n) < limit || p.mu.producers.Has(producerID) {
+		return nil
+	}
+	return p.explainLimit(idempotence.ErrTooManyProducers, now)
+}
+
 // explainLimit replaces the error of an append that exceeded a limit with one that names the
 // setting. It also logs the message, because Produce has none before version 8.
 func (p *Partition) explainLimit(err error, now time.Time) error {

@@ -12,6 +12,7 @@ import (
 	"oncelog/coordinator"
 	"oncelog/network"
 	"oncelog/partition"
+	"oncelog/security/access"
 )
 
 // WriteTxnMarkers (27), versions 1 and 2.
@@ -29,6 +30,8 @@ import (
 //
 // Version notes: v1 is flexible and the oldest in Kafka 4. v2 adds the transaction version, which
 // determines the stale producer epochs (KIP-1228). Transaction versions above 2 are treated as 2.
+//
+// Where we differ: a client's marker that would exceed max.producer.ids is POLICY_VIOLATION.
 
 // A markerWriter writes transaction markers, both for WriteTxnMarkers and for this node's
 // txncoordinator.Sender.
@@ -40,9 +43,14 @@ type markerWriter struct {
 }
 
 func (mw *markerWriter) handleWriteTxnMarkers(
-	_ *network.Request, req *kmsg.WriteTxnMarkersRequest,
+	r *network.Request, req *kmsg.WriteTxnMarkersRequest,
 ) network.Pending {
-	resp, wait := mw.writeMarkers(req)
+	origin := partition.OriginClient
+	if len(mw.image().Brokers()) > 1 &&
+		mw.guard.Allows(r, kmsg.ACLOperationClusterAction, access.Cluster) {
+		origin = partition.OriginCoordinator // it may be another broker's, and would retry forever
+	}
+	resp, wait := mw.writeMarkers(req, origin)
 	if resp != nil {
 		return network.Respond(resp)
 	}
@@ -68,11 +76,18 @@ type markerWrite struct {
 
 func (w *markerWrite) pending() bool { return !w.call.IsZero() || w.partition != nil }
 
+// writeLocalMarkers is writeMarkers for this node's coordinator.
+func (mw *markerWriter) writeLocalMarkers(
+	req *kmsg.WriteTxnMarkersRequest,
+) (*kmsg.WriteTxnMarkersResponse, func(context.Context) *kmsg.WriteTxnMarkersResponse) {
+	return mw.writeMarkers(req, partition.OriginCoordinator)
+}
+
 // writeMarkers appends the markers of req. If all are already committed, it returns the response.
 // Otherwise it returns a function that waits for the response, and returns nil if its context is
 // done first.
 func (mw *markerWriter) writeMarkers(
-	req *kmsg.WriteTxnMarkersRequest,
+	req *kmsg.WriteTxnMarkersRequest, origin partition.Origin,
 ) (*kmsg.WriteTxnMarkersResponse, func(context.Context) *kmsg.WriteTxnMarkersResponse) {
 	now := time.Now()
 	var writes []markerWrite
@@ -86,7 +101,7 @@ func (mw *markerWriter) writeMarkers(
 					continue
 				}
 				seen[topicPartition{t.Topic, p}] = true
-				w := mw.writeMarker(m, t.Topic, p, now)
+				w := mw.writeMarker(m, t.Topic, p, origin, now)
 				waits = waits || w.pending()
 				writes = append(writes, w)
 			}
@@ -158,7 +173,8 @@ func markersResponse(
 
 // writeMarker appends one marker. If the result is pending, the caller must pass it to awaitMarker.
 func (mw *markerWriter) writeMarker(
-	m *kmsg.WriteTxnMarkersRequestMarker, topic string, index int32, now time.Time,
+	m *kmsg.WriteTxnMarkersRequestMarker, topic string, index int32, origin partition.Origin,
+	now time.Time,
 ) markerWrite {
 	w := markerWrite{producerID: m.ProducerID, topic: topic, index: index}
 	p := mw.replicas.Get(topic, index)
@@ -169,6 +185,11 @@ func (mw *markerWriter) writeMarker(
 	case m.ProducerID < 0 || m.ProducerEpoch < 0 || m.TransactionVersion < 0:
 		w.code = kerr.UnknownServerError.Code
 		return w
+	case origin == partition.OriginClient:
+		if err := p.CheckProducerLimit(m.ProducerID, now); err != nil {
+			w.code = mw.codeOf(err, "topic", topic, "partition", index)
+			return w
+		}
 	}
 	if isCoordinated(topic) {
 		c := mw.coordinators.submitMarker(topic, index, coordinator.Marker{

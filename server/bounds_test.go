@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"oncelog/protocol"
 	"oncelog/txncoordinator"
 )
@@ -83,4 +85,28 @@ func TestDecompressedBatchesAreBounded(t *testing.T) {
 			"10 The decompressed batch is too large; max.decompressed.batch.bytes is 100000.")
 	}
 	equal(t, "uncompressed", produce(protocol.CodecNone, 99), "0 null")
+}
+
+func TestOnlyCoordinatorsWriteMarkersBeyondTheBound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, lines := startGuarded(t, "max.producer.ids=1")
+		_, c := prepareTxns(t, s)
+		for _, topic := range []string{"t", transactionsTopic} {
+			abort := func(producerID int64) int16 {
+				m := kmsg.WriteTxnMarkersRequestMarker{ProducerID: producerID}
+				m.Topics = append(m.Topics,
+					kmsg.WriteTxnMarkersRequestMarkerTopic{Topic: topic, Partitions: []int32{0}})
+				return do(c.client, &kmsg.WriteTxnMarkersRequest{
+					Version: 1, Markers: []kmsg.WriteTxnMarkersRequestMarker{m},
+				}).Markers[0].Topics[0].Partitions[0].ErrorCode
+			}
+			equal(t, topic, fmt.Sprint(abort(77), abort(78), abort(77)), "0 44 0")
+		}
+		equal(t, "log", fmt.Sprint(lines.count("max.producer.ids is 1")), "1")
+		p := c.mustInit("a")
+		c.add(3, "a", p, "t-0")
+		c.end(3, "a", p, false)
+		synctest.Wait()
+		equal(t, "markers", fmt.Sprint(s.replicas.Get("t", 0).Offsets().End), "3")
+	})
 }

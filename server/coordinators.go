@@ -141,7 +141,7 @@ func newTxnHost(
 	sender := txncoordinator.NewSender(txncoordinator.SenderOptions{
 		NodeID:  n.nodeID,
 		Leader:  markers.markerDestination,
-		Local:   markers.writeMarkers,
+		Local:   markers.writeLocalMarkers,
 		Remote:  markers.writeRemoteMarkers,
 		Changed: imageChanged,
 		Logger:  log,

@@ -224,7 +224,8 @@ func (as *credentialAlterations) response(
 	return resp
 }
 
-// alterCredentials decides each user's alteration independently.
+// alterCredentials decides each user's alteration independently. A user's delegation tokens go with
+// the last credential. Kafka keeps them, and not even a super user could expire them.
 func (d *decider) alterCredentials(
 	requested []credentialAlteration,
 ) (as credentialAlterations, records []record) {
@@ -237,6 +238,7 @@ func (d *decider) alterCredentials(
 		}
 		as.add(a)
 	}
+	deleted := map[string]bool{} // by principal
 	for i := range as.all {
 		a := &as.all[i]
 		if a.err == nil && a.emptySecret {
@@ -244,6 +246,13 @@ func (d *decider) alterCredentials(
 		}
 		if a.err == nil {
 			records = append(records, credentialRecord{a.user, a.mechanism, a.credential})
+			deleted[userType+":"+a.user] = a.credential == nil &&
+				len(d.im.ScramUser(a.user).Credentials) == 1
+		}
+	}
+	for t := range d.im.DelegationTokens() {
+		if deleted[t.Owner] {
+			records = append(records, removeTokenRecord{t.ID})
 		}
 	}
 	return as, records

@@ -29,6 +29,7 @@ type TokenClient struct {
 	Controller *Controller
 	Principal  string
 	ByToken    bool // the connection has logged in with a token
+	ByScram    bool // the connection has logged in by SCRAM
 	Authorized func(kmsg.ACLOperation, security.Resource) bool
 }
 
@@ -77,6 +78,10 @@ func (c TokenClient) Create(
 	default:
 		lifetime := req.MaxLifetimeMillis
 		err = c.Controller.proposeOrReject(ctx, func(d *decider) ([]record, error) {
+			// A session that has outlived its user must not get a new way in.
+			if _, user := splitPrincipal(c.Principal); c.ByScram && d.im.ScramUser(user) == nil {
+				return nil, kerr.DelegationTokenRequestNotAllowed
+			}
 			records, err := d.createToken(&t, lifetime, time.Now().UnixMilli())
 			c.Controller.logTokenLimit(err)
 			return records, err

@@ -25,7 +25,8 @@ type Session struct {
 	// Principal is the client's identity, such as "User:alice". Waits read it too, so it must not
 	// change after the first login.
 	Principal       string
-	DelegationToken bool // the client logged in with a delegation token
+	Mechanism       string // of SASL, if any; it does not change either
+	DelegationToken bool   // the client logged in with a delegation token
 
 	inProcess bool
 

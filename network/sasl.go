@@ -24,7 +24,6 @@ const (
 
 // saslSession is the state of a completed login. Times are clock times.
 type saslSession struct {
-	mechanism  string
 	expires    time.Duration // 0 if the session does not end
 	nextReauth time.Duration
 }
@@ -83,7 +82,7 @@ func (c *conn) checkExpiry() error {
 
 // logIn answers the SaslHandshake r and runs the login that follows.
 func (c *conn) logIn(r *Request) error {
-	sasl, again := c.session.Listener.SASL, c.sasl.mechanism != ""
+	sasl, again := c.session.Listener.SASL, c.session.Mechanism != ""
 	mechanism := r.Body.(*kmsg.SASLHandshakeRequest).Mechanism
 	r.Body = nil // its tagged fields can take many times their size
 	resp := &kmsg.SASLHandshakeResponse{SupportedMechanisms: sasl.Mechanisms}
@@ -99,13 +98,15 @@ func (c *conn) logIn(r *Request) error {
 	if err := c.sendLoginResponse(r, resp); err != nil {
 		return err
 	}
-	if again && mechanism != c.sasl.mechanism {
+	if again && mechanism != c.session.Mechanism {
 		if _, err := c.frames.nextUnpooled(sasl.MaxFrameBytes); err != nil {
 			return err
 		}
 		return c.refuse(r, nil, errors.New("re-authentication with another mechanism"))
 	}
-	c.sasl.mechanism = mechanism
+	if !again {
+		c.session.Mechanism = mechanism
+	}
 	exchangeMessage := c.exchangeFramed
 	if r.Header.Version == 0 {
 		exchangeMessage = c.exchangeBare

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"strings"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
@@ -17,7 +19,8 @@ import (
 //
 // Version notes: v3 adds tokens for other users (KIP-373) and the requester in the response.
 //
-// Where we differ: an owner whose type is not User is INVALID_PRINCIPAL_TYPE.
+// Where we differ: an owner whose type is not User is INVALID_PRINCIPAL_TYPE. The session of a
+// deleted SCRAM user gets DELEGATION_TOKEN_REQUEST_NOT_ALLOWED.
 
 func (h *adminHandler) handleCreateDelegationToken(
 	r *network.Request, req *kmsg.CreateDelegationTokenRequest,
@@ -33,6 +36,7 @@ func (h *adminHandler) tokens(
 		Controller: h.ctrl.Controller,
 		Principal:  r.Session.Principal,
 		ByToken:    r.Session.DelegationToken,
+		ByScram:    strings.HasPrefix(r.Session.Mechanism, "SCRAM-"),
 		Authorized: func(op kmsg.ACLOperation, res security.Resource) bool {
 			return check(r, op, res)
 		},

@@ -7,6 +7,7 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/tls"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
@@ -23,6 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"oncelog/protocol"
 	"oncelog/security/sasl"
@@ -97,6 +99,34 @@ func TestDeletedUserKeepsOnlyItsSession(t *testing.T) {
 		!strings.Contains(fmt.Sprint(err), "during re-authentication") {
 		t.Errorf("re-authentication: %v", err)
 	}
+}
+
+func TestTokensGoWithTheirOwner(t *testing.T) {
+	b := startSASLBroker(t, "file:"+newTokenIssuer(t).file)
+	c := protocol.NewClient(orPanic(net.Dial("tcp", b.Addr())), "")
+	defer c.Close()
+	orPanic(0, sasl.Login(t.Context(), c, map[string]string{
+		"sasl.mechanism": sasl.ScramSHA256, "sasl.username": "sam", "sasl.password": "c4nary-sam",
+	}))
+	create := &kmsg.CreateDelegationTokenRequest{Version: 2}
+	token := orPanic(create.RequestWith(t.Context(), c))
+	sams := scram.Auth{
+		User: token.TokenID, Pass: base64.StdEncoding.EncodeToString(token.HMAC), IsToken: true,
+	}
+	pats, _ := b.delegationToken()
+	b.setSamsPassword("c4nary-new")
+	for _, m := range []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512} {
+		b.expectLogin(sams.AsSha256Mechanism(), true)
+		deletion := []kadm.DeleteSCRAM{{User: "sam", Mechanism: m}}
+		orPanic(b.admin.AlterUserSCRAMs(t.Context(), deletion, nil))
+	}
+	code := orPanic(create.RequestWith(t.Context(), c)).ErrorCode
+	if code != kerr.DelegationTokenRequestNotAllowed.Code {
+		t.Errorf("a new token for the open session: code %d", code)
+	}
+	b.setSamsPassword("c4nary-successor")
+	b.expectLogin(sams.AsSha256Mechanism(), false)
+	b.expectLogin(pats.AsSha256Mechanism(), true)
 }
 
 func TestSessionEndsWithItsDelegationToken(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/datadriven"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -133,4 +134,35 @@ func TestAuditHidesAMisplacedKey(t *testing.T) {
 	dial(t, s).alter(kmsg.ConfigResourceTypeBroker, "1",
 		"listener.name.x.ssl.keystore.location=-----BEGIN PRIVATE KEY-----")
 	equal(t, "hidden values", strconv.Itoa(lines.count("value=[hidden]")), "1")
+}
+
+func TestRoutineCommitsDoNotFloodTheAudit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, lines := startGuarded(t, withAuthorizer, asSuperUser)
+		_, c := prepareTxns(t, s)
+		lines.take("INFO")
+		for offset := range int64(61) {
+			do(c.client, offsetCommit(8, "g", "", -1, offset, "t", 0))
+			do(c.client, offsetCommit(8, "g", "member", 1, offset, "t", 0))
+			time.Sleep(time.Minute)
+		}
+		equal(t, "audit", lines.takeAudit("INFO"),
+			"OffsetCommit group=g partitions=1 offsets=t-0:0 outcome=OK\n"+
+				"OffsetCommit group=g partitions=1 offsets=t-0:60 outcome=OK suppressed=59\n")
+	})
+}
+
+// Neither a consumer of the same user nor a failed attempt hides a reset.
+func TestOffsetResetsAreAudited(t *testing.T) {
+	s, lines := startLogged(t, withAuthorizer, asSuperUser)
+	admin := dial(t, s)
+	admin.findCoordinator()
+	id := admin.createTopic("t", 2)
+	do(dial(t, s), offsetCommit(8, "g", "", -1, 1, "t", 0))
+	lines.take("INFO")
+	do(admin, offsetCommit(8, "g", "", -1, 7, "missing", 0))
+	do(admin, offsetCommit(10, "g", "", -1, 7, id, 9, id, 0, id, 1))
+	equal(t, "audit", lines.takeAudit("INFO"),
+		"OffsetCommit group=g outcome=UNKNOWN_TOPIC_OR_PARTITION\n"+
+			"OffsetCommit group=g partitions=2 offsets=t-0:7,t-1:7 outcome=OK\n")
 }

@@ -64,12 +64,7 @@ type trail struct {
 // add logs one change of the resource with the given type and name. It never drops a change that
 // may have taken effect.
 func (t trail) add(code int16, kind, name string, details ...any) {
-	outcome, failed := "OK", false
-	if t.unknown {
-		outcome = "UNKNOWN"
-	} else if err := kerr.TypedErrorForCode(code); err != nil {
-		outcome, failed = err.Message, err != kerr.RequestTimedOut
-	}
+	outcome, failed := t.outcome(code)
 	attrs := slices.Concat([]any{kind, name}, details, []any{"outcome", outcome})
 	if failed || t.inert {
 		what := [...]string{kind, clip(name), outcome}
@@ -77,6 +72,17 @@ func (t trail) add(code int16, kind, name string, details ...any) {
 	} else {
 		t.g.audit.write(t.g.auditLevel, t.client, auditMessage, attrs)
 	}
+}
+
+// outcome names the result of a change, and reports whether it certainly had no effect.
+func (t trail) outcome(code int16) (name string, failed bool) {
+	if t.unknown {
+		return "UNKNOWN", false
+	}
+	if err := kerr.TypedErrorForCode(code); err != nil {
+		return err.Message, err != kerr.RequestTimedOut
+	}
+	return "OK", false
 }
 
 // codes indexes the error codes of a response.

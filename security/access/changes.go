@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
+	"fmt"
 	"maps"
 	"net/url"
 	"slices"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/cluster"
 	"oncelog/security"
 )
 
@@ -225,6 +227,68 @@ func auditDeleteGroups(t trail, req *kmsg.DeleteGroupsRequest, resp *kmsg.Delete
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(req.Groups))) {
 		t.add(code[name], "group", name)
 	}
+}
+
+func isMemberCommit(body kmsg.Request) bool {
+	req, ok := body.(*kmsg.OffsetCommitRequest)
+	return ok && req.Generation >= 0
+}
+
+// auditOffsetCommit logs a commit from outside the group, in one line. An admin's reset looks like
+// the routine commit of a consumer that assigns its own partitions, so only the first of a
+// connection and group in each window is logged.
+func auditOffsetCommit(t trail, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) {
+	stored, failure := storedOffsets{t.g.image(), req, resp}, int16(0)
+	partitions := 0
+	for _, r := range resp.Topics {
+		for _, p := range r.Partitions {
+			if failure = cmp.Or(failure, p.ErrorCode); p.ErrorCode == 0 {
+				partitions++
+			}
+		}
+	}
+	if partitions > 0 {
+		failure = 0
+	}
+	if outcome, failed := t.outcome(failure); failed {
+		t.add(failure, "group", req.Group)
+	} else if len(req.Topics) > 0 {
+		what := [...]string{fmt.Sprint(t.client.addr), clip(req.Group), outcome}
+		t.g.commits.limited(t.g.auditLevel, t.client, what, auditMessage, "group", req.Group,
+			"partitions", partitions, "offsets", stored, "outcome", outcome)
+	}
+}
+
+// storedOffsets are the offsets of a commit that succeeded. They are formatted only for a line.
+type storedOffsets struct {
+	im   *cluster.Image
+	req  *kmsg.OffsetCommitRequest
+	resp *kmsg.OffsetCommitResponse
+}
+
+func (s storedOffsets) String() string {
+	key := func(name string, id [16]byte, index int32) topicPartition {
+		if t := s.im.TopicByID(id); t != nil {
+			name = t.Name
+		}
+		return topicPartition{name, index}
+	}
+	offsets := make(map[topicPartition]int64)
+	for _, e := range s.req.Topics {
+		for _, p := range e.Partitions {
+			offsets[key(e.Topic, e.TopicID, p.Partition)] = p.Offset
+		}
+	}
+	var text []byte
+	for _, r := range s.resp.Topics {
+		for _, p := range r.Partitions {
+			if k := key(r.Topic, r.TopicID, p.Partition); p.ErrorCode == 0 &&
+				len(text) <= 2*maxValueBytes {
+				text = fmt.Appendf(text, ",%s-%d:%d", k.topic, k.index, offsets[k])
+			}
+		}
+	}
+	return strings.TrimPrefix(string(text), ",")
 }
 
 func auditOffsetDelete(t trail, req *kmsg.OffsetDeleteRequest, resp *kmsg.OffsetDeleteResponse) {

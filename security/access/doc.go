@@ -22,6 +22,6 @@
 //
 // # Concurrency
 //
-// A decision reads one immutable image. The only locks are those that limit the two logs; they are
+// A decision reads one immutable image. The only locks are those that limit the logs; they are
 // leaves.
 package access

@@ -3,12 +3,14 @@ package access
 import (
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
 	"oncelog/config"
+	"oncelog/internal/loglimit"
 	"oncelog/network"
 	"oncelog/security"
 )
@@ -30,6 +32,7 @@ type Guard struct {
 	auditLevel slog.Level
 
 	decisions, audit limitedLog
+	commits          limitedLog // the audit log, with the limits for offset commits
 	denials          *prometheus.CounterVec
 }
 
@@ -41,6 +44,9 @@ func New(o Options) *Guard {
 		auditLevel: slog.LevelDebug,
 		decisions:  newLimitedLog(o.DecisionLog),
 		audit:      newLimitedLog(o.AuditLog),
+		commits: limitedLog{o.AuditLog, &loglimit.Limiter{
+			Window: time.Hour, Lines: 10000, LinesPerClient: 1000,
+		}},
 		denials: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Namespace: "oncelog", Name: "authorization_denials_total",
 			Help: "Operations on resources that the authorizer denied.",
@@ -70,7 +76,8 @@ type Handler = func(*network.Request) network.Pending
 
 // Handle passes the allowed part of r to next. It may modify r.Body.
 func (g *Guard) Handle(r *network.Request, next Handler) network.Pending {
-	if a := rowOf(r.Header.Key).audit; a != nil && g.audit.enabled(g.auditLevel) {
+	a := rowOf(r.Header.Key).audit
+	if a != nil && !isMemberCommit(r.Body) && g.audit.enabled(g.auditLevel) {
 		return g.handleAudited(r, next, a)
 	}
 	return g.authorize(r, next)

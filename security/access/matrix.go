@@ -21,7 +21,7 @@ var matrix = [...]row{
 	1:  {rule: by(fetch)},
 	2:  {rule: by(listOffsets)},
 	3:  {rule: by(metadata)},
-	8:  {rule: by(offsetCommit)},
+	8:  {by(offsetCommit), audited(auditOffsetCommit)},
 	9:  {rule: by(offsetFetch)},
 	10: {rule: by(findCoordinator)},
 	11: {rule: by(joinGroup)},

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"fmt"
@@ -56,6 +57,42 @@ func TestOnlyProbesAreOpen(t *testing.T) {
 	} {
 		expectStatus(t, t.Context(), c, "a", path, "", want)
 	}
+}
+
+// FuzzBeforeLogin sends any request to a port that accepts no password. It gets either a refusal or
+// exactly what a probe gets.
+func FuzzBeforeLogin(f *testing.F) {
+	for _, start := range []string{
+		"GET /metrics", "HEAD /readyz", "POST /healthz", "GET /healthz/..%2Fmetrics", "OPTIONS *",
+		"GET http://h/healthz?/metrics", "CONNECT /v1/status/ready",
+	} {
+		for _, header := range []string{"Authorization: Basic YTpi", "Content-Length: 1"} {
+			f.Add(start + " HTTP/1.1\r\nHost: h\r\n" + header + "\r\n\r\n")
+		}
+	}
+	c := New(Options{
+		Request: new(fakeBroker).request, Gatherer: prometheus.NewRegistry(),
+		Logger:       slog.New(slog.DiscardHandler),
+		Authenticate: func(context.Context, string, string) (bool, error) { return false, nil },
+	})
+	serve := func(r *http.Request) *httptest.ResponseRecorder {
+		w := httptest.NewRecorder()
+		c.server.Handler.ServeHTTP(w, r)
+		return w
+	}
+	public := map[string]bool{}
+	for _, path := range []string{"/healthz", "/readyz", "/v1/status/ready"} {
+		public[serve(httptest.NewRequest("GET", path, nil)).Body.String()] = true
+	}
+	f.Fuzz(func(t *testing.T, input string) {
+		r, err := http.ReadRequest(bufio.NewReader(strings.NewReader(input)))
+		if err != nil {
+			return
+		}
+		if w := serve(r); w.Code/100 != 4 && !public[w.Body.String()] {
+			t.Fatalf("status %d: %s", w.Code, w.Body)
+		}
+	})
 }
 
 func TestFailedLogins(t *testing.T) {

@@ -23,6 +23,7 @@ func _() {
 	var _ func(t testing.TB) = brokertest.NeedOwn
 	const _ bool = brokertest.Race
 	var _ func(t testing.TB, settings ...string) *brokertest.Broker = brokertest.Start
-	var _ func(t testing.TB, dir string, settings ...string) *brokertest.Broker = brokertest.StartIn
+	*new(func(t testing.TB, dir string, settings ...string) *brokertest.Broker) =
+		brokertest.StartIn
 	var _ func(pkg string, dir string) (string, error) = brokertest.Build
 }

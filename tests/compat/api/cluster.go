@@ -39,31 +39,64 @@ func _() {
 	var _ *[]cluster.QuotaPart = &(&cluster.ClientQuota{}).Entity
 	var _ *map[string]float64 = &(&cluster.ClientQuota{}).Limits
 	const _ string = cluster.ConsumerOffsets
+}
+
+func _() {
 	var _ cluster.Controller
-	var _ func(ctx context.Context, a cluster.Adoption) error = new(cluster.Controller).Adopt
-	var _ func(ctx context.Context, brokerID int32, brokerEpoch int64) (first int64, n int32, err error) = new(cluster.Controller).AllocateProducerIDs
-	var _ func(ctx context.Context, req *kmsg.AlterPartitionAssignmentsRequest) *kmsg.AlterPartitionAssignmentsResponse = new(cluster.Controller).AlterAssignments
-	var _ func(ctx context.Context, req *kmsg.AlterClientQuotasRequest) *kmsg.AlterClientQuotasResponse = new(cluster.Controller).AlterClientQuotas
-	var _ func(ctx context.Context, req *kmsg.AlterConfigsRequest) *kmsg.AlterConfigsResponse = new(cluster.Controller).AlterConfigs
-	var _ func(ctx context.Context, req *kmsg.AlterUserSCRAMCredentialsRequest) *kmsg.AlterUserSCRAMCredentialsResponse = new(cluster.Controller).AlterScramCredentials
-	var _ func(ctx context.Context, brokerID int32, placements []cluster.Placement) error = new(cluster.Controller).AssignDirectories
+	*new(func(ctx context.Context, a cluster.Adoption) error) =
+		new(cluster.Controller).Adopt
+	*new(func(ctx context.Context, brokerID int32, brokerEpoch int64) (first int64,
+		n int32, err error)) = new(cluster.Controller).AllocateProducerIDs
+	*new(func(ctx context.Context,
+		req *kmsg.AlterPartitionAssignmentsRequest) *kmsg.AlterPartitionAssignmentsResponse) =
+		new(cluster.Controller).AlterAssignments
+	*new(func(ctx context.Context,
+		req *kmsg.AlterClientQuotasRequest) *kmsg.AlterClientQuotasResponse) =
+		new(cluster.Controller).AlterClientQuotas
+	*new(func(ctx context.Context,
+		req *kmsg.AlterConfigsRequest) *kmsg.AlterConfigsResponse) =
+		new(cluster.Controller).AlterConfigs
+	*new(func(ctx context.Context,
+		req *kmsg.AlterUserSCRAMCredentialsRequest) *kmsg.AlterUserSCRAMCredentialsResponse) =
+		new(cluster.Controller).AlterScramCredentials
+	*new(func(ctx context.Context, brokerID int32,
+		placements []cluster.Placement) error) = new(cluster.Controller).AssignDirectories
 	var _ func() <-chan struct{} = new(cluster.Controller).Changed
 	var _ func() error = new(cluster.Controller).Close
-	var _ func(ctx context.Context, req *kmsg.CreatePartitionsRequest) *kmsg.CreatePartitionsResponse = new(cluster.Controller).CreatePartitions
-	var _ func(ctx context.Context, req *kmsg.CreateTopicsRequest) *kmsg.CreateTopicsResponse = new(cluster.Controller).CreateTopics
-	var _ func(ctx context.Context, req *kmsg.DeleteTopicsRequest) *kmsg.DeleteTopicsResponse = new(cluster.Controller).DeleteTopics
-	var _ func(ctx context.Context, req *kmsg.ElectLeadersRequest) *kmsg.ElectLeadersResponse = new(cluster.Controller).ElectLeaders
+	*new(func(ctx context.Context,
+		req *kmsg.CreatePartitionsRequest) *kmsg.CreatePartitionsResponse) =
+		new(cluster.Controller).CreatePartitions
+	*new(func(ctx context.Context,
+		req *kmsg.CreateTopicsRequest) *kmsg.CreateTopicsResponse) =
+		new(cluster.Controller).CreateTopics
+	*new(func(ctx context.Context,
+		req *kmsg.DeleteTopicsRequest) *kmsg.DeleteTopicsResponse) =
+		new(cluster.Controller).DeleteTopics
+	*new(func(ctx context.Context,
+		req *kmsg.ElectLeadersRequest) *kmsg.ElectLeadersResponse) =
+		new(cluster.Controller).ElectLeaders
 	var _ func() *cluster.Image = new(cluster.Controller).Image
-	var _ func(ctx context.Context, req *kmsg.IncrementalAlterConfigsRequest) *kmsg.IncrementalAlterConfigsResponse = new(cluster.Controller).IncrementalAlterConfigs
+	*new(func(ctx context.Context,
+		req *kmsg.IncrementalAlterConfigsRequest) *kmsg.IncrementalAlterConfigsResponse) =
+		new(cluster.Controller).IncrementalAlterConfigs
 	var _ func() cluster.Quorum = new(cluster.Controller).Quorum
-	var _ func(ctx context.Context, r cluster.Registration) (brokerEpoch int64, err error) = new(cluster.Controller).Register
-	var _ func(ctx context.Context, brokerID int32, brokerEpoch int64, dirs [][16]byte) error = new(cluster.Controller).SetLogDirs
-	var _ func(ctx context.Context, req *kmsg.UnregisterBrokerRequest) *kmsg.UnregisterBrokerResponse = new(cluster.Controller).Unregister
-	var _ func(ctx context.Context, req *kmsg.UpdateFeaturesRequest) *kmsg.UpdateFeaturesResponse = new(cluster.Controller).UpdateFeatures
+	*new(func(ctx context.Context, r cluster.Registration) (brokerEpoch int64,
+		err error)) = new(cluster.Controller).Register
+	*new(func(ctx context.Context, brokerID int32, brokerEpoch int64,
+		dirs [][16]byte) error) = new(cluster.Controller).SetLogDirs
+	*new(func(ctx context.Context,
+		req *kmsg.UnregisterBrokerRequest) *kmsg.UnregisterBrokerResponse) =
+		new(cluster.Controller).Unregister
+	*new(func(ctx context.Context,
+		req *kmsg.UpdateFeaturesRequest) *kmsg.UpdateFeaturesResponse) =
+		new(cluster.Controller).UpdateFeatures
 	var _ cluster.Delta
 	var _ *[]string = &(&cluster.Delta{}).Topics
 	var _ *[]cluster.Resource = &(&cluster.Delta{}).Configs
 	var _ cluster.Endpoint
+}
+
+func _() {
 	var _ *string = &(&cluster.Endpoint{}).Name
 	var _ *string = &(&cluster.Endpoint{}).Host
 	var _ *int32 = &(&cluster.Endpoint{}).Port
@@ -79,16 +112,22 @@ func _() {
 	var _ *int32 = &(&cluster.Image{}).ControllerID
 	var _ *int64 = &(&cluster.Image{}).Index
 	var _ func(id int32) *cluster.Broker = new(cluster.Image).Broker
-	var _ func(static *config.Broker, id int32) *config.Broker = new(cluster.Image).BrokerConfig
+	*new(func(static *config.Broker, id int32) *config.Broker) =
+		new(cluster.Image).BrokerConfig
 	var _ func() []*cluster.Broker = new(cluster.Image).Brokers
 	var _ func() iter.Seq[*cluster.ClientQuota] = new(cluster.Image).ClientQuotas
-	var _ func(kind kmsg.ConfigResourceType, name string) map[string]string = new(cluster.Image).Config
-	var _ func(kind kmsg.ConfigResourceType) iter.Seq[string] = new(cluster.Image).ConfigNames
+	*new(func(kind kmsg.ConfigResourceType, name string) map[string]string) =
+		new(cluster.Image).Config
+	*new(func(kind kmsg.ConfigResourceType) iter.Seq[string]) =
+		new(cluster.Image).ConfigNames
 	var _ func() map[string]int16 = new(cluster.Image).Features
 	var _ func() int = new(cluster.Image).NumPartitions
 	var _ func() int = new(cluster.Image).NumTopics
 	var _ func(p *cluster.Partition, brokerID int32) bool = new(cluster.Image).Offline
 	var _ func(name string) *cluster.ScramUser = new(cluster.Image).ScramUser
+}
+
+func _() {
 	var _ func() iter.Seq[*cluster.ScramUser] = new(cluster.Image).ScramUsers
 	var _ func(old *cluster.Image) (d cluster.Delta, ok bool) = new(cluster.Image).Since
 	var _ func(name string) *cluster.Topic = new(cluster.Image).Topic
@@ -114,6 +153,9 @@ func _() {
 	var _ *[][16]byte = &(&cluster.Partition{}).Directories
 	var _ func(brokerID int32) [16]byte = new(cluster.Partition).Directory
 	var _ cluster.Placement
+}
+
+func _() {
 	var _ *[16]byte = &(&cluster.Placement{}).TopicID
 	var _ *int32 = &(&cluster.Placement{}).Index
 	var _ *[16]byte = &(&cluster.Placement{}).Directory
@@ -139,6 +181,9 @@ func _() {
 	var _ *[][16]byte = &(&cluster.Registration{}).LogDirs
 	var _ cluster.Resource
 	var _ *kmsg.ConfigResourceType = &(&cluster.Resource{}).Kind
+}
+
+func _() {
 	var _ *string = &(&cluster.Resource{}).Name
 	var _ cluster.ScramCredential
 	var _ *[]byte = &(&cluster.ScramCredential{}).Salt
@@ -164,14 +209,20 @@ func _() {
 	var _ *bool = &(&cluster.Topic{}).Internal
 	var _ *[]cluster.Partition = &(&cluster.Topic{}).Partitions
 	const _ string = cluster.TransactionState
+}
+
+func _() {
 	var _ cluster.DamageError
 	var _ *string = &(&cluster.DamageError{}).File
 	var _ *error = &(&cluster.DamageError{}).Err
 	var _ func() string = new(cluster.DamageError).Error
 	var _ func() error = new(cluster.DamageError).Unwrap
 	var _ func(dir string) (*cluster.Image, error) = cluster.ReadImage
-	var _ func(ctx context.Context, o cluster.Options, salvaged *cluster.Image, a cluster.Adoption) (kept string, err error) = cluster.Rebuild
+	*new(func(ctx context.Context, o cluster.Options, salvaged *cluster.Image,
+		a cluster.Adoption) (kept string, err error)) = cluster.Rebuild
 	const _ string = cluster.RepairAdvice
-	var _ func(dir string) (im *cluster.Image, complete bool, err error) = cluster.Salvage
-	var _ func(dir string) (im *cluster.Image, warnings []string, err error) = cluster.Verify
+	*new(func(dir string) (im *cluster.Image, complete bool, err error)) =
+		cluster.Salvage
+	*new(func(dir string) (im *cluster.Image, warnings []string, err error)) =
+		cluster.Verify
 }

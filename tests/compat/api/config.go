@@ -15,15 +15,18 @@ func _() {
 	var _ func(name string) bool = new(config.Broker).Bool
 	var _ func() []config.Listener = new(config.Broker).ControllerListeners
 	var _ func(name string) (config.Entry, bool) = new(config.Broker).Describe
-	var _ func(name string, overrides map[string]string) (config.Entry, bool) = new(config.Broker).DescribeGroup
-	var _ func(name string, overrides map[string]string) (config.Entry, bool) = new(config.Broker).DescribeTopic
+	*new(func(name string, overrides map[string]string) (config.Entry, bool)) =
+		new(config.Broker).DescribeGroup
+	*new(func(name string, overrides map[string]string) (config.Entry, bool)) =
+		new(config.Broker).DescribeTopic
 	var _ func(name string) float64 = new(config.Broker).Double
 	var _ func() []string = new(config.Broker).Extra
 	var _ func(name string) int64 = new(config.Broker).Int
 	var _ func() string = new(config.Broker).InterBrokerListener
 	var _ func(name string) bool = new(config.Broker).IsSet
 	var _ func(name string) []string = new(config.Broker).List
-	var _ func(listener string, key string) (string, bool) = new(config.Broker).ListenerValue
+	*new(func(listener string, key string) (string, bool)) =
+		new(config.Broker).ListenerValue
 	var _ func() []config.Listener = new(config.Broker).Listeners
 	var _ func() []string = new(config.Broker).LogDirs
 	var _ func() int32 = new(config.Broker).NodeID
@@ -33,8 +36,12 @@ func _() {
 	var _ func() error = new(config.Broker).Supported
 	var _ func(name string) []config.Synonym = new(config.Broker).Synonyms
 	var _ func(overrides map[string]string) *config.Topic = new(config.Broker).Topic
+}
+
+func _() {
 	var _ func(name string) (value string, null bool) = new(config.Broker).Value
-	var _ func(clusterDefault map[string]string, perBroker map[string]string) *config.Broker = new(config.Broker).WithDynamic
+	*new(func(clusterDefault map[string]string,
+		perBroker map[string]string) *config.Broker) = new(config.Broker).WithDynamic
 	var _ func(name string) (config.Def, bool) = config.BrokerDef
 	var _ func() []config.Def = config.BrokerDefs
 	var _ func(name string, value string) error = config.CheckBroker
@@ -58,6 +65,9 @@ func _() {
 	var _ *config.Type = &(&config.Def{}).Type
 	var _ *string = &(&config.Def{}).Default
 	var _ *bool = &(&config.Def{}).NullDefault
+}
+
+func _() {
 	var _ *bool = &(&config.Def{}).NoDefault
 	var _ *bool = &(&config.Def{}).ReadOnly
 	var _ *bool = &(&config.Def{}).Sensitive
@@ -83,6 +93,9 @@ func _() {
 	var _ config.Error
 	var _ *string = &(&config.Error{}).Key
 	var _ *string = &(&config.Error{}).Value
+}
+
+func _() {
 	var _ *string = &(&config.Error{}).Reason
 	var _ *string = &(&config.Error{}).Allowed
 	var _ func() string = new(config.Error).Error
@@ -95,7 +108,8 @@ func _() {
 	var _ *string = &(&config.Listener{}).Host
 	var _ *int32 = &(&config.Listener{}).Port
 	var _ *string = &(&config.Listener{}).Protocol
-	var _ func(o config.LoadOptions) (*config.Broker, config.Report, error) = config.Load
+	*new(func(o config.LoadOptions) (*config.Broker, config.Report, error)) =
+		config.Load
 	var _ config.LoadOptions
 	var _ *string = &(&config.LoadOptions{}).File
 	var _ *[]string = &(&config.LoadOptions{}).Env
@@ -108,6 +122,9 @@ func _() {
 	const _ config.Scope = config.PerBroker
 	var _ config.Report
 	var _ *[]string = &(&config.Report{}).WithoutEffect
+}
+
+func _() {
 	var _ *[]string = &(&config.Report{}).Unknown
 	var _ *[]string = &(&config.Report{}).Warnings
 	var _ config.Scope
@@ -133,6 +150,9 @@ func _() {
 	var _ *int32 = &(&config.Topic{}).MaxDecompressedMessageBytes
 	var _ *string = &(&config.Topic{}).CompressionType
 	var _ *int = &(&config.Topic{}).CompressionGzipLevel
+}
+
+func _() {
 	var _ *int = &(&config.Topic{}).CompressionLZ4Level
 	var _ *int = &(&config.Topic{}).CompressionZstdLevel
 	var _ *bool = &(&config.Topic{}).LogAppendTime
@@ -158,6 +178,9 @@ func _() {
 	const _ config.Use = config.Used
 	var _ func() (config.Listener, bool) = new(config.Broker).AlternateListener
 	var _ func(also ...string) []config.Explanation = new(config.Broker).Explain
+}
+
+func _() {
 	var _ func() []config.InitialTopic = new(config.Broker).InitialTopics
 	var _ func(name string) bool = new(config.Broker).IsGiven
 	var _ func() (alone *config.Broker, capped []string) = new(config.Broker).Standalone
@@ -180,6 +203,7 @@ func _() {
 	var _ config.Pattern
 	var _ func(s string) bool = new(config.Pattern).Match
 	var _ *map[string]string = &(&config.Report{}).Hints
-	var _ func() (single *config.Broker, capped []string) = new(config.Broker).Standalone
+	*new(func() (single *config.Broker, capped []string)) =
+		new(config.Broker).Standalone
 	var _ *bool = &(&config.Topic{}).RollEarly
 }

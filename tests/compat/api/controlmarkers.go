@@ -14,26 +14,39 @@ func _() {
 	var _ *int64 = &(&controlmarkers.Aborted{}).Last
 	var _ *int64 = &(&controlmarkers.Aborted{}).LastStable
 	var _ func(dst []byte) []byte = (*new(controlmarkers.Aborted)).Append
-	var _ func(dst []byte, m controlmarkers.Marker, producerID int64, producerEpoch int16, timestamp int64) []byte = controlmarkers.Append
+	*new(func(dst []byte, m controlmarkers.Marker, producerID int64,
+		producerEpoch int16, timestamp int64) []byte) = controlmarkers.Append
 	var _ func(dst []byte, m controlmarkers.Marker) []byte = controlmarkers.AppendKey
 	var _ func(dst []byte, m controlmarkers.Marker) []byte = controlmarkers.AppendValue
-	var _ func(b protocol.Batch) (controlmarkers.Marker, bool, error) = controlmarkers.Decode
-	var _ func(key []byte, value []byte) (controlmarkers.Marker, bool, error) = controlmarkers.DecodeRecord
-	var _ func(m controlmarkers.Marker, producerID int64, producerEpoch int16, timestamp int64) protocol.Batch = controlmarkers.Encode
+	*new(func(b protocol.Batch) (controlmarkers.Marker, bool, error)) =
+		controlmarkers.Decode
+	*new(func(key []byte, value []byte) (controlmarkers.Marker, bool, error)) =
+		controlmarkers.DecodeRecord
+	*new(func(m controlmarkers.Marker, producerID int64, producerEpoch int16,
+		timestamp int64) protocol.Batch) = controlmarkers.Encode
 	const _ int = controlmarkers.EntrySize
 	var _ error = controlmarkers.ErrIndex
 	var _ error = controlmarkers.ErrMarker
 	var _ controlmarkers.Index
-	var _ func(a controlmarkers.Aborted) (controlmarkers.Index, error) = (*new(controlmarkers.Index)).Add
-	var _ func(dst []controlmarkers.Aborted, from int64, to int64) (found []controlmarkers.Aborted, complete bool) = (*new(controlmarkers.Index)).Collect
+	*new(func(a controlmarkers.Aborted) (controlmarkers.Index, error)) =
+		(*new(controlmarkers.Index)).Add
+	*new(func(dst []controlmarkers.Aborted, from int64,
+		to int64) (found []controlmarkers.Aborted, complete bool)) =
+		(*new(controlmarkers.Index)).Collect
 	var _ func(offset int64) int = (*new(controlmarkers.Index)).Search
-	var _ func(offset int64) controlmarkers.Index = (*new(controlmarkers.Index)).Truncate
-	var _ func(firstUnstable int64, highWatermark int64) int64 = controlmarkers.LastStable
+	*new(func(offset int64) controlmarkers.Index) =
+		(*new(controlmarkers.Index)).Truncate
+	*new(func(firstUnstable int64, highWatermark int64) int64) =
+		controlmarkers.LastStable
 	var _ controlmarkers.Marker
 	var _ *bool = &(&controlmarkers.Marker{}).Commit
 	var _ *int32 = &(&controlmarkers.Marker{}).CoordinatorEpoch
 	var _ func(src []byte) (controlmarkers.Aborted, error) = controlmarkers.ParseAborted
-	var _ func(src []byte, base int64) (controlmarkers.Index, error) = controlmarkers.ParseIndex
+}
+
+func _() {
+	*new(func(src []byte, base int64) (controlmarkers.Index, error)) =
+		controlmarkers.ParseIndex
 	const _ int = controlmarkers.Size
 	const _ int = controlmarkers.TransactionV0
 	const _ int = controlmarkers.TransactionV1

@@ -30,49 +30,70 @@ func _() {
 	var _ *int16 = &(&coordinator.Batch{}).TransactionVersion
 	var _ func() bool = new(coordinator.Batch).Empty
 	var _ coordinator.Host[coordinator.Machine]
-	var _ func(ctx context.Context, partition int32) error = new(coordinator.Host[coordinator.Machine]).AwaitLoaded
+	*new(func(ctx context.Context, partition int32) error) =
+		new(coordinator.Host[coordinator.Machine]).AwaitLoaded
 	var _ func() = new(coordinator.Host[coordinator.Machine]).Close
-	var _ func(partition int32) (*coordinator.Shard[coordinator.Machine], error) = new(coordinator.Host[coordinator.Machine]).Get
-	var _ func(partition int32, epoch int32, log coordinator.Log) = new(coordinator.Host[coordinator.Machine]).Load
-	var _ func() (shards []*coordinator.Shard[coordinator.Machine], more bool) = new(coordinator.Host[coordinator.Machine]).Shards
-	var _ func(partition int32, epoch int32) = new(coordinator.Host[coordinator.Machine]).Unload
+	*new(func(partition int32) (*coordinator.Shard[coordinator.Machine], error)) =
+		new(coordinator.Host[coordinator.Machine]).Get
+	*new(func(partition int32, epoch int32, log coordinator.Log)) =
+		new(coordinator.Host[coordinator.Machine]).Load
+	*new(func() (shards []*coordinator.Shard[coordinator.Machine], more bool)) =
+		new(coordinator.Host[coordinator.Machine]).Shards
+	*new(func(partition int32, epoch int32)) =
+		new(coordinator.Host[coordinator.Machine]).Unload
 	var _ coordinator.KeyValue
 	var _ *[]byte = &(&coordinator.KeyValue{}).Key
 	var _ *[]byte = &(&coordinator.KeyValue{}).Value
+}
+
+func _() {
 	var _ coordinator.Log
-	var _ coordinator.Log = interface {
-		Append(a coordinator.AppendRequest) (lastOffset int64, err error)
-		Batches(from int64) iter.Seq2[protocol.Batch, error]
-		Committed() (highWatermark int64, changed <-chan struct{})
-	}(nil)
-	var _ func(a coordinator.AppendRequest) (lastOffset int64, err error) = (*new(coordinator.Log)).Append
-	var _ func(from int64) iter.Seq2[protocol.Batch, error] = (*new(coordinator.Log)).Batches
-	var _ func() (highWatermark int64, changed <-chan struct{}) = (*new(coordinator.Log)).Committed
+	*new(coordinator.Log) =
+		interface {
+			Append(a coordinator.AppendRequest) (lastOffset int64, err error)
+			Batches(from int64) iter.Seq2[protocol.Batch, error]
+			Committed() (highWatermark int64, changed <-chan struct{})
+		}(nil)
+	*new(func(a coordinator.AppendRequest) (lastOffset int64, err error)) =
+		(*new(coordinator.Log)).Append
+	*new(func(from int64) iter.Seq2[protocol.Batch, error]) =
+		(*new(coordinator.Log)).Batches
+	*new(func() (highWatermark int64, changed <-chan struct{})) =
+		(*new(coordinator.Log)).Committed
 	var _ coordinator.Machine
-	var _ coordinator.Machine = interface {
-		Deadline() time.Time
-		Recover(now time.Time) coordinator.Output
-		Replay(offset int64, r coordinator.Record) error
-		Tick(now time.Time) coordinator.Output
-	}(nil)
+	*new(coordinator.Machine) =
+		interface {
+			Deadline() time.Time
+			Recover(now time.Time) coordinator.Output
+			Replay(offset int64, r coordinator.Record) error
+			Tick(now time.Time) coordinator.Output
+		}(nil)
 	var _ func() time.Time = (*new(coordinator.Machine)).Deadline
 	var _ func(now time.Time) coordinator.Output = (*new(coordinator.Machine)).Recover
-	var _ func(offset int64, r coordinator.Record) error = (*new(coordinator.Machine)).Replay
+	*new(func(offset int64, r coordinator.Record) error) =
+		(*new(coordinator.Machine)).Replay
 	var _ func(now time.Time) coordinator.Output = (*new(coordinator.Machine)).Tick
-	var _ func(o coordinator.Options[coordinator.Machine]) *coordinator.Host[coordinator.Machine] = coordinator.NewHost
+	*new(func(o coordinator.Options[coordinator.Machine]) *coordinator.Host[coordinator.Machine]) =
+		coordinator.NewHost
 	var _ func() coordinator.Token = coordinator.NewToken
 	var _ coordinator.Options[coordinator.Machine]
 	var _ *string = &(&coordinator.Options[coordinator.Machine]{}).Topic
-	var _ *func(partition int32, epoch int32) coordinator.Machine = &(&coordinator.Options[coordinator.Machine]{}).New
-	var _ *func(s *coordinator.Shard[coordinator.Machine], effects []any) = &(&coordinator.Options[coordinator.Machine]{}).Effects
+	*new(*func(partition int32, epoch int32) coordinator.Machine) =
+		&(&coordinator.Options[coordinator.Machine]{}).New
+	*new(*func(s *coordinator.Shard[coordinator.Machine], effects []any)) =
+		&(&coordinator.Options[coordinator.Machine]{}).Effects
 	var _ *error = &(&coordinator.Options[coordinator.Machine]{}).LoadFailed
 	var _ *protocol.Codec = &(&coordinator.Options[coordinator.Machine]{}).Codec
 	var _ **slog.Logger = &(&coordinator.Options[coordinator.Machine]{}).Logger
-	var _ *prometheus.Registerer = &(&coordinator.Options[coordinator.Machine]{}).Registerer
+	*new(*prometheus.Registerer) =
+		&(&coordinator.Options[coordinator.Machine]{}).Registerer
 	var _ coordinator.Output
 	var _ *coordinator.Batch = &(&coordinator.Output{}).Batch
 	var _ *[]coordinator.Reply = &(&coordinator.Output{}).Replies
 	var _ *[]any = &(&coordinator.Output{}).Effects
+}
+
+func _() {
 	var _ *[]coordinator.Step = &(&coordinator.Output{}).Next
 	var _ *func(err error) []coordinator.Reply = &(&coordinator.Output{}).Failed
 	var _ coordinator.Pending
@@ -94,10 +115,16 @@ func _() {
 	var _ coordinator.Shard[coordinator.Machine]
 	var _ *int32 = &(&coordinator.Shard[coordinator.Machine]{}).Partition
 	var _ *int32 = &(&coordinator.Shard[coordinator.Machine]{}).Epoch
-	var _ func(op func(m coordinator.Machine, now time.Time, to coordinator.Token) coordinator.Output) coordinator.Pending = new(coordinator.Shard[coordinator.Machine]).Do
+	*new(func(op func(m coordinator.Machine, now time.Time,
+		to coordinator.Token) coordinator.Output) coordinator.Pending) =
+		new(coordinator.Shard[coordinator.Machine]).Do
 	var _ func() bool = new(coordinator.Shard[coordinator.Machine]).Ended
-	var _ func(op func(m coordinator.Machine, now time.Time) coordinator.Output) = new(coordinator.Shard[coordinator.Machine]).Tell
+	*new(func(op func(m coordinator.Machine, now time.Time) coordinator.Output)) =
+		new(coordinator.Shard[coordinator.Machine]).Tell
 	var _ coordinator.Step
+}
+
+func _() {
 	var _ coordinator.Token
 	var _ func(err error) coordinator.Output = (*new(coordinator.Token)).Fail
 	var _ func() bool = (*new(coordinator.Token)).IsZero
@@ -117,7 +144,11 @@ func _() {
 	var _ *int64 = &(&coordinator.Marker{}).ProducerID
 	var _ *int16 = &(&coordinator.Marker{}).ProducerEpoch
 	var _ *int16 = &(&coordinator.Marker{}).TransactionVersion
-	var _ func(to coordinator.Token) coordinator.Output = (*new(coordinator.Marker)).Output
-	var _ func(s *coordinator.Shard[coordinator.Machine], op func(m coordinator.Machine, now time.Time, to coordinator.Token) coordinator.Output) coordinator.Call[any] = coordinator.Submit
-	var _ func(s *coordinator.Shard[coordinator.Machine], k coordinator.Marker) coordinator.Call[struct{}] = coordinator.SubmitMarker
+	*new(func(to coordinator.Token) coordinator.Output) =
+		(*new(coordinator.Marker)).Output
+	*new(func(s *coordinator.Shard[coordinator.Machine], op func(m coordinator.Machine,
+		now time.Time, to coordinator.Token) coordinator.Output) coordinator.Call[any]) =
+		coordinator.Submit
+	*new(func(s *coordinator.Shard[coordinator.Machine],
+		k coordinator.Marker) coordinator.Call[struct{}]) = coordinator.SubmitMarker
 }

@@ -12,10 +12,13 @@ import (
 
 func _() {
 	var _ coordinatortest.Log
-	var _ func(a coordinator.AppendRequest) (lastOffset int64, err error) = new(coordinatortest.Log).Append
-	var _ func(from int64) iter.Seq2[protocol.Batch, error] = new(coordinatortest.Log).Batches
+	*new(func(a coordinator.AppendRequest) (lastOffset int64, err error)) =
+		new(coordinatortest.Log).Append
+	*new(func(from int64) iter.Seq2[protocol.Batch, error]) =
+		new(coordinatortest.Log).Batches
 	var _ func() = new(coordinatortest.Log).Commit
-	var _ func() (highWatermark int64, changed <-chan struct{}) = new(coordinatortest.Log).Committed
+	*new(func() (highWatermark int64, changed <-chan struct{})) =
+		new(coordinatortest.Log).Committed
 	var _ func() = new(coordinatortest.Log).Depose
 	var _ func(err error) = new(coordinatortest.Log).Fail
 	var _ func() = new(coordinatortest.Log).Hold

@@ -19,32 +19,58 @@ func _() {
 	var _ func() groupcoordinator.Settings = groupcoordinator.DefaultSettings
 	var _ groupcoordinator.Machine
 	var _ func() time.Time = new(groupcoordinator.Machine).Deadline
-	var _ func(to coordinator.Token, id string) coordinator.Output = new(groupcoordinator.Machine).DeleteGroup
-	var _ func(to coordinator.Token, topic string) coordinator.Output = new(groupcoordinator.Machine).DeleteTopic
-	var _ func(to coordinator.Token, id string, version int16) coordinator.Output = new(groupcoordinator.Machine).DescribeGroup
-	var _ func(now time.Time, to coordinator.Token, r *kmsg.HeartbeatRequest) coordinator.Output = new(groupcoordinator.Machine).Heartbeat
-	var _ func(now time.Time, to coordinator.Token, c groupcoordinator.Client, r *kmsg.JoinGroupRequest) coordinator.Output = new(groupcoordinator.Machine).JoinGroup
-	var _ func(now time.Time, to coordinator.Token, r *kmsg.LeaveGroupRequest) coordinator.Output = new(groupcoordinator.Machine).LeaveGroup
-	var _ func(to coordinator.Token, states []string, types []string) coordinator.Output = new(groupcoordinator.Machine).ListGroups
-	var _ func(now time.Time, to coordinator.Token, r *kmsg.OffsetCommitRequest) coordinator.Output = new(groupcoordinator.Machine).OffsetCommit
-	var _ func(to coordinator.Token, r *kmsg.OffsetDeleteRequest) coordinator.Output = new(groupcoordinator.Machine).OffsetDelete
-	var _ func(to coordinator.Token, r *kmsg.OffsetFetchRequestGroup, requireStable bool) coordinator.Output = new(groupcoordinator.Machine).OffsetFetch
+	*new(func(to coordinator.Token, id string) coordinator.Output) =
+		new(groupcoordinator.Machine).DeleteGroup
+	*new(func(to coordinator.Token, topic string) coordinator.Output) =
+		new(groupcoordinator.Machine).DeleteTopic
+	*new(func(to coordinator.Token, id string, version int16) coordinator.Output) =
+		new(groupcoordinator.Machine).DescribeGroup
+	*new(func(now time.Time, to coordinator.Token,
+		r *kmsg.HeartbeatRequest) coordinator.Output) =
+		new(groupcoordinator.Machine).Heartbeat
+	*new(func(now time.Time, to coordinator.Token, c groupcoordinator.Client,
+		r *kmsg.JoinGroupRequest) coordinator.Output) =
+		new(groupcoordinator.Machine).JoinGroup
+	*new(func(now time.Time, to coordinator.Token,
+		r *kmsg.LeaveGroupRequest) coordinator.Output) =
+		new(groupcoordinator.Machine).LeaveGroup
+	*new(func(to coordinator.Token, states []string,
+		types []string) coordinator.Output) = new(groupcoordinator.Machine).ListGroups
+	*new(func(now time.Time, to coordinator.Token,
+		r *kmsg.OffsetCommitRequest) coordinator.Output) =
+		new(groupcoordinator.Machine).OffsetCommit
+	*new(func(to coordinator.Token, r *kmsg.OffsetDeleteRequest) coordinator.Output) =
+		new(groupcoordinator.Machine).OffsetDelete
+	*new(func(to coordinator.Token, r *kmsg.OffsetFetchRequestGroup,
+		requireStable bool) coordinator.Output) = new(groupcoordinator.Machine).OffsetFetch
 	var _ func(now time.Time) coordinator.Output = new(groupcoordinator.Machine).Recover
-	var _ func(offset int64, r coordinator.Record) error = new(groupcoordinator.Machine).Replay
+	*new(func(offset int64, r coordinator.Record) error) =
+		new(groupcoordinator.Machine).Replay
 	var _ func() string = new(groupcoordinator.Machine).String
-	var _ func(to coordinator.Token) coordinator.Output = new(groupcoordinator.Machine).Summarize
-	var _ func(now time.Time, to coordinator.Token, r *kmsg.SyncGroupRequest) coordinator.Output = new(groupcoordinator.Machine).SyncGroup
+	*new(func(to coordinator.Token) coordinator.Output) =
+		new(groupcoordinator.Machine).Summarize
+	*new(func(now time.Time, to coordinator.Token,
+		r *kmsg.SyncGroupRequest) coordinator.Output) =
+		new(groupcoordinator.Machine).SyncGroup
 	var _ func(now time.Time) coordinator.Output = new(groupcoordinator.Machine).Tick
-	var _ func(now time.Time, to coordinator.Token, r *kmsg.TxnOffsetCommitRequest, guard any) coordinator.Output = new(groupcoordinator.Machine).TxnOffsetCommit
-	var _ func(_ time.Time, to coordinator.Token, k groupcoordinator.Marker) coordinator.Output = new(groupcoordinator.Machine).WriteMarker
+	*new(func(now time.Time, to coordinator.Token, r *kmsg.TxnOffsetCommitRequest,
+		guard any) coordinator.Output) = new(groupcoordinator.Machine).TxnOffsetCommit
+	*new(func(_ time.Time, to coordinator.Token,
+		k groupcoordinator.Marker) coordinator.Output) =
+		new(groupcoordinator.Machine).WriteMarker
 	var _ groupcoordinator.Marker
+}
+
+func _() {
 	var _ *controlmarkers.Marker = &(&groupcoordinator.Marker{}).Marker
 	var _ *int64 = &(&groupcoordinator.Marker{}).ProducerID
 	var _ *int16 = &(&groupcoordinator.Marker{}).ProducerEpoch
 	var _ *int16 = &(&groupcoordinator.Marker{}).TransactionVersion
 	var _ groupcoordinator.Metrics
-	var _ func(partition int32, epoch int32, o groupcoordinator.Options) *groupcoordinator.Machine = groupcoordinator.New
-	var _ func(r prometheus.Registerer) *groupcoordinator.Metrics = groupcoordinator.NewMetrics
+	*new(func(partition int32, epoch int32,
+		o groupcoordinator.Options) *groupcoordinator.Machine) = groupcoordinator.New
+	*new(func(r prometheus.Registerer) *groupcoordinator.Metrics) =
+		groupcoordinator.NewMetrics
 	var _ groupcoordinator.Options
 	var _ *groupcoordinator.Settings = &(&groupcoordinator.Options{}).Settings
 	var _ *func() string = &(&groupcoordinator.Options{}).NewUUID
@@ -59,24 +85,55 @@ func _() {
 	var _ *int64 = &(&groupcoordinator.Settings{}).RetentionMillis
 	var _ *int64 = &(&groupcoordinator.Settings{}).RetentionCheckMillis
 	var _ groupcoordinator.Summary
-	var _ func(to coordinator.Token) coordinator.Output = (*new(groupcoordinator.Marker)).Output
+	*new(func(to coordinator.Token) coordinator.Output) =
+		(*new(groupcoordinator.Marker)).Output
 	var _ groupcoordinator.Shard
 	var _ *int32 = &(&groupcoordinator.Shard{}).Partition
 	var _ *int32 = &(&groupcoordinator.Shard{}).Epoch
-	var _ func(op func(m *groupcoordinator.Machine, now time.Time, to coordinator.Token) coordinator.Output) coordinator.Pending = new(groupcoordinator.Shard).Do
+}
+
+func _() {
+	*new(func(op func(m *groupcoordinator.Machine, now time.Time,
+		to coordinator.Token) coordinator.Output) coordinator.Pending) =
+		new(groupcoordinator.Shard).Do
 	var _ func() bool = new(groupcoordinator.Shard).Ended
-	var _ func(op func(m *groupcoordinator.Machine, now time.Time) coordinator.Output) = new(groupcoordinator.Shard).Tell
-	var _ func(s *groupcoordinator.Shard, id string) coordinator.Call[*kmsg.DeleteGroupsResponseGroup] = groupcoordinator.SubmitDeleteGroup
-	var _ func(s *groupcoordinator.Shard, topic string) coordinator.Call[struct{}] = groupcoordinator.SubmitDeleteTopic
-	var _ func(s *groupcoordinator.Shard, id string, version int16) coordinator.Call[*kmsg.DescribeGroupsResponseGroup] = groupcoordinator.SubmitDescribeGroup
-	var _ func(s *groupcoordinator.Shard, r *kmsg.HeartbeatRequest) coordinator.Call[*kmsg.HeartbeatResponse] = groupcoordinator.SubmitHeartbeat
-	var _ func(s *groupcoordinator.Shard, c groupcoordinator.Client, r *kmsg.JoinGroupRequest) coordinator.Call[*kmsg.JoinGroupResponse] = groupcoordinator.SubmitJoinGroup
-	var _ func(s *groupcoordinator.Shard, r *kmsg.LeaveGroupRequest) coordinator.Call[*kmsg.LeaveGroupResponse] = groupcoordinator.SubmitLeaveGroup
-	var _ func(s *groupcoordinator.Shard, states []string, types []string) coordinator.Call[[]kmsg.ListGroupsResponseGroup] = groupcoordinator.SubmitListGroups
-	var _ func(s *groupcoordinator.Shard, r *kmsg.OffsetCommitRequest) coordinator.Call[*kmsg.OffsetCommitResponse] = groupcoordinator.SubmitOffsetCommit
-	var _ func(s *groupcoordinator.Shard, r *kmsg.OffsetDeleteRequest) coordinator.Call[*kmsg.OffsetDeleteResponse] = groupcoordinator.SubmitOffsetDelete
-	var _ func(s *groupcoordinator.Shard, r *kmsg.OffsetFetchRequestGroup, requireStable bool) coordinator.Call[*kmsg.OffsetFetchResponseGroup] = groupcoordinator.SubmitOffsetFetch
-	var _ func(s *groupcoordinator.Shard) coordinator.Call[groupcoordinator.Summary] = groupcoordinator.SubmitSummarize
-	var _ func(s *groupcoordinator.Shard, r *kmsg.SyncGroupRequest) coordinator.Call[*kmsg.SyncGroupResponse] = groupcoordinator.SubmitSyncGroup
-	var _ func(s *groupcoordinator.Shard, r *kmsg.TxnOffsetCommitRequest, guard any) coordinator.Call[*kmsg.TxnOffsetCommitResponse] = groupcoordinator.SubmitTxnOffsetCommit
+	*new(func(op func(m *groupcoordinator.Machine, now time.Time) coordinator.Output)) =
+		new(groupcoordinator.Shard).Tell
+	*new(func(s *groupcoordinator.Shard,
+		id string) coordinator.Call[*kmsg.DeleteGroupsResponseGroup]) =
+		groupcoordinator.SubmitDeleteGroup
+	*new(func(s *groupcoordinator.Shard, topic string) coordinator.Call[struct{}]) =
+		groupcoordinator.SubmitDeleteTopic
+	*new(func(s *groupcoordinator.Shard, id string,
+		version int16) coordinator.Call[*kmsg.DescribeGroupsResponseGroup]) =
+		groupcoordinator.SubmitDescribeGroup
+	*new(func(s *groupcoordinator.Shard,
+		r *kmsg.HeartbeatRequest) coordinator.Call[*kmsg.HeartbeatResponse]) =
+		groupcoordinator.SubmitHeartbeat
+	*new(func(s *groupcoordinator.Shard, c groupcoordinator.Client,
+		r *kmsg.JoinGroupRequest) coordinator.Call[*kmsg.JoinGroupResponse]) =
+		groupcoordinator.SubmitJoinGroup
+	*new(func(s *groupcoordinator.Shard,
+		r *kmsg.LeaveGroupRequest) coordinator.Call[*kmsg.LeaveGroupResponse]) =
+		groupcoordinator.SubmitLeaveGroup
+	*new(func(s *groupcoordinator.Shard, states []string,
+		types []string) coordinator.Call[[]kmsg.ListGroupsResponseGroup]) =
+		groupcoordinator.SubmitListGroups
+	*new(func(s *groupcoordinator.Shard,
+		r *kmsg.OffsetCommitRequest) coordinator.Call[*kmsg.OffsetCommitResponse]) =
+		groupcoordinator.SubmitOffsetCommit
+	*new(func(s *groupcoordinator.Shard,
+		r *kmsg.OffsetDeleteRequest) coordinator.Call[*kmsg.OffsetDeleteResponse]) =
+		groupcoordinator.SubmitOffsetDelete
+	*new(func(s *groupcoordinator.Shard, r *kmsg.OffsetFetchRequestGroup,
+		requireStable bool) coordinator.Call[*kmsg.OffsetFetchResponseGroup]) =
+		groupcoordinator.SubmitOffsetFetch
+	*new(func(s *groupcoordinator.Shard) coordinator.Call[groupcoordinator.Summary]) =
+		groupcoordinator.SubmitSummarize
+	*new(func(s *groupcoordinator.Shard,
+		r *kmsg.SyncGroupRequest) coordinator.Call[*kmsg.SyncGroupResponse]) =
+		groupcoordinator.SubmitSyncGroup
+	*new(func(s *groupcoordinator.Shard, r *kmsg.TxnOffsetCommitRequest,
+		guard any) coordinator.Call[*kmsg.TxnOffsetCommitResponse]) =
+		groupcoordinator.SubmitTxnOffsetCommit
 }

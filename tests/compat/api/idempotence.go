@@ -35,31 +35,45 @@ func _() {
 	var _ error = idempotence.ErrSequence
 	var _ error = idempotence.ErrSnapshot
 	var _ error = idempotence.ErrTransaction
+}
+
+func _() {
 	var _ idempotence.Guard
 	var _ func() *idempotence.Table = idempotence.New
 	var _ idempotence.Origin
 	var _ func(src []byte) ([]idempotence.Entry, error) = idempotence.ParseSnapshot
-	var _ func(src []byte, snapshot []byte) ([]idempotence.Window, error) = idempotence.ParseWindows
+	*new(func(src []byte, snapshot []byte) ([]idempotence.Window, error)) =
+		idempotence.ParseWindows
 	var _ idempotence.Table
 	var _ func(dst []byte) []byte = new(idempotence.Table).AppendSnapshot
-	var _ func(dst []byte, snapshot []byte) []byte = new(idempotence.Table).AppendWindows
+	*new(func(dst []byte, snapshot []byte) []byte) =
+		new(idempotence.Table).AppendWindows
 	var _ func(h *protocol.BatchHeader, nowMillis int64) = new(idempotence.Table).Apply
-	var _ func(h *protocol.BatchHeader, m controlmarkers.Marker, nowMillis int64) (idempotence.Ended, bool) = new(idempotence.Table).ApplyMarker
-	var _ func(h *protocol.BatchHeader, c idempotence.Check) (idempotence.Verdict, error) = new(idempotence.Table).Check
-	var _ func(producerID int64, epoch int16, coordinatorEpoch int32, transactionVersion int16) error = new(idempotence.Table).CheckMarker
+	*new(func(h *protocol.BatchHeader, m controlmarkers.Marker,
+		nowMillis int64) (idempotence.Ended, bool)) = new(idempotence.Table).ApplyMarker
+	*new(func(h *protocol.BatchHeader, c idempotence.Check) (idempotence.Verdict,
+		error)) = new(idempotence.Table).Check
+	*new(func(producerID int64, epoch int16, coordinatorEpoch int32,
+		transactionVersion int16) error) = new(idempotence.Table).CheckMarker
 	var _ func() iter.Seq[idempotence.Entry] = new(idempotence.Table).Entries
-	var _ func(nowMillis int64, expirationMillis int64) int = new(idempotence.Table).Expire
+	*new(func(nowMillis int64, expirationMillis int64) int) =
+		new(idempotence.Table).Expire
 	var _ func(highWatermark int64) int64 = new(idempotence.Table).FirstUnstable
 	var _ func() (producers int, verifications int) = new(idempotence.Table).Len
 	var _ func() (count int, beganMillis int64) = new(idempotence.Table).Open
 	var _ func() = new(idempotence.Table).Reset
-	var _ func(entries []idempotence.Entry, windows []idempotence.Window, nowMillis int64) = new(idempotence.Table).Restore
-	var _ func(producerID int64, epoch int16, firstSequence int32, tv2 bool, nowMillis int64) (idempotence.Guard, bool, error) = new(idempotence.Table).Verify
+	*new(func(entries []idempotence.Entry, windows []idempotence.Window,
+		nowMillis int64)) = new(idempotence.Table).Restore
+	*new(func(producerID int64, epoch int16, firstSequence int32, tv2 bool,
+		nowMillis int64) (idempotence.Guard, bool, error)) = new(idempotence.Table).Verify
 	var _ idempotence.Verdict
 	var _ *bool = &(&idempotence.Verdict{}).Duplicate
 	var _ *int64 = &(&idempotence.Verdict{}).First
 	var _ *int64 = &(&idempotence.Verdict{}).Last
 	var _ *int64 = &(&idempotence.Verdict{}).Timestamp
+}
+
+func _() {
 	var _ idempotence.Window
 	var _ *int64 = &(&idempotence.Window{}).ProducerID
 	var _ *int64 = &(&idempotence.Window{}).Appended

@@ -11,7 +11,8 @@ import (
 )
 
 func _() {
-	var _ func(fsys vfs.FS, dir string, o inspect.CheckOptions) (inspect.CheckReport, error) = inspect.Check
+	*new(func(fsys vfs.FS, dir string, o inspect.CheckOptions) (inspect.CheckReport,
+		error)) = inspect.Check
 	var _ inspect.CheckOptions
 	var _ *bool = &(&inspect.CheckOptions{}).Live
 	var _ *string = &(&inspect.CheckOptions{}).MetadataDir
@@ -32,10 +33,14 @@ func _() {
 	const _ inspect.Decoder = inspect.DecodeText
 	const _ inspect.Decoder = inspect.DecodeTransactions
 	var _ inspect.Decoder
-	var _ func(fsys vfs.FS, files []string, o inspect.DumpOptions, stdout io.Writer, stderr io.Writer) error = inspect.Dump
+	*new(func(fsys vfs.FS, files []string, o inspect.DumpOptions, stdout io.Writer,
+		stderr io.Writer) error) = inspect.Dump
 	var _ inspect.DumpOptions
 	var _ *bool = &(&inspect.DumpOptions{}).Deep
 	var _ *bool = &(&inspect.DumpOptions{}).Contents
+}
+
+func _() {
 	var _ *bool = &(&inspect.DumpOptions{}).SkipMetadata
 	var _ *inspect.Decoder = &(&inspect.DumpOptions{}).Decoder
 	var _ *bool = &(&inspect.DumpOptions{}).VerifyOnly
@@ -51,7 +56,8 @@ func _() {
 	var _ *string = &(&inspect.Finding{}).Path
 	var _ *string = &(&inspect.Finding{}).What
 	var _ func() string = (*new(inspect.Finding)).String
-	var _ func(ctx context.Context, fsys vfs.FS, o inspect.ImportOptions) (inspect.Imported, error) = inspect.Import
+	*new(func(ctx context.Context, fsys vfs.FS,
+		o inspect.ImportOptions) (inspect.Imported, error)) = inspect.Import
 	var _ inspect.ImportOptions
 	var _ **config.Broker = &(&inspect.ImportOptions{}).Config
 	var _ *string = &(&inspect.ImportOptions{}).MetadataDir
@@ -61,6 +67,9 @@ func _() {
 	var _ *bool = &(&inspect.ImportOptions{}).Partial
 	var _ *map[string]string = &(&inspect.ImportOptions{}).TopicConfigs
 	var _ *func(line string) = &(&inspect.ImportOptions{}).Tell
+}
+
+func _() {
 	var _ inspect.Imported
 	var _ *int = &(&inspect.Imported{}).Topics
 	var _ *int = &(&inspect.Imported{}).Partitions
@@ -73,7 +82,8 @@ func _() {
 	var _ func() string = (*new(inspect.Severity)).String
 	const _ inspect.Severity = inspect.Warning
 	var _ *func(done int64, total int64) = &(&inspect.ImportOptions{}).Progress
-	var _ func(ctx context.Context, fsys vfs.FS, o inspect.RepairOptions) error = inspect.Repair
+	*new(func(ctx context.Context, fsys vfs.FS, o inspect.RepairOptions) error) =
+		inspect.Repair
 	var _ inspect.RepairOptions
 	var _ **config.Broker = &(&inspect.RepairOptions{}).Config
 	var _ *string = &(&inspect.RepairOptions{}).MetadataDir

@@ -37,6 +37,9 @@ func _() {
 	const _ string = log.ExtTxnIndex
 	var _ func(offset int64, ext string) string = log.FileName
 	var _ log.Files
+}
+
+func _() {
 	var _ func() = new(log.Files).Close
 	var _ func() int = new(log.Files).CloseIdle
 	var _ func() int = new(log.Files).Open
@@ -44,7 +47,8 @@ func _() {
 	var _ func() = new(log.Log).Abandon
 	var _ func() int64 = new(log.Log).ActiveSize
 	var _ func(upTo int64, written bool) error = new(log.Log).Advance
-	var _ func(b protocol.Batch, now time.Time) (log.Appended, error) = new(log.Log).Append
+	*new(func(b protocol.Batch, now time.Time) (log.Appended, error)) =
+		new(log.Log).Append
 	var _ func(from int64) iter.Seq2[protocol.Batch, error] = new(log.Log).Batches
 	var _ func() error = new(log.Log).Begin
 	var _ func() error = new(log.Log).Close
@@ -58,14 +62,21 @@ func _() {
 	var _ func(base int64) (int64, error) = new(log.Log).FirstTimestamp
 	var _ func(upTo int64) error = new(log.Log).Flush
 	var _ func(base int64) (int64, error) = new(log.Log).LargestTimestamp
-	var _ func() (found log.TimestampOffset, ok bool, err error) = new(log.Log).MaxTimestamp
+	*new(func() (found log.TimestampOffset, ok bool, err error)) =
+		new(log.Log).MaxTimestamp
 	var _ func() (bases []int64, err error) = new(log.Log).Mend
-	var _ func(ts int64) (found log.TimestampOffset, ok bool, err error) = new(log.Log).OffsetAt
+	*new(func(ts int64) (found log.TimestampOffset, ok bool, err error)) =
+		new(log.Log).OffsetAt
 	var _ func() error = new(log.Log).Quiesce
-	var _ func(from int64, maxBytes int, minOne bool, upTo int64) (log.Slice, error) = new(log.Log).Read
+}
+
+func _() {
+	*new(func(from int64, maxBytes int, minOne bool, upTo int64) (log.Slice, error)) =
+		new(log.Log).Read
 	var _ func() int64 = new(log.Log).RecoveryPoint
 	var _ func(base int64) ([]log.Removed, error) = new(log.Log).RemoveBefore
-	var _ func(offset int64, now time.Time) ([]log.Removed, error) = new(log.Log).ResetTo
+	*new(func(offset int64, now time.Time) ([]log.Removed, error)) =
+		new(log.Log).ResetTo
 	var _ func(w log.Rewriting) (log.Rewritten, error) = new(log.Log).Rewrite
 	var _ func(now time.Time) (base int64, rolled bool, err error) = new(log.Log).Roll
 	var _ func() []log.Segment = new(log.Log).Segments
@@ -76,17 +87,23 @@ func _() {
 	var _ func(upTo int64) error = new(log.Log).Sync
 	var _ func() (offset int64, ok bool) = new(log.Log).TakeTruncated
 	var _ func(offset int64) error = new(log.Log).TrimTo
-	var _ func(offset int64, now time.Time) ([]log.Removed, error) = new(log.Log).TruncateTo
+	*new(func(offset int64, now time.Time) ([]log.Removed, error)) =
+		new(log.Log).TruncateTo
 	var _ func() int64 = new(log.Log).Truncations
 	var _ func() (written bool, err error) = new(log.Log).WriteIndexes
 	var _ func() error = new(log.Log).WriteOut
-	var _ func(fsys vfs.FS, dir string, o log.Options, offset int64, now time.Time) *log.Log = log.New
+	*new(func(fsys vfs.FS, dir string, o log.Options, offset int64,
+		now time.Time) *log.Log) = log.New
 	var _ func(fsys vfs.FS, max int) *log.Files = log.NewFiles
-	var _ func(fsys vfs.FS, dir string, o log.Options, r log.Recovery, now time.Time) (*log.Log, log.Report, error) = log.Open
+	*new(func(fsys vfs.FS, dir string, o log.Options, r log.Recovery,
+		now time.Time) (*log.Log, log.Report, error)) = log.Open
 	var _ log.Options
 	var _ **log.Files = &(&log.Options{}).Files
 	var _ *log.Settings = &(&log.Options{}).Settings
 	var _ func(name string) (offset int64, ext string, ok bool) = log.ParseFileName
+}
+
+func _() {
 	var _ log.Rebuilt
 	var _ *int64 = &(&log.Rebuilt{}).Base
 	var _ *string = &(&log.Rebuilt{}).Cause
@@ -104,18 +121,23 @@ func _() {
 	var _ *[]string = &(&log.Removed{}).Files
 	var _ func(fsys vfs.FS) error = (*new(log.Removed)).Unlink
 	var _ log.Replay
-	var _ log.Replay = interface {
-		Batch(segment int64, h *protocol.BatchHeader, b protocol.Batch) error
-		Begin(l *log.Log, others []string, from int64) error
-		End(log.Segment) error
-	}(nil)
-	var _ func(segment int64, h *protocol.BatchHeader, b protocol.Batch) error = (*new(log.Replay)).Batch
+	*new(log.Replay) =
+		interface {
+			Batch(segment int64, h *protocol.BatchHeader, b protocol.Batch) error
+			Begin(l *log.Log, others []string, from int64) error
+			End(log.Segment) error
+		}(nil)
+	*new(func(segment int64, h *protocol.BatchHeader, b protocol.Batch) error) =
+		(*new(log.Replay)).Batch
 	var _ func(l *log.Log, others []string, from int64) error = (*new(log.Replay)).Begin
 	var _ func(log.Segment) error = (*new(log.Replay)).End
 	var _ log.Report
 	var _ *bool = &(&log.Report{}).Created
 	var _ *bool = &(&log.Report{}).Reset
 	var _ *[]int64 = &(&log.Report{}).Scanned
+}
+
+func _() {
 	var _ *[]log.Rebuilt = &(&log.Report{}).Rebuilt
 	var _ **log.Cut = &(&log.Report{}).Cut
 	var _ *[]log.Removed = &(&log.Report{}).Removed
@@ -135,12 +157,16 @@ func _() {
 	var _ *[]int64 = &(&log.Rewritten{}).Gone
 	var _ *int64 = &(&log.Rewritten{}).Read
 	var _ *int64 = &(&log.Rewritten{}).Written
-	var _ func(f io.ReaderAt, from int64, to int64, next int64, base int64) (batches int64, records int64, err error) = log.SearchBatches
+	*new(func(f io.ReaderAt, from int64, to int64, next int64,
+		base int64) (batches int64, records int64, err error)) = log.SearchBatches
 	var _ log.Segment
 	var _ *int64 = &(&log.Segment{}).Base
 	var _ *int64 = &(&log.Segment{}).Next
 	var _ *int64 = &(&log.Segment{}).Size
 	var _ *int64 = &(&log.Segment{}).OffsetIndexSize
+}
+
+func _() {
 	var _ *int64 = &(&log.Segment{}).TimeIndexSize
 	var _ log.Settings
 	var _ *int32 = &(&log.Settings{}).SegmentBytes
@@ -166,10 +192,14 @@ func _() {
 	var _ *int64 = &(&log.TimestampOffset{}).Timestamp
 	var _ *int32 = &(&log.TimestampOffset{}).LeaderEpoch
 	var _ func() (closed int) = new(log.Files).CloseIdle
+}
+
+func _() {
 	var _ func(n int) = new(log.Files).KeepUnsynced
 	var _ func(offset int64, ext string) = new(log.Log).ForgetSidecar
 	var _ func() (timestamp int64, base int64) = new(log.Log).LargestKnownTimestamp
-	var _ func(offset int64, ext string, write func(vfs.File) error) error = new(log.Log).WriteSidecar
+	*new(func(offset int64, ext string, write func(vfs.File) error) error) =
+		new(log.Log).WriteSidecar
 	var _ *func(error) = &(&log.Options{}).OnFailure
 	var _ log.FileCache
 	var _ func() = new(log.FileCache).Close
@@ -189,8 +219,12 @@ func _() {
 	var _ *int64 = &(&log.RewriteOptions{}).From
 	var _ *int64 = &(&log.RewriteOptions{}).To
 	var _ *func(protocol.Batch) (protocol.Batch, error) = &(&log.RewriteOptions{}).Keep
-	var _ *func() (index []byte, differs bool, err error) = &(&log.RewriteOptions{}).Finish
+	*new(*func() (index []byte, differs bool, err error)) =
+		&(&log.RewriteOptions{}).Finish
 	var _ *func(bytes int) error = &(&log.RewriteOptions{}).Pace
+}
+
+func _() {
 	var _ *int32 = &(&log.RewriteOptions{}).IndexIntervalBytes
 	var _ *int = &(&log.RewriteOptions{}).BufferBytes
 	var _ log.RewriteResult

@@ -9,7 +9,8 @@ import (
 )
 
 func _() {
-	var _ func(fsys vfs.FS, dir string, nodeID int32) (*logdir.Lock, error) = logdir.Acquire
+	*new(func(fsys vfs.FS, dir string, nodeID int32) (*logdir.Lock, error)) =
+		logdir.Acquire
 	const _ string = logdir.CleanShutdownFile
 	const _ string = logdir.CleanerFile
 	const _ string = logdir.DamageFile
@@ -22,8 +23,10 @@ func _() {
 	var _ error = logdir.ErrMetadata
 	var _ error = logdir.ErrProperties
 	const _ string = logdir.ExtWindow
-	var _ func(fsys vfs.FS, paths []string, clusterID string, nodeID int32) error = logdir.Format
-	var _ func(fsys vfs.FS, paths []string, cluster string, nodeID int32) (failed map[string]error, err error) = logdir.FormatEach
+	*new(func(fsys vfs.FS, paths []string, clusterID string, nodeID int32) error) =
+		logdir.Format
+	*new(func(fsys vfs.FS, paths []string, cluster string,
+		nodeID int32) (failed map[string]error, err error)) = logdir.FormatEach
 	var _ func(offsets map[logdir.Key]int64) []byte = logdir.FormatOffsets
 	const _ string = logdir.FutureSuffix
 	const _ string = logdir.HighWatermarkFile
@@ -34,6 +37,9 @@ func _() {
 	var _ *string = &(&logdir.Key{}).Topic
 	var _ *int32 = &(&logdir.Key{}).Index
 	var _ func() string = (*new(logdir.Key)).String
+}
+
+func _() {
 	const _ string = logdir.LeaderEpochsFile
 	var _ logdir.Lock
 	var _ *logdir.Properties = &(&logdir.Lock{}).Properties
@@ -43,25 +49,39 @@ func _() {
 	const _ string = logdir.ManifestFile
 	const _ int = logdir.MaxCheckpointBytes
 	const _ string = logdir.MetadataFile
-	var _ func(name string) (topic string, index int32, suffix string, ok bool) = logdir.ParseDirName
+	*new(func(name string) (topic string, index int32, suffix string, ok bool)) =
+		logdir.ParseDirName
 	var _ func(fsys vfs.FS, dir string) error = logdir.Probe
 	var _ logdir.Properties
 	var _ *string = &(&logdir.Properties{}).ClusterID
 	var _ *int32 = &(&logdir.Properties{}).NodeID
 	var _ *protocol.UUID = &(&logdir.Properties{}).DirectoryID
 	const _ string = logdir.PropertiesFile
-	var _ func(fsys vfs.FS, name string) (map[string]int64, error) = logdir.ReadCheckpoint
-	var _ func(fsys vfs.FS, dir string) ([]logdir.EpochStart, error) = logdir.ReadLeaderEpochs
-	var _ func(fsys vfs.FS, name string) (map[logdir.Key]int64, error) = logdir.ReadOffsets
-	var _ func(fsys vfs.FS, dir string) (logdir.Properties, error) = logdir.ReadProperties
+	*new(func(fsys vfs.FS, name string) (map[string]int64, error)) =
+		logdir.ReadCheckpoint
+	*new(func(fsys vfs.FS, dir string) ([]logdir.EpochStart, error)) =
+		logdir.ReadLeaderEpochs
+	*new(func(fsys vfs.FS, name string) (map[logdir.Key]int64, error)) =
+		logdir.ReadOffsets
+	*new(func(fsys vfs.FS, dir string) (logdir.Properties, error)) =
+		logdir.ReadProperties
 	var _ func(fsys vfs.FS, dir string) (protocol.UUID, error) = logdir.ReadTopicID
 	const _ string = logdir.RecoveryPointFile
-	var _ func(fsys vfs.FS, dir string, topicID protocol.UUID) error = logdir.RestoreTopicID
+	*new(func(fsys vfs.FS, dir string, topicID protocol.UUID) error) =
+		logdir.RestoreTopicID
 	const _ string = logdir.StraySuffix
 	var _ func(topic string, index int32, suffix string) string = logdir.SuffixedName
-	var _ func(fsys vfs.FS, dir string, topicID protocol.UUID) error = logdir.SyncTopicID
-	var _ func(fsys vfs.FS, dir string) (brokerEpoch int64, clean bool, err error) = logdir.TakeShutdownMarker
-	var _ func(fsys vfs.FS, dir string, epochs []logdir.EpochStart) error = logdir.WriteLeaderEpochs
-	var _ func(fsys vfs.FS, dir string, brokerEpoch int64) error = logdir.WriteShutdownMarker
-	var _ func(fsys vfs.FS, dir string, topicID protocol.UUID) error = logdir.WriteTopicID
+}
+
+func _() {
+	*new(func(fsys vfs.FS, dir string, topicID protocol.UUID) error) =
+		logdir.SyncTopicID
+	*new(func(fsys vfs.FS, dir string) (brokerEpoch int64, clean bool, err error)) =
+		logdir.TakeShutdownMarker
+	*new(func(fsys vfs.FS, dir string, epochs []logdir.EpochStart) error) =
+		logdir.WriteLeaderEpochs
+	*new(func(fsys vfs.FS, dir string, brokerEpoch int64) error) =
+		logdir.WriteShutdownMarker
+	*new(func(fsys vfs.FS, dir string, topicID protocol.UUID) error) =
+		logdir.WriteTopicID
 }

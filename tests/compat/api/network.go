@@ -16,25 +16,30 @@ import (
 )
 
 func _() {
-	var _ func(dst []byte, resp network.StreamedResponse) ([]byte, error) = network.AppendBody
+	*new(func(dst []byte, resp network.StreamedResponse) ([]byte, error)) =
+		network.AppendBody
 	var _ func(wait func(context.Context) kmsg.Response) network.Pending = network.Await
 	var _ func() network.Pending = network.Disconnect
 	var _ error = network.ErrSource
 	var _ network.FrameWriter
 	var _ func(b []byte) = new(network.FrameWriter).Append
 	var _ func(size int) = new(network.FrameWriter).Begin
-	var _ func(src io.ReaderAt, n int, file *os.File, offset int64) (err error) = new(network.FrameWriter).WriteSection
+	*new(func(src io.ReaderAt, n int, file *os.File, offset int64) (err error)) =
+		new(network.FrameWriter).WriteSection
 	var _ network.Handler
-	var _ network.Handler = interface {
-		Completed(r *network.Request)
-		Handle(r *network.Request) network.Pending
-		InternalError(r *network.Request) kmsg.Response
-		Route(s *network.Session, key int16, version int16) (network.Route, error)
-	}(nil)
+	*new(network.Handler) =
+		interface {
+			Completed(r *network.Request)
+			Handle(r *network.Request) network.Pending
+			InternalError(r *network.Request) kmsg.Response
+			Route(s *network.Session,
+				key int16, version int16) (network.Route, error)
+		}(nil)
 	var _ func(r *network.Request) = (*new(network.Handler)).Completed
 	var _ func(r *network.Request) network.Pending = (*new(network.Handler)).Handle
 	var _ func(r *network.Request) kmsg.Response = (*new(network.Handler)).InternalError
-	var _ func(s *network.Session, key int16, version int16) (network.Route, error) = (*new(network.Handler)).Route
+	*new(func(s *network.Session, key int16, version int16) (network.Route, error)) =
+		(*new(network.Handler)).Route
 	var _ network.Limits
 	var _ *int = &(&network.Limits{}).MaxConnections
 	var _ *int = &(&network.Limits{}).MaxPerIP
@@ -46,10 +51,14 @@ func _() {
 	var _ *bool = &(&network.Listener{}).Controller
 	var _ *[]net.Listener = &(&network.Listener{}).Sockets
 	var _ func() net.Addr = new(network.Listener).Addr
+}
+
+func _() {
 	var _ func() = new(network.Listener).Close
 	var _ network.LogLimiter
 	var _ func(key string) slog.Level = new(network.LogLimiter).Level
-	var _ func(wait func(context.Context) kmsg.Response) network.Pending = network.LongPoll
+	*new(func(wait func(context.Context) kmsg.Response) network.Pending) =
+		network.LongPoll
 	const _ int = network.MaxRepeatedBytes
 	var _ func(o network.Options) *network.Service = network.New
 	var _ network.Options
@@ -71,6 +80,9 @@ func _() {
 	var _ func() error = new(network.Request).WillBlock
 	var _ func(text string) map[string]int = network.ResolveIPOverrides
 	var _ func(resp kmsg.Response) network.Pending = network.Respond
+}
+
+func _() {
 	var _ network.ResponseBudget
 	var _ func() bool = new(network.ResponseBudget).Exhausted
 	var _ func(n int) bool = new(network.ResponseBudget).Spend
@@ -79,7 +91,8 @@ func _() {
 	var _ *bool = &(&network.Route{}).ZeroCopy
 	var _ *kmsg.Response = &(&network.Route{}).Response
 	var _ network.Service
-	var _ func(ctx context.Context, l *network.Listener, req kmsg.Request) (resp kmsg.Response, err error) = new(network.Service).Call
+	*new(func(ctx context.Context, l *network.Listener,
+		req kmsg.Request) (resp kmsg.Response, err error)) = new(network.Service).Call
 	var _ func(ctx context.Context) = new(network.Service).Close
 	var _ func(ctx context.Context) = new(network.Service).Drain
 	var _ func(listeners []*network.Listener) = new(network.Service).Serve
@@ -96,13 +109,17 @@ func _() {
 	var _ *int = &(&network.Stats{}).Connections
 	var _ *int = &(&network.Stats{}).Requests
 	var _ *int64 = &(&network.Stats{}).RequestBytes
+}
+
+func _() {
 	var _ *network.Limits = &(&network.Stats{}).Limits
 	var _ network.StreamedResponse
-	var _ network.StreamedResponse = interface {
-		Release()
-		WriteBody(w *network.FrameWriter) error
-		kmsg.Response
-	}(nil)
+	*new(network.StreamedResponse) =
+		interface {
+			Release()
+			WriteBody(w *network.FrameWriter) error
+			kmsg.Response
+		}(nil)
 	var _ func([]byte) []byte = (*new(network.StreamedResponse)).AppendTo
 	var _ func() int16 = (*new(network.StreamedResponse)).GetVersion
 	var _ func() bool = (*new(network.StreamedResponse)).IsFlexible
@@ -112,5 +129,6 @@ func _() {
 	var _ func() = (*new(network.StreamedResponse)).Release
 	var _ func() kmsg.Request = (*new(network.StreamedResponse)).RequestKind
 	var _ func(int16) = (*new(network.StreamedResponse)).SetVersion
-	var _ func(w *network.FrameWriter) error = (*new(network.StreamedResponse)).WriteBody
+	*new(func(w *network.FrameWriter) error) =
+		(*new(network.StreamedResponse)).WriteBody
 }

@@ -41,15 +41,22 @@ func _() {
 	var _ *string = &(&partition.Arrival{}).Topic
 	var _ *int32 = &(&partition.Arrival{}).Index
 	var _ *int64 = &(&partition.Arrival{}).RecoveryPoint
+}
+
+func _() {
 	var _ *int64 = &(&partition.Arrival{}).LogStart
 	var _ *int64 = &(&partition.Arrival{}).HighWatermark
 	var _ *int64 = &(&partition.Arrival{}).Cleaned
 	const _ string = partition.CleanShutdownFile
 	const _ string = partition.CleanerFile
 	var _ partition.CoordinatorLog
-	var _ func(b protocol.Batch, guard partition.Guard, transactionVersion int16, now time.Time) (lastOffset int64, err error) = new(partition.CoordinatorLog).Append
-	var _ func(from int64) iter.Seq2[protocol.Batch, error] = new(partition.CoordinatorLog).Batches
-	var _ func() (highWatermark int64, changed <-chan struct{}) = new(partition.CoordinatorLog).Committed
+	*new(func(b protocol.Batch, guard partition.Guard, transactionVersion int16,
+		now time.Time) (lastOffset int64, err error)) =
+		new(partition.CoordinatorLog).Append
+	*new(func(from int64) iter.Seq2[protocol.Batch, error]) =
+		new(partition.CoordinatorLog).Batches
+	*new(func() (highWatermark int64, changed <-chan struct{})) =
+		new(partition.CoordinatorLog).Committed
 	const _ string = partition.DamageFile
 	const _ string = partition.DeleteSuffix
 	var _ func(topic string, index int32) string = partition.DirName
@@ -61,14 +68,20 @@ func _() {
 	var _ func() iter.Seq[*partition.Partition] = new(partition.Dirs).All
 	var _ func() error = new(partition.Dirs).Close
 	var _ func() string = new(partition.Dirs).ClusterID
-	var _ func(dir [16]byte, topic string, id [16]byte, index int32, cfg *config.Topic, now time.Time) (*partition.Partition, error) = new(partition.Dirs).Create
+	*new(func(dir [16]byte, topic string, id [16]byte, index int32, cfg *config.Topic,
+		now time.Time) (*partition.Partition, error)) = new(partition.Dirs).Create
 	var _ func(topic string, index int32) error = new(partition.Dirs).Delete
 	var _ func() []partition.Directory = new(partition.Dirs).Directories
 	var _ func(p *partition.Partition) [16]byte = new(partition.Dirs).DirectoryOf
 	var _ func(topic string, index int32) *partition.Partition = new(partition.Dirs).Get
-	var _ func(id [16]byte, index int32) *partition.Partition = new(partition.Dirs).GetByID
+}
+
+func _() {
+	*new(func(id [16]byte, index int32) *partition.Partition) =
+		new(partition.Dirs).GetByID
 	var _ func() [][16]byte = new(partition.Dirs).IDs
-	var _ func(ctx context.Context, p *partition.Partition, dir [16]byte, now time.Time) (*partition.Partition, error) = new(partition.Dirs).Move
+	*new(func(ctx context.Context, p *partition.Partition, dir [16]byte,
+		now time.Time) (*partition.Partition, error)) = new(partition.Dirs).Move
 	var _ func() []partition.Move = new(partition.Dirs).Moves
 	var _ func(cfg *config.Broker) = new(partition.Dirs).SetBrokerConfig
 	var _ func(topic string, cfg *config.Topic) = new(partition.Dirs).SetConfig
@@ -90,9 +103,14 @@ func _() {
 	const _ string = partition.FutureSuffix
 	var _ partition.Guard
 	const _ string = partition.HighWatermarkFile
-	var _ func(fsys vfs.FS, dirs []string, cluster string, nodeID int32) (map[string]*partition.Holding, error) = partition.Hold
+	*new(func(fsys vfs.FS, dirs []string, cluster string,
+		nodeID int32) (map[string]*partition.Holding, error)) = partition.Hold
+}
+
+func _() {
 	var _ partition.Holding
-	var _ func(arrivals []partition.Arrival, clean bool) error = new(partition.Holding).Announce
+	*new(func(arrivals []partition.Arrival, clean bool) error) =
+		new(partition.Holding).Announce
 	var _ func() string = new(partition.Holding).ClusterID
 	var _ func() [16]byte = new(partition.Holding).DirectoryID
 	var _ func() error = new(partition.Holding).Release
@@ -116,6 +134,9 @@ func _() {
 	const _ string = partition.MetadataFile
 	var _ partition.Move
 	var _ **partition.Partition = &(&partition.Move{}).Partition
+}
+
+func _() {
 	var _ *[16]byte = &(&partition.Move{}).Directory
 	var _ *int64 = &(&partition.Move{}).Bytes
 	var _ *int64 = &(&partition.Move{}).End
@@ -126,8 +147,10 @@ func _() {
 	var _ *int64 = &(&partition.Offsets{}).HW
 	var _ *int64 = &(&partition.Offsets{}).End
 	var _ *int32 = &(&partition.Offsets{}).LeaderEpoch
-	var _ func(o partition.Options, paths []string, now time.Time) (*partition.Dirs, error) = partition.OpenDirs
-	var _ func(o partition.Options, now time.Time) (*partition.Set, error) = partition.OpenSet
+	*new(func(o partition.Options, paths []string, now time.Time) (*partition.Dirs,
+		error)) = partition.OpenDirs
+	*new(func(o partition.Options, now time.Time) (*partition.Set, error)) =
+		partition.OpenSet
 	var _ partition.Options
 	var _ *vfs.FS = &(&partition.Options{}).FS
 	var _ *string = &(&partition.Options{}).Dir
@@ -141,36 +164,61 @@ func _() {
 	var _ **slog.Logger = &(&partition.Options{}).Logger
 	var _ *prometheus.Registerer = &(&partition.Options{}).Registerer
 	var _ partition.Origin
+}
+
+func _() {
 	const _ partition.Origin = partition.OriginClient
 	const _ partition.Origin = partition.OriginCoordinator
-	var _ func(name string) (topic string, index int32, suffix string, ok bool) = partition.ParseDirName
+	*new(func(name string) (topic string, index int32, suffix string, ok bool)) =
+		partition.ParseDirName
 	var _ partition.Partition
-	var _ func(r partition.AppendRequest) (a partition.Appended, err error) = new(partition.Partition).Append
-	var _ func(ctx context.Context, offset int64) error = new(partition.Partition).AwaitDurable
-	var _ func(ctx context.Context, offset int64) error = new(partition.Partition).AwaitHW
-	var _ func(from int64) iter.Seq2[protocol.Batch, error] = new(partition.Partition).Batches
-	var _ func() (highWatermark int64, changed <-chan struct{}) = new(partition.Partition).Committed
-	var _ func(epoch int32) *partition.CoordinatorLog = new(partition.Partition).CoordinatorLog
-	var _ func(offset int64) (low int64, err error) = new(partition.Partition).DeleteRecords
-	var _ func(currentLeaderEpoch int32, epoch int32) (partition.EpochEnd, error) = new(partition.Partition).EndOffsetForEpoch
+	*new(func(r partition.AppendRequest) (a partition.Appended, err error)) =
+		new(partition.Partition).Append
+	*new(func(ctx context.Context, offset int64) error) =
+		new(partition.Partition).AwaitDurable
+	*new(func(ctx context.Context, offset int64) error) =
+		new(partition.Partition).AwaitHW
+	*new(func(from int64) iter.Seq2[protocol.Batch, error]) =
+		new(partition.Partition).Batches
+	*new(func() (highWatermark int64, changed <-chan struct{})) =
+		new(partition.Partition).Committed
+	*new(func(epoch int32) *partition.CoordinatorLog) =
+		new(partition.Partition).CoordinatorLog
+	*new(func(offset int64) (low int64, err error)) =
+		new(partition.Partition).DeleteRecords
+	*new(func(currentLeaderEpoch int32, epoch int32) (partition.EpochEnd, error)) =
+		new(partition.Partition).EndOffsetForEpoch
 	var _ func() error = new(partition.Partition).Err
 	var _ func() int32 = new(partition.Partition).Index
-	var _ func(epoch int32, replicas []int32, isr []int32) (err error) = new(partition.Partition).Lead
-	var _ func(timestamp int64, i partition.Isolation, currentLeaderEpoch int32) (f partition.FoundOffset, err error) = new(partition.Partition).OffsetFor
+	*new(func(epoch int32, replicas []int32, isr []int32) (err error)) =
+		new(partition.Partition).Lead
+	*new(func(timestamp int64, i partition.Isolation,
+		currentLeaderEpoch int32) (f partition.FoundOffset, err error)) =
+		new(partition.Partition).OffsetFor
 	var _ func() partition.Offsets = new(partition.Partition).Offsets
-	var _ func(now time.Time) (count int, oldest time.Duration) = new(partition.Partition).OpenTransactions
-	var _ func() (list []partition.ProducerState, err error) = new(partition.Partition).Producers
-	var _ func(r partition.ReadRequest) (res partition.ReadResult, err error) = new(partition.Partition).Read
-	var _ func(offset int64, i partition.Isolation) int64 = new(partition.Partition).Readable
+	*new(func(now time.Time) (count int, oldest time.Duration)) =
+		new(partition.Partition).OpenTransactions
+	*new(func() (list []partition.ProducerState, err error)) =
+		new(partition.Partition).Producers
+	*new(func(r partition.ReadRequest) (res partition.ReadResult, err error)) =
+		new(partition.Partition).Read
+	*new(func(offset int64, i partition.Isolation) int64) =
+		new(partition.Partition).Readable
 	var _ func(epoch int32) = new(partition.Partition).Resign
 	var _ func() int64 = new(partition.Partition).Size
 	var _ func() error = new(partition.Partition).Sync
 	var _ func() string = new(partition.Partition).Topic
+}
+
+func _() {
 	var _ func() [16]byte = new(partition.Partition).TopicID
 	var _ func(w partition.Waiter) = new(partition.Partition).Unwatch
-	var _ func(producerID int64, epoch int16, firstSequence int32, tv2 bool, now time.Time) (g partition.Guard, needed bool, err error) = new(partition.Partition).Verify
+	*new(func(producerID int64, epoch int16, firstSequence int32, tv2 bool,
+		now time.Time) (g partition.Guard, needed bool, err error)) =
+		new(partition.Partition).Verify
 	var _ func(w partition.Waiter) = new(partition.Partition).Watch
-	var _ func(r partition.MarkerRequest) (lastOffset int64, err error) = new(partition.Partition).WriteMarker
+	*new(func(r partition.MarkerRequest) (lastOffset int64, err error)) =
+		new(partition.Partition).WriteMarker
 	var _ partition.ProducerState
 	var _ *int64 = &(&partition.ProducerState{}).ProducerID
 	var _ *int16 = &(&partition.ProducerState{}).Epoch
@@ -183,14 +231,20 @@ func _() {
 	var _ *int32 = &(&partition.Properties{}).NodeID
 	var _ *protocol.UUID = &(&partition.Properties{}).DirectoryID
 	const _ string = partition.PropertiesFile
-	var _ func(fsys vfs.FS, name string) (map[string]int64, error) = partition.ReadCheckpoint
+	*new(func(fsys vfs.FS, name string) (map[string]int64, error)) =
+		partition.ReadCheckpoint
 	const _ partition.Isolation = partition.ReadCommitted
-	var _ func(fsys vfs.FS, dir string) ([]partition.EpochStart, error) = partition.ReadLeaderEpochs
+	*new(func(fsys vfs.FS, dir string) ([]partition.EpochStart, error)) =
+		partition.ReadLeaderEpochs
 	const _ partition.Isolation = partition.ReadLogEnd
-	var _ func(fsys vfs.FS, dir string) (partition.Properties, error) = partition.ReadProperties
+	*new(func(fsys vfs.FS, dir string) (partition.Properties, error)) =
+		partition.ReadProperties
 	var _ partition.ReadRequest
 	var _ *int64 = &(&partition.ReadRequest{}).Offset
 	var _ *int = &(&partition.ReadRequest{}).MaxBytes
+}
+
+func _() {
 	var _ *bool = &(&partition.ReadRequest{}).MinOne
 	var _ *partition.Isolation = &(&partition.ReadRequest{}).Isolation
 	var _ *int32 = &(&partition.ReadRequest{}).CurrentLeaderEpoch
@@ -216,17 +270,22 @@ func _() {
 	var _ *[]partition.RecordError = &(&partition.RecordErrors{}).Records
 	var _ func() string = new(partition.RecordErrors).Error
 	var _ func() error = new(partition.RecordErrors).Unwrap
+}
+
+func _() {
 	const _ string = partition.RecoveryPointFile
 	var _ partition.Set
 	var _ func() = new(partition.Set).Abandon
 	var _ func() iter.Seq[*partition.Partition] = new(partition.Set).All
 	var _ func() error = new(partition.Set).Close
 	var _ func() string = new(partition.Set).ClusterID
-	var _ func(topic string, id [16]byte, index int32, cfg *config.Topic, now time.Time) (*partition.Partition, error) = new(partition.Set).Create
+	*new(func(topic string, id [16]byte, index int32, cfg *config.Topic,
+		now time.Time) (*partition.Partition, error)) = new(partition.Set).Create
 	var _ func(topic string, index int32) error = new(partition.Set).Delete
 	var _ func() [16]byte = new(partition.Set).DirectoryID
 	var _ func(topic string, index int32) *partition.Partition = new(partition.Set).Get
-	var _ func(id [16]byte, index int32) *partition.Partition = new(partition.Set).GetByID
+	*new(func(id [16]byte, index int32) *partition.Partition) =
+		new(partition.Set).GetByID
 	var _ func() int64 = new(partition.Set).PreviousBrokerEpoch
 	var _ func(cfg *config.Broker) = new(partition.Set).SetBrokerConfig
 	var _ func(topic string, cfg *config.Topic) = new(partition.Set).SetConfig
@@ -234,24 +293,32 @@ func _() {
 	const _ string = partition.StraySuffix
 	var _ partition.Waiter
 	var _ func() partition.Startup = new(partition.Dirs).Startup
-	var _ func(fsys vfs.FS, paths []string, clusterID string, nodeID int32) error = partition.Format
+	*new(func(fsys vfs.FS, paths []string, clusterID string, nodeID int32) error) =
+		partition.Format
 	var _ *func(done int64, total int64) = &(&partition.Options{}).Progress
 	var _ partition.Startup
 	var _ *bool = &(&partition.Startup{}).Unclean
 	var _ *int = &(&partition.Startup{}).Partitions
 	var _ *int = &(&partition.Startup{}).Offline
 	var _ *int64 = &(&partition.Startup{}).RecoveredBytes
+}
+
+func _() {
 	var _ *int = &(&partition.Startup{}).TailsCut
 	var _ *int = &(&partition.Startup{}).IndexesRebuilt
 	var _ *time.Duration = &(&partition.Startup{}).Took
-	var _ func(partitions []partition.ImportedPartition, clean bool) error = new(partition.Holding).Announce
-	var _ func(partitions []partition.ImportedPartition, clean bool) error = new(partition.Holding).WriteCheckpoints
+	*new(func(partitions []partition.ImportedPartition, clean bool) error) =
+		new(partition.Holding).Announce
+	*new(func(partitions []partition.ImportedPartition, clean bool) error) =
+		new(partition.Holding).WriteCheckpoints
 	var _ partition.ImportSession
-	var _ func(partitions []partition.ImportedPartition, clean bool) error = new(partition.ImportSession).Announce
+	*new(func(partitions []partition.ImportedPartition, clean bool) error) =
+		new(partition.ImportSession).Announce
 	var _ func() string = new(partition.ImportSession).ClusterID
 	var _ func() [16]byte = new(partition.ImportSession).DirectoryID
 	var _ func() error = new(partition.ImportSession).Release
-	var _ func(partitions []partition.ImportedPartition, clean bool) error = new(partition.ImportSession).WriteCheckpoints
+	*new(func(partitions []partition.ImportedPartition, clean bool) error) =
+		new(partition.ImportSession).WriteCheckpoints
 	var _ partition.ImportedPartition
 	var _ *string = &(&partition.ImportedPartition{}).Topic
 	var _ *int32 = &(&partition.ImportedPartition{}).Index
@@ -264,11 +331,17 @@ func _() {
 	var _ func() iter.Seq[*partition.Partition] = new(partition.LogDir).All
 	var _ func() error = new(partition.LogDir).Close
 	var _ func() string = new(partition.LogDir).ClusterID
-	var _ func(topic string, id [16]byte, index int32, cfg *config.Topic, now time.Time) (*partition.Partition, error) = new(partition.LogDir).Create
+	*new(func(topic string, id [16]byte, index int32, cfg *config.Topic,
+		now time.Time) (*partition.Partition, error)) = new(partition.LogDir).Create
 	var _ func(topic string, index int32) error = new(partition.LogDir).Delete
+}
+
+func _() {
 	var _ func() [16]byte = new(partition.LogDir).DirectoryID
-	var _ func(topic string, index int32) *partition.Partition = new(partition.LogDir).Get
-	var _ func(id [16]byte, index int32) *partition.Partition = new(partition.LogDir).GetByID
+	*new(func(topic string, index int32) *partition.Partition) =
+		new(partition.LogDir).Get
+	*new(func(id [16]byte, index int32) *partition.Partition) =
+		new(partition.LogDir).GetByID
 	var _ func() int64 = new(partition.LogDir).PreviousBrokerEpoch
 	var _ func(cfg *config.Broker) = new(partition.LogDir).SetBrokerConfig
 	var _ func(topic string, cfg *config.Topic) = new(partition.LogDir).SetConfig
@@ -277,23 +350,36 @@ func _() {
 	var _ func() iter.Seq[*partition.Partition] = new(partition.LogDirs).All
 	var _ func() error = new(partition.LogDirs).Close
 	var _ func() string = new(partition.LogDirs).ClusterID
-	var _ func(dir [16]byte, topic string, id [16]byte, index int32, cfg *config.Topic, now time.Time) (*partition.Partition, error) = new(partition.LogDirs).Create
+	*new(func(dir [16]byte, topic string, id [16]byte, index int32, cfg *config.Topic,
+		now time.Time) (*partition.Partition, error)) = new(partition.LogDirs).Create
 	var _ func(topic string, index int32) error = new(partition.LogDirs).Delete
 	var _ func() []partition.Directory = new(partition.LogDirs).Directories
 	var _ func(p *partition.Partition) [16]byte = new(partition.LogDirs).DirectoryOf
-	var _ func(topic string, index int32) *partition.Partition = new(partition.LogDirs).Get
-	var _ func(id [16]byte, index int32) *partition.Partition = new(partition.LogDirs).GetByID
+	*new(func(topic string, index int32) *partition.Partition) =
+		new(partition.LogDirs).Get
+	*new(func(id [16]byte, index int32) *partition.Partition) =
+		new(partition.LogDirs).GetByID
 	var _ func() [][16]byte = new(partition.LogDirs).IDs
-	var _ func(ctx context.Context, p *partition.Partition, dir [16]byte, now time.Time) (*partition.Partition, error) = new(partition.LogDirs).Move
+	*new(func(ctx context.Context, p *partition.Partition, dir [16]byte,
+		now time.Time) (*partition.Partition, error)) = new(partition.LogDirs).Move
 	var _ func() []partition.Move = new(partition.LogDirs).Moves
 	var _ func(cfg *config.Broker) = new(partition.LogDirs).SetBrokerConfig
 	var _ func(topic string, cfg *config.Topic) = new(partition.LogDirs).SetConfig
 	var _ func() partition.Startup = new(partition.LogDirs).Startup
 	var _ func(p *partition.Partition) error = new(partition.LogDirs).Stray
-	var _ func(o partition.Options, paths []string, now time.Time) (*partition.LogDirs, error) = partition.OpenDirs
-	var _ func(fsys vfs.FS, dirs []string, cluster string, nodeID int32) (map[string]*partition.ImportSession, error) = partition.OpenForImport
-	var _ func(o partition.Options, now time.Time) (*partition.LogDir, error) = partition.OpenLogDir
-	var _ func(o partition.Options, paths []string, now time.Time) (*partition.LogDirs, error) = partition.OpenLogDirs
-	var _ func(o partition.Options, now time.Time) (*partition.LogDir, error) = partition.OpenSet
+	*new(func(o partition.Options, paths []string, now time.Time) (*partition.LogDirs,
+		error)) = partition.OpenDirs
+}
+
+func _() {
+	*new(func(fsys vfs.FS, dirs []string, cluster string,
+		nodeID int32) (map[string]*partition.ImportSession, error)) =
+		partition.OpenForImport
+	*new(func(o partition.Options, now time.Time) (*partition.LogDir, error)) =
+		partition.OpenLogDir
+	*new(func(o partition.Options, paths []string, now time.Time) (*partition.LogDirs,
+		error)) = partition.OpenLogDirs
+	*new(func(o partition.Options, now time.Time) (*partition.LogDir, error)) =
+		partition.OpenSet
 	var _ *func(remaining [][16]byte) = &(&partition.Options{}).DirectoryFailed
 }

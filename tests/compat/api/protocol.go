@@ -12,10 +12,14 @@ import (
 
 func _() {
 	var _ func(seq int32, n int32) int32 = protocol.AddSequence
-	var _ func(dst []byte, spec protocol.BatchSpec, records []protocol.Record) (protocol.Batch, error) = protocol.AppendBatch
-	var _ func(dst []byte, correlationID int32, clientID *string, req kmsg.Request) []byte = protocol.AppendRequest
-	var _ func(dst []byte, correlationID int32, resp kmsg.Response) []byte = protocol.AppendResponse
-	var _ func(dst []byte, correlationID int32, resp kmsg.Response) []byte = protocol.AppendResponseHeader
+	*new(func(dst []byte, spec protocol.BatchSpec,
+		records []protocol.Record) (protocol.Batch, error)) = protocol.AppendBatch
+	*new(func(dst []byte, correlationID int32, clientID *string,
+		req kmsg.Request) []byte) = protocol.AppendRequest
+	*new(func(dst []byte, correlationID int32, resp kmsg.Response) []byte) =
+		protocol.AppendResponse
+	*new(func(dst []byte, correlationID int32, resp kmsg.Response) []byte) =
+		protocol.AppendResponseHeader
 	var _ func(dst []byte, v uint32) []byte = protocol.AppendUvarint
 	var _ func(dst []byte, v int32) []byte = protocol.AppendVarint
 	var _ func(dst []byte, v int64) []byte = protocol.AppendVarlong
@@ -23,19 +27,26 @@ func _() {
 	var _ func(maxBytes int) error = (*new(protocol.Batch)).Check
 	var _ func() error = (*new(protocol.Batch)).CheckCRC
 	var _ func() protocol.BatchHeader = (*new(protocol.Batch)).Header
-	var _ func(dst []byte, codec protocol.Codec, level int, limit int64, maxBytes int) (protocol.Batch, error) = (*new(protocol.Batch)).Rebuild
+	*new(func(dst []byte, codec protocol.Codec, level int, limit int64,
+		maxBytes int) (protocol.Batch, error)) = (*new(protocol.Batch)).Rebuild
 	var _ func(limit int64) *protocol.RecordReader = (*new(protocol.Batch)).Records
 	var _ func(offset int64, leaderEpoch int32) = (*new(protocol.Batch)).SetBase
 	var _ func(logAppendTime bool, ts int64) = (*new(protocol.Batch)).SetMaxTimestamp
-	var _ func(dst []byte, s protocol.Sifting) (protocol.Batch, error) = (*new(protocol.Batch)).Sift
-	var _ func(limit int64, visit func(protocol.RecordInfo) error) error = (*new(protocol.Batch)).Walk
-	var _ func(visit func(r protocol.RecordInfo, id *protocol.KeyID) error) error = (*new(protocol.Batch)).WalkKeys
+	*new(func(dst []byte, s protocol.Sifting) (protocol.Batch, error)) =
+		(*new(protocol.Batch)).Sift
+	*new(func(limit int64, visit func(protocol.RecordInfo) error) error) =
+		(*new(protocol.Batch)).Walk
+	*new(func(visit func(r protocol.RecordInfo, id *protocol.KeyID) error) error) =
+		(*new(protocol.Batch)).WalkKeys
 	var _ protocol.BatchHeader
 	var _ *int64 = &(&protocol.BatchHeader{}).BaseOffset
 	var _ *int32 = &(&protocol.BatchHeader{}).Size
 	var _ *int32 = &(&protocol.BatchHeader{}).LeaderEpoch
 	var _ *int8 = &(&protocol.BatchHeader{}).Magic
 	var _ *uint32 = &(&protocol.BatchHeader{}).CRC
+}
+
+func _() {
 	var _ *int16 = &(&protocol.BatchHeader{}).Attributes
 	var _ *int32 = &(&protocol.BatchHeader{}).LastOffsetDelta
 	var _ *int64 = &(&protocol.BatchHeader{}).BaseTimestamp
@@ -61,6 +72,9 @@ func _() {
 	var _ *int = &(&protocol.BatchSpec{}).Level
 	var _ *int64 = &(&protocol.BatchSpec{}).BaseTimestamp
 	var _ *int64 = &(&protocol.BatchSpec{}).MaxTimestamp
+}
+
+func _() {
 	var _ *int64 = &(&protocol.BatchSpec{}).ProducerID
 	var _ *int16 = &(&protocol.BatchSpec{}).ProducerEpoch
 	var _ *int32 = &(&protocol.BatchSpec{}).BaseSequence
@@ -71,7 +85,8 @@ func _() {
 	var _ func(name string) error = protocol.CheckTopicName
 	var _ protocol.Client
 	var _ func() error = new(protocol.Client).Close
-	var _ func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) = new(protocol.Client).Request
+	*new(func(ctx context.Context, req kmsg.Request) (kmsg.Response, error)) =
+		new(protocol.Client).Request
 	var _ protocol.Codec
 	var _ func() string = (*new(protocol.Codec)).String
 	var _ func() bool = (*new(protocol.Codec)).Valid
@@ -80,12 +95,17 @@ func _() {
 	const _ protocol.Codec = protocol.CodecNone
 	const _ protocol.Codec = protocol.CodecSnappy
 	const _ protocol.Codec = protocol.CodecZstd
-	var _ func(dst []byte, src []byte, c protocol.Codec, level int) ([]byte, error) = protocol.Compress
+	*new(func(dst []byte, src []byte, c protocol.Codec, level int) ([]byte, error)) =
+		protocol.Compress
 	var _ func(id string, n int32) int32 = protocol.CoordinatorPartition
 	const _ int = protocol.DecodeFactor
-	var _ func(src []byte, c protocol.Codec, limit int) ([]byte, error) = protocol.Decompress
+	*new(func(src []byte, c protocol.Codec, limit int) ([]byte, error)) =
+		protocol.Decompress
 	var _ error = protocol.ErrClosed
 	var _ error = protocol.ErrCorrupt
+}
+
+func _() {
 	var _ error = protocol.ErrDecompress
 	var _ error = protocol.ErrFrame
 	var _ error = protocol.ErrInvalid
@@ -106,11 +126,16 @@ func _() {
 	var _ func(conn net.Conn, clientID string) *protocol.Client = protocol.NewClient
 	var _ func() protocol.UUID = protocol.NewUUID
 	var _ func(name string) (protocol.Codec, bool) = protocol.ParseCodec
-	var _ func(h protocol.RequestHeader, body []byte) (kmsg.Request, error) = protocol.ParseRequest
-	var _ func(frame []byte) (h protocol.RequestHeader, body []byte, err error) = protocol.ParseRequestHeader
+	*new(func(h protocol.RequestHeader, body []byte) (kmsg.Request, error)) =
+		protocol.ParseRequest
+	*new(func(frame []byte) (h protocol.RequestHeader, body []byte, err error)) =
+		protocol.ParseRequestHeader
 	var _ func(s string) (protocol.UUID, error) = protocol.ParseUUID
 	var _ protocol.Record
 	var _ *int32 = &(&protocol.Record{}).Length
+}
+
+func _() {
 	var _ *int64 = &(&protocol.Record{}).TimestampDelta
 	var _ *int32 = &(&protocol.Record{}).OffsetDelta
 	var _ *[]byte = &(&protocol.Record{}).Key
@@ -136,19 +161,26 @@ func _() {
 	var _ *bool = &(&protocol.RequestHeader{}).HasClientID
 	var _ protocol.Sifting
 	var _ *func(index int) bool = &(&protocol.Sifting{}).Keep
+}
+
+func _() {
 	var _ *int64 = &(&protocol.Sifting{}).Horizon
-	var _ func(src []byte) (b protocol.Batch, rest []byte, err error) = protocol.SplitBatch
+	*new(func(src []byte) (b protocol.Batch, rest []byte, err error)) =
+		protocol.SplitBatch
 	var _ protocol.UUID
 	var _ func() bool = (*new(protocol.UUID)).IsZero
 	var _ func() string = (*new(protocol.UUID)).String
 	var _ func(b []byte) (uint32, int) = protocol.Uvarint
 	var _ func(b []byte) (int32, int) = protocol.Varint
 	var _ func(b []byte) (int64, int) = protocol.Varlong
-	var _ func(limit int64, visit func(protocol.RecordInfo) error) error = (*new(protocol.Batch)).WalkProduced
+	*new(func(limit int64, visit func(protocol.RecordInfo) error) error) =
+		(*new(protocol.Batch)).WalkProduced
 	var _ protocol.FramingError
 	var _ func() string = (*new(protocol.FramingError)).Error
-	var _ func(dst []byte, o protocol.FilterOptions) (protocol.Batch, error) = (*new(protocol.Batch)).Filter
-	var _ func(dst []byte, o protocol.FilterOptions) (protocol.Batch, error) = (*new(protocol.Batch)).Sift
+	*new(func(dst []byte, o protocol.FilterOptions) (protocol.Batch, error)) =
+		(*new(protocol.Batch)).Filter
+	*new(func(dst []byte, o protocol.FilterOptions) (protocol.Batch, error)) =
+		(*new(protocol.Batch)).Sift
 	var _ protocol.FilterOptions
 	var _ *func(index int) bool = &(&protocol.FilterOptions{}).Keep
 	var _ *int64 = &(&protocol.FilterOptions{}).Horizon

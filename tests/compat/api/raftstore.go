@@ -18,17 +18,22 @@ func _() {
 	var _ func() error = new(raftstore.DamageError).Unwrap
 	var _ error = raftstore.ErrCorrupt
 	var _ func(dir string) (bool, error) = raftstore.HasState
-	var _ func(dir string, logger *slog.Logger, raftLogger hclog.Logger) (*raftstore.Store, error) = raftstore.Open
+	*new(func(dir string, logger *slog.Logger,
+		raftLogger hclog.Logger) (*raftstore.Store, error)) = raftstore.Open
 	const _ string = raftstore.RepairAdvice
-	var _ func(dir string, build func(tmp string) error) (kept string, err error) = raftstore.Replace
-	var _ func(dir string, machine raftstore.StateMachine) (warnings []string, err error) = raftstore.Replay
-	var _ func(dir string, machine raftstore.StateMachine) (commands []*raft.Log, complete bool, err error) = raftstore.Salvage
+	*new(func(dir string, build func(tmp string) error) (kept string, err error)) =
+		raftstore.Replace
+	*new(func(dir string, machine raftstore.StateMachine) (warnings []string,
+		err error)) = raftstore.Replay
+	*new(func(dir string, machine raftstore.StateMachine) (commands []*raft.Log,
+		complete bool, err error)) = raftstore.Salvage
 	var _ raftstore.StateMachine
-	var _ raftstore.StateMachine = interface {
-		Apply(*raft.Log) any
-		Err() error
-		Restore(io.ReadCloser) error
-	}(nil)
+	*new(raftstore.StateMachine) =
+		interface {
+			Apply(*raft.Log) any
+			Err() error
+			Restore(io.ReadCloser) error
+		}(nil)
 	var _ func(*raft.Log) any = (*new(raftstore.StateMachine)).Apply
 	var _ func() error = (*new(raftstore.StateMachine)).Err
 	var _ func(io.ReadCloser) error = (*new(raftstore.StateMachine)).Restore
@@ -40,6 +45,9 @@ func _() {
 	var _ func() (uint64, error) = new(raftstore.Store).FirstIndex
 	var _ func(key []byte) ([]byte, error) = new(raftstore.Store).Get
 	var _ func(index uint64, l *raft.Log) error = new(raftstore.Store).GetLog
+}
+
+func _() {
 	var _ func(key []byte) (uint64, error) = new(raftstore.Store).GetUint64
 	var _ func() (uint64, error) = new(raftstore.Store).LastIndex
 	var _ func() error = new(raftstore.Store).LastWriteError

@@ -21,15 +21,18 @@ func _() {
 	var _ server.Options
 	var _ **config.Broker = &(&server.Options{}).Config
 	var _ *vfs.FS = &(&server.Options{}).FS
-	var _ *func(ctx context.Context, network string, address string) (net.Listener, error) = &(&server.Options{}).Listen
-	var _ *func(ctx context.Context, network string, address string) (net.Conn, error) = &(&server.Options{}).Dial
+	*new(*func(ctx context.Context, network string, address string) (net.Listener,
+		error)) = &(&server.Options{}).Listen
+	*new(*func(ctx context.Context, network string, address string) (net.Conn, error)) =
+		&(&server.Options{}).Dial
 	var _ *cluster.StoresFunc = &(&server.Options{}).RaftStores
 	var _ **slog.Logger = &(&server.Options{}).Logger
 	var _ *prometheus.Registerer = &(&server.Options{}).Registry
 	var _ server.Server
 	var _ func() map[string]net.Addr = new(server.Server).Addrs
 	var _ func() <-chan error = new(server.Server).Failed
-	var _ func(ctx context.Context, req kmsg.Request) (resp kmsg.Response, err error) = new(server.Server).Request
+	*new(func(ctx context.Context, req kmsg.Request) (resp kmsg.Response, err error)) =
+		new(server.Server).Request
 	var _ func(ctx context.Context) error = new(server.Server).Start
 	var _ func(ctx context.Context) error = new(server.Server).Stop
 	var _ func(cfg *config.Broker) (formatted string, err error) = server.Format

@@ -13,8 +13,13 @@ import (
 
 func _() {
 	var _ func(im *cluster.Image) bool = telemetry.Enabled
-	var _ func(maxBytes int, registerer prometheus.Registerer) *telemetry.Receiver = telemetry.New
+	*new(func(maxBytes int, registerer prometheus.Registerer) *telemetry.Receiver) =
+		telemetry.New
 	var _ telemetry.Receiver
-	var _ func(im *cluster.Image, req *kmsg.PushTelemetryRequest, properties func() map[string]string, now time.Time) error = new(telemetry.Receiver).Push
-	var _ func(im *cluster.Image, id protocol.UUID, properties func() map[string]string, now time.Time) (*kmsg.GetTelemetrySubscriptionsResponse, error) = new(telemetry.Receiver).Subscribe
+	*new(func(im *cluster.Image, req *kmsg.PushTelemetryRequest,
+		properties func() map[string]string, now time.Time) error) =
+		new(telemetry.Receiver).Push
+	*new(func(im *cluster.Image, id protocol.UUID, properties func() map[string]string,
+		now time.Time) (*kmsg.GetTelemetrySubscriptionsResponse, error)) =
+		new(telemetry.Receiver).Subscribe
 }

@@ -11,5 +11,6 @@ import (
 func _() {
 	const _ string = tools.KafkaVersion
 	var _ func() []string = tools.Names
-	var _ func(ctx context.Context, name string, args []string, stdin io.Reader, stdout io.Writer, stderr io.Writer) int = tools.Run
+	*new(func(ctx context.Context, name string, args []string, stdin io.Reader,
+		stdout io.Writer, stderr io.Writer) int) = tools.Run
 }

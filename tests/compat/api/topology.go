@@ -22,8 +22,10 @@ func _() {
 	var _ *int32 = &(&topology.Batch[any]{}).Partition
 	var _ *topology.Attempt = &(&topology.Batch[any]{}).Attempt
 	var _ *[]topology.Record[any] = &(&topology.Batch[any]{}).Records
-	var _ func(t *topology.Topology, name string, partitions int) topology.Stream[any] = topology.Between
-	var _ func(ctx context.Context, options topology.Options, topic string) (*topology.View[any], error) = topology.Follow
+	*new(func(t *topology.Topology, name string, partitions int) topology.Stream[any]) =
+		topology.Between
+	*new(func(ctx context.Context, options topology.Options,
+		topic string) (*topology.View[any], error)) = topology.Follow
 	var _ func(name string, options topology.Options) *topology.Topology = topology.New
 	var _ topology.None
 	var _ topology.Options
@@ -38,9 +40,14 @@ func _() {
 	var _ *int = &(&topology.Options{}).Attempts
 	var _ *bool = &(&topology.Options{}).DeadLetters
 	var _ *time.Duration = &(&topology.Options{}).SessionTimeout
+}
+
+func _() {
 	var _ **slog.Logger = &(&topology.Options{}).Logger
 	var _ *prometheus.Registerer = &(&topology.Options{}).Registerer
-	var _ func(t *topology.Topology, name string, from topology.Stream[any], process func(context.Context, topology.Batch[any]) (any, error), commit func(tx *topology.Tx[any], result any) error) = topology.Outside
+	*new(func(t *topology.Topology, name string, from topology.Stream[any],
+		process func(context.Context, topology.Batch[any]) (any, error),
+		commit func(tx *topology.Tx[any], result any) error)) = topology.Outside
 	var _ topology.Record[any]
 	var _ *string = &(&topology.Record[any]{}).Key
 	var _ *any = &(&topology.Record[any]{}).Value
@@ -48,14 +55,19 @@ func _() {
 	var _ *time.Time = &(&topology.Record[any]{}).Time
 	var _ *bool = &(&topology.Record[any]{}).Tombstone
 	var _ topology.Sender
-	var _ func(t *topology.Topology, name string, from topology.Stream[any], process func(context.Context, topology.Batch[any]) (any, error), commit func(tx *topology.Tx[any], result any) error) = topology.Stage
+	*new(func(t *topology.Topology, name string, from topology.Stream[any],
+		process func(context.Context, topology.Batch[any]) (any, error),
+		commit func(tx *topology.Tx[any], result any) error)) = topology.Stage
 	var _ topology.Stream[any]
-	var _ func(tx topology.Sender, key string, value any) = (*new(topology.Stream[any])).Broadcast
+	*new(func(tx topology.Sender, key string, value any)) =
+		(*new(topology.Stream[any])).Broadcast
 	var _ func(value []byte) (any, error) = (*new(topology.Stream[any])).Decode
 	var _ func(v any) ([]byte, error) = (*new(topology.Stream[any])).Encode
 	var _ func() string = (*new(topology.Stream[any])).Name
-	var _ func(tx topology.Sender, key string, value any) = (*new(topology.Stream[any])).Send
-	var _ func(tx topology.Sender, key string, value any, at time.Time) = (*new(topology.Stream[any])).SendAt
+	*new(func(tx topology.Sender, key string, value any)) =
+		(*new(topology.Stream[any])).Send
+	*new(func(tx topology.Sender, key string, value any, at time.Time)) =
+		(*new(topology.Stream[any])).SendAt
 	var _ func(name string) topology.Stream[any] = topology.Topic
 	var _ topology.Topology
 	var _ func(ctx context.Context) error = new(topology.Topology).Run
@@ -63,6 +75,9 @@ func _() {
 	var _ *int64 = &(&topology.Tx[any]{}).ID
 	var _ *int32 = &(&topology.Tx[any]{}).Partition
 	var _ *time.Time = &(&topology.Tx[any]{}).Time
+}
+
+func _() {
 	var _ func(prefix string) iter.Seq2[string, any] = new(topology.Tx[any]).All
 	var _ func() context.Context = new(topology.Tx[any]).Context
 	var _ func(key string) = new(topology.Tx[any]).Delete
@@ -75,5 +90,6 @@ func _() {
 	var _ func() error = new(topology.View[any]).Err
 	var _ func(key string) any = new(topology.View[any]).Get
 	var _ func(key string) (value any, ok bool) = new(topology.View[any]).Lookup
-	var _ func(_ context.Context, b topology.Batch[any]) (topology.Batch[any], error) = topology.Whole
+	*new(func(_ context.Context, b topology.Batch[any]) (topology.Batch[any], error)) =
+		topology.Whole
 }

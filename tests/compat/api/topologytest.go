@@ -15,19 +15,27 @@ func _() {
 	var _ *string = &(&topologytest.DeadLetter{}).Value
 	var _ *map[string]string = &(&topologytest.DeadLetter{}).Headers
 	var _ topologytest.Driver
-	var _ func(s topologytest.Stream, partitions int) = new(topologytest.Driver).CreateTopic
-	var _ func(stage string) []topologytest.DeadLetter = new(topologytest.Driver).DeadLetters
+	*new(func(s topologytest.Stream, partitions int)) =
+		new(topologytest.Driver).CreateTopic
+	*new(func(stage string) []topologytest.DeadLetter) =
+		new(topologytest.Driver).DeadLetters
 	var _ func() = new(topologytest.Driver).Drain
 	var _ func(define func() *topology.Topology) = new(topologytest.Driver).Restart
-	var _ func(s topologytest.Stream, key string, value any) = new(topologytest.Driver).Send
-	var _ func(s topologytest.Stream, key string, value any, at time.Time) = new(topologytest.Driver).SendAt
+	*new(func(s topologytest.Stream, key string, value any)) =
+		new(topologytest.Driver).Send
+	*new(func(s topologytest.Stream, key string, value any, at time.Time)) =
+		new(topologytest.Driver).SendAt
 	var _ func() error = new(topologytest.Driver).TryDrain
-	var _ func(d *topologytest.Driver, s topology.Stream[any]) (records []topology.Record[any]) = topologytest.Records
-	var _ func(t testing.TB, define func() *topology.Topology, test func(d *topologytest.Driver)) = topologytest.Run
-	var _ func(t testing.TB, seed int, define func() *topology.Topology, test func(d *topologytest.Driver)) = topologytest.RunSeed
+	*new(func(d *topologytest.Driver,
+		s topology.Stream[any]) (records []topology.Record[any])) = topologytest.Records
+	*new(func(t testing.TB, define func() *topology.Topology,
+		test func(d *topologytest.Driver))) = topologytest.Run
+	*new(func(t testing.TB, seed int, define func() *topology.Topology,
+		test func(d *topologytest.Driver))) = topologytest.RunSeed
 	var _ topologytest.Stream
 	var _ topologytest.Stream = interface{ Name() string }(nil)
 	var _ func() string = (*new(topologytest.Stream)).Name
 	var _ func(d *topologytest.Driver, stage string) map[string]any = topologytest.Table
-	var _ func(d *topologytest.Driver, stage string) []map[string]any = topologytest.Tables
+	*new(func(d *topologytest.Driver, stage string) []map[string]any) =
+		topologytest.Tables
 }

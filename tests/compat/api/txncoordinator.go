@@ -38,19 +38,34 @@ func _() {
 	var _ *int32 = &(&txncoordinator.InitProducerID{}).TimeoutMillis
 	var _ *txncoordinator.Producer = &(&txncoordinator.InitProducerID{}).Expected
 	var _ *time.Duration = &(&txncoordinator.InitProducerID{}).Wait
+}
+
+func _() {
 	var _ txncoordinator.Machine
-	var _ func(now time.Time, to coordinator.Token, r txncoordinator.AddPartitions) coordinator.Output = new(txncoordinator.Machine).AddPartitions
+	*new(func(now time.Time, to coordinator.Token,
+		r txncoordinator.AddPartitions) coordinator.Output) =
+		new(txncoordinator.Machine).AddPartitions
 	var _ func() time.Time = new(txncoordinator.Machine).Deadline
-	var _ func(now time.Time, to coordinator.Token, id string) coordinator.Output = new(txncoordinator.Machine).Describe
-	var _ func(now time.Time, to coordinator.Token, r txncoordinator.EndTxn) coordinator.Output = new(txncoordinator.Machine).EndTxn
-	var _ func(now time.Time, to coordinator.Token, r txncoordinator.InitProducerID) coordinator.Output = new(txncoordinator.Machine).InitProducerID
-	var _ func(now time.Time, to coordinator.Token, f txncoordinator.Filter) coordinator.Output = new(txncoordinator.Machine).List
-	var _ func(now time.Time, sent *txncoordinator.Markers, partitions txncoordinator.Partitions) coordinator.Output = new(txncoordinator.Machine).Marked
+	*new(func(now time.Time, to coordinator.Token, id string) coordinator.Output) =
+		new(txncoordinator.Machine).Describe
+	*new(func(now time.Time, to coordinator.Token,
+		r txncoordinator.EndTxn) coordinator.Output) = new(txncoordinator.Machine).EndTxn
+	*new(func(now time.Time, to coordinator.Token,
+		r txncoordinator.InitProducerID) coordinator.Output) =
+		new(txncoordinator.Machine).InitProducerID
+	*new(func(now time.Time, to coordinator.Token,
+		f txncoordinator.Filter) coordinator.Output) = new(txncoordinator.Machine).List
+	*new(func(now time.Time, sent *txncoordinator.Markers,
+		partitions txncoordinator.Partitions) coordinator.Output) =
+		new(txncoordinator.Machine).Marked
 	var _ func(now time.Time) coordinator.Output = new(txncoordinator.Machine).Recover
-	var _ func(offset int64, r coordinator.Record) error = new(txncoordinator.Machine).Replay
-	var _ func(now time.Time, to coordinator.Token) coordinator.Output = new(txncoordinator.Machine).Summarize
+	*new(func(offset int64, r coordinator.Record) error) =
+		new(txncoordinator.Machine).Replay
+	*new(func(now time.Time, to coordinator.Token) coordinator.Output) =
+		new(txncoordinator.Machine).Summarize
 	var _ func(now time.Time) coordinator.Output = new(txncoordinator.Machine).Tick
-	var _ func(now time.Time, to coordinator.Token, r txncoordinator.Verify) coordinator.Output = new(txncoordinator.Machine).Verify
+	*new(func(now time.Time, to coordinator.Token,
+		r txncoordinator.Verify) coordinator.Output) = new(txncoordinator.Machine).Verify
 	var _ txncoordinator.Markers
 	var _ *string = &(&txncoordinator.Markers{}).TransactionalID
 	var _ *txncoordinator.Producer = &(&txncoordinator.Markers{}).Producer
@@ -60,9 +75,14 @@ func _() {
 	var _ *txncoordinator.Partitions = &(&txncoordinator.Markers{}).Partitions
 	var _ txncoordinator.Metrics
 	var _ func(o txncoordinator.Options) *txncoordinator.Machine = txncoordinator.New
-	var _ func(r prometheus.Registerer) *txncoordinator.Metrics = txncoordinator.NewMetrics
-	var _ func(o txncoordinator.SenderOptions) *txncoordinator.Sender = txncoordinator.NewSender
+	*new(func(r prometheus.Registerer) *txncoordinator.Metrics) =
+		txncoordinator.NewMetrics
+	*new(func(o txncoordinator.SenderOptions) *txncoordinator.Sender) =
+		txncoordinator.NewSender
 	var _ txncoordinator.Producer = txncoordinator.NoProducer
+}
+
+func _() {
 	const _ kmsg.TransactionState = txncoordinator.Ongoing
 	var _ txncoordinator.Options
 	var _ *int32 = &(&txncoordinator.Options{}).CoordinatorEpoch
@@ -70,9 +90,11 @@ func _() {
 	var _ *func() txncoordinator.Settings = &(&txncoordinator.Options{}).Settings
 	var _ **txncoordinator.Metrics = &(&txncoordinator.Options{}).Metrics
 	var _ txncoordinator.Partitions
-	var _ func(topic string, partition int32) bool = (*new(txncoordinator.Partitions)).Has
+	*new(func(topic string, partition int32) bool) =
+		(*new(txncoordinator.Partitions)).Has
 	var _ func() int = (*new(txncoordinator.Partitions)).Len
-	var _ func(visit func(yield func(topic string, partition int32))) txncoordinator.Partitions = txncoordinator.PartitionsOf
+	*new(func(visit func(yield func(topic string,
+		partition int32))) txncoordinator.Partitions) = txncoordinator.PartitionsOf
 	const _ kmsg.TransactionState = txncoordinator.PrepareAbort
 	const _ kmsg.TransactionState = txncoordinator.PrepareCommit
 	var _ txncoordinator.Producer
@@ -80,14 +102,23 @@ func _() {
 	var _ *int16 = &(&txncoordinator.Producer{}).Epoch
 	var _ txncoordinator.Sender
 	var _ func() = new(txncoordinator.Sender).Close
-	var _ func(shard *txncoordinator.Shard, effects []any) = new(txncoordinator.Sender).Send
+	*new(func(shard *txncoordinator.Shard, effects []any)) =
+		new(txncoordinator.Sender).Send
 	var _ txncoordinator.SenderOptions
 	var _ *int32 = &(&txncoordinator.SenderOptions{}).NodeID
-	var _ *func(topic string, partition int32) (broker int32, exists bool) = &(&txncoordinator.SenderOptions{}).Leader
-	var _ *func(req *kmsg.WriteTxnMarkersRequest) (resp *kmsg.WriteTxnMarkersResponse, await func(context.Context) *kmsg.WriteTxnMarkersResponse) = &(&txncoordinator.SenderOptions{}).Local
-	var _ *func(ctx context.Context, broker int32, req *kmsg.WriteTxnMarkersRequest) (*kmsg.WriteTxnMarkersResponse, error) = &(&txncoordinator.SenderOptions{}).Remote
+	*new(*func(topic string, partition int32) (broker int32, exists bool)) =
+		&(&txncoordinator.SenderOptions{}).Leader
+	*new(*func(req *kmsg.WriteTxnMarkersRequest) (resp *kmsg.WriteTxnMarkersResponse,
+		await func(context.Context) *kmsg.WriteTxnMarkersResponse)) =
+		&(&txncoordinator.SenderOptions{}).Local
+	*new(*func(ctx context.Context, broker int32,
+		req *kmsg.WriteTxnMarkersRequest) (*kmsg.WriteTxnMarkersResponse, error)) =
+		&(&txncoordinator.SenderOptions{}).Remote
 	var _ *func() <-chan struct{} = &(&txncoordinator.SenderOptions{}).Changed
 	var _ **slog.Logger = &(&txncoordinator.SenderOptions{}).Logger
+}
+
+func _() {
 	var _ **txncoordinator.Metrics = &(&txncoordinator.SenderOptions{}).Metrics
 	var _ txncoordinator.Settings
 	var _ *int16 = &(&txncoordinator.Settings{}).TransactionVersion
@@ -97,9 +128,12 @@ func _() {
 	var _ txncoordinator.Shard
 	var _ *int32 = &(&txncoordinator.Shard{}).Partition
 	var _ *int32 = &(&txncoordinator.Shard{}).Epoch
-	var _ func(op func(m *txncoordinator.Machine, now time.Time, to coordinator.Token) coordinator.Output) coordinator.Pending = new(txncoordinator.Shard).Do
+	*new(func(op func(m *txncoordinator.Machine, now time.Time,
+		to coordinator.Token) coordinator.Output) coordinator.Pending) =
+		new(txncoordinator.Shard).Do
 	var _ func() bool = new(txncoordinator.Shard).Ended
-	var _ func(op func(m *txncoordinator.Machine, now time.Time) coordinator.Output) = new(txncoordinator.Shard).Tell
+	*new(func(op func(m *txncoordinator.Machine, now time.Time) coordinator.Output)) =
+		new(txncoordinator.Shard).Tell
 	var _ txncoordinator.Summary
 	var _ *[6]int = &(&txncoordinator.Summary{}).States
 	var _ *time.Time = &(&txncoordinator.Summary{}).OldestStart
@@ -110,11 +144,27 @@ func _() {
 	var _ *string = &(&txncoordinator.Verify{}).TransactionalID
 	var _ *txncoordinator.Producer = &(&txncoordinator.Verify{}).Producer
 	var _ *txncoordinator.Partitions = &(&txncoordinator.Verify{}).Partitions
-	var _ func(s *txncoordinator.Shard, r txncoordinator.AddPartitions) coordinator.Call[txncoordinator.Partitions] = txncoordinator.SubmitAddPartitions
-	var _ func(s *txncoordinator.Shard, id string) coordinator.Call[kmsg.DescribeTransactionsResponseTransactionState] = txncoordinator.SubmitDescribe
-	var _ func(s *txncoordinator.Shard, r txncoordinator.EndTxn) coordinator.Call[txncoordinator.Producer] = txncoordinator.SubmitEndTxn
-	var _ func(s *txncoordinator.Shard, r txncoordinator.InitProducerID) coordinator.Call[txncoordinator.Producer] = txncoordinator.SubmitInitProducerID
-	var _ func(s *txncoordinator.Shard, f txncoordinator.Filter) coordinator.Call[[]kmsg.ListTransactionsResponseTransactionState] = txncoordinator.SubmitList
-	var _ func(s *txncoordinator.Shard) coordinator.Call[txncoordinator.Summary] = txncoordinator.SubmitSummarize
-	var _ func(s *txncoordinator.Shard, r txncoordinator.Verify) coordinator.Call[txncoordinator.Partitions] = txncoordinator.SubmitVerify
+	*new(func(s *txncoordinator.Shard,
+		r txncoordinator.AddPartitions) coordinator.Call[txncoordinator.Partitions]) =
+		txncoordinator.SubmitAddPartitions
+	*new(func(s *txncoordinator.Shard,
+		id string) coordinator.Call[kmsg.DescribeTransactionsResponseTransactionState]) =
+		txncoordinator.SubmitDescribe
+	*new(func(s *txncoordinator.Shard,
+		r txncoordinator.EndTxn) coordinator.Call[txncoordinator.Producer]) =
+		txncoordinator.SubmitEndTxn
+}
+
+func _() {
+	*new(func(s *txncoordinator.Shard,
+		r txncoordinator.InitProducerID) coordinator.Call[txncoordinator.Producer]) =
+		txncoordinator.SubmitInitProducerID
+	*new(func(s *txncoordinator.Shard,
+		f txncoordinator.Filter) coordinator.Call[[]kmsg.ListTransactionsResponseTransactionState]) =
+		txncoordinator.SubmitList
+	*new(func(s *txncoordinator.Shard) coordinator.Call[txncoordinator.Summary]) =
+		txncoordinator.SubmitSummarize
+	*new(func(s *txncoordinator.Shard,
+		r txncoordinator.Verify) coordinator.Call[txncoordinator.Partitions]) =
+		txncoordinator.SubmitVerify
 }

@@ -20,6 +20,7 @@ import (
 	"oncelog/config"
 	"oncelog/internal/testenv"
 	"oncelog/internal/vfs"
+	"oncelog/logdir"
 	"oncelog/security"
 	"oncelog/security/tlsconfig"
 )
@@ -199,6 +200,28 @@ func TestStartRenewsTheCertificateWhenNeeded(t *testing.T) {
 		must(t, os.Remove(n.path(caKeyFile)))
 		wantError(t, n.Renew(), caKeyFile)
 	})
+}
+
+func TestStartNeverSkipsItsPreparation(t *testing.T) {
+	n := locked(t, Policy{})
+	other, err := vfs.OS.Lock(filepath.Join(n.logDir, logdir.LockFile))
+	must(t, err)
+	defer other.Close()
+	wantError(t, n.Prepare(t.Context(), Stopped{}, discard), "is in use")
+}
+
+func TestAdminPasswordAsPeopleSaveIt(t *testing.T) {
+	n := locked(t, Policy{})
+	for text, want := range map[string]string{
+		"a b \r\n \n": "a b", "\ufeffa": "a", "\xff\xfea\x00\n\x00": "a", "": "", " \n": "",
+	} {
+		must(t, os.WriteFile(n.path(passwordFile), []byte(text), secret))
+		if got, err := n.password(passwordFile); got != want || (err != nil) != (want == "") {
+			t.Errorf("%q: got %q, %v", text, got, err)
+		}
+		_, err := n.Connect(t.Context(), Stopped{})
+		must(t, err)
+	}
 }
 
 func TestOwnCertificateMustSatisfyClients(t *testing.T) {

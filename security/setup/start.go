@@ -16,6 +16,7 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/config"
+	"oncelog/internal/vfs"
 	"oncelog/network"
 	"oncelog/security"
 )
@@ -33,7 +34,8 @@ type run struct {
 // certificate in line with the machine's names and addresses.
 func (n *Node) Prepare(ctx context.Context, stopped Stopped, log *slog.Logger) error {
 	if n.Running() {
-		return nil // the start fails, and must not disturb the other broker
+		// Were the other process to end now, the server would start without the steps below.
+		return fmt.Errorf("log directory %s is in use: %w", n.logDir, vfs.ErrLocked)
 	}
 	if err := n.EnsureCertificate(); err != nil {
 		log.Warn("the certificate needs attention", "error", err)
@@ -148,15 +150,19 @@ func (n *Node) Authorizer() *security.Authorizer {
 
 const recoveryAdvice = `run "broker user passwd admin" and "broker secure apply"`
 
+var errNotOwner = errors.New("run this as root or as the broker's user")
+
 func (n *Node) password(file string) (string, error) {
-	data, err := n.read(file)
-	switch {
+	text, err := config.ReadText(n.path(file)) // an operator may have restored it by hand
+	switch text = strings.TrimSpace(text); {
+	case err == nil && text == "":
+		err = fmt.Errorf("%s is empty: %s", n.path(file), recoveryAdvice)
 	case errors.Is(err, fs.ErrNotExist):
 		err = fmt.Errorf("%w: %s", err, recoveryAdvice)
 	case errors.Is(err, fs.ErrPermission):
-		err = fmt.Errorf("%v: run this as root or as the broker's user", err)
+		err = fmt.Errorf("%v: %w", err, errNotOwner)
 	}
-	return strings.TrimRight(string(data), "\r\n"), err
+	return text, err
 }
 
 // applyPassword makes the pending password that of the admin.

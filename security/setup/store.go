@@ -31,7 +31,7 @@ func (n *Node) Connect(ctx context.Context, stopped Store) (Store, error) {
 		return nil, n.NotLocked()
 	}
 	password, err := n.password(passwordFile)
-	if !n.Running() && (err == nil || !n.exists(passwordFile)) {
+	if !n.Running() && !errors.Is(err, errNotOwner) {
 		return stopped, nil
 	}
 	id, idErr := n.identity()

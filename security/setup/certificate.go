@@ -6,14 +6,13 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"encoding/pem"
+	"errors"
 	"fmt"
 	"net"
 	"os"
 	"slices"
 	"time"
 
-	"oncelog/internal/vfs"
 	"oncelog/security/tlsconfig"
 )
 
@@ -24,28 +23,26 @@ const (
 	validity = 820 * day
 )
 
-// readIdentity reads a key and its chain from the files whose names are not empty.
-func readIdentity(files ...string) (*tlsconfig.Identity, error) {
-	var parts [][]byte
-	for _, name := range files {
-		if name == "" {
-			continue
-		}
-		data, err := vfs.ReadFile(vfs.OS, name, maxFileBytes)
-		if err != nil {
-			return nil, err
-		}
-		parts = append(parts, data)
+// useCertificate adopts the user's own files. A self-signed certificate is its own authority.
+func (p *Policy) useCertificate(cert, key, ca string) error {
+	id, err := tlsconfig.ReadIdentity(cert, key)
+	if errors.Is(err, tlsconfig.ErrNoKey) {
+		return fmt.Errorf("%w: name its file with --key", err)
+	} else if err != nil {
+		return err
 	}
-	id, err := tlsconfig.ParseIdentity(bytes.Join(parts, []byte("\n")), "")
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", files[0], err)
+	leaf := id.Certificate.Leaf
+	if ca == "" && bytes.Equal(leaf.RawIssuer, leaf.RawSubject) {
+		ca = cert
 	}
-	return id, nil
+	if p.Cert, p.Key, p.CA, p.Hosts = cert, key, ca, namesOf(leaf); len(p.Hosts) == 0 {
+		return fmt.Errorf("%s has no subjectAltName, and Go clients ignore the common name", cert)
+	}
+	return nil
 }
 
 func (n *Node) identity() (*tlsconfig.Identity, error) {
-	return readIdentity(cmp.Or(n.Policy.Cert, n.path(keyFile)), n.Policy.Key)
+	return tlsconfig.ReadIdentity(cmp.Or(n.Policy.Cert, n.path(keyFile)), n.Policy.Key)
 }
 
 func namesOf(c *x509.Certificate) []string {
@@ -56,33 +53,24 @@ func namesOf(c *x509.Certificate) []string {
 	return names
 }
 
-// trust returns the file that clients must trust and its certificates. Both are empty for a public
-// authority.
-func (n *Node) trust() (file string, certificates []byte, err error) {
-	if file = n.Policy.CA; n.Policy.Cert == "" {
-		file = n.path(caFile)
-	} else if file == "" {
-		return "", nil, nil
+// trust returns the certificates that clients must trust, or nil for a public authority.
+func (n *Node) trust() ([]byte, error) {
+	if n.Policy.Cert != "" && n.Policy.CA == "" {
+		return nil, nil
 	}
-	data, err := n.read(file)
-	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
-		if block.Type == "CERTIFICATE" { // the file may hold a key as well
-			certificates = append(certificates, pem.EncodeToMemory(block)...)
-		}
-	}
-	return file, certificates, err
+	return tlsconfig.ReadTrusted(cmp.Or(n.Policy.CA, n.path(caFile)))
 }
 
 // verify checks the broker's certificate as clients of the hosts would at a given time.
 func (n *Node) verify(hosts []string, at time.Time) error {
 	id, err := n.identity()
-	file, roots, trustErr := n.trust()
+	roots, trustErr := n.trust()
 	if err = cmp.Or(err, trustErr); err != nil {
 		return err
 	}
 	o := x509.VerifyOptions{Intermediates: x509.NewCertPool(), CurrentTime: at}
 	o.Intermediates.AppendCertsFromPEM(id.CertPEM())
-	if file != "" {
+	if roots != nil {
 		o.Roots = x509.NewCertPool()
 		o.Roots.AppendCertsFromPEM(roots)
 	}
@@ -149,7 +137,7 @@ func (n *Node) Renew() error {
 			return err
 		}
 	}
-	ca, err := readIdentity(n.path(caKeyFile))
+	ca, err := tlsconfig.ReadIdentity(n.path(caKeyFile))
 	if err != nil {
 		return err
 	}

@@ -1,7 +1,6 @@
 package setup
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -29,7 +28,11 @@ type Login struct {
 // Login returns the login of a user.
 func (n *Node) Login(user, password string) (l Login, err error) {
 	l = Login{User: user, Password: password, address: n.addresses()[0]}
-	l.caFile, l.ca, err = n.trust()
+	if l.ca, err = n.trust(); n.Policy.CA != "" {
+		l.caFile = n.path(trustFile)
+	} else if l.ca != nil {
+		l.caFile = n.path(caFile)
+	}
 	return l, err
 }
 
@@ -123,13 +126,15 @@ func (l Login) WriteFiles(dir string) error {
 		replace(vfs.OS, base+".conf", []byte(l.Settings("librdkafka")), secret))
 }
 
-func (n *Node) writeAdminSettings() error {
-	if !n.exists(passwordFile) {
-		return nil // the operator keeps it elsewhere
+func (n *Node) writeClientFiles() error {
+	l, err := n.Login(Admin, "")
+	if err == nil && n.Policy.CA != "" {
+		err = n.write(trustFile, l.ca, public)
 	}
-	password, err := n.password(passwordFile)
-	l, loginErr := n.Login(Admin, password)
-	if err := cmp.Or(err, loginErr); err != nil {
+	if err != nil || !n.exists(passwordFile) { // the operator may keep it elsewhere
+		return err
+	}
+	if l.Password, err = n.password(passwordFile); err != nil {
 		return err
 	}
 	return errors.Join(n.write(Admin+".properties", []byte(l.Settings("java")), secret),

@@ -5,6 +5,7 @@
 //
 //	policy.json       what "secure" was told; see Policy
 //	ca.pem, ca.key    the authority; ca.key may be kept elsewhere between renewals
+//	trust.pem         the user's own authority, without a key and in the form that clients read
 //	broker.key        the broker's key and certificate, in one file so that they change together
 //	admin.password    the password of the super user
 //	admin.pending     a password that the next start writes to the metadata

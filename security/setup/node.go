@@ -24,6 +24,7 @@ const (
 	policyFile   = "policy.json"
 	caFile       = "ca.pem"
 	caKeyFile    = "ca.key"
+	trustFile    = "trust.pem"
 	keyFile      = "broker.key"
 	passwordFile = "admin.password"
 	pendingFile  = "admin.pending"
@@ -149,7 +150,7 @@ func (n *Node) Save() error {
 	if err != nil {
 		return err
 	}
-	return n.writeAdminSettings()
+	return n.writeClientFiles()
 }
 
 func (n *Node) create() error {

@@ -84,11 +84,9 @@ func (c *Change) apply(old *Policy, base *config.Broker) (*Policy, error) {
 		p.Listen, p.Advertise = c.Listen, c.Advertise
 	}
 	if c.Cert != "" {
-		id, err := readIdentity(c.Cert, c.Key)
-		if err != nil {
+		if err := p.useCertificate(c.Cert, c.Key, c.CA); err != nil {
 			return nil, err
 		}
-		p.Cert, p.Key, p.CA, p.Hosts = c.Cert, c.Key, c.CA, namesOf(id.Certificate.Leaf)
 	}
 	if c.Hosts != nil {
 		p.Hosts = c.Hosts

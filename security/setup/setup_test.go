@@ -2,6 +2,8 @@ package setup
 
 import (
 	"context"
+	"crypto/rand"
+	"crypto/x509"
 	"crypto/x509/pkix"
 	"flag"
 	"fmt"
@@ -242,6 +244,38 @@ func TestOwnCertificateMustSatisfyClients(t *testing.T) {
 	if !strings.Contains(java, "k.example:9092") || strings.Contains(java, "PRIVATE") {
 		t.Error(java)
 	}
+
+	p.Cert = file("der", id.Certificate.Leaf.Raw)
+	for _, form := range [][]byte{
+		ca.Certificate.Leaf.Raw, slices.Concat([]byte("\ufeff"), ca.CertPEM(), ca.KeyPEM()),
+	} {
+		p.CA = file("ca", form)
+		n := locked(t, p)
+		l, err := n.Login("al", "pw")
+		must(t, err)
+		if got := content(t, n, l.caFile); got != string(ca.CertPEM()) {
+			t.Errorf("clients get %q", got)
+		}
+	}
+	for want, p := range map[string]Policy{
+		"with --key":                 {Cert: p.Cert},
+		"blank: it is empty":         {Cert: p.Cert, Key: file("blank")},
+		"openssl pkey":               {Cert: p.Cert, Key: "../tlsconfig/testdata/ec-pbes2.key"},
+		"openssl pkcs12":             {Cert: "../tlsconfig/testdata/openssl.p12"},
+		"no subjectAltName":          {Cert: p.CA},
+		"key: it has no certificate": {Cert: p.Cert, Key: p.Key, CA: p.Key},
+	} {
+		n, err := Load(options(dir, ""), &Change{Policy: p})
+		if err == nil {
+			err = n.Save()
+		}
+		wantError(t, err, want)
+	}
+	leaf := id.Certificate.Leaf
+	self, err := x509.CreateCertificate(rand.Reader, leaf, leaf, leaf.PublicKey,
+		id.Certificate.PrivateKey)
+	must(t, err)
+	locked(t, Policy{Cert: file("self", self), Key: p.Key})
 }
 
 func TestCloseWaitsUntilClientsAreGone(t *testing.T) {

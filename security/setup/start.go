@@ -101,7 +101,7 @@ func (n *Node) Started(addrs map[string]net.Addr) error {
 		return err
 	}
 	n.started = &r
-	return n.writeAdminSettings()
+	return n.writeClientFiles()
 }
 
 // run returns the start of the broker, or nil unless it is running and locked.
@@ -196,5 +196,5 @@ func (n *Node) SetAdminPassword(ctx context.Context, stopped Store, password str
 	if err != nil {
 		return ErrPending
 	}
-	return n.writeAdminSettings()
+	return n.writeClientFiles()
 }

@@ -35,7 +35,7 @@ func (n *Node) Connect(ctx context.Context, stopped Store) (Store, error) {
 		return stopped, nil
 	}
 	id, idErr := n.identity()
-	_, roots, trustErr := n.trust()
+	roots, trustErr := n.trust()
 	if err := cmp.Or(err, idErr, trustErr); err != nil {
 		return nil, err
 	}

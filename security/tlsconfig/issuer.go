@@ -8,8 +8,12 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net/netip"
+	"slices"
+	"strings"
 	"time"
 )
 
@@ -21,17 +25,57 @@ type Identity struct {
 	Certificate tls.Certificate // Leaf is set
 }
 
-// ParseIdentity returns the first key of a store in any supported format, with its chain.
-func ParseIdentity(data []byte, password string) (*Identity, error) {
+// ReadIdentity returns the first key in some unencrypted files, with its chain. It accepts the same
+// formats as a listener, and skips empty names.
+func ReadIdentity(files ...string) (*Identity, error) {
+	files = slices.DeleteFunc(slices.Clone(files), func(name string) bool { return name == "" })
 	var s store
-	if err := s.decode(data, passwords{store: password, key: password}); err != nil {
-		return nil, err
+	for _, name := range files {
+		if err := s.addFile(name); err != nil {
+			return nil, err
+		}
 	}
 	chains, err := s.chains()
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%s: %w", strings.Join(files, " and "), err)
 	}
 	return &Identity{chains[0]}, nil
+}
+
+// ReadTrusted returns the certificates of an unencrypted truststore as standard PEM.
+func ReadTrusted(file string) ([]byte, error) {
+	s := store{trust: true}
+	if err := s.addFile(file); err != nil {
+		return nil, err
+	}
+	if len(s.certs) == 0 {
+		return nil, fmt.Errorf("%s: it has no certificate", file)
+	}
+	var text []byte
+	for _, c := range s.certs {
+		text = appendPEM(text, c.Raw)
+	}
+	return text, nil
+}
+
+func (s *store) addFile(name string) error {
+	data, err := new(snapshot).readFile(name)
+	if err == nil {
+		err = s.decode(data, passwords{})
+	}
+	switch {
+	case err == nil, errors.As(err, new(*fs.PathError)):
+		return err
+	case errors.Is(err, errKeyPassword):
+		return fmt.Errorf("%s: the key is encrypted: decrypt it with openssl pkey", name)
+	case errors.Is(err, errStorePassword):
+		return fmt.Errorf("%s: the store is encrypted: convert it with openssl pkcs12 -nodes", name)
+	}
+	return fmt.Errorf("%s: %w", name, err)
+}
+
+func appendPEM(text, certificate []byte) []byte {
+	return append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate})...)
 }
 
 // NewAuthority creates a self-signed certificate authority.
@@ -98,7 +142,7 @@ func create(
 func (id *Identity) CertPEM() []byte {
 	var text []byte
 	for _, der := range id.Certificate.Certificate {
-		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
+		text = appendPEM(text, der)
 	}
 	return text
 }

@@ -159,7 +159,9 @@ func (s *snapshot) decode() (*material, error) {
 		if err != nil {
 			return nil, err
 		}
-		if m.config.Certificates, err = own.chains(); err != nil {
+		if m.config.Certificates, err = own.chains(); errors.Is(err, ErrNoKey) {
+			return nil, s.Invalid(keys[0], err.Error()+": add it, or name its file in "+keyFile)
+		} else if err != nil {
 			return nil, s.Invalid(keys[0], err.Error())
 		}
 	}

@@ -181,12 +181,15 @@ func (s *store) keepTrusted(hasEntries bool) error {
 	return nil
 }
 
+// ErrNoKey means that a keystore has only certificates.
+var ErrNoKey = errors.New("there is no private key")
+
 var errMismatch = errors.New("no certificate matches the private key")
 
 // chains pairs each key with its certificates. The result is not empty.
 func (s *store) chains() ([]tls.Certificate, error) {
 	if len(s.keys) == 0 {
-		return nil, errors.New("there is no private key: add it, or name its file in " + keyFile)
+		return nil, ErrNoKey
 	}
 	var all []tls.Certificate
 	for _, key := range s.keys {

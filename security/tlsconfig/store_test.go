@@ -1,6 +1,7 @@
 package tlsconfig
 
 import (
+	"cmp"
 	"crypto/x509/pkix"
 	"encoding/base64"
 	"os"
@@ -18,6 +19,16 @@ func must[T any](v T, err error) T {
 }
 
 func fixture(name string) string { return string(must(os.ReadFile("testdata/" + name))) }
+
+func parseIdentity(data []byte, password string) (*Identity, error) {
+	var s store
+	err := s.decode(data, passwords{password, password})
+	chains, chainErr := s.chains()
+	if err := cmp.Or(err, chainErr); err != nil {
+		return nil, err
+	}
+	return &Identity{chains[0]}, nil
+}
 
 func wantError(t *testing.T, err error, want string) {
 	t.Helper()
@@ -97,7 +108,7 @@ func TestPEMAsPeopleSaveIt(t *testing.T) {
 			forms["lines end in "+end] = strings.ReplaceAll(clean, "\n", end)
 		}
 		for name, text := range forms {
-			id, err := ParseIdentity([]byte(text), "key-secret")
+			id, err := parseIdentity([]byte(text), "key-secret")
 			if err != nil || string(id.CertPEM()) != chain {
 				t.Errorf("%q: %v", name, err)
 			}
@@ -150,8 +161,8 @@ func FuzzStore(f *testing.F) {
 		f.Add([]byte(fixture(name) + fixture("ec.pem")))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if id, err := ParseIdentity(data, "key-secret"); err == nil {
-			_, err := ParseIdentity([]byte(bundle(id)), "")
+		if id, err := parseIdentity(data, "key-secret"); err == nil {
+			_, err := parseIdentity([]byte(bundle(id)), "")
 			wantError(t, err, "")
 		}
 	})

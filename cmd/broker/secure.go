@@ -83,7 +83,7 @@ func setupSecure(p *process, fs *flag.FlagSet) func([]string) int {
 			return p.fail(1, err)
 		}
 		if err = asOwner(n.DataDir(), n.Save); err == nil {
-			err = errors.Join(n.PrintSettings(p.stdout), n.PrintStatus(p.stdout, p.name))
+			err = errors.Join(n.PrintSettings(p.stdout, p.name), n.PrintStatus(p.stdout, p.name))
 		}
 		if err == nil && !n.Used() && f.empty() {
 			for _, other := range runningSources() {

@@ -178,7 +178,7 @@ func (p *process) readPassword() (string, error) {
 	if !ok || !term.IsTerminal(int(f.Fd())) {
 		lines := bufio.NewScanner(p.stdin)
 		lines.Scan()
-		return lines.Text(), lines.Err()
+		return strings.TrimPrefix(lines.Text(), "\ufeff"), lines.Err()
 	}
 	// In raw mode Ctrl-C is an error rather than a signal, so the echo is always restored.
 	state, err := term.MakeRaw(int(f.Fd()))

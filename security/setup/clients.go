@@ -5,8 +5,11 @@ import (
 	"fmt"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
+	"unicode"
+	"unicode/utf16"
 
 	"oncelog/internal/vfs"
 )
@@ -45,23 +48,35 @@ func (l Login) Settings(format string) string {
 	case "librdkafka":
 		lines = l.librdkafka()
 	case "kcat":
-		lines = []string{"kcat -L -b " + ShellQuote(l.address)}
-		for _, setting := range l.librdkafka()[1:] {
-			lines[0] += " \\\n  -X " + ShellQuote(setting)
-		}
+		// Other users of the machine could read a password among the arguments.
+		lines = slices.Concat([]string{"kcat -F /dev/fd/3 -L 3<<'END'"}, l.librdkafka(),
+			[]string{"END"})
 	case "franz-go":
 		lines = l.franz()
 	}
 	return strings.Join(lines, "\n") + "\n"
 }
 
+// javaEscape prepares text for a properties file, which Java reads as ISO 8859-1.
+func javaEscape(text string) string {
+	text = strings.NewReplacer(`\`, `\\`, "\n", "\\n\\\n  ").Replace(text)
+	var out []byte
+	for _, unit := range utf16.Encode([]rune(text)) {
+		if unit > unicode.MaxASCII {
+			out = fmt.Appendf(out, `\u%04x`, unit)
+		} else {
+			out = append(out, byte(unit))
+		}
+	}
+	return string(out)
+}
+
 func (l Login) java() []string {
-	escape := strings.NewReplacer(`\`, `\\`, "\n", "\\n\\\n  ").Replace
 	lines := []string{
 		"bootstrap.servers=" + l.address, "security.protocol=" + saslSSL,
 		"sasl.mechanism=" + mechanism,
 		"sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required " +
-			escape(fmt.Sprintf("username=%q password=%q;", l.User, l.Password)),
+			javaEscape(fmt.Sprintf("username=%q password=%q;", l.User, l.Password)),
 	}
 	if l.caFile == "" {
 		return lines
@@ -70,7 +85,7 @@ func (l Login) java() []string {
 	if l.ca != nil {
 		trust = "ssl.truststore.certificates=" + strings.TrimSpace(string(l.ca))
 	}
-	return append(lines, "ssl.truststore.type=PEM", escape(trust))
+	return append(lines, "ssl.truststore.type=PEM", javaEscape(trust))
 }
 
 func (l Login) librdkafka() []string {
@@ -84,14 +99,14 @@ func (l Login) librdkafka() []string {
 	return lines
 }
 
-func (l Login) franz() (lines []string) {
+func (l Login) franz() []string {
+	lines := []string{"// kgo and scram are github.com/twmb/franz-go/pkg/{kgo,sasl/scram}."}
 	dial := "kgo.DialTLS()"
 	if l.caFile != "" {
 		dial = "kgo.DialTLSConfig(&tls.Config{RootCAs: roots})"
-		lines = []string{
-			"ca, err := os.ReadFile(" + strconv.Quote(l.caFile) + ")",
-			"roots := x509.NewCertPool()", "roots.AppendCertsFromPEM(ca)",
-		}
+		lines = append(lines, "ca, err := os.ReadFile("+strconv.Quote(l.caFile)+")",
+			"if err != nil {\n\tlog.Fatal(err)\n}",
+			"roots := x509.NewCertPool()", "roots.AppendCertsFromPEM(ca)")
 	}
 	return append(lines,
 		"client, err := kgo.NewClient(kgo.SeedBrokers("+strconv.Quote(l.address)+"),",

@@ -68,8 +68,8 @@ func CheckLogin(user, password string) error {
 		return errors.New("ANONYMOUS stands for clients that do not log in")
 	case !regexp.MustCompile(`^\w[\w.@+-]{0,199}$`).MatchString(user):
 		return fmt.Errorf("%q: a name consists of letters, digits and . _ - + @", user)
-	case !regexp.MustCompile(`^[!-~]([ -~]{0,998}[!-~])?$`).MatchString(password):
-		return errors.New("a password is 1 to 1000 printable ASCII characters, " +
+	case !regexp.MustCompile(`^[!-~]([ -~]{0,254}[!-~])?$`).MatchString(password):
+		return errors.New("a password is 1 to 256 printable ASCII characters, " +
 			"without a space at either end")
 	}
 	return nil

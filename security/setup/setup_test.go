@@ -278,6 +278,17 @@ func TestOwnCertificateMustSatisfyClients(t *testing.T) {
 	locked(t, Policy{Cert: file("self", self), Key: p.Key})
 }
 
+func TestSettingsKeepTheirText(t *testing.T) {
+	l := Login{User: "al", Password: "hidden", caFile: `/é\.pem`}
+	if java := l.Settings("java"); !strings.Contains(java, `=/\u00e9\\.pem`) {
+		t.Error(java)
+	}
+	if command, _, _ := strings.Cut(l.Settings("kcat"), "<<"); strings.Contains(command, "hidden") {
+		t.Errorf("the password is an argument: %s", command)
+	}
+	wantError(t, CheckLogin("al", strings.Repeat("x", 257)), "1 to 256")
+}
+
 func TestCloseWaitsUntilClientsAreGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := locked(t, Policy{KeepOpen: true})

@@ -19,16 +19,16 @@ func (n *Node) Closed() bool {
 }
 
 // PrintSettings prints the admin's settings. They lack the password, as output often ends in logs.
-func (n *Node) PrintSettings(w io.Writer) error {
+func (n *Node) PrintSettings(w io.Writer, program string) error {
 	l, err := n.Login(Admin, "PASSWORD")
 	if err == nil {
 		fmt.Fprintf(w, `Client settings; PASSWORD is in %s
 %s
 # The same as complete files
-kafka-topics --bootstrap-server %s --command-config %s --list
+%s kafka-topics --bootstrap-server %s --command-config %s --list
 kcat -F %s -L
 
-`, n.path(passwordFile), l.Overview(), ShellQuote(l.address),
+`, n.path(passwordFile), l.Overview(), program, ShellQuote(l.address),
 			ShellQuote(n.path(Admin+".properties")), ShellQuote(n.path(Admin+".conf")))
 	}
 	return err

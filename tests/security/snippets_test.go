@@ -1,0 +1,75 @@
+//go:build interop
+
+package security
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// addAwkwardUser starts a locked broker, and returns the printed settings of a user whose password
+// is the longest possible, has every allowed character, and was saved on Windows.
+func (s *site) addAwkwardUser(format string) string {
+	password := []byte("$(x)")
+	for i := range 252 {
+		password = append(password, byte(' '+i%95))
+	}
+	s.check(os.WriteFile(filepath.Join(s.dir, "pw"),
+		fmt.Appendf(nil, "\ufeff%s\r\n", password), 0o600))
+	s.run("broker secure; broker allow a@b write orders", "")
+	s.restart()
+	return s.run("broker user add a@b --password-stdin <pw --format "+format, "")
+}
+
+const franzProgram = `package main
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"log"
+	"os"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+)
+
+func main() {
+	%s
+	if err == nil {
+		record := &kgo.Record{Topic: "orders", Value: []byte("hello")}
+		err = client.ProduceSync(context.Background(), record).FirstErr()
+	}
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+`
+
+func TestPrintedGoCodeConnects(t *testing.T) {
+	s := newSite(t)
+	file := filepath.Join(s.dir, "main.go")
+	s.check(os.WriteFile(file, fmt.Appendf(nil, franzProgram, s.addAwkwardUser("franz-go")), 0o600))
+	build := exec.CommandContext(t.Context(), "go", "build", "-o", s.dir, file) // in this module
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	const admin = " --topic orders --command-config data/secure/admin.properties"
+	s.run("broker kafka-topics --create"+admin+"; ./main", "")
+	s.run("broker kafka-console-consumer --partition 0 --offset 0 --max-messages 1"+admin, "hello")
+}
+
+func TestPrintedCommandsConnect(t *testing.T) {
+	if _, err := exec.LookPath("kcat"); err != nil {
+		t.Skip(err)
+	}
+	s := newSite(t)
+	s.run(s.addAwkwardUser("kcat"), "1 brokers")
+	_, commands, _ := strings.Cut(s.run("broker secure", ""), "complete files\n")
+	commands, _, _ = strings.Cut(commands, "\n\n")
+	s.run(commands, "1 brokers")
+}

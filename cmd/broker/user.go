@@ -125,7 +125,7 @@ func (f *passwordFlags) run(p *process, action passwordAction, user string) erro
 		l, err = f.node.Login(user, l.Password)
 	}
 	if err == nil && f.out != "" {
-		err = os.MkdirAll(f.out, 0o700)
+		err = l.PrepareDir(f.out)
 	}
 	switch {
 	case err != nil:

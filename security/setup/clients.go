@@ -3,6 +3,8 @@ package setup
 import (
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -127,7 +129,34 @@ func (l Login) Overview() string {
 	return b.String()
 }
 
-// WriteFiles writes USER.properties, USER.conf and USER-ca.pem to an existing directory.
+// PrepareDir creates a directory for WriteFiles. It fails if they could not be written, or would
+// replace a file with other settings, such as server.properties for the user "server".
+func (l Login) PrepareDir(dir string) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	own := regexp.MustCompile(`^(bootstrap\.servers|security\.protocol|ssl\.(ca|truststore)\.\w+|` +
+		`sasl\.(mechanism|jaas\.config|username|password))=`)
+	for _, suffix := range []string{".properties", ".conf"} {
+		name := filepath.Join(dir, l.User+suffix)
+		old, err := os.ReadFile(name)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		for line := range strings.Lines(strings.ReplaceAll(string(old), "\\\n  ", "")) {
+			if !own.MatchString(line) && strings.TrimSpace(line) != "" {
+				return fmt.Errorf("%s has other content: move it, or choose another --out", name)
+			}
+		}
+	}
+	trial, err := os.CreateTemp(dir, l.User)
+	if err != nil {
+		return err
+	}
+	return errors.Join(trial.Close(), os.Remove(trial.Name()))
+}
+
+// WriteFiles writes USER.properties, USER.conf and USER-ca.pem to a prepared directory.
 func (l Login) WriteFiles(dir string) error {
 	base, err := filepath.Abs(filepath.Join(dir, l.User))
 	if err == nil && l.caFile != "" {

@@ -289,6 +289,23 @@ func TestSettingsKeepTheirText(t *testing.T) {
 	wantError(t, CheckLogin("al", strings.Repeat("x", 257)), "1 to 256")
 }
 
+func TestClientFilesReplaceOnlyTheirLike(t *testing.T) {
+	l, err := locked(t, Policy{}).Login("server", `pw\`)
+	must(t, err)
+	dir := filepath.Join(t.TempDir(), "new")
+	for range 2 {
+		must(t, l.PrepareDir(dir))
+		must(t, l.WriteFiles(dir))
+	}
+	if files, _ := os.ReadDir(dir); len(files) != 3 {
+		t.Error(files)
+	}
+	for _, name := range []string{"server.conf", "server.properties"} {
+		must(t, os.WriteFile(filepath.Join(dir, name), []byte(l.Settings("java")+"acks=1"), secret))
+		wantError(t, l.PrepareDir(dir), name+" has other content")
+	}
+}
+
 func TestCloseWaitsUntilClientsAreGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := locked(t, Policy{KeepOpen: true})

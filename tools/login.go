@@ -39,9 +39,9 @@ func (p *properties) login() login {
 	if strings.HasPrefix(l.protocol, "SASL") {
 		const fileKey = "java.security.auth.login.config"
 		values := p.family("sasl.")
-		option := regexp.MustCompile(`-D` + fileKey + `=["']?([^\s"']+)`)
+		option := regexp.MustCompile(`-D` + fileKey + `=("[^"]+"|'[^']+'|\S+)`)
 		if m := option.FindStringSubmatch(os.Getenv("KAFKA_OPTS")); m != nil {
-			values[fileKey] = m[1]
+			values[fileKey] = strings.Trim(m[1], `"'`)
 		}
 		l.sasl, saslErr = sasl.NewClient(values)
 	}
@@ -54,7 +54,7 @@ func (p *properties) family(prefix string) map[string]string {
 	values := map[string]string{}
 	for key := range p.values {
 		if strings.HasPrefix(key, prefix) {
-			values[key] = p.text(key, "")
+			values[key] = strings.TrimSpace(p.text(key, ""))
 		}
 	}
 	return values
@@ -84,6 +84,8 @@ func (c *client) open(ctx context.Context, socket net.Conn, address string) (*co
 		return nil, err
 	case opened.apis != nil:
 		return nil, networkError{fmt.Errorf("login at %s: %w", address, err)}
+	case c.login.tls == nil && c.login.sasl == nil:
+		err = fmt.Errorf("%w (a locked broker needs --command-config)", err)
 	}
 	return nil, networkError{fmt.Errorf("%s does not respond as a %s Kafka listener: %w",
 		address, c.login.protocol, err)}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,8 +23,8 @@ type properties struct {
 func (c *command) properties(fileOption, pairOption string) *properties {
 	p := &properties{values: map[string]string{}}
 	if c.has(fileOption) {
-		text, readErr := os.ReadFile(c.value(fileOption))
-		values, parseErr := config.ClientProperties(string(text))
+		text, readErr := config.ReadText(c.value(fileOption))
+		values, parseErr := config.ClientProperties(text)
 		if err := cmp.Or(readErr, parseErr); err != nil {
 			p.err = fmt.Errorf("--%s: %w", fileOption, err)
 		}
@@ -42,8 +41,14 @@ func (c *command) properties(fileOption, pairOption string) *properties {
 // file commonly serves several kinds of client.
 func (c *command) finish(p *properties) error {
 	if p.err == nil && len(p.values) > 0 {
+		keys := sortedKeys(p.values)
+		for i, key := range keys {
+			if strings.Trim(p.values[key], "= ") == "" { // a stray password, or a line of a key
+				keys[i] = "(one without a value)"
+			}
+		}
 		c.notef("Warning: these properties have no effect in this tool: %s",
-			strings.Join(sortedKeys(p.values), ", "))
+			strings.Join(slices.Compact(keys), ", "))
 	}
 	return p.err
 }

@@ -3,12 +3,15 @@ package tools
 import (
 	"bufio"
 	"context"
+	"encoding/binary"
 	"io"
+	"net"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+	"unicode/utf16"
 )
 
 // run runs a tool with a context that has ended, so that it opens no connection.
@@ -79,9 +82,36 @@ func TestUsageErrorsAreReportedBeforeConnecting(t *testing.T) {
 
 func TestUnusedPropertiesAreNamedWithoutValues(t *testing.T) {
 	_, _, stderr := run(t, "kafka-console-consumer", "--topic=t", "--bootstrap-server=127.0.0.1:0",
-		"--command-property=ssl.key.password=secret")
+		"--command-property=ssl.key.password=secret", "--command-property=secret==")
 	if !strings.Contains(stderr, "ssl.key.password") || strings.Contains(stderr, "secret") {
 		t.Error(stderr)
+	}
+}
+
+func TestLoginFilesAsPeopleSaveThem(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const text = "\ufeffsecurity.protocol=SASL_PLAINTEXT\r\nsasl.mechanism=PLAIN \r\n"
+	wide, _ := binary.Append(nil, binary.LittleEndian, utf16.Encode([]rune(text)))
+	if err := os.WriteFile("wide", wide, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c := &command{options: options{given: []option{{"command-config", "wide"}}}}
+	if got := c.properties("command-config", "").family("sasl."); got["sasl.mechanism"] != "PLAIN" {
+		t.Errorf("got %q", got)
+	}
+	t.Setenv("KAFKA_OPTS", `-Djava.security.auth.login.config="my jaas" -Xmx1g`)
+	p := c.properties("command-config", "")
+	if p.login(); p.err == nil || !strings.Contains(p.err.Error(), "open my jaas:") {
+		t.Error(p.err)
+	}
+}
+
+func TestLoginIsSuggestedIfTheBrokerHangsUp(t *testing.T) {
+	near, far := net.Pipe()
+	far.Close()
+	_, err := new(client).open(t.Context(), near, "pipe")
+	if err == nil || !strings.Contains(err.Error(), "--command-config") {
+		t.Error(err)
 	}
 }
 

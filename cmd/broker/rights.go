@@ -143,8 +143,8 @@ func (t *target) connect(ctx context.Context) (setup.Store, error) {
 	if !t.remote() {
 		return t.node.Connect(ctx, stoppedStore(t.node))
 	}
-	text, readErr := os.ReadFile(cmp.Or(t.properties, os.DevNull))
-	values, err := config.ClientProperties(string(text))
+	text, readErr := config.ReadText(cmp.Or(t.properties, os.DevNull))
+	values, err := config.ClientProperties(text)
 	if err := cmp.Or(readErr, err); err != nil {
 		return nil, err
 	}

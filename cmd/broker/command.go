@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -87,15 +88,16 @@ func (p *process) run(args []string) int {
 		return p.usageError("unknown command %q%s", args[0], spelling.Hint(args[0], commandWords()))
 	}
 	p.command = args[0]
+	choices := "use " + strings.Join(namesOf(group), " or ")
 	switch {
 	case len(args) == 1:
-		return p.usageError("use %s", strings.Join(namesOf(group), " or "))
+		return p.usageError("%s", choices)
 	case isHelp(args[1]):
 		p.printCommands(group)
 		return 0
 	}
 	return p.usageError("unknown command %q%s",
-		args[1], spelling.Hint(args[0]+" "+args[1], namesOf(group)))
+		args[1], cmp.Or(spelling.Hint(args[0]+" "+args[1], namesOf(group)), ": "+choices))
 }
 
 func isHelp(arg string) bool {

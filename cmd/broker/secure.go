@@ -69,11 +69,16 @@ func setupSecure(p *process, fs *flag.FlagSet) func([]string) int {
 		"leave the present ports open, and add locked ones from 9094 or at --listen")
 	fs.BoolVar(&c.Reset, "reset", false, "forget the flags of earlier runs")
 	return func(args []string) int {
-		if len(args) > 0 && !impliesServe(args) {
-			return p.usageError("unknown command %q: use status, apply, close or renew", args[0])
-		}
 		if err := f.takeFile(args); err != nil {
 			return p.usageError("%v", err)
+		}
+		if info, err := os.Stat(f.file); err == nil && info.IsDir() {
+			return p.usageError("for a data directory, pass --set log.dirs=%s",
+				setup.ShellQuote(f.file))
+		}
+		if !impliesServe(args) {
+			return p.usageError("unexpected %q: use status, apply, close or renew before any flag",
+				args[0])
 		}
 		n, err := p.locateOwn(f).load(&c)
 		if err == nil {

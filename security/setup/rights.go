@@ -212,7 +212,10 @@ func (r *Rights) revoke(ctx context.Context, rule Rule, permission kmsg.ACLPermi
 	if permission == allow {
 		r.noteOverruled(named, deny)
 	}
-	if !found {
+	denial := named[0]
+	if denial.Permission = deny; !found && r.acls.Contains(denial) {
+		return fmt.Errorf(`to undo "%s", add --deny`, format(denial))
+	} else if !found {
 		return fmt.Errorf(`there is no rule "%s": see "broker user list"`, format(named[0]))
 	}
 	return nil

@@ -112,7 +112,17 @@ func (r Rule) acls(permission kmsg.ACLPermissionType) (acls []security.ACL, err 
 	return acls, err
 }
 
+// isKeyword reports whether a topic's name is more likely a misplaced action or type.
+func isKeyword(name string) bool {
+	return slices.Contains(append(Actions(), "topic", "group", "transactional-id", "cluster"),
+		word(name))
+}
+
 func (r Rule) acl(action, resource string) (a security.ACL, err error) {
+	if isKeyword(resource) {
+		return a, fmt.Errorf(`%q is ambiguous: the form is "alice read,write orders", with '*', `+
+			`group:NAME or cluster: for other resources, and topic:%[1]s for such a topic`, resource)
+	}
 	kind, name, typed := strings.Cut(resource, ":")
 	if !typed {
 		kind, name = "topic", resource
@@ -186,7 +196,7 @@ func formatResource(a security.ACL) string {
 	if a.Pattern == prefixed {
 		name += "*"
 	}
-	if a.Resource.Type != topic {
+	if a.Resource.Type != topic || isKeyword(name) {
 		name = word(a.Resource.Type) + ":" + name
 	}
 	return quote(name)

@@ -34,14 +34,17 @@ func (n *Node) Connect(ctx context.Context, stopped Store) (Store, error) {
 	if !n.Running() && !errors.Is(err, errNotOwner) {
 		return stopped, nil
 	}
-	id, idErr := n.identity()
-	roots, trustErr := n.trust()
-	if err := cmp.Or(err, idErr, trustErr); err != nil {
-		return nil, err
-	}
 	r := n.run()
 	if r == nil {
-		return nil, errors.New(`the running broker is not locked yet: run "broker secure apply"`)
+		return nil, cmp.Or(err,
+			errors.New(`the running broker is not locked yet: run "broker secure apply"`))
+	}
+	running := *n
+	running.Policy = &r.Policy // a later one may name another certificate
+	id, idErr := running.identity()
+	roots, trustErr := running.trust()
+	if err := cmp.Or(err, idErr, trustErr); err != nil {
+		return nil, err
 	}
 	// The certificate need not name the local address, so it is pinned instead.
 	admin, err := tools.NewAdmin(map[string]string{

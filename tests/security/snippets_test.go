@@ -73,3 +73,13 @@ func TestPrintedCommandsConnect(t *testing.T) {
 	commands, _, _ = strings.Cut(commands, "\n\n")
 	s.run(commands, "1 brokers")
 }
+
+func TestCommandsWorkWhileACertificateIsPending(t *testing.T) {
+	s := newSite(t)
+	s.run("broker secure; broker secure --set log.dirs=other", "")
+	s.restart()
+	s.run("broker secure --cert other/secure/broker.key --ca other/secure/ca.key", "secure apply")
+	s.run("broker user add al --out .", "")
+	s.apply("Locked and running")
+	s.run("broker kafka-topics --list --command-config data/secure/admin.conf", "")
+}

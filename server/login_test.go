@@ -24,6 +24,7 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/config"
+	"oncelog/network"
 	"oncelog/security/tlsconfig"
 )
 
@@ -213,6 +214,50 @@ func TestControllerListenerRequiresLogin(t *testing.T) {
 			(&client{t: t, conn: conn}).play(script)
 		}
 	})
+}
+
+// One broker has all four protocols, with two certificates and two sets of users.
+func TestListenersHaveTheirOwnSettings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var settings []string
+		for _, name := range []string{".b.", ".c.", ".d."} {
+			for _, setting := range withLogin(t, "PLAINTEXT,B:SSL,C:SASL_PLAINTEXT,D:SASL_SSL") {
+				settings = append(settings, strings.Replace(setting, ".plaintext.", name, 1))
+			}
+		}
+		s := startInMemory(t, append(settings,
+			"listeners=PLAINTEXT://127.0.0.1:0,B://127.0.0.1:0,C://127.0.0.1:0,D://127.0.0.1:0",
+			"listener.name.d.sasl.enabled.mechanisms=PLAIN",
+			strings.NewReplacer(".plaintext.", ".d.", "alice", "carol").Replace(plainUsers("x")),
+		)...)
+		certificates := map[string]bool{}
+		for i, scripts := range [][]string{
+			{"cluster=0"}, {"cluster=0"},
+			{"cluster .", "scram=0", "plain=0 alice=0 cluster=0"},
+			{"cluster .", "scram=33 .", "plain=0 alice=58 .", "plain=0 bob=0 cluster=0"},
+		} {
+			for _, script := range scripts {
+				conn, _ := s.node.listeners[i].Sockets[0].(*pipeListener).dial("", "")
+				if c := (&client{t: t, conn: conn}); i%2 == 0 {
+					c.play(script)
+				} else {
+					c.overTLS().play(script)
+					leaf := c.conn.(*tls.Conn).ConnectionState().PeerCertificates[0]
+					certificates[string(leaf.Raw)] = true
+				}
+				conn.Close()
+			}
+		}
+		equal(t, "certificates", fmt.Sprint(len(certificates)), "2")
+	})
+}
+
+func TestPanicInALoginLogsNoSecret(t *testing.T) {
+	s, lines := startGuarded(t, withLogin(t, "SASL_PLAINTEXT")...)
+	s.node.listeners[0].SASL.Start = func(string, bool) network.LoginStep { return nil }
+	dial(t, s).play("plain=0 alice .")
+	waitFor(t, "the line", func() bool { return lines.count("connection panicked") == 1 })
+	equal(t, "passwords in the log", fmt.Sprint(lines.count("secret")), "0")
 }
 
 func TestUsersStoredInAnOpenBrokerCannotLogIn(t *testing.T) {

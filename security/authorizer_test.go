@@ -139,17 +139,19 @@ func TestDecisionNamesItsReason(t *testing.T) {
 	}
 }
 
-// BenchmarkAuthorize has 10,000 ACLs and requests each of them in turn.
+// BenchmarkAuthorize has 10,000 ACLs and requests them in turn. Requesting all of them measures
+// mostly cache misses.
 func BenchmarkAuthorize(b *testing.B) {
 	for _, c := range []struct {
-		name          string
-		topics, users int
-		pattern       kmsg.ACLResourcePatternType
+		name                     string
+		topics, users, requested int
+		pattern                  kmsg.ACLResourcePatternType
 	}{
-		{"literal", 10000, 100, literal},
-		{"prefixed", 10000, 100, prefixed},
-		{"shared", 1000, 999, literal},
-		{"one-topic", 1, 10000, literal},
+		{"busy-100", 10000, 100, 100, literal},
+		{"literal", 10000, 100, 10000, literal},
+		{"prefixed", 10000, 100, 10000, prefixed},
+		{"shared", 1000, 999, 10000, literal},
+		{"one-topic", 1, 10000, 10000, literal},
 	} {
 		b.Run(c.name, func(b *testing.B) {
 			set, a := new(ACLSet), Authorizer{SuperUsers: []string{"User:admin"}}
@@ -160,7 +162,7 @@ func BenchmarkAuthorize(b *testing.B) {
 				set = set.With(acls[i])
 			}
 			for i := 0; b.Loop(); i++ {
-				acl := &acls[i%len(acls)]
+				acl := &acls[i%c.requested]
 				who := Subject{Principal: acl.Principal}
 				if !a.Authorize(set, who, read, acl.Resource).Allowed {
 					b.Fatal("denied:", acl)

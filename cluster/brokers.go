@@ -39,6 +39,9 @@ type Registration struct {
 	Endpoints   []Endpoint
 	Rack        *string
 	LogDirs     [][16]byte // directory ids
+
+	// PreviousEpoch is the broker epoch at the last stop, or at most 0 if that stop was unclean.
+	PreviousEpoch int64
 }
 
 // Register registers a broker and raises the leader epoch of each partition that it leads.

@@ -16,6 +16,9 @@ type decider struct {
 	nodeID int32          // the node that received the request
 	newID  func() [16]byte
 
+	clustered bool  // the quorum has several voters
+	index     int64 // raft index of the entry that is being decided; 0 means im.Index+1
+
 	mutations   func(partitions int) error           // see Controller.Metered; may be nil
 	checkConfig func(*config.Broker, []string) error // see Options.CheckConfig; may be nil
 

@@ -53,6 +53,16 @@ type Partition struct {
 	Replicas       []int32
 	ISR            []int32
 	Directories    [][16]byte // log directory id of each replica; zero if unassigned
+
+	// ELR lists the eligible leader replicas (KIP-966). They left the ISR while it was smaller than
+	// min.insync.replicas, which stops the high watermark, so they hold every committed record.
+	ELR []int32
+	// LastKnownELR lists the replicas that left the ISR or ELR of a leaderless partition because
+	// they may have lost records. The first is the best candidate.
+	LastKnownELR []int32
+	Adding       []int32 // replicas that a reassignment adds
+	Removing     []int32 // replicas that a reassignment removes
+	Recovering   bool    // the leader was elected uncleanly and has not yet reported its recovery
 }
 
 // Broker is a registered broker.
@@ -64,6 +74,8 @@ type Broker struct {
 	Rack        *string
 	Fenced      bool
 	LogDirs     [][16]byte
+
+	InControlledShutdown bool // it is about to stop, so it neither joins an ISR nor gets elected
 }
 
 // Endpoint is an advertised listener of a broker. Host and Port are zero if the listener is not

@@ -137,6 +137,14 @@ func (p *Partition) Resign(epoch int32) {
 	p.view.resign(epoch)
 }
 
+// Follow ends leadership and adopts a leader epoch, which fences readers that know an older one. An
+// older epoch is rejected. Once it returns, no client append is in progress, and later ones fail.
+func (p *Partition) Follow(epoch int32) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.view.follow(epoch)
+}
+
 // publishLocked updates the view from the log and wakes its waiters. It advances the high watermark
 // only if this node is the sole in-sync replica.
 func (p *Partition) publishLocked() {

@@ -100,6 +100,24 @@ func (v *view) resign(epoch int32) {
 	}
 }
 
+func (v *view) follow(epoch int32) error {
+	v.Lock()
+	defer v.Unlock()
+	switch {
+	case v.err != nil:
+		return v.err
+	case epoch < v.offsets.LeaderEpoch:
+		return fmt.Errorf("epoch %d, have %d: %w",
+			epoch, v.offsets.LeaderEpoch, kerr.FencedLeaderEpoch)
+	case epoch == v.offsets.LeaderEpoch && !v.leading:
+		return nil
+	}
+	v.leading, v.soleInSync, v.offsets.LeaderEpoch = false, false, epoch
+	v.wakeLocked(true)
+	v.releaseLocked()
+	return nil
+}
+
 // close fails all current and future calls with err. It reports false if the view was already
 // closed.
 func (v *view) close(err error) bool {

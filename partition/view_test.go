@@ -80,3 +80,20 @@ func TestAwaitHW(t *testing.T) {
 		wantCode(t, <-done, kerr.UnknownTopicOrPartition)
 	})
 }
+
+func TestFollowEndsLeadershipAndAdoptsTheEpoch(t *testing.T) {
+	p := open(t, vfs.NewMem(), topicConfig(t)).lead()
+	mustProduce(t, p, spec{})
+	must(t, p.Follow(3))
+	_, err := produce(t, p, spec{})
+	wantCode(t, err, kerr.NotLeaderForPartition)
+	wantCode(t, p.Follow(2), kerr.FencedLeaderEpoch)
+	wantCode(t, p.Lead(2, []int32{1}, []int32{1}), kerr.FencedLeaderEpoch)
+	r := ReadRequest{MaxBytes: 999, CurrentLeaderEpoch: 3, LastFetchedEpoch: -1, AnyReplica: true}
+	if batches, _, err := read(t, p, r); err != nil || len(batches) != 1 {
+		t.Error(len(batches), err)
+	}
+	r.CurrentLeaderEpoch = 0
+	_, _, err = read(t, p, r)
+	wantCode(t, err, kerr.FencedLeaderEpoch)
+}

@@ -40,6 +40,8 @@ type process struct {
 	ready  chan string // receives the ready line; closed if the process exits first
 	exited chan struct{}
 	err    error // result of Wait, valid once exited is closed
+	// refused is set if the test expects the process to fail. Owned by the test's goroutine.
+	refused bool
 
 	mu struct {
 		sync.Mutex
@@ -101,6 +103,11 @@ func (b *Broker) Kill() {
 func (b *Broker) Stop() {
 	b.t.Helper()
 	b.process.cmd.Process.Signal(syscall.SIGTERM)
+	b.waitStopped()
+}
+
+func (b *Broker) waitStopped() {
+	b.t.Helper()
 	select {
 	case <-b.process.exited:
 		if b.process.err != nil {
@@ -121,18 +128,35 @@ func (b *Broker) Restart() {
 }
 
 // Log returns the standard error of the current process.
-func (b *Broker) Log() string {
-	b.process.mu.Lock()
-	defer b.process.mu.Unlock()
-	return b.process.mu.log.String()
+func (b *Broker) Log() string { return b.process.log() }
+
+func (p *process) log() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.mu.log.String()
+}
+
+func (p *process) running() bool {
+	select {
+	case <-p.exited:
+		return false
+	default:
+		return true
+	}
 }
 
 func (b *Broker) start(listen string) {
 	b.t.Helper()
 	// An empty config file selects Kafka's defaults instead of the quick-start defaults.
-	args := append([]string{"--config", os.DevNull, "--set", "node.id=1",
+	b.launch(append([]string{"--config", os.DevNull, "--set", "node.id=1",
 		"--set", "listeners=PLAINTEXT://" + listen, "--set", "log.dirs=" + b.Dir(),
-		"--set", "http.listener=127.0.0.1:0"}, b.args...)
+		"--set", "http.listener=127.0.0.1:0"}, b.args...))
+	b.waitReady()
+}
+
+// launch starts a process and does not wait for it.
+func (b *Broker) launch(args []string) {
+	b.t.Helper()
 	cmd := exec.Command(b.binary, args...)
 	cmd.Dir = b.dir
 	stderr, err := cmd.StderrPipe()
@@ -145,6 +169,12 @@ func (b *Broker) start(listen string) {
 	p := &process{cmd: cmd, ready: make(chan string, 1), exited: make(chan struct{})}
 	b.process = p
 	go p.watch(stderr)
+}
+
+// waitReady blocks until the process has logged the ready line. Call it once per process.
+func (b *Broker) waitReady() {
+	b.t.Helper()
+	p := b.process
 	select {
 	case line, ok := <-p.ready:
 		if !ok {
@@ -159,7 +189,7 @@ func (b *Broker) start(listen string) {
 			b.addr = addr // written only once, because other goroutines read it
 		}
 	case <-time.After(readyTimeout):
-		cmd.Process.Signal(syscall.SIGQUIT)
+		p.cmd.Process.Signal(syscall.SIGQUIT)
 		<-p.exited
 		b.t.Fatalf("the broker was not ready within %v\n%s", readyTimeout, tail(b.Log()))
 	}
@@ -207,9 +237,7 @@ func parseReady(line string) (addr, url string) {
 }
 
 func (b *Broker) cleanup() {
-	select {
-	case <-b.process.exited:
-	default:
+	if b.process.running() {
 		b.Stop()
 	}
 	b.checkLog()
@@ -218,12 +246,16 @@ func (b *Broker) cleanup() {
 // checkLog fails the test if the process logged an error. It prints the log of a failed test.
 func (b *Broker) checkLog() {
 	log := b.Log()
-	if strings.Contains(log, "level=ERROR") || strings.Contains(log, "DATA RACE") {
+	if hasError(log) {
 		b.t.Errorf("the broker logged an error")
 	}
 	if b.t.Failed() {
 		b.t.Logf("the broker's log:\n%s", tail(log))
 	}
+}
+
+func hasError(log string) bool {
+	return strings.Contains(log, "level=ERROR") || strings.Contains(log, "DATA RACE")
 }
 
 // tail returns the end of a long log.

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"slices"
 	"syscall"
 	"time"
 
@@ -38,6 +39,10 @@ type Options struct {
 	Gatherer prometheus.Gatherer // the broker's own metrics
 	Logger   *slog.Logger        // nil: slog.Default()
 
+	// RequestAt is like Request, but for any broker. It is nil on a single node.
+	RequestAt func(ctx context.Context, broker int32, req kmsg.Request) (kmsg.Response, error)
+	NodeID    int32 // of this broker; needed with RequestAt
+
 	AnyPort bool   // fall back to a free port if Address is in use
 	Version string // shown on the front page
 
@@ -58,6 +63,7 @@ type Console struct {
 	anyPort  bool
 	version  string
 	request  Request
+	nodeID   int32 // -1 on a single node
 	log      *slog.Logger
 	tls      *tls.Config
 	server   *http.Server
@@ -72,6 +78,7 @@ func New(o Options) *Console {
 		anyPort: o.AnyPort,
 		version: o.Version,
 		request: o.Request,
+		nodeID:  -1,
 		log:     o.Logger,
 		tls:     o.TLS,
 		served:  make(chan struct{}),
@@ -80,7 +87,11 @@ func New(o Options) *Console {
 		c.log = slog.Default()
 	}
 	own := prometheus.NewRegistry()
-	own.MustRegister(newLagCollector(o.Request, c.log))
+	lag := newLagCollector(o.Request, c.log)
+	if o.RequestAt != nil {
+		c.nodeID, lag.peers = o.NodeID, &peers{self: o.NodeID, request: o.RequestAt}
+	}
+	own.MustRegister(lag)
 	gate := newGate(o, own, c.log)
 	c.server = &http.Server{
 		Handler:        gate.protect(c.routes(prometheus.Gatherers{o.Gatherer, own})),
@@ -164,8 +175,8 @@ func (c *Console) Stop(ctx context.Context) error {
 	return err
 }
 
-// ready handles the readiness probe. The broker is ready if it responds, is registered and has a
-// controller.
+// ready handles the readiness probe. The broker is ready if it responds, is registered and not
+// fenced, and has a controller.
 func (c *Console) ready(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), probeTimeout)
 	defer cancel()
@@ -188,6 +199,9 @@ func (c *Console) checkReady(ctx context.Context) error {
 		return errors.New("no controller")
 	case len(resp.Brokers) == 0:
 		return errors.New("no broker is registered")
+	case c.nodeID >= 0 && !slices.ContainsFunc(resp.Brokers,
+		func(b kmsg.DescribeClusterResponseBroker) bool { return b.NodeID == c.nodeID }):
+		return errors.New("this node is fenced")
 	}
 	return nil
 }

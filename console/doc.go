@@ -5,8 +5,11 @@
 //	GET /                 a status page with links to the other endpoints
 //	GET /metrics          all metrics; consumer group lag is computed during the scrape
 //	GET /healthz          200 while the process runs
-//	GET /readyz           200 if the broker responds and has a controller, else 503 and the reason
+//	GET /readyz           200 if the broker is unfenced and has a controller, else 503 and why
 //	GET /v1/status/ready  the same as /readyz
+//
+// In a cluster each node exports the lag of the groups that it coordinates, so every group appears
+// once. It reads end offsets and batches from the partitions' leaders.
 //
 // If the options ask for a password or a client certificate, every path needs it, except for the
 // three probes.

@@ -22,16 +22,25 @@ var indexPage string
 func (c *Console) index(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), probeTimeout)
 	defer cancel()
-	state, cluster, brokers := "ready", "", []string{}
+	state, cluster, brokers, nodes := "ready", "", []string{}, []string{}
 	if err := c.checkReady(ctx); err != nil {
 		state = "not ready: " + err.Error()
 	}
 	req := kmsg.NewPtrDescribeClusterRequest()
+	req.Version, req.IncludeFencedBrokers = 2, true
 	resp, err := roundTrip[*kmsg.DescribeClusterResponse](ctx, c.request, req)
 	if err == nil {
 		cluster = resp.ClusterID
 		for _, b := range resp.Brokers {
 			brokers = append(brokers, net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))))
+			node := strconv.Itoa(int(b.NodeID))
+			if b.NodeID == c.nodeID {
+				node += " (this one)"
+			}
+			if b.IsFenced {
+				node += " (fenced)"
+			}
+			nodes = append(nodes, node)
 		}
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
@@ -39,6 +48,7 @@ func (c *Console) index(w http.ResponseWriter, r *http.Request) {
 	strings.NewReplacer(
 		"{state}", html.EscapeString(state),
 		"{brokers}", html.EscapeString(strings.Join(brokers, ",")),
+		"{nodes}", strings.Join(nodes, ", "),
 		"{cluster}", html.EscapeString(cluster),
 		"{version}", html.EscapeString(c.version),
 	).WriteString(w, indexPage)

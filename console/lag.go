@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -53,6 +54,7 @@ type recordCount struct {
 // caches the count, so the next scrape reads only what has been consumed or produced since.
 type lagCollector struct {
 	request Request
+	peers   *peers // nil on a single node
 	log     *slog.Logger
 	lag     *prometheus.Desc
 	offset  *prometheus.Desc
@@ -108,29 +110,44 @@ func (c *lagCollector) collectLocked(ctx context.Context, ch chan<- prometheus.M
 	if err != nil {
 		return err
 	}
-	starts, err := c.listOffsets(ctx, offsets, earliest)
-	if err != nil {
-		return err
-	}
-	ends, err := c.listOffsets(ctx, offsets, latest)
-	if err != nil {
-		return err
-	}
-	s := scanner{request: c.request, budget: maxScanBytes}
+	shares, err := c.byLeader(ctx, offsets)
 	counts := make(map[groupPartition]recordCount, len(offsets))
+	for _, share := range shares {
+		// Each leader has its own budget, so that a silent one does not hide the others' lag.
+		s := scanner{request: share.request, budget: maxScanBytes / len(shares)}
+		ctx, cancel := context.WithTimeout(ctx, scrapeTimeout/time.Duration(len(shares)))
+		err = errors.Join(err, c.collectLagLocked(ctx, &s, share.offsets, counts, ch))
+		cancel()
+	}
+	c.mu.counts = counts
+	return err
+}
+
+// collectLagLocked exports the lag in the partitions of one leader, and adds them to counts.
+func (c *lagCollector) collectLagLocked(
+	ctx context.Context, s *scanner, offsets map[groupPartition]int64,
+	counts map[groupPartition]recordCount, ch chan<- prometheus.Metric,
+) error {
+	starts, err := listOffsets(ctx, s.request, offsets, earliest)
+	if err != nil {
+		return err
+	}
+	ends, err := listOffsets(ctx, s.request, offsets, latest)
+	if err != nil {
+		return err
+	}
 	for p, at := range offsets {
 		end, ok := ends[p.topic][p.partition]
 		if !ok {
 			continue // the partition was deleted or has no leader
 		}
-		n := c.mu.counts[p].advance(ctx, &s, p, max(at, starts[p.topic][p.partition]), end)
+		n := c.mu.counts[p].advance(ctx, s, p, max(at, starts[p.topic][p.partition]), end)
 		counts[p] = n
 		lag := n.records + max(end-n.to, 0)
 		labels := []string{groupLabel(p.group), p.topic, strconv.Itoa(int(p.partition))}
 		ch <- prometheus.MustNewConstMetric(c.lag, prometheus.GaugeValue, float64(lag), labels...)
 		ch <- prometheus.MustNewConstMetric(c.offset, prometheus.GaugeValue, float64(at), labels...)
 	}
-	c.mu.counts = counts
 	return s.err
 }
 
@@ -149,6 +166,9 @@ func (c *lagCollector) listGroups(ctx context.Context) ([]kmsg.ListGroupsRespons
 	resp, err := roundTrip[*kmsg.ListGroupsResponse](ctx, c.request, req)
 	if err != nil {
 		return nil, err
+	}
+	if resp.ErrorCode == kerr.CoordinatorLoadInProgress.Code {
+		return resp.Groups, nil // the other groups appear in a later scrape
 	}
 	return resp.Groups, kerr.ErrorForCode(resp.ErrorCode)
 }
@@ -213,8 +233,8 @@ func (c *lagCollector) committedOffsets(
 
 // listOffsets returns the earliest or latest offset of each partition in offsets. It omits
 // partitions that return an error.
-func (c *lagCollector) listOffsets(
-	ctx context.Context, offsets map[groupPartition]int64, timestamp int64,
+func listOffsets(
+	ctx context.Context, request Request, offsets map[groupPartition]int64, timestamp int64,
 ) (map[string]map[int32]int64, error) {
 	wanted := map[string]map[int32]bool{}
 	for p := range offsets {
@@ -238,7 +258,7 @@ func (c *lagCollector) listOffsets(
 		}
 		req.Topics = append(req.Topics, row)
 	}
-	resp, err := roundTrip[*kmsg.ListOffsetsResponse](ctx, c.request, req)
+	resp, err := roundTrip[*kmsg.ListOffsetsResponse](ctx, request, req)
 	if err != nil {
 		return nil, err
 	}

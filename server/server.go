@@ -131,6 +131,14 @@ func (s *Server) Request(ctx context.Context, req kmsg.Request) (resp kmsg.Respo
 	return s.network.Call(ctx, s.node.listeners[0], req)
 }
 
+// RequestAt sends a request to another broker of the cluster, with this broker's login. The caller
+// sets the request's version.
+func (s *Server) RequestAt(
+	ctx context.Context, broker int32, req kmsg.Request,
+) (kmsg.Response, error) {
+	return s.peers.request(ctx, broker, req)
+}
+
 // Failed returns a channel that receives an error when no disk is left for data or metadata. Apache
 // Kafka halts in that case; the caller should call Stop.
 func (s *Server) Failed() <-chan error { return s.failed }

@@ -13,7 +13,7 @@ import (
 	"oncelog/security"
 )
 
-// Admin manages the users and ACLs of a running broker. It is owned by one goroutine.
+// Admin manages the users, ACLs and nodes of a running cluster. It is owned by one goroutine.
 type Admin struct{ client *client }
 
 // NewAdmin takes a client's properties. It connects on first use.

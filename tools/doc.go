@@ -8,5 +8,6 @@
 // megabytes to the binary. It does no work at init time.
 //
 // A tool runs on its caller's goroutine. The console consumer starts another for heartbeats, and
-// the console producer and kafka-acls one to read their input.
+// the console producer and kafka-acls one to read their input. Admin.Status probes each broker on
+// a goroutine of its own.
 package tools

@@ -76,7 +76,8 @@ func withException(err error) string {
 		kerr.ClusterAuthorizationFailed, kerr.DelegationTokenAuthorizationFailed,
 		kerr.SaslAuthenticationFailed, kerr.UnsupportedSaslMechanism, kerr.IllegalSaslState,
 		kerr.SecurityDisabled, kerr.DelegationTokenNotFound, kerr.DelegationTokenExpired,
-		kerr.DelegationTokenOwnerMismatch:
+		kerr.DelegationTokenOwnerMismatch, kerr.PreferredLeaderNotAvailable,
+		kerr.EligibleLeadersNotAvailable, kerr.NotEnoughReplicas:
 		for word := range strings.SplitSeq(strings.TrimSuffix(e.Message, "_FAILED"), "_") {
 			name += word[:1] + strings.ToLower(word[1:])
 		}

@@ -120,7 +120,10 @@ func (c *client) groups(
 	slices.SortFunc(groups, func(a, b kmsg.ListGroupsResponseGroup) int {
 		return cmp.Compare(a.Group, b.Group)
 	})
-	return groups, err
+	// While a group moves, both its old and its new coordinator may list it.
+	return slices.CompactFunc(groups, func(a, b kmsg.ListGroupsResponseGroup) bool {
+		return a.Group == b.Group
+	}), err
 }
 
 func (c *client) consumerGroups(

@@ -143,19 +143,8 @@ func (c *client) listOffsets(
 		leaders := c.byLeader(partitions)
 		delete(leaders, "")
 		for address, led := range leaders {
-			req := kmsg.ListOffsetsRequest{
-				ReplicaID: -1, IsolationLevel: isolation, TimeoutMillis: millis(c.timeout),
-			}
-			for topic, indexes := range byTopic(led) {
-				t := kmsg.ListOffsetsRequestTopic{Topic: topic}
-				for _, i := range indexes {
-					t.Partitions = append(t.Partitions,
-						kmsg.ListOffsetsRequestTopicPartition{
-							Partition: i, CurrentLeaderEpoch: -1, Timestamp: timestamp,
-						})
-				}
-				req.Topics = append(req.Topics, t)
-			}
+			req := offsetsRequest(led, timestamp)
+			req.IsolationLevel, req.TimeoutMillis = isolation, millis(c.timeout)
 			resp, err := req.RequestWith(ctx, c.at(address))
 			if err != nil {
 				return err
@@ -173,4 +162,20 @@ func (c *client) listOffsets(
 		}
 		return nil
 	})
+}
+
+// offsetsRequest returns a consumer's request for the offsets of partitions at a timestamp.
+func offsetsRequest(partitions []partition, timestamp int64) *kmsg.ListOffsetsRequest {
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.ReplicaID = -1
+	for topic, indexes := range byTopic(partitions) {
+		t := kmsg.ListOffsetsRequestTopic{Topic: topic}
+		for _, i := range indexes {
+			t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{
+				Partition: i, CurrentLeaderEpoch: -1, Timestamp: timestamp,
+			})
+		}
+		req.Topics = append(req.Topics, t)
+	}
+	return req
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/protocol"
@@ -22,7 +23,43 @@ Options:
   --human-readable               with --replication: ages instead of timestamps
 ` + commonHelp
 
-type replicaState = kmsg.DescribeQuorumResponseTopicPartitionReplicaState
+type (
+	quorumState  = kmsg.DescribeQuorumResponseTopicPartition
+	replicaState = kmsg.DescribeQuorumResponseTopicPartitionReplicaState
+)
+
+func leaderIndex(q quorumState) int {
+	return slices.IndexFunc(q.CurrentVoters, func(r replicaState) bool {
+		return r.ReplicaID == q.LeaderID
+	})
+}
+
+// describeQuorum returns a quorum that has a leader. It retries during an election.
+func describeQuorum(
+	ctx context.Context, c *client,
+) (q quorumState, nodes []kmsg.DescribeQuorumResponseNode, err error) {
+	req := kmsg.DescribeQuorumRequest{Topics: []kmsg.DescribeQuorumRequestTopic{
+		{
+			Topic:      "__cluster_metadata",
+			Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{Partition: 0}},
+		},
+	}}
+	err = c.retry(ctx, func() error {
+		resp, err := req.RequestWith(ctx, c)
+		if err != nil {
+			return err
+		}
+		if len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
+			return cmp.Or(codeError(resp.ErrorCode, resp.ErrorMessage), errIncomplete)
+		}
+		q, nodes = resp.Topics[0].Partitions[0], resp.Nodes
+		if q.ErrorCode == 0 && leaderIndex(q) < 0 {
+			return failure{"The quorum has no leader.", kerr.LeaderNotAvailable}
+		}
+		return codeError(q.ErrorCode, q.ErrorMessage)
+	})
+	return q, nodes, err
+}
 
 func runQuorum(ctx context.Context, c *command) error {
 	if action := strings.Join(c.args, ""); action != "describe" {
@@ -35,26 +72,11 @@ func runQuorum(ctx context.Context, c *command) error {
 	if err := cmp.Or(c.exclusive("human-readable status"), c.connect(queryTimeout)); err != nil {
 		return err
 	}
-	req := kmsg.DescribeQuorumRequest{Topics: []kmsg.DescribeQuorumRequestTopic{
-		{
-			Topic:      "__cluster_metadata",
-			Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{Partition: 0}},
-		},
-	}}
-	resp, err := req.RequestWith(ctx, c)
+	q, nodes, err := describeQuorum(ctx, c.client)
 	if err != nil {
 		return err
 	}
-	if len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
-		return cmp.Or(codeError(resp.ErrorCode, resp.ErrorMessage), errIncomplete)
-	}
-	q := resp.Topics[0].Partitions[0]
-	i := slices.IndexFunc(q.CurrentVoters, func(r replicaState) bool {
-		return r.ReplicaID == q.LeaderID
-	})
-	if q.ErrorCode != 0 || i < 0 {
-		return cmp.Or(codeError(q.ErrorCode, q.ErrorMessage), failf("The quorum has no leader."))
-	}
+	i := leaderIndex(q)
 	leader := q.CurrentVoters[i]
 	if c.has("replication") {
 		printReplication(c, leader, slices.Delete(q.CurrentVoters, i, i+1), q.Observers)
@@ -77,8 +99,8 @@ func runQuorum(ctx context.Context, c *command) error {
 		{"HighWatermark:", q.HighWatermark},
 		{"MaxFollowerLag:", leader.LogEndOffset - last.LogEndOffset},
 		{"MaxFollowerLagTimeMs:", lagMillis},
-		{"CurrentVoters:", formatReplicas(q.CurrentVoters, resp.Nodes)},
-		{"CurrentObservers:", formatReplicas(q.Observers, resp.Nodes)},
+		{"CurrentVoters:", formatReplicas(q.CurrentVoters, nodes)},
+		{"CurrentObservers:", formatReplicas(q.Observers, nodes)},
 	})
 	return nil
 }

@@ -27,6 +27,7 @@ var allTools = []tool{
 	{"kafka-broker-api-versions", apiVersionsHelp, 0, runAPIVersions},
 	{"kafka-cluster", clusterHelp, 1, runCluster},
 	{"kafka-metadata-quorum", quorumHelp, 1, runQuorum},
+	{"kafka-leader-election", electionHelp, 0, runElection},
 	{"kafka-consumer-groups", groupsHelp, 0, runGroups},
 	{"kafka-configs", configsHelp, 0, runConfigs},
 	{"kafka-console-producer", producerHelp, 0, runProducer},

@@ -30,6 +30,8 @@ func commands() []command {
 	return []command{
 		serveCommand,
 		healthCommand,
+		clusterCommand(),
+		clusterReplaceCommand(),
 		configCheckCommand,
 		configGetCommand,
 		secureCommand(),

@@ -58,7 +58,8 @@ func (p *process) fail(code int, err error) int {
 		prefix += ": " + p.command
 	}
 	// Errors from other packages suggest commands as "broker ...". Substitute the actual name.
-	suggestion := regexp.MustCompile(`\bbroker (import|check|dump|config|repair|secure|user)\b`)
+	suggestion := regexp.MustCompile(
+		`\bbroker (import|check|dump|config|repair|secure|user|cluster)\b`)
 	text := suggestion.ReplaceAllString(err.Error(), p.name+" $1")
 	fmt.Fprintf(p.stderr, "%s: %s\n", prefix, strings.ReplaceAll(text, "\n", "; "))
 	return code

@@ -105,7 +105,7 @@ func (p *process) exit(err error) int {
 	switch {
 	case err == nil:
 		return 0
-	case errors.Is(err, setup.ErrDenied), errors.Is(err, errOpen):
+	case errors.Is(err, setup.ErrDenied), errors.Is(err, errOpen), errors.Is(err, errUnhealthy):
 		return 1 // the output says so
 	}
 	return p.fail(1, err)

@@ -1,0 +1,148 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"oncelog/config"
+	"oncelog/tools"
+)
+
+func clusterCommand() command {
+	return command{
+		name:    "cluster",
+		usage:   "[flags] [FILE]",
+		summary: "show the nodes, and what is under-replicated and why",
+		details: `The exit code is 0 only if there is a controller, every node is up and every
+replica is in sync. Pass --bootstrap-server, or on a node its FILE and settings.
+
+    LEADERS      the partitions that the node leads
+    PREFERRED    those that it would lead in a balanced cluster
+    METADATA     how many entries of the metadata log the node lacks
+
+Examples:
+    PROGRAM cluster --bootstrap-server kafka-1:9092,kafka-2:9092
+    PROGRAM cluster server.properties --json    # lists every partition at fault`,
+		setup: setupCluster,
+	}
+}
+
+func setupCluster(p *process, fs *flag.FlagSet) func([]string) int {
+	var t target
+	t.define(fs)
+	asJSON := fs.Bool("json", false, "print one JSON object instead")
+	return func(args []string) int {
+		if !impliesServe(args) {
+			return p.usageError("unexpected %q: use replace, or a FILE", args[0])
+		}
+		if err := t.takeFile(args); err != nil {
+			return p.usageError("%v", err)
+		}
+		return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
+			status, err := admin.Status(ctx)
+			if err != nil {
+				return err
+			}
+			if *asJSON {
+				e := json.NewEncoder(p.stdout)
+				e.SetIndent("", "  ")
+				err = e.Encode(status)
+			} else {
+				status.Print(p.stdout)
+			}
+			if err == nil && !status.Healthy {
+				err = errUnhealthy
+			}
+			return err
+		}))
+	}
+}
+
+var errUnhealthy = errors.New("the cluster is not healthy")
+
+func clusterReplaceCommand() command {
+	return command{
+		name:    "cluster replace",
+		usage:   "ID [flags]",
+		summary: "let an empty node take the place of a dead one",
+		details: `The cluster refuses a node that has lost its disk, because that node has
+forgotten its votes and the records that it acknowledged. This command tells the
+cluster that the disk is gone for good. Then start the node with the same
+node.id and empty directories. It copies its partitions from the other nodes.
+
+The node must be stopped, and a majority of the nodes must be running.`,
+		setup: setupClusterReplace,
+	}
+}
+
+func setupClusterReplace(p *process, fs *flag.FlagSet) func([]string) int {
+	var t target
+	var o tools.ReplaceOptions
+	t.define(fs)
+	fs.BoolVar(&o.Force, "force", false, "give up records that only this node has")
+	return func(args []string) int {
+		if len(args) != 1 {
+			return p.usageError("expected the id of one node")
+		}
+		id, err := strconv.ParseUint(args[0], 10, 31)
+		if err != nil {
+			return p.usageError("%q is not a node id", args[0])
+		}
+		return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
+			registered, err := admin.Replace(ctx, int32(id), o)
+			if err != nil {
+				return err
+			}
+			state := "is no longer registered"
+			if !registered {
+				state = "was not registered"
+			}
+			fmt.Fprintf(p.stdout,
+				"Node %d %s. Start it with node.id=%[1]d and empty directories.\n", id, state)
+			return nil
+		}))
+	}
+}
+
+// withAdmin connects to the given brokers, or else to the one on this machine.
+func (t *target) withAdmin(p *process, use func(context.Context, tools.Admin) error) error {
+	ctx := context.Background()
+	if !t.remote() {
+		var err error
+		if t.node, err = p.locateOwn(t.configFlags).load(nil); err != nil {
+			return err
+		}
+		if t.node.Policy == nil {
+			if t.server, err = openAddress(t.node.Config); err != nil {
+				return err
+			}
+		}
+	}
+	store, err := t.connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer store.Close()
+	admin, ok := store.(tools.Admin)
+	if !ok {
+		return errors.New("the broker is not running")
+	}
+	return use(ctx, admin)
+}
+
+// openAddress returns the local address of a listener that needs no login.
+func openAddress(cfg *config.Broker) (string, error) {
+	i := slices.IndexFunc(cfg.Listeners(), func(l config.Listener) bool {
+		return l.Protocol == "PLAINTEXT" && l.Port != 0
+	})
+	if i < 0 {
+		return "", errors.New("the settings have no plaintext listener with a fixed port: pass " +
+			"--bootstrap-server and, for a login, --command-config")
+	}
+	return dialable(cfg.Listeners()[i].Address()), nil
+}

@@ -1,0 +1,218 @@
+package tools
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// Status is the health of a cluster. Its JSON form is the output of "cluster --json".
+type Status struct {
+	ClusterID  string            `json:"clusterId"`
+	Healthy    bool              `json:"healthy"`
+	Controller int32             `json:"controller"` // -1 if there is none
+	Topics     int               `json:"topics"`
+	Partitions int               `json:"partitions"`
+	Nodes      []NodeStatus      `json:"nodes"`
+	Problems   []string          `json:"problems"` // of the quorum and of nodes
+	Troubled   []PartitionStatus `json:"troubledPartitions"`
+}
+
+// NodeStatus describes a registered broker or a voter.
+type NodeStatus struct {
+	ID          int32  `json:"id"`
+	Address     string `json:"address"` // "" if it is not registered
+	Rack        string `json:"rack"`
+	State       string `json:"state"`       // up, fenced, unreachable or unregistered
+	MetadataLag int64  `json:"metadataLag"` // entries behind the controller; -1 if unknown
+	Leaders     int    `json:"leaders"`
+	Preferred   int    `json:"preferred"` // partitions whose first replica it is
+	Replicas    int    `json:"replicas"`
+}
+
+// PartitionStatus describes a partition that lacks a leader or an in-sync replica.
+type PartitionStatus struct {
+	Topic     string  `json:"topic"`
+	Partition int32   `json:"partition"`
+	State     string  `json:"state"`  // offline, under-min-isr or under-replicated
+	Leader    int32   `json:"leader"` // -1 if there is none
+	Replicas  []int32 `json:"replicas"`
+	ISR       []int32 `json:"isr"`
+	MinISR    int     `json:"minIsr"` // 0 if the user may not read it
+	Eligible  []int32 `json:"eligibleLeaders"`
+	LastKnown []int32 `json:"lastKnownEligibleLeaders"`
+	Causes    []Cause `json:"causes"`
+}
+
+// A Cause explains why a replica is not in sync.
+type Cause struct {
+	Node int32 `json:"node"`
+	// Reason is the node's state unless it is up, or else storage-failed, catching-up or no-leader.
+	Reason string `json:"reason"`
+	Behind int64  `json:"behind"` // offsets behind the leader; -1 if unknown
+}
+
+// The states of a node and the further reasons of a Cause.
+const (
+	nodeUp           = "up"
+	nodeFenced       = "fenced"
+	nodeUnreachable  = "unreachable"
+	nodeUnregistered = "unregistered"
+
+	reasonStorage    = "storage-failed"
+	reasonCatchingUp = "catching-up"
+	reasonNoLeader   = "no-leader"
+)
+
+// The states of a partition in trouble.
+const (
+	offline         = "offline"
+	underMinISR     = "under-min-isr"
+	underReplicated = "under-replicated"
+)
+
+func (p PartitionStatus) name() string { return partition{p.Topic, p.Partition}.String() }
+
+func (s *survey) diagnose() *Status {
+	status := &Status{
+		ClusterID: s.clusterID, Controller: -1, Topics: s.topics, Partitions: len(s.partitions),
+		Problems: []string{}, Troubled: []PartitionStatus{},
+	}
+	if s.quorumErr == nil {
+		status.Controller = s.quorum.LeaderID
+	} else {
+		status.Problems = append(status.Problems, "there is no controller, so leaders cannot "+
+			"change and this view may be old: a majority of the nodes must run and reach "+
+			"each other")
+	}
+	nodes := s.nodes()
+	for _, p := range sortedPartitions(s.partitions) {
+		state := s.partitions[p]
+		for i, id := range state.Replicas {
+			n := nodes.get(id)
+			n.Replicas++
+			if i == 0 {
+				n.Preferred++
+			}
+			if id == state.LeaderID {
+				n.Leaders++
+			}
+		}
+		if inTrouble(state) {
+			status.Troubled = append(status.Troubled, s.explain(p, nodes))
+		}
+	}
+	for _, n := range nodes {
+		status.Nodes = append(status.Nodes, *n)
+	}
+	slices.SortFunc(status.Nodes, func(a, b NodeStatus) int { return cmp.Compare(a.ID, b.ID) })
+	for _, n := range status.Nodes {
+		status.Problems = append(status.Problems, s.problemsOf(n)...)
+	}
+	status.Healthy = len(status.Problems)+len(status.Troubled) == 0
+	return status
+}
+
+type nodeSet map[int32]*NodeStatus
+
+// get adds a node that only the quorum or a replica list names.
+func (nodes nodeSet) get(id int32) *NodeStatus {
+	if nodes[id] == nil {
+		nodes[id] = &NodeStatus{ID: id, State: nodeUnregistered, MetadataLag: -1}
+	}
+	return nodes[id]
+}
+
+func (s *survey) nodes() nodeSet {
+	nodes := nodeSet{}
+	for _, b := range s.brokers {
+		n := nodes.get(b.NodeID)
+		n.Address = hostPort(b.Host, b.Port)
+		if b.Rack != nil {
+			n.Rack = *b.Rack
+		}
+		switch {
+		case b.IsFenced:
+			n.State = nodeFenced
+		case s.probes[b.NodeID].err != nil:
+			n.State = nodeUnreachable
+		default:
+			n.State = nodeUp
+		}
+	}
+	for _, v := range s.quorum.CurrentVoters {
+		if n := nodes.get(v.ReplicaID); s.quorumErr == nil && v.LogEndOffset >= 0 {
+			leader := s.quorum.CurrentVoters[leaderIndex(s.quorum)]
+			n.MetadataLag = max(leader.LogEndOffset-v.LogEndOffset, 0)
+		}
+	}
+	return nodes
+}
+
+func (s *survey) problemsOf(n NodeStatus) (problems []string) {
+	add := func(format string, args ...any) {
+		problems = append(problems, fmt.Sprint("node ", n.ID, " ")+fmt.Sprintf(format, args...))
+	}
+	switch p := s.probes[n.ID]; {
+	case n.State == nodeFenced:
+		add("is fenced: it is stopped, starting, or cut off from the controller")
+	case n.State == nodeUnregistered:
+		add("is not registered: start it")
+	case errors.Is(p.err, context.DeadlineExceeded):
+		add("does not answer at %s within %v", n.Address, queryTimeout)
+	case p.err != nil:
+		add("cannot be reached from here: %v", p.err)
+	default:
+		for _, dir := range p.failedDirs {
+			add("has a failed log directory: %s", dir)
+		}
+	}
+	return problems
+}
+
+func (s *survey) explain(p partition, nodes nodeSet) PartitionStatus {
+	state := s.partitions[p]
+	list := func(ids []int32) []int32 { return append([]int32{}, ids...) } // never null in JSON
+	status := PartitionStatus{
+		Topic: p.topic, Partition: p.index, State: underReplicated, Leader: state.LeaderID,
+		Replicas: list(state.Replicas), ISR: list(state.ISR), Causes: []Cause{},
+		MinISR:   min(s.minISR[p.topic], len(state.Replicas)),
+		Eligible: list(state.EligibleLeaderReplicas), LastKnown: list(state.LastKnownELR),
+	}
+	if state.LeaderID < 0 {
+		status.State = offline
+	} else if len(state.ISR) < status.MinISR {
+		status.State = underMinISR
+	}
+	for _, id := range slices.Sorted(slices.Values(state.Replicas)) {
+		if state.LeaderID >= 0 && slices.Contains(state.ISR, id) {
+			continue
+		}
+		cause := Cause{Node: id, Reason: nodes[id].State, Behind: -1}
+		end, known := s.end(id, p)
+		switch {
+		case cause.Reason != nodeUp:
+		case end == storageFailed || slices.Contains(state.OfflineReplicas, id):
+			cause.Reason = reasonStorage
+		case state.LeaderID < 0:
+			cause.Reason = reasonNoLeader
+		default:
+			cause.Reason = reasonCatchingUp
+			if leaderEnd, ok := s.end(state.LeaderID, p); known && ok && leaderEnd >= 0 {
+				cause.Behind = max(leaderEnd-end, 0)
+			}
+		}
+		status.Causes = append(status.Causes, cause)
+	}
+	return status
+}
+
+// end returns the log end that a node reported for p.
+func (s *survey) end(node int32, p partition) (end int64, known bool) {
+	if probe := s.probes[node]; probe != nil {
+		end, known = probe.ends[p]
+	}
+	return end, known
+}

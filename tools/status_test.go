@@ -1,0 +1,152 @@
+package tools
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// threeNodes returns a healthy cluster without topics, whose controller is node 1.
+func threeNodes() *survey {
+	s := &survey{
+		clusterID: "c", quorum: quorumState{LeaderID: 1}, topics: 1, probes: map[int32]*probe{},
+		partitions: map[partition]partitionState{}, minISR: map[string]int{"t": 2},
+	}
+	for _, id := range []int32{1, 2, 3} {
+		s.brokers = append(s.brokers,
+			kmsg.DescribeClusterResponseBroker{NodeID: id, Host: "h", Port: 9091 + id})
+		s.quorum.CurrentVoters = append(s.quorum.CurrentVoters,
+			replicaState{ReplicaID: id, LogEndOffset: 101 - int64(id)})
+		s.probes[id] = &probe{ends: map[partition]int64{}}
+	}
+	return s
+}
+
+func (s *survey) add(p partitionState) partition {
+	at := partition{"t", int32(len(s.partitions))}
+	s.partitions[at] = p
+	return at
+}
+
+func (s *survey) fence(id int32) {
+	s.brokers[id-1].IsFenced = true
+	delete(s.probes, id)
+}
+
+func printed(s *survey) string {
+	var b strings.Builder
+	s.diagnose().Print(&b)
+	return b.String()
+}
+
+func ids(list ...int32) []int32 { return list }
+
+func TestStatusExplainsEachKindOfTrouble(t *testing.T) {
+	s := threeNodes()
+	s.fence(3)
+	s.probes[2].failedDirs = []string{"/disk2"}
+	s.add(partitionState{LeaderID: 1, Replicas: ids(1, 2), ISR: ids(1, 2)})
+	for i := range 6 {
+		replicas := [][]int32{{1, 2, 3}, {3, 2, 1}}[i%2]
+		s.add(partitionState{LeaderID: 2, Replicas: replicas, ISR: ids(1, 2)})
+	}
+	for _, end := range []int64{10, 95} {
+		p := s.add(partitionState{LeaderID: 1, Replicas: ids(1, 2, 3), ISR: ids(1)})
+		s.probes[1].ends[p], s.probes[2].ends[p] = 100, end
+	}
+	s.add(partitionState{LeaderID: 1, Replicas: ids(2, 1), ISR: ids(1), OfflineReplicas: ids(2)})
+	s.add(partitionState{LeaderID: -1, Replicas: ids(3, 1), EligibleLeaderReplicas: ids(3)})
+	const want = `Cluster c is not healthy: 3 nodes, 1 topic, 11 partitions.
+
+NODE  ADDRESS  RACK  STATE   METADATA    LEADERS  PREFERRED  REPLICAS
+1     h:9092   -     up      controller  4        6          11
+2     h:9093   -     up      1 behind    6        1          10
+3     h:9094   -     fenced  2 behind    0        4          9
+
+Node 2 has a failed log directory: /disk2.
+Node 3 is fenced: it is stopped, starting, or cut off from the controller.
+
+Offline, no reads or writes: 1 partition
+    t-10
+    node 1 is up, but may lack acknowledged records
+    node 3 is fenced
+    eligible to lead: 3
+
+Under min ISR, no writes with acks=all: 2 partitions
+    t-7, t-8
+    node 2 is catching up, 95 offsets behind
+    node 3 is fenced
+
+Under min ISR, no writes with acks=all: 1 partition
+    t-9
+    node 2 has a storage error; see its log
+
+Under-replicated: 6 partitions
+    t-1, t-2, t-3, t-4 and 2 more
+    node 3 is fenced
+`
+	if got := printed(s); got != want {
+		t.Errorf("got:\n%swant:\n%s", got, want)
+	}
+}
+
+func TestOnlyAWholeClusterIsHealthy(t *testing.T) {
+	for want, harm := range map[string]func(*survey){
+		"c is healthy":             func(*survey) {},
+		"Node 2 is fenced":         func(s *survey) { s.fence(2) },
+		"There is no controller":   func(s *survey) { s.quorumErr = errIncomplete },
+		"Node 3 is not registered": func(s *survey) { s.brokers = s.brokers[:2] },
+		"from here: refused":       func(s *survey) { s.probes[2].err = errors.New("refused") },
+		"answer at h:9093":         func(s *survey) { s.probes[2].err = context.DeadlineExceeded },
+	} {
+		s := threeNodes()
+		harm(s)
+		status := s.diagnose()
+		if got := printed(s); !strings.Contains(got, want) ||
+			status.Healthy != (want == "c is healthy") {
+			t.Errorf("want %q, got:\n%s", want, got)
+		}
+		if data, err := json.Marshal(status); err != nil || strings.Contains(string(data), "null") {
+			t.Errorf("%s, %v", data, err)
+		}
+	}
+}
+
+func TestStatusEscapesWhatOperatorsNamed(t *testing.T) {
+	s := threeNodes()
+	s.brokers[0].Rack = new("Zürich\t%d\x1b[2J\n")
+	s.probes[1].failedDirs = []string{"/a\u202eb"}
+	got := printed(s)
+	if !strings.Contains(got, `Zürich\t%d\x1b[2J\n  up`) || !strings.Contains(got, `/a\u202eb`) {
+		t.Error(got)
+	}
+}
+
+func TestReplaceNeedsAStoppedNodeWithoutTheOnlyCopy(t *testing.T) {
+	s := threeNodes()
+	check := func(id int32, force bool, want string) {
+		t.Helper()
+		err := s.diagnose().checkReplace(id, ReplaceOptions{Force: force})
+		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("node %d: got %v, want %q", id, err, want)
+		}
+	}
+	check(4, true, "no node 4; its nodes are 1,2,3")
+	check(3, true, "node 3 is running")
+	s.probes[3].err = errIncomplete
+	check(3, true, "not fenced yet")
+	s.fence(3)
+	s.add(partitionState{LeaderID: -1, Replicas: ids(2, 3), EligibleLeaderReplicas: ids(2, 3)})
+	check(3, false, "")
+	s.add(partitionState{LeaderID: -1, Replicas: ids(1, 3), EligibleLeaderReplicas: ids(3)})
+	s.add(partitionState{LeaderID: -1, Replicas: ids(1, 3), LastKnownELR: ids(3)})
+	s.add(partitionState{LeaderID: -1, Replicas: ids(3)})
+	check(3, false, "only complete copy of t-1, t-2, t-3:")
+	check(3, true, "")
+	s.quorumErr = errIncomplete
+	check(3, true, "no controller")
+}

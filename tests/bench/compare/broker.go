@@ -91,6 +91,8 @@ func (c brokerSpec) start(ctx context.Context, dir string, settings []string) (*
 			err = errors.New("command failed")
 		}
 		if err != nil {
+			syscall.Kill(-b.command.Process.Pid, syscall.SIGKILL)
+			<-b.exited
 			output, _ := os.ReadFile(out.Name())
 			return nil, fmt.Errorf("%s is not listening on port %d: %w\n%s",
 				c.name, c.port, err, output)

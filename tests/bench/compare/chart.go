@@ -58,7 +58,7 @@ func (w row) draw(b *strings.Builder, y int) {
 	fmt.Fprintf(b, `<rect x="%.1f" y="%d" width="%.1f" height="%d" fill="%s"/>`,
 		min(one, x), y+2, max(math.Abs(x-one), 1), chartLine-5, color)
 	for _, g := range w.goals {
-		if g.versus != "limit" {
+		if g.versus != "limit" && g.versus != absolute {
 			at := chartX(max(g.max, g.min))
 			fmt.Fprintf(b, `<line x1="%.1f" y1="%d" x2="%.1f" y2="%d" `, at, y, at, y+chartLine-1)
 			b.WriteString(`stroke="#000" stroke-width="2"/>`)

@@ -2,6 +2,7 @@
 //
 //	compare [-peer NAME] [-load PATTERN] [-rounds 5] [-out DIR] [-page FILE [-keep]]
 //	compare growth [-load PATTERN] [-page FILE]   cost per request as broker state grows
+//	compare cluster [-load PATTERN] [-out DIR]    three nodes: replication and failover
 //	compare limit receive|send|answer|flush ...   internal: runs a limit process
 //
 // Each load alternates between the brokers (A B A B). The result is the median of the per-pair
@@ -30,6 +31,11 @@
 // In a command, {dir} expands to a new directory, {port} to the port to bind on 127.0.0.1, and
 // {settings} to the load's settings as "--set key=value" arguments. A command may run the broker in
 // the foreground or daemonize it: compare measures the process that listens on the port.
+//
+// compare cluster writes a server.properties for each node and uses two other variables:
+//
+//	BENCH_BINARY      Oncelog's binary; the default is a build of this module
+//	BENCH_KAFKA_LIBS  the directory of Kafka's jars; if unset, only Oncelog is measured
 //
 // The table goes to standard output. -out also writes results.json, table.txt and chart.svg. -page
 // updates the table in a documentation page, and -keep retains the page's results for loads that

@@ -18,12 +18,14 @@ type load struct {
 	standalone func(ctx context.Context, r *runner, c brokerSpec, dir string) (figures, error)
 	// limit, if set, measures a lower bound on the load's cost.
 	limit *limit
+	cold  bool // no warm-up round precedes the measured ones
 	goals []goal
 }
 
 // testbed gives a load access to a running broker and records the broker's resource usage.
 type testbed struct {
 	broker  *broker
+	cluster *cluster // if set, broker only names it and the parent of its nodes' directories
 	address string
 	tool    string // command that runs one of Kafka's tool classes
 	scale   float64
@@ -36,19 +38,26 @@ func (b *testbed) scaled(full int) int { return max(int(float64(full)*b.scale), 
 
 // begin starts the measured interval, which end finishes.
 func (b *testbed) begin() (err error) {
-	b.before, err = b.broker.sample()
+	b.before, err = b.sample()
 	return err
 }
 
 func (b *testbed) end() (err error) {
-	b.after, err = b.broker.sample()
+	b.after, err = b.sample()
 	return err
+}
+
+func (b *testbed) sample() (sample, error) {
+	if b.cluster != nil {
+		return b.cluster.sample()
+	}
+	return b.broker.sample()
 }
 
 // result holds the client-side measurements of one run.
 type result struct {
 	work      float64 // amount completed, in units
-	unit      string  // such as "GB" or "ack"
+	unit      string  // such as "GB" or "ack"; empty if only extra is set
 	latencies []time.Duration
 	extra     figures
 }
@@ -66,6 +75,9 @@ const (
 	maxLatency = "max ms"
 )
 
+// absolute is the versus of a goal that bounds Oncelog's figure itself.
+const absolute = "absolute"
+
 // goal bounds the ratio of Oncelog's figure to that of a peer or the limit.
 type goal struct {
 	figure string
@@ -76,6 +88,9 @@ type goal struct {
 
 // figures combines the client's result with the broker's resource usage.
 func (b *testbed) figures(r result) figures {
+	if r.unit == "" {
+		return r.extra
+	}
 	f := figures{}
 	seconds := b.after.at.Sub(b.before.at).Seconds()
 	cpu := b.after.cpu - b.before.cpu

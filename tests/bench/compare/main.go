@@ -32,6 +32,10 @@ func main() {
 		exitOn(growthMain(ctx, os.Args[2:]))
 		return
 	}
+	if len(os.Args) > 1 && os.Args[1] == "cluster" {
+		exitOn(clusterMain(ctx, os.Args[2:]))
+		return
+	}
 	var o options
 	flag.StringVar(&o.loads, "load", "", "run only the loads that match `pattern`")
 	flag.StringVar(&o.peer, "peer", peerKafka, peerUsage)

@@ -81,7 +81,10 @@ func (o outcome) reportedFigures() (list []string) {
 	if len(o.Rounds) == 0 {
 		return nil
 	}
-	first := o.Rounds[0]["oncelog"]
+	first, ok := o.Rounds[0]["oncelog"]
+	if !ok {
+		first = o.Rounds[0][peerKafka]
+	}
 	order := []string{cpuCost, rate, p50, p99, p999}
 	if _, ok := first[cpuCost]; !ok {
 		return sortedKeys(first)
@@ -104,7 +107,7 @@ func (o outcome) row(figure, peer string) row {
 	w.ratio, w.limit = o.ratio(figure, peer), o.ratio(figure, "limit")
 	for _, g := range o.goals {
 		versus := cmp.Or(g.versus, peerKafka)
-		if g.figure == figure && (versus == peer || versus == "limit") {
+		if g.figure == figure && (versus == peer || versus == "limit" || versus == absolute) {
 			w.goals = append(w.goals, g)
 		}
 	}
@@ -176,6 +179,12 @@ func (w row) checkGoals() (text string, all bool) {
 		ratio, versus := w.ratio, ""
 		if g.versus == "limit" {
 			ratio, versus = w.limit, " of the limit"
+		}
+		if value, ok := w.values["oncelog"]; g.versus == absolute {
+			if !ok {
+				continue
+			}
+			ratio, versus = value, " (absolute)"
 		}
 		bound, ok := fmt.Sprintf("<= %s", formatNumber(g.max)), ratio <= g.max
 		if g.min > 0 {

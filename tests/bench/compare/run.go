@@ -117,6 +117,9 @@ func (r *runner) runShared(ctx context.Context, loads []load) (all []outcome, er
 func (r *runner) alternate(ctx context.Context, l load, beds []*testbed) (outcome, error) {
 	o := outcome{Name: l.name, About: l.about, goals: l.goals}
 	for round := range r.rounds + warmups {
+		if l.cold && round < warmups {
+			continue
+		}
 		got := map[string]figures{}
 		for _, b := range beds {
 			res, err := l.run(ctx, b)

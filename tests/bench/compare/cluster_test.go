@@ -1,0 +1,52 @@
+package main
+
+import (
+	"maps"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+func TestHistogramIsWithinOnePercent(t *testing.T) {
+	var h histogram
+	for ms := range time.Duration(1000) {
+		h.add((ms + 1) * time.Millisecond)
+	}
+	for q, want := range map[float64]float64{.5: 500, .99: 990, 1: 1000} {
+		if got := h.millis(q); got < want || got > want*bucketGrowth {
+			t.Errorf("quantile %v is %v ms, want %v", q, got, want)
+		}
+	}
+}
+
+// The signal is sent at 10 s and the process is gone at 12 s. Acks of records sent before that do
+// not end a failover, and a gap before the signal does not count.
+func TestFaultFiguresCountOnlyTheFault(t *testing.T) {
+	at := func(s int64) time.Time { return time.Unix(s, 0) }
+	acks := [clusterSize][]ack{
+		{{at(0), at(1)}, {at(1), at(9)}, {at(9), at(11)}, {at(13), at(14)}},
+		{{at(8), at(9)}, {at(11), at(15)}, {at(15), at(16)}},
+		{{at(8), at(9)}, {at(13), at(13)}},
+	}
+	for signal, want := range map[syscall.Signal]figures{
+		syscall.SIGKILL: {"leader s": 6, "follower s": 4},
+		syscall.SIGTERM: {"gap ms": 6000, "exit s": 2},
+	} {
+		got := faultLoad{signal: signal}.figures(acks, 1, at(10), at(12))
+		if !maps.Equal(got, want) {
+			t.Errorf("%v: got %v, want %v", signal, got, want)
+		}
+	}
+}
+
+func TestAbsoluteGoalIgnoresTheRatio(t *testing.T) {
+	r := newReport([]outcome{{
+		Name: "form", goals: []goal{{figure: "s", max: 3, versus: absolute}},
+		Rounds: []map[string]figures{{"oncelog": {"s": 4}, peerKafka: {"s": 8}}},
+	}}, peerKafka, "", 1)
+	const want = "| s | 8 | 4 | 0.5 | <= 3 missed (absolute) |"
+	if got := r.clusterTable(); !strings.Contains(got, want) {
+		t.Errorf("the table lacks %q:\n%s", want, got)
+	}
+}

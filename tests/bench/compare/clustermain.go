@@ -1,0 +1,225 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// kafkaJava has the heap and collector settings of Kafka's start script.
+const kafkaJava = "java -Xmx1G -Xms1G -server -XX:+UseG1GC -XX:MaxGCPauseMillis=20" +
+	" -XX:InitiatingHeapOccupancyPercent=35 -XX:+ExplicitGCInvokesConcurrent" +
+	" -XX:MaxInlineLevel=15 -Djava.awt.headless=true"
+
+// clusterOptions are the flags of compare cluster.
+type clusterOptions struct {
+	options
+	brokers    string
+	faults     int
+	partitions int
+	minutes    float64
+	size       int
+	backoff    time.Duration
+}
+
+// clusterLoad is a load on three nodes.
+type clusterLoad struct {
+	load
+	rounds int
+	alone  bool // runs on a new cluster, while no other is running
+}
+
+func clusterMain(ctx context.Context, args []string) (err error) {
+	var o clusterOptions
+	flags := flag.NewFlagSet("compare cluster", flag.ExitOnError)
+	flags.StringVar(&o.loads, "load", "", "run only the loads that match `pattern`")
+	flags.BoolVar(&o.list, "list", false, "list the loads")
+	flags.StringVar(&o.brokers, "brokers", "", "kafka, oncelog, or both with a comma")
+	flags.IntVar(&o.rounds, "rounds", 3, "number of measured pairs of the produce loads")
+	flags.Float64Var(&o.scale, "scale", 1, "scale factor for the length of the produce loads")
+	flags.IntVar(&o.faults, "faults", 1, "number of measured pairs of the stop and kill loads")
+	flags.IntVar(&o.partitions, "partitions", 3000, "number of partitions of the failover load")
+	flags.Float64Var(&o.minutes, "minutes", 10, "length of the steady load on each broker")
+	flags.IntVar(&o.size, "size", 100, "record size of the steady load in `bytes`")
+	flags.DurationVar(&o.backoff, "backoff", 20*time.Millisecond, "retry and metadata backoff")
+	flags.IntVar(&o.port, "port", 22200, "first listen port; each node gets a range of ten")
+	flags.StringVar(&o.dir, "dir", "", "`directory` for broker data (default $TMPDIR)")
+	flags.StringVar(&o.out, "out", "", "`directory` for results.json and table.md")
+	flags.Parse(args)
+	pattern, err := regexp.Compile(o.loads)
+	if err != nil {
+		return err
+	}
+	loads := slices.DeleteFunc(o.allLoads(), func(l clusterLoad) bool {
+		return !pattern.MatchString(l.name)
+	})
+	if len(loads) == 0 {
+		return fmt.Errorf("no load matches %q", o.loads)
+	}
+	if o.list {
+		for _, l := range loads {
+			fmt.Printf("%-16s %s\n", l.name, l.about)
+		}
+		return nil
+	}
+	if o.dir, err = os.MkdirTemp(o.dir, "compare-"); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(o.dir)) }()
+	specs, err := o.clusterSpecs(ctx)
+	if err != nil {
+		return err
+	}
+	before := loadAverage()
+	all, err := o.runLoads(ctx, specs, loads)
+	r := newReport(all, peerKafka, before+" to "+loadAverage(), o.scale)
+	fmt.Print(r.clusterTable())
+	if o.out == "" {
+		return err
+	}
+	data, e := r.json()
+	return errors.Join(err, e, os.MkdirAll(o.out, 0o755),
+		os.WriteFile(filepath.Join(o.out, "results.json"), data, 0o644),
+		os.WriteFile(filepath.Join(o.out, "table.md"), []byte(r.clusterTable()), 0o644))
+}
+
+// allLoads returns every load, in the order of execution.
+func (o clusterOptions) allLoads() []clusterLoad {
+	form := load{
+		name: "form", about: "from starting three empty nodes until each lists three brokers",
+		cold: true, goals: []goal{{figure: "formed s", max: 3, versus: absolute}},
+		run: func(_ context.Context, b *testbed) (result, error) {
+			return result{extra: figures{"formed s": b.cluster.formed.Seconds()}}, nil
+		},
+	}
+	loads := []clusterLoad{{load: form, rounds: 1}}
+	for _, l := range replicatedLoads() {
+		loads = append(loads, clusterLoad{load: l, rounds: o.rounds})
+	}
+	for _, l := range faultLoads() {
+		loads = append(loads, clusterLoad{load: l, rounds: o.faults})
+	}
+	length := time.Duration(o.minutes * float64(time.Minute))
+	return append(loads,
+		clusterLoad{load: failoverLoad(o.partitions), rounds: 1},
+		clusterLoad{load: steadyLoad(length, o.size), rounds: 1, alone: true})
+}
+
+// clusterSpecs returns the selected brokers, building Oncelog if needed.
+func (o clusterOptions) clusterSpecs(ctx context.Context) (specs []clusterSpec, err error) {
+	libs, names := os.Getenv("BENCH_KAFKA_LIBS"), strings.Split(o.brokers, ",")
+	if o.brokers == "" {
+		if names = []string{peerKafka, "oncelog"}; libs == "" {
+			names = names[1:]
+		}
+	}
+	const file = " {dir}/server.properties"
+	for i, name := range names {
+		s := clusterSpec{backoff: o.backoff}
+		s.name, s.port = name, o.port+i*clusterSize*portsPerBroker
+		switch {
+		case name == peerKafka && libs != "":
+			classes := " -cp '" + libs + "/*' "
+			s.command = kafkaJava + classes + "kafka.Kafka" + file
+			s.format = "java -XX:TieredStopAtLevel=1" + classes +
+				"kafka.tools.StorageTool format -t Y29tcGFyZS1jbHVzdGVyMQ -c" + file
+		case name == peerKafka:
+			return nil, errors.New("set BENCH_KAFKA_LIBS to the directory of Kafka's jars")
+		case name == "oncelog":
+			binary := os.Getenv("BENCH_BINARY")
+			if binary == "" {
+				if binary, err = build(ctx, "cmd/broker", o.dir); err != nil {
+					return nil, err
+				}
+			}
+			s.command = binary + " --config" + file
+		default:
+			return nil, fmt.Errorf("unknown broker %q, want kafka or oncelog", name)
+		}
+		specs = append(specs, s)
+	}
+	return specs, nil
+}
+
+// runLoads runs the loads that share clusters, and then each of the others.
+func (o clusterOptions) runLoads(
+	ctx context.Context, specs []clusterSpec, loads []clusterLoad,
+) (all []outcome, err error) {
+	shared := slices.DeleteFunc(slices.Clone(loads), func(l clusterLoad) bool { return l.alone })
+	if len(shared) > 0 {
+		all, err = o.runTogether(ctx, specs, shared)
+	}
+	for _, l := range loads {
+		if !l.alone {
+			continue
+		}
+		pair := outcome{Name: l.name, About: l.about, goals: l.goals}
+		got := map[string]figures{}
+		for _, s := range specs {
+			one, e := o.runTogether(ctx, []clusterSpec{s}, []clusterLoad{l})
+			if err = errors.Join(err, e); len(one) > 0 {
+				got[s.name] = one[0].Rounds[0][s.name]
+				pair.Unit, pair.Rounds = one[0].Unit, []map[string]figures{got}
+			}
+		}
+		all = append(all, pair)
+	}
+	return all, err
+}
+
+// runTogether starts a cluster of each broker and alternates between them for each load.
+func (o clusterOptions) runTogether(
+	ctx context.Context, specs []clusterSpec, loads []clusterLoad,
+) (all []outcome, err error) {
+	var beds []*testbed
+	defer func() {
+		failed := err != nil
+		for _, b := range beds {
+			if failed {
+				err = errors.Join(err, b.cluster.logs())
+			}
+			err = errors.Join(err, b.cluster.close())
+		}
+	}()
+	for _, s := range specs {
+		b, err := s.startCluster(ctx, o.dir)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", s.name, err)
+		}
+		b.scale = o.scale
+		beds = append(beds, b)
+	}
+	for _, l := range loads {
+		r := runner{rounds: l.rounds, log: os.Stderr}
+		got, err := r.alternate(ctx, l.load, beds)
+		if err != nil {
+			return all, fmt.Errorf("%s: %w", l.name, err)
+		}
+		all = append(all, got)
+	}
+	return all, nil
+}
+
+// clusterTable returns the results as a Markdown table.
+func (r *report) clusterTable() string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "Measured on %s.\n\n", r.Machine)
+	b.WriteString("| load | figure | Kafka | Oncelog | ratio | to reach |\n")
+	b.WriteString("|---|---|---|---|---|---|\n")
+	last := ""
+	for _, w := range r.rows {
+		cells := slices.Delete(w.cells(r.peer), 5, 7) // there is no limit
+		if cells[0] = ""; w.load != last {
+			last, cells[0] = w.load, "**"+w.load+"** "+w.about
+		}
+		b.WriteString("| " + strings.Join(cells, " | ") + " |\n")
+	}
+	return b.String()
+}

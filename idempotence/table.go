@@ -288,7 +288,11 @@ func (t *Table) ApplyMarker(
 	p.setEpoch(h.ProducerEpoch)
 	p.coordinatorEpoch = m.CoordinatorEpoch
 	p.lastTimestamp, p.appended = h.MaxTimestamp, nowMillis
-	delete(t.verifications, h.ProducerID)
+	// Under transaction version 2 a marker has the epoch of the next transaction, whose first
+	// append may already be waiting for its coordinator (KAFKA-19690).
+	if v := t.verifications[h.ProducerID]; v != nil && (!v.tv2 || v.epoch != h.ProducerEpoch) {
+		delete(t.verifications, h.ProducerID)
+	}
 	if p.txnFirst == none {
 		return Ended{}, false
 	}

@@ -17,7 +17,8 @@
 //   - A machine's hard state is the fold of its log: replaying the log reproduces it.
 //   - A failed append changes no hard state.
 //   - No reply or effect is delivered before the records that the operation could see are
-//     committed. This includes read-only operations.
+//     committed. This includes read-only operations, and the records that a load has replayed.
+//     With [Options.CommitTimeout], a caller that waits too long receives an error instead.
 //   - When a shard's leader epoch ends, it drops its machine and fails all outstanding calls with
 //     NOT_COORDINATOR.
 //

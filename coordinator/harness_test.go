@@ -109,6 +109,8 @@ func park(m *kvMachine, _ time.Time, to coordinator.Token) coordinator.Output {
 	return coordinator.Output{}
 }
 
+const commitTimeout = time.Hour
+
 // harness is a host with one shard on an in-memory log.
 type harness struct {
 	t    *testing.T
@@ -128,8 +130,9 @@ func newHarness(t *testing.T) *harness {
 
 func (h *harness) open() {
 	h.host = coordinator.NewHost(coordinator.Options[*kvMachine]{
-		Topic: "test",
-		New:   newKVMachine,
+		Topic:         "test",
+		New:           newKVMachine,
+		CommitTimeout: commitTimeout,
 		Effects: func(_ *shard, effects []any) {
 			h.mu.Lock()
 			defer h.mu.Unlock()

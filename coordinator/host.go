@@ -28,6 +28,10 @@ type Options[M Machine] struct {
 	// LoadFailed is the error that Get returns for a partition that failed to load. The default is
 	// kerr.NotCoordinator.
 	LoadFailed error
+	// CommitTimeout, if positive, bounds how long a reply waits for the high watermark. Its caller
+	// then receives COORDINATOR_NOT_AVAILABLE, although the operation may still commit.
+	CommitTimeout time.Duration
+
 	Codec      protocol.Codec // compression of appended batches
 	Logger     *slog.Logger   // defaults to slog.Default()
 	Registerer prometheus.Registerer
@@ -100,6 +104,7 @@ func (h *Host[M]) Load(partition, epoch int32, log Log) {
 		codec:     h.options.Codec,
 		logger:    logger,
 		effects:   h.options.Effects,
+		timeout:   h.options.CommitTimeout,
 		stopped:   make(chan struct{}),
 	}
 	s.idle.L = &s.mu
@@ -220,6 +225,18 @@ func (h *Host[M]) Get(partition int32) (*Shard[M], error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.getLocked(partition)
+}
+
+// At returns a variant of Get that also fails with kerr.NotCoordinator if the shard has another
+// epoch. The epoch -1 matches any.
+func (h *Host[M]) At(epoch int32) func(partition int32) (*Shard[M], error) {
+	return func(partition int32) (*Shard[M], error) {
+		s, err := h.Get(partition)
+		if err == nil && epoch >= 0 && s.Epoch != epoch {
+			return nil, kerr.NotCoordinator
+		}
+		return s, err
+	}
 }
 
 func (h *Host[M]) getLocked(partition int32) (*Shard[M], error) {

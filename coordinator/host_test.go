@@ -5,6 +5,7 @@ import (
 	"iter"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -57,6 +58,53 @@ func TestRecoverWaitsForCommit(t *testing.T) {
 		synctest.Wait()
 		if e := h.takeEffects(); e != "a=1" {
 			t.Errorf("effects %q", e)
+		}
+		h.host.Close()
+	})
+}
+
+// A new coordinator answers no read until the high watermark has passed what it loaded.
+func TestReadWaitsForLoadedRecords(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHarness(t)
+		h.log.Hold()
+		h.shard().Do(put("a", "1"))
+		h.load(2)
+		read := h.shard().Do(get("a"))
+		synctest.Wait()
+		if read.Ready() {
+			t.Error("the read did not wait")
+		}
+		h.log.Commit()
+		if v, err := read.Await(t.Context()); v != "1" || err != nil {
+			t.Error(v, err)
+		}
+		h.host.Close()
+	})
+}
+
+// Each caller waits for at most the timeout. The effect follows when the record commits after all.
+func TestUncommittedReplyTimesOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHarness(t)
+		h.log.Hold()
+		start := time.Now()
+		write := h.shard().Do(put("a", "1"))
+		<-time.After(time.Minute)
+		for i, call := range []coordinator.Pending{write, h.shard().Do(get("a"))} {
+			_, err := call.Await(t.Context())
+			took := time.Since(start) - time.Duration(i)*time.Minute
+			if !errors.Is(err, kerr.CoordinatorNotAvailable) || took != commitTimeout {
+				t.Errorf("call %d: %v after %v", i, err, took)
+			}
+		}
+		if e := h.takeEffects(); e != "" {
+			t.Errorf("effects %q", e)
+		}
+		h.log.Commit()
+		synctest.Wait()
+		if e, v := h.takeEffects(), h.mustDo(get("a")); e != "a=1" || v != "1" {
+			t.Errorf("effects %q, value %q", e, v)
 		}
 		h.host.Close()
 	})

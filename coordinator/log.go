@@ -13,7 +13,8 @@ type Log interface {
 	// ended. After a failure, either the batch can never be committed or all later appends fail.
 	Append(a AppendRequest) (lastOffset int64, err error)
 	// Committed returns the high watermark, and a channel that is closed when the high watermark
-	// advances or the epoch ends.
+	// advances or the epoch ends. It never reports an advance after the epoch has ended, because
+	// the next leader may have replaced the records.
 	Committed() (highWatermark int64, changed <-chan struct{})
 	// Batches iterates from the batch that contains offset from to the end of the log.
 	Batches(from int64) iter.Seq2[protocol.Batch, error]

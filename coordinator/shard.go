@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"time"
 
@@ -35,6 +36,7 @@ type Shard[M Machine] struct {
 	codec   protocol.Codec
 	logger  *slog.Logger
 	effects func(*Shard[M], []any)
+	timeout time.Duration // Options.CommitTimeout
 	stopped chan struct{} // closed by stop
 
 	watchers sync.WaitGroup // goroutines in watch; only the running goroutine adds to it
@@ -79,6 +81,7 @@ type delivery struct {
 	end     int64
 	replies []Reply
 	effects []any
+	held    time.Time // set only if the shard has a timeout
 }
 
 // Do queues op and returns its future result; [Submit] is the typed form. op may run before Do
@@ -260,7 +263,11 @@ func (s *Shard[M]) failAppend(out *Output, caller *call, err error) {
 
 // hold queues replies and effects until all records replayed so far are committed.
 func (s *Shard[M]) hold(replies []Reply, effects []any) {
-	s.uncommitted = append(s.uncommitted, delivery{s.end, replies, effects})
+	d := delivery{end: s.end, replies: replies, effects: effects}
+	if s.timeout > 0 {
+		d.held = time.Now()
+	}
+	s.uncommitted = append(s.uncommitted, d)
 }
 
 // release delivers everything that is committed, and watches the high watermark for the rest.
@@ -291,8 +298,38 @@ func (s *Shard[M]) release() {
 		return
 	}
 	s.watching = true
-	s.watchers.Go(func() { s.watch(moved) })
+	patience := s.expire()
+	s.watchers.Go(func() { s.watch(moved, patience) })
 }
+
+// expire fails the replies that have waited too long for the high watermark, and returns when to
+// check again, or 0 for never. Their effects keep waiting, because the records may still commit.
+func (s *Shard[M]) expire() time.Duration {
+	if s.timeout <= 0 {
+		return 0
+	}
+	next, now := s.timeout, time.Now()
+	for i := range s.uncommitted {
+		d := &s.uncommitted[i]
+		if left := d.held.Add(s.timeout).Sub(now); left > 0 {
+			next = left
+			break
+		}
+		failed := make([]Reply, len(d.replies))
+		for j, r := range d.replies {
+			failed[j] = Reply{To: r.To, Err: errUncommitted}
+		}
+		s.deliver(&delivery{replies: failed})
+		d.replies = nil
+	}
+	s.uncommitted = slices.DeleteFunc(s.uncommitted, func(d delivery) bool {
+		return len(d.replies)+len(d.effects) == 0
+	})
+	return next
+}
+
+var errUncommitted = fmt.Errorf("records are not replicated in time: %w",
+	kerr.CoordinatorNotAvailable)
 
 // leadershipLost reports whether the log's epoch has ended. In that case Committed keeps returning
 // a closed channel although the high watermark does not advance.
@@ -311,11 +348,17 @@ func (s *Shard[M]) leadershipLost(moved <-chan struct{}) bool {
 	return true
 }
 
-// watch blocks until the high watermark advances or the shard stops, and wakes the shard in the
-// first case.
-func (s *Shard[M]) watch(moved <-chan struct{}) {
+// watch wakes the shard when the high watermark advances, or after patience if that is positive.
+// It returns early if the shard stops.
+func (s *Shard[M]) watch(moved <-chan struct{}, patience time.Duration) {
+	var expired <-chan time.Time
+	if patience > 0 {
+		expired = time.After(patience)
+	}
 	select {
 	case <-moved:
+		s.wakeUp(wakeCommitted)
+	case <-expired:
 		s.wakeUp(wakeCommitted)
 	case <-s.stopped:
 	}

@@ -30,9 +30,16 @@ func (l *CoordinatorLog) Append(
 }
 
 // Committed returns the high watermark and a channel that is closed when it moves or leadership
-// ends.
+// ends. After the epoch it returns 0, because another leader's records may have replaced the
+// coordinator's.
 func (l *CoordinatorLog) Committed() (highWatermark int64, changed <-chan struct{}) {
-	return l.p.Committed()
+	highWatermark, changed = l.p.Committed()
+	if _, err := l.p.view.checkLeader(l.epoch); err != nil {
+		ended := make(chan struct{})
+		close(ended)
+		return 0, ended
+	}
+	return highWatermark, changed
 }
 
 // Batches iterates over the log; see [Partition.Batches].

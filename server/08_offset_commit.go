@@ -21,17 +21,17 @@ import (
 // flexible encoding, v9 GROUP_ID_NOT_FOUND (previously ILLEGAL_GENERATION), and v10 topic IDs.
 
 func (h *groupHandler) handleOffsetCommit(
-	_ *network.Request, req *kmsg.OffsetCommitRequest,
+	r *network.Request, req *kmsg.OffsetCommitRequest,
 ) network.Pending {
 	merge := filterCommit[kmsg.OffsetCommitResponseTopic](
-		h.image(), req.Version >= 10, &req.Topics,
+		h.node, r, req.Version >= 10, &req.Topics,
 		func(p kmsg.OffsetCommitRequestTopicPartition) int32 { return p.Partition })
 	if len(req.Topics) == 0 {
 		return network.Respond(&kmsg.OffsetCommitResponse{Version: req.Version, Topics: merge(nil)})
 	}
 	finish := func(resp *kmsg.OffsetCommitResponse, err error) kmsg.Response {
 		if err != nil {
-			code := h.groupCode(err)
+			code := h.codeOf(err)
 			resp = errorResponse(req, code).(*kmsg.OffsetCommitResponse)
 		}
 		resp.Topics = merge(resp.Topics)

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -20,6 +21,8 @@ import (
 //   - With RequireStable, a partition with a pending transactional offset gets
 //     UNSTABLE_OFFSET_COMMIT.
 //   - The response reflects all earlier offset commits and waits until their records are committed.
+//     In a cluster it also waits for a read barrier, so that a deposed coordinator returns no
+//     outdated offset.
 //
 // Version notes: v1 reports group errors per partition. v2 adds the null topic list, v5 the leader
 // epoch, v6 flexible encoding, v7 RequireStable, and v8 multiple groups. v9 adds the member ID and
@@ -36,6 +39,12 @@ func (h *groupHandler) handleOffsetFetch(
 	fetches := make([]offsetFetch, len(groups))
 	all := make(map[string]int) // first entry that selects all offsets of a group
 	ready := true
+	var once sync.Once
+	var barrierErr error
+	barrier := func(ctx context.Context) error {
+		once.Do(func() { barrierErr = h.catchUp(ctx) })
+		return barrierErr
+	}
 	for i := range groups {
 		f := &fetches[i]
 		f.group, f.first = groups[i].Group, i
@@ -46,7 +55,7 @@ func (h *groupHandler) handleOffsetFetch(
 			}
 			all[f.group] = i
 		}
-		h.fetchOffsets(f, req, groups[i])
+		h.fetchOffsets(f, req, groups[i], barrier)
 		ready = ready && f.ready()
 	}
 	finish := func(ctx context.Context) kmsg.Response {
@@ -98,6 +107,7 @@ func groupOfOffsetFetch(req *kmsg.OffsetFetchRequest) kmsg.OffsetFetchRequestGro
 
 func (h *groupHandler) fetchOffsets(
 	f *offsetFetch, req *kmsg.OffsetFetchRequest, g kmsg.OffsetFetchRequestGroup,
+	barrier func(context.Context) error,
 ) {
 	if req.Version >= 10 {
 		f.rejected = resolveTopicIDs(h.image(), &g)
@@ -109,6 +119,10 @@ func (h *groupHandler) fetchOffsets(
 	}
 	stable := req.Version >= 7 && req.RequireStable
 	f.call = groupcoordinator.SubmitOffsetFetch(shard, &g, stable)
+	if h.barrier != nil {
+		f.confirm = h.confirmer(offsetsTopic, shard.Partition, shard.Epoch, barrier)
+		f.final = func(_ *kmsg.OffsetFetchResponseGroup, err error) bool { return err == nil }
+	}
 }
 
 // resolveTopicIDs sets the topic names in g. It removes unknown topics and returns their results.
@@ -147,7 +161,7 @@ func (h *groupHandler) finishOffsetFetch(
 	result, err := f.await(ctx)
 	if err != nil {
 		g := kmsg.NewOffsetFetchResponseGroup()
-		g.Group, g.ErrorCode = f.group, h.groupCode(err)
+		g.Group, g.ErrorCode = f.group, h.codeOf(err)
 		return g
 	}
 	g := *result

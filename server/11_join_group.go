@@ -33,7 +33,7 @@ func (h *groupHandler) handleJoinGroup(
 	finish := func(resp *kmsg.JoinGroupResponse, err error) kmsg.Response {
 		if err != nil {
 			resp = req.ResponseKind().(*kmsg.JoinGroupResponse)
-			resp.ErrorCode, resp.Generation, resp.MemberID = h.groupCode(err), -1, req.MemberID
+			resp.ErrorCode, resp.Generation, resp.MemberID = h.codeOf(err), -1, req.MemberID
 		}
 		resp.Version = req.Version
 		if resp.Version >= 7 && resp.Protocol != nil && *resp.Protocol == "" {

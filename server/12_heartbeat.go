@@ -27,7 +27,7 @@ func (h *groupHandler) handleHeartbeat(
 			return req.ResponseKind()
 		}
 		if err != nil {
-			return &kmsg.HeartbeatResponse{Version: req.Version, ErrorCode: h.groupCode(err)}
+			return &kmsg.HeartbeatResponse{Version: req.Version, ErrorCode: h.codeOf(err)}
 		}
 		return resp
 	}

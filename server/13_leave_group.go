@@ -21,7 +21,7 @@ func (h *groupHandler) handleLeaveGroup(
 ) network.Pending {
 	finish := func(resp *kmsg.LeaveGroupResponse, err error) kmsg.Response {
 		if err != nil {
-			return &kmsg.LeaveGroupResponse{Version: req.Version, ErrorCode: h.groupCode(err)}
+			return &kmsg.LeaveGroupResponse{Version: req.Version, ErrorCode: h.codeOf(err)}
 		}
 		return resp
 	}

@@ -28,7 +28,7 @@ func (h *groupHandler) handleSyncGroup(
 	finish := func(resp *kmsg.SyncGroupResponse, err error) kmsg.Response {
 		if err != nil {
 			resp = req.ResponseKind().(*kmsg.SyncGroupResponse)
-			resp.ErrorCode, resp.MemberAssignment = h.groupCode(err), []byte{}
+			resp.ErrorCode, resp.MemberAssignment = h.codeOf(err), []byte{}
 		}
 		resp.Version = req.Version
 		return resp

@@ -47,7 +47,7 @@ func (h *groupHandler) handleDescribeGroups(
 			}
 			described = max(described, positions[i]+1)
 			if err != nil {
-				result.Group, result.ErrorCode = group, h.groupCode(err)
+				result.Group, result.ErrorCode = group, h.codeOf(err)
 			}
 			result.AuthorizedOperations = math.MinInt32
 			if req.IncludeAuthorizedOperations && result.ErrorCode == 0 {

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -35,6 +36,9 @@ func (h *groupHandler) handleListGroups(
 	return respondAfterAll(calls, func(ctx context.Context) kmsg.Response {
 		for i := range calls {
 			groups, err := calls[i].await(ctx)
+			if errors.Is(err, kerr.CoordinatorNotAvailable) {
+				return errorResponse(req, kerr.CoordinatorNotAvailable.Code)
+			}
 			if err != nil {
 				continue // the shard moved to another broker, which lists its groups
 			}

@@ -55,7 +55,8 @@ func (h *txnHandler) handleInitProducerID(
 	op := txncoordinator.InitProducerID{
 		TransactionalID: *id, TimeoutMillis: timeout, Expected: expected, Wait: completionWait,
 	}
-	return submit(h.txnShard, *id, txncoordinator.SubmitInitProducerID, op).respond(finish)
+	call := submitTxn(h.node, h.txnShard, *id, txncoordinator.SubmitInitProducerID, op)
+	return call.respond(finish)
 }
 
 // initIdempotentProducer serves an InitProducerId without a transactional ID.

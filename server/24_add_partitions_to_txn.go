@@ -31,12 +31,12 @@ import (
 // CONCURRENT_TRANSACTIONS.
 
 func (h *txnHandler) handleAddPartitionsToTxn(
-	_ *network.Request, req *kmsg.AddPartitionsToTxnRequest,
+	r *network.Request, req *kmsg.AddPartitionsToTxnRequest,
 ) network.Pending {
 	if req.Version < 4 {
-		return h.addPartitionsOfClient(req)
+		return h.addPartitionsOfClient(r, req)
 	}
-	return h.addPartitionsOfBroker(req)
+	return h.addPartitionsOfBroker(r, req)
 }
 
 type (
@@ -125,7 +125,9 @@ func (ts txnTopics) distinctResults(
 	return results
 }
 
-func (h *txnHandler) addPartitionsOfClient(req *kmsg.AddPartitionsToTxnRequest) network.Pending {
+func (h *txnHandler) addPartitionsOfClient(
+	r *network.Request, req *kmsg.AddPartitionsToTxnRequest,
+) network.Pending {
 	resp := req.ResponseKind().(*kmsg.AddPartitionsToTxnResponse)
 	topics := make(txnTopics, len(req.Topics))
 	for i, t := range req.Topics {
@@ -145,7 +147,8 @@ func (h *txnHandler) addPartitionsOfClient(req *kmsg.AddPartitionsToTxnRequest) 
 		}
 		return resp
 	}
-	if results := topics.rejections(h.image(), true); results != nil {
+	known := func(im *cluster.Image) bool { return topics.rejections(im, false) == nil }
+	if results := topics.rejections(h.imageWith(r, known), true); results != nil {
 		return network.Respond(finish(results))
 	}
 	call := h.submitAdd(txncoordinator.AddPartitions{
@@ -163,12 +166,19 @@ func (h *txnHandler) addPartitionsOfClient(req *kmsg.AddPartitionsToTxnRequest) 
 func (h *txnHandler) submitAdd(
 	op txncoordinator.AddPartitions,
 ) shardCall[txncoordinator.Partitions] {
-	return submit(h.txnShard, op.TransactionalID, txncoordinator.SubmitAddPartitions, op)
+	return submitTxn(h.node, h.txnShard, op.TransactionalID, txncoordinator.SubmitAddPartitions, op)
 }
 
-func (h *txnHandler) addPartitionsOfBroker(req *kmsg.AddPartitionsToTxnRequest) network.Pending {
+func (h *txnHandler) addPartitionsOfBroker(
+	r *network.Request, req *kmsg.AddPartitionsToTxnRequest,
+) network.Pending {
 	resp := req.ResponseKind().(*kmsg.AddPartitionsToTxnResponse)
-	im := h.image()
+	im := h.imageWith(r, func(im *cluster.Image) bool {
+		unknown := func(t kmsg.AddPartitionsToTxnRequestTransaction) bool {
+			return txnTopics(t.Topics).rejections(im, false) != nil
+		}
+		return !slices.ContainsFunc(req.Transactions, unknown)
+	})
 	calls := make([]shardCall[txncoordinator.Partitions], len(req.Transactions))
 	resp.Transactions = make([]kmsg.AddPartitionsToTxnResponseTransaction, len(req.Transactions))
 	for i, t := range req.Transactions {
@@ -179,9 +189,10 @@ func (h *txnHandler) addPartitionsOfBroker(req *kmsg.AddPartitionsToTxnRequest) 
 		}
 		producer := txncoordinator.Producer{ID: t.ProducerID, Epoch: t.ProducerEpoch}
 		if t.VerifyOnly {
-			calls[i] = submit(h.txnShard, id, txncoordinator.SubmitVerify, txncoordinator.Verify{
+			op := txncoordinator.Verify{
 				TransactionalID: id, Producer: producer, Partitions: topics.set(),
-			})
+			}
+			calls[i] = submitTxn(h.node, h.txnShard, id, txncoordinator.SubmitVerify, op)
 		} else {
 			calls[i] = h.submitAdd(txncoordinator.AddPartitions{
 				TransactionalID: id, Producer: producer, Partitions: topics.set(),

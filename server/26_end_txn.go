@@ -37,7 +37,7 @@ func (h *txnHandler) handleEndTxn(_ *network.Request, req *kmsg.EndTxnRequest) n
 	if req.Version >= 5 {
 		op.ClientVersion = controlmarkers.TransactionV2
 	}
-	call := submit(h.txnShard, op.TransactionalID, txncoordinator.SubmitEndTxn, op)
+	call := submitTxn(h.node, h.txnShard, op.TransactionalID, txncoordinator.SubmitEndTxn, op)
 	return call.respond(func(producer txncoordinator.Producer, err error) kmsg.Response {
 		if err != nil {
 			resp.ErrorCode = fencedCode(h.codeOf(err), req.Version, 2)

@@ -12,7 +12,9 @@ import (
 	"oncelog/coordinator"
 	"oncelog/network"
 	"oncelog/partition"
+	"oncelog/protocol"
 	"oncelog/security/access"
+	"oncelog/txncoordinator"
 )
 
 // WriteTxnMarkers (27), versions 1 and 2.
@@ -31,7 +33,10 @@ import (
 // Version notes: v1 is flexible and the oldest in Kafka 4. v2 adds the transaction version, which
 // determines the stale producer epochs (KIP-1228). Transaction versions above 2 are treated as 2.
 //
-// Where we differ: a client's marker that would exceed max.producer.ids is POLICY_VIOLATION.
+// Where we differ
+//   - A client's marker that would exceed max.producer.ids is POLICY_VIOLATION.
+//   - Another node's request has a protocol.MarkerStamp, which shortens the wait. If the request is
+//     late, its partitions get NOT_LEADER_OR_FOLLOWER.
 
 // A markerWriter writes transaction markers, both for WriteTxnMarkers and for this node's
 // txncoordinator.Sender.
@@ -40,6 +45,7 @@ type markerWriter struct {
 	replicas     *partition.LogDirs
 	coordinators *coordinators
 	peers        *peers
+	gate         *txncoordinator.Gate
 }
 
 func (mw *markerWriter) handleWriteTxnMarkers(
@@ -50,7 +56,15 @@ func (mw *markerWriter) handleWriteTxnMarkers(
 		mw.guard.Allows(r, kmsg.ACLOperationClusterAction, access.Cluster) {
 		origin = partition.OriginCoordinator // it may be another broker's, and would retry forever
 	}
-	resp, wait := mw.writeMarkers(req, origin)
+	var resp *kmsg.WriteTxnMarkersResponse
+	var wait func(context.Context) *kmsg.WriteTxnMarkersResponse
+	stamp, stamped := protocol.MarkerStampOf(req)
+	if !stamped || origin == partition.OriginClient {
+		resp, wait = mw.writeMarkers(req, origin, mw.requestTimeout())
+	} else if b := mw.image().Broker(stamp.Node); b == nil || b.Epoch < stamp.BrokerEpoch ||
+		!mw.gate.Admit(stamp, func() { resp, wait = mw.writeMarkers(req, origin, stamp.Wait) }) {
+		return network.Respond(errorResponse(req, kerr.NotLeaderForPartition.Code))
+	}
 	if resp != nil {
 		return network.Respond(resp)
 	}
@@ -80,14 +94,14 @@ func (w *markerWrite) pending() bool { return !w.call.IsZero() || w.partition !=
 func (mw *markerWriter) writeLocalMarkers(
 	req *kmsg.WriteTxnMarkersRequest,
 ) (*kmsg.WriteTxnMarkersResponse, func(context.Context) *kmsg.WriteTxnMarkersResponse) {
-	return mw.writeMarkers(req, partition.OriginCoordinator)
+	return mw.writeMarkers(req, partition.OriginCoordinator, mw.requestTimeout())
 }
 
 // writeMarkers appends the markers of req. If all are already committed, it returns the response.
-// Otherwise it returns a function that waits for the response, and returns nil if its context is
-// done first.
+// Otherwise it returns a function that waits up to timeout for the response, and returns nil if its
+// context is done first.
 func (mw *markerWriter) writeMarkers(
-	req *kmsg.WriteTxnMarkersRequest, origin partition.Origin,
+	req *kmsg.WriteTxnMarkersRequest, origin partition.Origin, timeout time.Duration,
 ) (*kmsg.WriteTxnMarkersResponse, func(context.Context) *kmsg.WriteTxnMarkersResponse) {
 	now := time.Now()
 	var writes []markerWrite
@@ -96,12 +110,13 @@ func (mw *markerWriter) writeMarkers(
 		m := &req.Markers[i]
 		seen := make(map[topicPartition]bool)
 		for _, t := range m.Topics {
-			for _, p := range t.Partitions {
+			epochs := protocol.MarkerEpochsOf(&t)
+			for j, p := range t.Partitions {
 				if seen[topicPartition{t.Topic, p}] {
 					continue
 				}
 				seen[topicPartition{t.Topic, p}] = true
-				w := mw.writeMarker(m, t.Topic, p, origin, now)
+				w := mw.writeMarker(m, t.Topic, p, epochs.At(j), origin, now)
 				waits = waits || w.pending()
 				writes = append(writes, w)
 			}
@@ -111,7 +126,7 @@ func (mw *markerWriter) writeMarkers(
 		return markersResponse(req, writes), nil
 	}
 	return nil, func(ctx context.Context) *kmsg.WriteTxnMarkersResponse {
-		bounded, cancel := context.WithTimeout(ctx, mw.requestTimeout())
+		bounded, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		for i := range writes {
 			if writes[i].pending() {
@@ -171,10 +186,11 @@ func markersResponse(
 	return resp
 }
 
-// writeMarker appends one marker. If the result is pending, the caller must pass it to awaitMarker.
+// writeMarker appends one marker at leaderEpoch, or at any epoch if that is -1. If the result is
+// pending, the caller must pass it to awaitMarker.
 func (mw *markerWriter) writeMarker(
-	m *kmsg.WriteTxnMarkersRequestMarker, topic string, index int32, origin partition.Origin,
-	now time.Time,
+	m *kmsg.WriteTxnMarkersRequestMarker, topic string, index, leaderEpoch int32,
+	origin partition.Origin, now time.Time,
 ) markerWrite {
 	w := markerWrite{producerID: m.ProducerID, topic: topic, index: index}
 	p := mw.replicas.Get(topic, index)
@@ -192,7 +208,7 @@ func (mw *markerWriter) writeMarker(
 		}
 	}
 	if isCoordinated(topic) {
-		c := mw.coordinators.submitMarker(topic, index, coordinator.Marker{
+		c := mw.coordinators.submitMarker(topic, index, leaderEpoch, coordinator.Marker{
 			Marker: controlmarkers.Marker{
 				Commit: m.Committed, CoordinatorEpoch: m.CoordinatorEpoch,
 			},
@@ -212,7 +228,7 @@ func (mw *markerWriter) writeMarker(
 	last, err := p.WriteMarker(partition.MarkerRequest{
 		ProducerID: m.ProducerID, Epoch: m.ProducerEpoch, CoordinatorEpoch: m.CoordinatorEpoch,
 		Commit: m.Committed, TransactionVersion: int16(m.TransactionVersion),
-		ExpectEpoch: -1, Now: now,
+		ExpectEpoch: leaderEpoch, Now: now,
 	})
 	if err != nil {
 		w.code = mw.codeOf(err, "topic", topic, "partition", index)
@@ -256,8 +272,6 @@ func (mw *markerWriter) markerDestination(topic string, index int32) (broker int
 func (mw *markerWriter) writeRemoteMarkers(
 	ctx context.Context, broker int32, req *kmsg.WriteTxnMarkersRequest,
 ) (*kmsg.WriteTxnMarkersResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, mw.requestTimeout())
-	defer cancel()
 	resp, err := mw.peers.request(ctx, broker, req)
 	if err != nil {
 		mw.log.Debug("cannot send transaction markers",

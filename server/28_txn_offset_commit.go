@@ -29,10 +29,10 @@ import (
 // topic IDs and GROUP_ID_NOT_FOUND (previously ILLEGAL_GENERATION).
 
 func (h *groupHandler) handleTxnOffsetCommit(
-	_ *network.Request, req *kmsg.TxnOffsetCommitRequest,
+	r *network.Request, req *kmsg.TxnOffsetCommitRequest,
 ) network.Pending {
 	merge := filterCommit[kmsg.TxnOffsetCommitResponseTopic](
-		h.image(), req.Version >= 6, &req.Topics,
+		h.node, r, req.Version >= 6, &req.Topics,
 		func(p kmsg.TxnOffsetCommitRequestTopicPartition) int32 { return p.Partition })
 	if len(req.Topics) == 0 {
 		return network.Respond(
@@ -99,7 +99,7 @@ func (h *groupHandler) verifyOffsets(
 
 // txnOffsetCommitCode maps an error of the whole commit to a code that clients of this API expect.
 func (h *groupHandler) txnOffsetCommitCode(err error, version int16) int16 {
-	code := h.groupCode(err)
+	code := h.codeOf(err)
 	switch code {
 	case kerr.NetworkException.Code:
 		code = kerr.CoordinatorLoadInProgress.Code

@@ -32,7 +32,7 @@ func (h *groupHandler) handleDeleteGroups(
 			result := kmsg.NewDeleteGroupsResponseGroup()
 			deleted, err := calls[i].await(ctx)
 			if err != nil {
-				result.Group, result.ErrorCode = group, h.groupCode(err)
+				result.Group, result.ErrorCode = group, h.codeOf(err)
 			} else {
 				result = *deleted
 			}

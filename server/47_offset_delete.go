@@ -22,7 +22,7 @@ func (h *groupHandler) handleOffsetDelete(
 	merge := filterOffsetDelete(h.image(), req)
 	finish := func(resp *kmsg.OffsetDeleteResponse, err error) kmsg.Response {
 		if err != nil {
-			return &kmsg.OffsetDeleteResponse{Version: req.Version, ErrorCode: h.groupCode(err)}
+			return &kmsg.OffsetDeleteResponse{Version: req.Version, ErrorCode: h.codeOf(err)}
 		}
 		if resp.ErrorCode != 0 {
 			return resp

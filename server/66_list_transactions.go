@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"math"
 	"time"
 
@@ -51,6 +52,9 @@ func (h *txnHandler) handleListTransactions(
 	return network.Await(func(ctx context.Context) kmsg.Response {
 		for _, call := range calls {
 			results, err := call.Await(ctx)
+			if errors.Is(err, kerr.CoordinatorNotAvailable) {
+				return errorResponse(req, kerr.CoordinatorNotAvailable.Code)
+			}
 			if err != nil {
 				continue // the partition moved to another broker, which lists its ids
 			}

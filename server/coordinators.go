@@ -18,8 +18,20 @@ import (
 )
 
 // completionWait bounds how long a request waits for a transaction whose markers are being written.
-// It is far more than a healthy node needs, and little compared to a client's retry.
+// It is far more than three rounds of healthy replication need, and little compared to a client's
+// retry.
 const completionWait = 50 * time.Millisecond
+
+// replicationWait bounds how long a coordinator in a cluster holds a reply for the high watermark.
+// The client then looks for the coordinator again, which may have moved.
+const replicationWait = 5 * time.Second
+
+func (n *node) commitTimeout() time.Duration {
+	if n.barrier == nil {
+		return 0
+	}
+	return replicationWait
+}
 
 type (
 	groupHost = coordinator.Host[*groupcoordinator.Machine]
@@ -72,14 +84,15 @@ func (c *coordinators) awaitLoaded(ctx context.Context, topic string, index int3
 	return c.groups.AwaitLoaded(ctx, index)
 }
 
-// submitMarker queues a transaction marker on the coordinator of a partition.
+// submitMarker queues a transaction marker on the coordinator of a partition, which must be loaded
+// at epoch unless that is -1.
 func (c *coordinators) submitMarker(
-	topic string, index int32, m coordinator.Marker,
+	topic string, index, epoch int32, m coordinator.Marker,
 ) shardCall[struct{}] {
 	if topic == transactionsTopic {
-		return submit(c.txns.Get, index, coordinator.SubmitMarker, m)
+		return submit(c.txns.At(epoch), index, coordinator.SubmitMarker, m)
 	}
-	return submit(c.groups.Get, index, coordinator.SubmitMarker, m)
+	return submit(c.groups.At(epoch), index, coordinator.SubmitMarker, m)
 }
 
 // coordinatorLog adapts a partition to coordinator.Log.
@@ -123,9 +136,10 @@ func newGroupHost(n *node, log *slog.Logger, reg prometheus.Registerer) *groupHo
 		New: func(index, epoch int32) *groupcoordinator.Machine {
 			return groupcoordinator.New(index, epoch, options)
 		},
-		Codec:      codec,
-		Logger:     log,
-		Registerer: reg,
+		CommitTimeout: n.commitTimeout(),
+		Codec:         codec,
+		Logger:        log,
+		Registerer:    reg,
 	})
 	options.Admit = coordinator.LimitIDs(host, "max.groups", n.limit)
 	reg.MustRegister(groupCollector{host})
@@ -138,7 +152,7 @@ func newTxnHost(
 	log *slog.Logger, reg prometheus.Registerer,
 ) (*txnHost, *txncoordinator.Sender) {
 	metrics := txncoordinator.NewMetrics(reg)
-	sender := txncoordinator.NewSender(txncoordinator.SenderOptions{
+	options := txncoordinator.SenderOptions{
 		NodeID:  n.nodeID,
 		Leader:  markers.markerDestination,
 		Local:   markers.writeLocalMarkers,
@@ -146,7 +160,22 @@ func newTxnHost(
 		Changed: imageChanged,
 		Logger:  log,
 		Metrics: metrics,
-	})
+
+		BrokerEpoch: func() int64 {
+			if b := n.image().Broker(n.nodeID); b != nil {
+				return b.Epoch
+			}
+			return -1
+		},
+		LeaderEpoch: func(topic string, index int32) int32 {
+			_, epoch := n.leaderOf(topic, index)
+			return epoch
+		},
+	}
+	if n.barrier != nil {
+		options.Barrier = n.catchUp
+	}
+	sender := txncoordinator.NewSender(options)
 	var admit func(id string) bool
 	host := coordinator.NewHost(coordinator.Options[*txncoordinator.Machine]{
 		Topic: transactionsTopic,
@@ -161,9 +190,10 @@ func newTxnHost(
 		},
 		Effects: sender.Send,
 		// A partly loaded shard would make wrong decisions, so it stays unavailable.
-		LoadFailed: kerr.CoordinatorLoadInProgress,
-		Logger:     log,
-		Registerer: reg,
+		LoadFailed:    kerr.CoordinatorLoadInProgress,
+		CommitTimeout: n.commitTimeout(),
+		Logger:        log,
+		Registerer:    reg,
 	})
 	admit = coordinator.LimitIDs(host, "max.transactional.ids", n.limit)
 	reg.MustRegister(txnCollector{host})

@@ -36,16 +36,6 @@ func (h *groupHandler) namedGroupShard(group string) (*groupcoordinator.Shard, e
 	return h.groupShard(group)
 }
 
-// groupCode returns the code for a group coordinator error. A write that timed out may still
-// commit, so the client has to find the coordinator again and retry.
-func (h *groupHandler) groupCode(err error) int16 {
-	code := h.codeOf(err)
-	if code == kerr.RequestTimedOut.Code {
-		return kerr.CoordinatorNotAvailable.Code
-	}
-	return code
-}
-
 // respondAfterWrite is like c.respond, but waits for at most offsets.commit.timeout.ms. It is for
 // operations that wait only for the log, not for other members.
 func respondAfterWrite[T any](

@@ -28,6 +28,9 @@ type node struct {
 	guard     *access.Guard
 	quotas    *quota.Manager
 	listeners []*network.Listener // immutable once they are open
+	// barrier returns once the image holds everything that was committed before the call. It is nil
+	// on a single node, and set before the coordinators open.
+	barrier func(context.Context) error
 
 	config   atomic.Pointer[config.Broker]      // read through cfg
 	metadata atomic.Pointer[cluster.Controller] // read through image; nil until it is open

@@ -1,10 +1,14 @@
 package server
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
+	"oncelog/network"
 )
 
 // An offsetFilter removes unknown topics and partitions from an OffsetCommit, TxnOffsetCommit or
@@ -77,8 +81,17 @@ type (
 // filterCommit removes unknown partitions from the topics of a commit request. It returns a
 // function that adds their errors to the topics of the coordinator's response.
 func filterCommit[Out ~commitTopic[R], In ~commitTopic[P], R ~commitResult, P any](
-	im *cluster.Image, byID bool, topics *[]In, partition func(P) int32,
+	n *node, r *network.Request, byID bool, topics *[]In, partition func(P) int32,
 ) func([]Out) []Out {
+	im := n.imageWith(r, func(im *cluster.Image) bool {
+		return !slices.ContainsFunc(*topics, func(topic In) bool {
+			t := commitTopic[P](topic)
+			known := cmp.Or(im.Topic(t.Topic), im.TopicByID(t.TopicID))
+			return slices.ContainsFunc(t.Partitions, func(p P) bool {
+				return !hasPartition(known, partition(p))
+			})
+		})
+	})
 	f := offsetFilter[P, R]{
 		index:     topicIndex{byID: byID},
 		partition: partition,

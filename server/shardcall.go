@@ -2,9 +2,12 @@ package server
 
 import (
 	"context"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/cluster"
 	"oncelog/coordinator"
 	"oncelog/network"
 )
@@ -13,6 +16,9 @@ import (
 type shardCall[T any] struct {
 	call coordinator.Call[T]
 	err  error
+	// confirm, if set, must succeed before a result is returned for which final reports true.
+	confirm func(context.Context) error
+	final   func(T, error) bool
 }
 
 // submit finds the shard that owns key and queues an operation on it. op is one of the
@@ -28,13 +34,65 @@ func submit[Key, Shard, Arg, T any](
 }
 
 // ready reports whether await would return without blocking. The zero shardCall is ready.
-func (c shardCall[T]) ready() bool { return c.call.IsZero() || c.call.Ready() }
+func (c shardCall[T]) ready() bool {
+	return c.call.IsZero() ||
+		c.call.Ready() && (c.confirm == nil || !c.final(c.call.Await(context.Background())))
+}
 
+// await returns the call's result. If ctx is done first, the operation may still commit, so the
+// client has to find the coordinator again and retry.
 func (c shardCall[T]) await(ctx context.Context) (result T, err error) {
 	if c.call.IsZero() {
 		return result, c.err
 	}
-	return c.call.Await(ctx)
+	got, err := c.call.Await(ctx)
+	if err != nil && err == ctx.Err() {
+		return result, kerr.CoordinatorNotAvailable
+	}
+	if c.confirm != nil && c.final(got, err) {
+		if err := c.confirm(ctx); err != nil {
+			return result, err
+		}
+	}
+	return got, err
+}
+
+// barrierWait bounds a coordinator's wait for the read barrier. It covers a controller election.
+const barrierWait = 2 * time.Second
+
+// catchUp is the read barrier with a timeout. The node must be in a cluster.
+func (n *node) catchUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, barrierWait)
+	defer cancel()
+	if n.barrier(ctx) != nil {
+		return kerr.CoordinatorNotAvailable
+	}
+	return nil
+}
+
+// imageWith returns the image, after a read barrier if it is not complete enough for r. Another
+// node may have told the client of a topic that this one has not seen yet.
+func (n *node) imageWith(r *network.Request, complete func(*cluster.Image) bool) *cluster.Image {
+	if n.barrier != nil && !complete(n.image()) && r.WillBlock() == nil {
+		_ = n.catchUp(r.Context()) // clients retry the errors for unknown topics
+	}
+	return n.image()
+}
+
+// confirmer returns the check that this node still leads a coordinator's partition at epoch, as of
+// a read barrier. A paused or isolated node answers from state that its successor has changed.
+func (n *node) confirmer(
+	topic string, index, epoch int32, barrier func(context.Context) error,
+) func(context.Context) error {
+	return func(ctx context.Context) error {
+		if err := barrier(ctx); err != nil {
+			return err
+		}
+		if leader, now := n.leaderOf(topic, index); leader != n.nodeID || now != epoch {
+			return kerr.NotCoordinator
+		}
+		return nil
+	}
 }
 
 // respond returns a Pending whose response finish builds from the call's result.

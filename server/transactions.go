@@ -3,6 +3,7 @@ package server
 import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"oncelog/coordinator"
 	"oncelog/protocol"
 	"oncelog/txncoordinator"
 )
@@ -24,6 +25,24 @@ func (h *txnHandler) txnShard(id string) (*txncoordinator.Shard, error) {
 		return nil, kerr.NotCoordinator
 	}
 	return h.txns.Get(protocol.CoordinatorPartition(id, int32(len(t.Partitions))))
+}
+
+// submitTxn is submit for an operation of a producer. In a cluster, a result that ends the producer
+// or its transaction is returned only by a confirmed coordinator.
+func submitTxn[Key, Arg, T any](
+	n *node, find func(Key) (*txncoordinator.Shard, error), key Key,
+	op func(*txncoordinator.Shard, Arg) coordinator.Call[T], arg Arg,
+) shardCall[T] {
+	shard, err := find(key)
+	if err != nil {
+		return shardCall[T]{err: err}
+	}
+	c := shardCall[T]{call: op(shard, arg)}
+	if n.barrier != nil {
+		c.confirm = n.confirmer(transactionsTopic, shard.Partition, shard.Epoch, n.catchUp)
+		c.final = txncoordinator.IsRejection[T]
+	}
+	return c
 }
 
 // fencedCode replaces PRODUCER_FENCED with INVALID_PRODUCER_EPOCH if version is below since.

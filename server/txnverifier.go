@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/controlmarkers"
+	"oncelog/coordinator"
 	"oncelog/protocol"
 	"oncelog/txncoordinator"
 )
@@ -100,6 +101,11 @@ func (v *txnVerifier) callCoordinator(
 	case -1:
 		return nil, kerr.CoordinatorNotAvailable
 	default:
+		ctx, stop := coordinator.While(ctx, v.metadata.Load().Changed, func() bool {
+			now, _ := v.leaderOf(transactionsTopic, index)
+			return now == leader
+		})
+		defer stop()
 		absent, err = v.callRemote(ctx, c, leader, set)
 	}
 	if errorCode(err) == kerr.ProducerFenced.Code {
@@ -111,20 +117,18 @@ func (v *txnVerifier) callCoordinator(
 func (v *txnVerifier) callLocal(
 	ctx context.Context, c txnCheck, index int32, set txncoordinator.Partitions,
 ) (txncoordinator.Partitions, error) {
-	shard, err := v.txns.Get(index)
-	if err != nil {
-		return nil, err
-	}
 	producer := txncoordinator.Producer{ID: c.producerID, Epoch: c.producerEpoch}
 	if c.op != txnAdd {
-		return txncoordinator.SubmitVerify(shard, txncoordinator.Verify{
-			TransactionalID: c.transactionalID, Producer: producer, Partitions: set,
-		}).Await(ctx)
+		return submitTxn(v.node, v.txns.Get, index, txncoordinator.SubmitVerify,
+			txncoordinator.Verify{
+				TransactionalID: c.transactionalID, Producer: producer, Partitions: set,
+			}).await(ctx)
 	}
-	return txncoordinator.SubmitAddPartitions(shard, txncoordinator.AddPartitions{
-		TransactionalID: c.transactionalID, Producer: producer, Partitions: set,
-		ClientVersion: controlmarkers.TransactionV2, Wait: v.txnAddWait(c),
-	}).Await(ctx)
+	return submitTxn(v.node, v.txns.Get, index, txncoordinator.SubmitAddPartitions,
+		txncoordinator.AddPartitions{
+			TransactionalID: c.transactionalID, Producer: producer, Partitions: set,
+			ClientVersion: controlmarkers.TransactionV2, Wait: v.txnAddWait(c),
+		}).await(ctx)
 }
 
 // txnAddWait returns how long an add may wait for the previous transaction to complete.
@@ -140,7 +144,7 @@ func (v *txnVerifier) txnAddWait(c txnCheck) time.Duration {
 func (v *txnVerifier) callRemote(
 	ctx context.Context, c txnCheck, broker int32, set txncoordinator.Partitions,
 ) (txncoordinator.Partitions, error) {
-	ctx, cancel := context.WithTimeout(ctx, v.requestTimeout())
+	ctx, cancel := context.WithTimeout(ctx, min(v.requestTimeout(), replicationWait))
 	defer cancel()
 	backoff := v.duration("add.partitions.to.txn.retry.backoff.ms")
 	deadline := time.Now().Add(v.txnAddWait(c))
@@ -191,6 +195,8 @@ func (v *txnVerifier) callRemoteOnce(
 				case 0:
 				case kerr.TransactionAbortable.Code:
 					absent[topicPartition{topic.Topic, p.Partition}] = true
+				case kerr.UnknownTopicOrPartition.Code, kerr.OperationNotAttempted.Code:
+					return nil, kerr.CoordinatorNotAvailable // one of the two images lags
 				default:
 					return nil, kerr.ErrorForCode(p.ErrorCode)
 				}

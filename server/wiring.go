@@ -13,6 +13,7 @@ import (
 	"oncelog/groupcoordinator"
 	"oncelog/internal/loglevel"
 	"oncelog/network"
+	"oncelog/txncoordinator"
 )
 
 // wireHandlers gives each handler its dependencies.
@@ -56,7 +57,7 @@ func (s *Server) openCoordinators(context.Context) error {
 	}
 	txnLog, groupLog := s.loggers.Logger(loglevel.Transactions), s.loggers.Logger(loglevel.Groups)
 	s.producerIDs = newProducerIDs(allocate, txnLog)
-	s.markers = markerWriter{s.node, s.replicas, &s.coordinators, s.peers}
+	s.markers = markerWriter{s.node, s.replicas, &s.coordinators, s.peers, new(txncoordinator.Gate)}
 	s.coordinators.txns, s.sender = newTxnHost(
 		s.node, &s.markers, s.producerIDs, s.ctrl.Changed, txnLog, s.opts.Registry)
 	s.coordinators.groups = newGroupHost(s.node, groupLog, s.opts.Registry)

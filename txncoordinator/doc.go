@@ -39,6 +39,16 @@
 // its marker. A coordinator that loads a completing transaction resends all its markers with a
 // higher coordinator epoch. A duplicate marker has no effect on a partition.
 //
+// # Late markers
+//
+// A request that was given up may still arrive after its transaction is complete. Before
+// transaction version 2, its marker would end the producer's next transaction. Three checks reject
+// it, one for each way in which the marker can have been written meanwhile:
+//
+//   - By a new coordinator: the partition has seen a higher coordinator epoch.
+//   - At a new leader epoch: the request names the leader epoch of each partition.
+//   - By a repeated request to the same leader: the leader's [Gate] has seen a later generation.
+//
 // # Differences from Kafka
 //
 // Kafka responds to EndTxn when the Prepare record is committed, and rejects requests with

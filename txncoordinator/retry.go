@@ -42,6 +42,7 @@ func (s *Sender) scheduleRetry(b markerBatch, partitions Partitions, cause error
 		}
 	}
 	b.due = time.Now().Add(b.delay)
+	changed := s.opts.Changed()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
@@ -50,7 +51,7 @@ func (s *Sender) scheduleRetry(b markerBatch, partitions Partitions, cause error
 	s.parked = append(s.parked, b)
 	if !s.retrying {
 		s.retrying = true
-		s.running.Go(s.retryLoop)
+		s.running.Go(func() { s.retryLoop(changed) })
 		return
 	}
 	select {
@@ -61,11 +62,10 @@ func (s *Sender) scheduleRetry(b markerBatch, partitions Partitions, cause error
 
 // retryLoop dispatches parked batches when they are due or the cluster metadata changes. It returns
 // when none is left.
-func (s *Sender) retryLoop() {
+func (s *Sender) retryLoop(changed <-chan struct{}) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
-		changed := s.opts.Changed()
 		first, more := s.firstDue()
 		if !more {
 			return
@@ -78,7 +78,7 @@ func (s *Sender) retryLoop() {
 		case <-s.wakeRetry:
 			continue
 		case <-changed:
-			all = true
+			all, changed = true, s.opts.Changed()
 		case <-timer.C:
 		}
 		for _, b := range s.takeParked(all) {
@@ -110,8 +110,13 @@ func (s *Sender) takeParked(all bool) []markerBatch {
 	defer s.mu.Unlock()
 	var due []markerBatch
 	s.parked = slices.DeleteFunc(s.parked, func(b markerBatch) bool {
-		if !all && b.due.After(now) {
-			return false
+		if b.due.After(now) {
+			if !all {
+				return false
+			}
+			if b.delay < maxRetryBackoff {
+				b.delay /= 2 // an early attempt does not raise the backoff
+			}
 		}
 		due = append(due, b)
 		return true

@@ -2,8 +2,8 @@ package txncoordinator
 
 import (
 	"context"
+	"errors"
 	"log/slog"
-	"slices"
 	"sync"
 	"time"
 
@@ -30,15 +30,22 @@ const (
 type SenderOptions struct {
 	NodeID int32
 	// Leader returns the leader of a partition, or -1 if there is none or it is unreachable. exists
-	// is false if the partition was deleted.
+	// is false if the partition is not in this node's metadata.
 	Leader func(topic string, partition int32) (broker int32, exists bool)
+	// Barrier returns once Leader reflects all metadata that was committed before the call. It is
+	// nil if Leader never lags.
+	Barrier func(context.Context) error
+	// BrokerEpoch returns this node's broker epoch, and LeaderEpoch that of a partition's leader.
+	// If they are set, requests to other brokers carry a [protocol.MarkerStamp].
+	BrokerEpoch func() int64
+	LeaderEpoch func(topic string, partition int32) int32
 	// Local writes markers to this broker's partitions. It returns either the response or a
 	// function that blocks for it. That function returns nil if its context is done first.
 	Local func(req *kmsg.WriteTxnMarkersRequest) (
 		resp *kmsg.WriteTxnMarkersResponse,
 		await func(context.Context) *kmsg.WriteTxnMarkersResponse,
 	)
-	// Remote sends markers to another broker.
+	// Remote sends markers to another broker. Concurrent calls must not wait for each other.
 	Remote func(
 		ctx context.Context, broker int32, req *kmsg.WriteTxnMarkersRequest,
 	) (*kmsg.WriteTxnMarkersResponse, error)
@@ -52,21 +59,22 @@ type SenderOptions struct {
 // each partition has its marker or is deleted. It drops the markers of a stopped shard, because the
 // next coordinator resends them.
 //
-// Small batches for this broker are written on the goroutine that calls Send. Every other broker
-// has a queue, and a goroutine that exits when the queue is empty.
+// Small batches for this broker are written on the goroutine that calls Send. Those for other
+// brokers wait in a [lane].
 type Sender struct {
 	opts   SenderOptions
 	logger *slog.Logger
 	ctx    context.Context
 	cancel context.CancelFunc
 
-	mu        sync.Mutex // guards this group of fields
-	closed    bool
-	running   sync.WaitGroup         // added to only while closed is false
-	queues    map[int32]*markerQueue // by broker; a queue exists as long as its goroutine
-	parked    []markerBatch          // batches waiting for a retry
-	retrying  bool                   // retryLoop is running
-	wakeRetry chan struct{}          // capacity 1; wakes retryLoop when parked grows
+	mu         sync.Mutex // guards this group of fields
+	closed     bool
+	running    sync.WaitGroup        // added to only while closed is false
+	queues     map[lane]*markerQueue // a queue exists as long as one of its goroutines
+	unanswered map[int32]int64       // by broker; see protocol.MarkerStamp.Generation
+	parked     []markerBatch         // batches waiting for a retry
+	retrying   bool                  // retryLoop is running
+	wakeRetry  chan struct{}         // capacity 1; wakes retryLoop when parked grows
 }
 
 // markerBatch is the markers of one transaction for a subset of its partitions.
@@ -74,11 +82,11 @@ type markerBatch struct {
 	shard      *Shard
 	markers    *Markers
 	partitions Partitions
-	delay      time.Duration // the last backoff; 0 on the first attempt
+	broker     int32         // the destination of the last attempt
+	timeouts   int           // attempts at broker that timed out
+	delay      time.Duration // the last backoff; 0 on the first attempt at broker
 	due        time.Time     // time of the next attempt, while parked
 }
-
-type markerQueue struct{ batches []markerBatch }
 
 // NewSender returns an idle sender.
 func NewSender(o SenderOptions) *Sender {
@@ -88,7 +96,8 @@ func NewSender(o SenderOptions) *Sender {
 	ctx, cancel := context.WithCancel(context.Background())
 	return &Sender{
 		opts: o, logger: o.Logger, ctx: ctx, cancel: cancel,
-		queues: make(map[int32]*markerQueue), wakeRetry: make(chan struct{}, 1),
+		queues: make(map[lane]*markerQueue), unanswered: make(map[int32]int64),
+		wakeRetry: make(chan struct{}, 1),
 	}
 }
 
@@ -112,7 +121,10 @@ func (s *Sender) Send(shard *Shard, effects []any) {
 }
 
 // dispatch splits b by partition leader and sends each part.
-func (s *Sender) dispatch(b markerBatch) {
+func (s *Sender) dispatch(b markerBatch) { s.route(b, s.confirmDeleted) }
+
+// route is dispatch with a handler for the partitions that are not in the metadata.
+func (s *Sender) route(b markerBatch, absent func(markerBatch)) {
 	if s.dropIfOrphaned(b) {
 		return
 	}
@@ -136,7 +148,7 @@ func (s *Sender) dispatch(b markerBatch) {
 		}
 	}
 	if len(deleted) > 0 {
-		s.acknowledge(b, deleted)
+		absent(b.subset(deleted))
 	}
 	if len(leaderless) > 0 {
 		s.scheduleRetry(b, leaderless, nil)
@@ -178,21 +190,36 @@ func (s *Sender) dropIfOrphaned(b markerBatch) bool {
 
 // sendTo writes b locally or queues it for a remote broker.
 func (s *Sender) sendTo(broker int32, b markerBatch) {
+	if broker != b.broker {
+		b.broker, b.delay, b.timeouts = broker, 0, 0
+	}
 	if broker == s.opts.NodeID {
 		s.sendLocal(b)
+	} else {
+		s.enqueue(b)
+	}
+}
+
+// moved reports whether a partition of b is no longer led by the broker that b was sent to.
+func (s *Sender) moved(b markerBatch) bool {
+	broker, ok := s.soleLeader(b.partitions)
+	return !ok || broker != b.broker
+}
+
+// confirmDeleted acknowledges the partitions of b that are deleted. This node's metadata may lag
+// behind the creation of a topic, so absence counts only after a barrier.
+func (s *Sender) confirmDeleted(b markerBatch) {
+	if s.opts.Barrier == nil {
+		s.acknowledge(b, b.partitions)
 		return
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.closed {
-		return
-	}
-	if q := s.queues[broker]; q != nil {
-		q.batches = append(q.batches, b)
-		return
-	}
-	s.queues[broker] = &markerQueue{batches: []markerBatch{b}}
-	s.running.Go(func() { s.sendLoop(broker) })
+	s.spawn(func() {
+		if err := s.opts.Barrier(s.ctx); err != nil {
+			s.scheduleRetry(b, b.partitions, nil)
+			return
+		}
+		s.route(b, func(b markerBatch) { s.acknowledge(b, b.partitions) })
+	})
 }
 
 // sendLocal writes b to this broker's partitions. It never blocks for their commit.
@@ -223,42 +250,6 @@ func (s *Sender) spawn(f func()) {
 	if !s.closed {
 		s.running.Go(f)
 	}
-}
-
-// sendLoop drains the queue of a remote broker.
-func (s *Sender) sendLoop(broker int32) {
-	for {
-		batches := s.dequeue(broker)
-		if len(batches) == 0 {
-			return
-		}
-		batches = slices.DeleteFunc(batches, s.dropIfOrphaned)
-		if len(batches) == 0 {
-			continue
-		}
-		resp, err := s.opts.Remote(s.ctx, broker, newRequest(batches))
-		s.handleResponse(batches, resp, err)
-	}
-}
-
-// dequeue returns the batches for the next request to a broker. If there are none, it deletes the
-// queue, and sendLoop must return.
-func (s *Sender) dequeue(broker int32) []markerBatch {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	q := s.queues[broker]
-	n, partitions := 0, 0
-	for n < len(q.batches) && (n == 0 || partitions < maxRequestPartitions) {
-		partitions += q.batches[n].partitions.Len()
-		n++
-	}
-	if n == 0 || s.closed {
-		delete(s.queues, broker)
-		return nil
-	}
-	taken := slices.Clone(q.batches[:n])
-	q.batches = slices.Delete(q.batches, 0, n)
-	return taken
 }
 
 // newRequest returns a request with one marker per batch.
@@ -304,6 +295,7 @@ func (s *Sender) handleResponse(
 func (s *Sender) handleFailures(b markerBatch, codes results, err error) {
 	var done, retry Partitions
 	var cause error
+	timedOut := errors.Is(err, context.DeadlineExceeded)
 	for _, t := range b.partitions {
 		for _, partition := range t.Partitions {
 			code, found := codes.code(t.Name, partition)
@@ -317,13 +309,21 @@ func (s *Sender) handleFailures(b markerBatch, codes results, err error) {
 				continue
 			}
 			s.opts.Metrics.failed()
+			timedOut = timedOut || code == kerr.RequestTimedOut.Code
 			retry, cause = retry.with(t.Name, partition), failure
 		}
 	}
 	if len(done) > 0 {
 		s.acknowledge(b, done)
 	}
-	if len(retry) > 0 {
+	if timedOut {
+		b.timeouts++
+	}
+	switch b = b.subset(retry); {
+	case len(retry) == 0:
+	case s.moved(b):
+		s.dispatch(b)
+	default:
 		s.scheduleRetry(b, retry, cause)
 	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"oncelog/coordinator"
 	"oncelog/coordinator/coordinatortest"
+	"oncelog/protocol"
 )
 
 // fakeBrokers simulates the partition leaders. Broker 1 is local, and all others are remote.
@@ -29,12 +30,16 @@ type fakeBrokers struct {
 	requests int
 	changed  chan struct{}
 	block    chan struct{} // if not nil, responses block until it is closed
+	paused   int32         // a broker that never responds
+	stalled  string        // a topic whose markers do not commit
+	stamps   []protocol.MarkerStamp
+	barrier  func() error
 }
 
 func newFakeBrokers() *fakeBrokers {
 	return &fakeBrokers{
 		leaders: map[string]int32{}, fails: map[string]*kerr.Error{}, down: map[int32]bool{},
-		changed: make(chan struct{}),
+		changed: make(chan struct{}), barrier: func() error { return nil },
 	}
 }
 
@@ -132,8 +137,23 @@ func (b *fakeBrokers) remote(
 		}
 	}
 	b.mu.Lock()
-	down := b.down[broker]
+	down, paused, stalled := b.down[broker], b.paused == broker, b.stalled
+	stamp, _ := protocol.MarkerStampOf(req)
+	b.stamps = append(b.stamps, stamp)
 	b.mu.Unlock()
+	if paused {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	if slices.ContainsFunc(req.Markers, func(m kmsg.WriteTxnMarkersRequestMarker) bool {
+		return m.Topics[0].Topic == stalled
+	}) {
+		select {
+		case <-time.After(stamp.Wait):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
 	if down {
 		return nil, errors.New("connection refused")
 	}
@@ -161,7 +181,10 @@ func newSenderHarness(t *testing.T) *senderHarness {
 	s := &senderHarness{fakeBrokers: newFakeBrokers()}
 	s.sender = NewSender(SenderOptions{
 		NodeID: 1, Leader: s.leader, Local: s.local, Remote: s.remote, Changed: s.changes,
-		Logger: slog.New(slog.DiscardHandler),
+		Logger:      slog.New(slog.DiscardHandler),
+		Barrier:     func(context.Context) error { return s.barrier() },
+		BrokerEpoch: func() int64 { return 7 },
+		LeaderEpoch: func(string, int32) int32 { return 0 },
 	})
 	h := &harness{
 		t: t, settings: Settings{
@@ -336,25 +359,25 @@ func TestMarkersOfLostShard(t *testing.T) {
 	})
 }
 
-// Markers that arrive while a request is in flight are batched into the next request.
+// Markers that arrive while maxInFlight requests are in flight are batched into the next request.
 func TestMarkersQueuePerBroker(t *testing.T) {
 	runSenderTest(t, func(t *testing.T, s *senderHarness) {
 		s.block = make(chan struct{})
 		s.setLeader(1, "t-0")
 		s.setLeader(2, "t-1")
-		for i := range 5 {
+		for i := range 9 {
 			s.commit(fmt.Sprint("a", i), "t-0", "t-1")
 		}
 		if got := s.takeWritten(); got != "" {
 			t.Fatalf("written %q", got)
 		}
 		close(s.block)
-		for i := range 5 {
+		for i := range 9 {
 			if got := s.state(fmt.Sprint("a", i)); got != "CompleteCommit []" {
 				t.Error(i, got)
 			}
 		}
-		if s.requests != 5+2 {
+		if s.requests != 9+maxInFlight+1 {
 			t.Errorf("%d requests", s.requests)
 		}
 	})

@@ -1,8 +1,10 @@
 package txncoordinator
 
 import (
+	"errors"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/coordinator"
@@ -10,6 +12,14 @@ import (
 
 // Shard runs a Machine on one partition of __transaction_state.
 type Shard = coordinator.Shard[*Machine]
+
+// IsRejection reports whether the result of an operation makes its producer give up. Such a result
+// writes no record, so a deposed coordinator can reach it from outdated state.
+func IsRejection[T any](result T, err error) bool {
+	absent, _ := any(result).(Partitions)
+	return len(absent) > 0 || errors.Is(err, kerr.ProducerFenced) ||
+		errors.Is(err, kerr.InvalidProducerIDMapping) || errors.Is(err, kerr.InvalidTxnState)
+}
 
 // SubmitInitProducerID queues [Machine.InitProducerID] on s.
 func SubmitInitProducerID(s *Shard, r InitProducerID) coordinator.Call[Producer] {

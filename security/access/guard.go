@@ -12,6 +12,7 @@ import (
 	"oncelog/config"
 	"oncelog/internal/loglimit"
 	"oncelog/network"
+	"oncelog/protocol"
 	"oncelog/security"
 )
 
@@ -30,6 +31,8 @@ type Guard struct {
 	image      func() *cluster.Image
 	autoCreate bool
 	auditLevel slog.Level
+
+	peerListener string // the inter-broker listener
 
 	decisions, audit limitedLog
 	commits          limitedLog // the audit log, with the limits for offset commits
@@ -52,6 +55,7 @@ func New(o Options) *Guard {
 			Help: "Operations on resources that the authorizer denied.",
 		}, []string{"api"}),
 	}
+	g.peerListener = o.Config.InterBrokerListener()
 	o.Registerer.MustRegister(g.denials)
 	if o.Config.AuthorizerEnabled() {
 		g.authorizer = &security.Authorizer{
@@ -77,10 +81,21 @@ type Handler = func(*network.Request) network.Pending
 // Handle passes the allowed part of r to next. It may modify r.Body.
 func (g *Guard) Handle(r *network.Request, next Handler) network.Pending {
 	a := rowOf(r.Header.Key).audit
-	if a != nil && !isMemberCommit(r.Body) && g.audit.enabled(g.auditLevel) {
+	if a != nil && !isMemberCommit(r.Body) && g.audit.enabled(g.auditLevel) && !g.isPeerMarker(r) {
 		return g.handleAudited(r, next, a)
 	}
 	return g.authorize(r, next)
+}
+
+// isPeerMarker reports whether r holds the markers of another node's transaction coordinator.
+func (g *Guard) isPeerMarker(r *network.Request) bool {
+	req, ok := r.Body.(*kmsg.WriteTxnMarkersRequest)
+	if !ok || r.Session.Listener.Name != g.peerListener {
+		return false
+	}
+	stamp, ok := protocol.MarkerStampOf(req)
+	return ok && len(g.image().Brokers()) > 1 && g.image().Broker(stamp.Node) != nil &&
+		g.Allows(r, opClusterAction, Cluster)
 }
 
 func (g *Guard) authorize(r *network.Request, next Handler) network.Pending {

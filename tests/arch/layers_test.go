@@ -32,7 +32,7 @@ security           ->
 quota              -> network cluster config protocol
 network            -> protocol internal/loglimit
 telemetry          -> cluster config protocol
-txncoordinator     -> coordinator controlmarkers internal/timerheap
+txncoordinator     -> coordinator controlmarkers protocol internal/timerheap
 groupcoordinator   -> coordinator internal/timerheap
 coordinator        -> controlmarkers protocol
 cluster            -> cluster/raftstore security config protocol

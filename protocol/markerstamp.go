@@ -1,0 +1,86 @@
+package protocol
+
+import (
+	"encoding/binary"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// markerStampTag is the tagged field that Oncelog adds to a WriteTxnMarkers request and to each of
+// its topics. Kafka skips it.
+const markerStampTag = 100
+
+const markerStampLen = 24
+
+// A MarkerStamp identifies a WriteTxnMarkers request from another node's transaction coordinator.
+//
+//	request tag 100: node int32 | brokerEpoch int64 | generation int64 | waitMillis int32
+//	topic tag 100:   the expected leader epoch of each partition, an int32 each
+type MarkerStamp struct {
+	Node        int32
+	BrokerEpoch int64
+	// Generation counts the sender's requests to this receiver that ended without a response.
+	Generation int64
+	// Wait bounds the receiver's wait for the markers to commit.
+	Wait time.Duration
+}
+
+// Put adds s to req.
+func (s MarkerStamp) Put(req *kmsg.WriteTxnMarkersRequest) {
+	b := binary.BigEndian.AppendUint32(make([]byte, 0, markerStampLen), uint32(s.Node))
+	b = binary.BigEndian.AppendUint64(b, uint64(s.BrokerEpoch))
+	b = binary.BigEndian.AppendUint64(b, uint64(s.Generation))
+	b = binary.BigEndian.AppendUint32(b, uint32(s.Wait.Milliseconds()))
+	req.UnknownTags.Set(markerStampTag, b)
+}
+
+// MarkerStampOf returns the stamp of req, and reports whether it has one.
+func MarkerStampOf(req *kmsg.WriteTxnMarkersRequest) (MarkerStamp, bool) {
+	b := stampBytes(&req.UnknownTags)
+	if len(b) < markerStampLen {
+		return MarkerStamp{}, false
+	}
+	return MarkerStamp{
+		Node:        int32(binary.BigEndian.Uint32(b)),
+		BrokerEpoch: int64(binary.BigEndian.Uint64(b[4:])),
+		Generation:  int64(binary.BigEndian.Uint64(b[12:])),
+		Wait:        time.Duration(binary.BigEndian.Uint32(b[20:])) * time.Millisecond,
+	}, true
+}
+
+// PutMarkerEpochs adds to t the leader epoch at which each of its partitions must be written.
+func PutMarkerEpochs(
+	t *kmsg.WriteTxnMarkersRequestMarkerTopic, epoch func(topic string, partition int32) int32,
+) {
+	b := make([]byte, 0, 4*len(t.Partitions))
+	for _, p := range t.Partitions {
+		b = binary.BigEndian.AppendUint32(b, uint32(epoch(t.Topic, p)))
+	}
+	t.UnknownTags.Set(markerStampTag, b)
+}
+
+// MarkerEpochs holds the leader epochs that one topic of a WriteTxnMarkers request expects.
+type MarkerEpochs []byte
+
+// MarkerEpochsOf returns the epochs of t. They are empty unless the request is stamped.
+func MarkerEpochsOf(t *kmsg.WriteTxnMarkersRequestMarkerTopic) MarkerEpochs {
+	return stampBytes(&t.UnknownTags)
+}
+
+// At returns the epoch for the topic's i'th partition, or -1 for any.
+func (e MarkerEpochs) At(i int) int32 {
+	if len(e) < 4*(i+1) {
+		return -1
+	}
+	return int32(binary.BigEndian.Uint32(e[4*i:]))
+}
+
+func stampBytes(tags *kmsg.Tags) (value []byte) {
+	tags.Each(func(tag uint32, b []byte) {
+		if tag == markerStampTag {
+			value = b
+		}
+	})
+	return value
+}

@@ -92,7 +92,7 @@ func (a Access) records() (rs []record) {
 		}
 	}
 	for _, acl := range a.ACLs {
-		rs = append(rs, aclRecord{acl, true})
+		rs = append(rs, addACL(acl))
 	}
 	for _, t := range a.Tokens {
 		rs = append(rs, tokenRecord{*t})

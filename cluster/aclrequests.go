@@ -96,7 +96,7 @@ func (d *decider) createACLs(acls []security.ACL) (records []record, err error) 
 				"The cluster would have more than max.acls=%d ACLs.", limit)
 		}
 		seen[a] = true
-		records = append(records, aclRecord{a, true})
+		records = append(records, addACL(a))
 	}
 	return records, nil
 }
@@ -187,7 +187,7 @@ func selectACLs(
 			Principal: f.Principal, Host: f.Host,
 			Operation: f.Operation, Permission: f.PermissionType,
 		}) {
-			records = append(records, aclRecord{a, false})
+			records = append(records, removeACLRecord{aclID(a)})
 			r.MatchingACLs = append(r.MatchingACLs, kmsg.DeleteACLsResponseResultMatchingACL{
 				ResourceType: a.Resource.Type, ResourceName: a.Resource.Name,
 				ResourcePatternType: a.Pattern, Principal: a.Principal, Host: a.Host,

@@ -1,6 +1,9 @@
 package cluster
 
 import (
+	"crypto/sha256"
+	"fmt"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/security"
@@ -10,42 +13,74 @@ import (
 // pointer unless an ACL has changed between them.
 func (im *Image) ACLs() *security.ACLSet { return im.acls }
 
-// aclRecord adds or removes an ACL. A removal repeats the whole ACL, so no record depends on an
-// earlier one.
-type aclRecord struct {
-	acl     security.ACL
-	present bool
+type (
+	// aclRecord adds an ACL.
+	aclRecord struct {
+		id  [16]byte
+		acl security.ACL
+	}
+
+	// removeACLRecord removes an ACL, if it exists.
+	removeACLRecord struct{ id [16]byte }
+)
+
+func addACL(a security.ACL) aclRecord { return aclRecord{aclID(a), a} }
+
+// aclID derives the id of an ACL from its fields, so that every node and every entry version agree
+// on it.
+func aclID(a security.ACL) [16]byte {
+	w := writer{b: make([]byte, 0, 128)}
+	w.acl(a)
+	sum := sha256.Sum256(w.b)
+	return [16]byte(sum[:])
 }
 
-func (aclRecord) kind() recordKind { return kindACL }
-
-func (r aclRecord) encode(b []byte) []byte {
-	a := &r.acl
-	b = appendString(append(b, byte(a.Resource.Type)), a.Resource.Name)
-	b = appendString(append(b, byte(a.Pattern)), a.Principal)
-	b = append(appendString(b, a.Host), byte(a.Operation), byte(a.Permission))
-	return appendBool(b, r.present)
+func (r aclRecord) encode(w *writer) {
+	w.plain(keyACL, func() {
+		w.id(r.id)
+		w.acl(r.acl)
+	})
 }
 
-func (r *reader) acl() aclRecord {
+func (r removeACLRecord) encode(w *writer) { w.plain(keyRemoveACL, func() { w.id(r.id) }) }
+
+func (w *writer) acl(a security.ACL) {
+	w.byte(byte(a.Resource.Type))
+	w.string(a.Resource.Name)
+	w.byte(byte(a.Pattern))
+	w.string(a.Principal)
+	w.string(a.Host)
+	w.byte(byte(a.Operation))
+	w.byte(byte(a.Permission))
+}
+
+// acl reads an ACL. text reads a string in the encoding of the entry's version.
+func (r *reader) acl(text func() string) security.ACL {
 	a := security.ACL{
-		Resource:   security.Resource{Type: kmsg.ACLResourceType(r.byte()), Name: r.string()},
+		Resource:   security.Resource{Type: kmsg.ACLResourceType(r.byte()), Name: text()},
 		Pattern:    kmsg.ACLResourcePatternType(r.byte()),
-		Principal:  r.string(),
-		Host:       r.string(),
+		Principal:  text(),
+		Host:       text(),
 		Operation:  kmsg.ACLOperation(r.byte()),
 		Permission: kmsg.ACLPermissionType(r.byte()),
 	}
 	if !a.Defined() {
 		r.fail("ACL has an unknown value: written by a newer broker")
 	}
-	return aclRecord{a, r.bool()}
+	return a
 }
 
-func (e *edit) replayACL(rec aclRecord) {
-	if rec.present {
-		e.im.acls = e.im.acls.With(rec.acl)
-	} else {
-		e.im.acls = e.im.acls.Without(rec.acl)
+func (e *edit) replayACL(rec aclRecord) error {
+	if rec.id != aclID(rec.acl) { // it could never be removed
+		return fmt.Errorf("%w: ACL %v has the foreign id %x", errCorrupt, rec.acl, rec.id)
+	}
+	e.aclsByID.Insert(rec.id[:], rec.acl)
+	e.im.acls = e.im.acls.With(rec.acl)
+	return nil
+}
+
+func (e *edit) replayRemoveACL(rec removeACLRecord) {
+	if a, ok := e.aclsByID.Delete(rec.id[:]); ok {
+		e.im.acls = e.im.acls.Without(a.(security.ACL))
 	}
 }

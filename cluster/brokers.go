@@ -57,19 +57,29 @@ func (c *Controller) Register(ctx context.Context, r Registration) (brokerEpoch 
 }
 
 // register returns the records that register a broker, or none if this incarnation is already
-// registered.
+// registered. A broker of a cluster starts fenced, and a single node continues to lead.
 func (d *decider) register(r Registration) ([]record, error) {
 	if d.im.ClusterID != "" && r.ClusterID != d.im.ClusterID {
 		return nil, reject(kerr.InconsistentClusterID,
 			"Expected cluster ID %s, but got cluster ID %s", d.im.ClusterID, r.ClusterID)
 	}
-	if b := d.im.Broker(r.BrokerID); b != nil && b.Incarnation == r.Incarnation {
+	old := d.im.Broker(r.BrokerID)
+	if old != nil && old.Incarnation == r.Incarnation {
 		return nil, nil
 	}
-	return append(d.format(r.ClusterID), brokerRecord{Broker{
-		ID: r.BrokerID, Incarnation: r.Incarnation, Endpoints: r.Endpoints, Rack: r.Rack,
-		LogDirs: r.LogDirs,
-	}}), nil
+	b := Broker{
+		ID: r.BrokerID, Epoch: d.index, Incarnation: r.Incarnation, Endpoints: r.Endpoints,
+		Rack: r.Rack, Fenced: d.clustered, LogDirs: r.LogDirs,
+	}
+	records := append(d.format(r.ClusterID), brokerRecord{broker: b})
+	switch {
+	case d.clustered:
+		records = append(records, d.rejoin(&b, r.PreviousEpoch)...)
+	case old != nil:
+		records = append(records, restartRecord{b.ID})
+		records = append(records, d.electorWith(b.ID, &b).adapt(b.ID, lostNothing)...)
+	}
+	return records, nil
 }
 
 // AllocateProducerIDs allocates n ids starting at first. No id is ever allocated twice.
@@ -122,15 +132,19 @@ func (c *Controller) Unregister(
 	return resp
 }
 
-// unregister returns the record that removes a broker. It rejects this node's own id, because a
-// running broker cannot serve clients without its registration.
+// unregister returns the records that remove a broker. It rejects a running broker, which cannot
+// serve clients without its registration. In a cluster, the broker's data counts as lost.
 func (d *decider) unregister(brokerID int32) ([]record, error) {
+	b, lost := d.im.Broker(brokerID), lostNothing
 	switch {
-	case d.im.Broker(brokerID) == nil:
+	case b == nil:
 		return nil, reject(kerr.BrokerIDNotRegistered, "Broker ID %d is not currently registered",
 			brokerID)
-	case brokerID == d.nodeID:
+	case brokerID == d.nodeID, d.clustered && !b.Fenced:
 		return nil, reject(kerr.InvalidRequest, "Broker ID %d is running", brokerID)
+	case d.clustered:
+		lost = lostAll
 	}
-	return []record{removeBrokerRecord{brokerID}}, nil
+	records := d.electorWith(brokerID, nil).adapt(brokerID, lost)
+	return append(records, removeBrokerRecord{brokerID, b.Epoch}), nil
 }

@@ -123,7 +123,7 @@ func (d *decider) alterConfigs(as []alteration) []record {
 			records = append(records, changes...)
 		}
 	}
-	return records
+	return d.withElections(records)
 }
 
 func (d *decider) alterConfig(a *alteration) ([]record, error) {

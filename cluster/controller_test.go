@@ -312,10 +312,8 @@ func TestOneRequestIsOneImage(t *testing.T) {
 		t.Error("Changed was not closed")
 	}
 	im := c.Image()
-	if im.NumTopics() != len(names) || len(im.recent) == 0 ||
-		im.recent[len(im.recent)-1].from != before.Index {
-		t.Errorf("%d topics, last change from %d, image was %d",
-			im.NumTopics(), im.recent[len(im.recent)-1].from, before.Index)
+	if from := im.history.newer.from; im.NumTopics() != len(names) || from != before.Index {
+		t.Errorf("%d topics, last change from %d, image was %d", im.NumTopics(), from, before.Index)
 	}
 	delta, ok := im.Since(before)
 	if !ok || len(delta.Topics) != len(names) {
@@ -332,17 +330,18 @@ func TestOneRequestIsOneImage(t *testing.T) {
 // Since reports failure instead of a partial delta for an image that is too old.
 func TestSinceHasBoundedHistory(t *testing.T) {
 	im := mustReplay(t, emptyImage(), clusterRecord{"c"})
-	old := im
-	for i := range recentChanges {
-		im = mustReplay(t, im, topicRecord{fmt.Sprint("t", i), [16]byte{byte(i)}, nil})
-		delta, ok := im.Since(old)
-		if !ok || len(delta.Topics) != i+1 {
+	images := []*Image{im}
+	for i := range 2 * recentChanges {
+		id := [16]byte{byte(i), byte(i >> 8)}
+		im = mustReplay(t, im, topicRecord{fmt.Sprint("t", i), id, nil})
+		images = append(images, im)
+		first := max(0, i+1-recentChanges)
+		delta, ok := im.Since(images[first])
+		if !ok || len(delta.Topics) != i+1-first || delta.Topics[0] != fmt.Sprint("t", first) {
 			t.Fatalf("after %d: %v %v", i, delta, ok)
 		}
 	}
-	im = mustReplay(t, im, configRecord{
-		kmsg.ConfigResourceTypeTopic, "t0", "a", kmsg.StringPtr("b"),
-	})
+	old := images[0]
 	if delta, ok := im.Since(old); ok {
 		t.Errorf("Since succeeded for an expired image: %v", delta)
 	}

@@ -2,8 +2,6 @@ package cluster
 
 import (
 	"context"
-	"encoding/binary"
-	"fmt"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -13,42 +11,20 @@ import (
 // to the directory with the fewest replicas and stays there. While that directory is unusable the
 // replica is offline, and a partition without another replica has no leader.
 
-type (
-	// directoryRecord assigns a broker's replica of a partition to a log directory.
-	directoryRecord struct {
-		topicID  [16]byte
-		index    int32
-		brokerID int32
-		dir      [16]byte
-	}
-
-	// logDirsRecord replaces the list of a broker's usable log directories.
-	logDirsRecord struct {
-		brokerID int32
-		dirs     [][16]byte
-	}
-)
-
-func (directoryRecord) kind() recordKind { return kindDirectory }
-func (logDirsRecord) kind() recordKind   { return kindLogDirs }
-
-func (r directoryRecord) encode(b []byte) []byte {
-	b = append(b, r.topicID[:]...)
-	b = binary.AppendVarint(b, int64(r.index))
-	b = binary.AppendVarint(b, int64(r.brokerID))
-	return append(b, r.dir[:]...)
-}
-
-func (r logDirsRecord) encode(b []byte) []byte {
-	return appendIDs(binary.AppendVarint(b, int64(r.brokerID)), r.dirs)
-}
-
 // Directory returns the id of the log directory of a broker's replica, or zero if it is unknown.
 func (p *Partition) Directory(brokerID int32) [16]byte {
 	if i := slices.Index(p.Replicas, brokerID); i >= 0 && i < len(p.Directories) {
 		return p.Directories[i]
 	}
 	return [16]byte{}
+}
+
+// setDirectory replaces the list of directories with one in which the broker's replica is in dir.
+func (p *Partition) setDirectory(brokerID int32, dir [16]byte) {
+	directories := make([][16]byte, len(p.Replicas))
+	copy(directories, p.Directories)
+	directories[slices.Index(p.Replicas, brokerID)] = dir
+	p.Directories = directories
 }
 
 // canUse reports whether b can use the log directory dir. An unassigned directory counts as usable.
@@ -62,71 +38,25 @@ func (im *Image) Offline(p *Partition, brokerID int32) bool {
 	return b != nil && !b.canUse(p.Directory(brokerID))
 }
 
-// updateLeader adjusts the leader after a change of b's directories. The partition has no leader
-// while its replica is offline.
-func (p *Partition) updateLeader(b *Broker) {
-	usable := b.canUse(p.Directory(b.ID))
-	switch {
-	case p.Leader == b.ID && !usable:
-		p.Leader = -1
-	case p.Leader < 0 && usable && slices.Contains(p.ISR, b.ID):
-		p.Leader = b.ID
-	default:
-		return
+// compareDirectories reports whether b has a log directory that is new to the image, and whether it
+// has a known one. The replicas identify the directories of a broker that was unregistered.
+func (im *Image) compareDirectories(b *Broker) (added, kept bool) {
+	known := map[[16]byte]bool{}
+	if old := im.Broker(b.ID); old != nil {
+		for _, dir := range old.LogDirs {
+			known[dir] = true
+		}
 	}
-	p.LeaderEpoch++
-	p.PartitionEpoch++
+	for t := range im.Topics() {
+		for i := range t.Partitions {
+			known[t.Partitions[i].Directory(b.ID)] = true
+		}
+	}
+	for _, dir := range b.LogDirs {
+		added, kept = added || !known[dir], kept || known[dir]
+	}
+	return added, kept
 }
-
-// mayLead reports whether b leads p, or is in sync while p has no leader.
-func (b *Broker) mayLead(p *Partition) bool {
-	return p.Leader == b.ID || p.Leader < 0 && slices.Contains(p.ISR, b.ID)
-}
-
-func (e *edit) replayDirectory(rec directoryRecord) error {
-	v, ok := e.ids.Get(rec.topicID[:])
-	if !ok {
-		return fmt.Errorf("%w: a directory for unknown topic id %x", errCorrupt, rec.topicID)
-	}
-	t := *v.(*Topic)
-	if rec.index < 0 || int(rec.index) >= len(t.Partitions) {
-		return fmt.Errorf("%w: a directory for partition %d of %s, which has %d",
-			errCorrupt, rec.index, t.Name, len(t.Partitions))
-	}
-	t.Partitions = slices.Clone(t.Partitions)
-	p := &t.Partitions[rec.index]
-	i := slices.Index(p.Replicas, rec.brokerID)
-	if i < 0 {
-		return fmt.Errorf("%w: a directory for %s-%d on broker %d, which has no replica of it",
-			errCorrupt, t.Name, rec.index, rec.brokerID)
-	}
-	directories := make([][16]byte, len(p.Replicas))
-	copy(directories, p.Directories)
-	directories[i] = rec.dir
-	p.Directories = directories
-	p.PartitionEpoch++
-	if b := e.broker(rec.brokerID); b != nil {
-		p.updateLeader(b)
-	}
-	e.putTopic(&t)
-	return nil
-}
-
-func (e *edit) replayLogDirs(rec logDirsRecord) error {
-	old := e.broker(rec.brokerID)
-	if old == nil {
-		return fmt.Errorf("%w: log directories of unknown broker %d", errCorrupt, rec.brokerID)
-	}
-	b := *old
-	b.LogDirs = rec.dirs
-	e.im.brokers = slices.Clone(e.im.brokers)
-	e.im.brokers[slices.Index(e.im.brokers, old)] = &b
-	e.changePartitions(b.mayLead, func(p *Partition) { p.updateLeader(&b) })
-	return nil
-}
-
-// broker returns the broker with the given id, including the changes of this edit.
-func (e *edit) broker(id int32) *Broker { return e.im.Broker(id) }
 
 // Placement identifies the log directory that holds a replica.
 type Placement struct {
@@ -146,18 +76,20 @@ func (c *Controller) AssignDirectories(
 	})
 }
 
-func (d *decider) assignDirectories(brokerID int32, placements []Placement) (records []record) {
+func (d *decider) assignDirectories(brokerID int32, placements []Placement) []record {
+	e := d.elector()
 	for _, a := range placements {
 		t := d.im.TopicByID(a.TopicID)
 		if t == nil || a.Index < 0 || int(a.Index) >= len(t.Partitions) {
 			continue
 		}
 		p := &t.Partitions[a.Index]
-		if slices.Contains(p.Replicas, brokerID) && p.Directory(brokerID) != a.Directory {
-			records = append(records, directoryRecord{a.TopicID, a.Index, brokerID, a.Directory})
+		if slices.Contains(p.Replicas, brokerID) && p.Directory(brokerID) != a.Directory &&
+			!e.changed[partitionID{t.ID, a.Index}] {
+			e.changeOnce(t, a.Index, wish{broker: brokerID, directory: &a.Directory})
 		}
 	}
-	return records
+	return e.records
 }
 
 // SetLogDirs records which log directories a broker can use.
@@ -182,7 +114,7 @@ func (d *decider) setLogDirs(brokerID int32, brokerEpoch int64, dirs [][16]byte)
 	case slices.Equal(b.LogDirs, dirs):
 		return nil, nil
 	}
-	return []record{logDirsRecord{brokerID, dirs}}, nil
+	return d.changeBroker(b, brokerChangeRecord{logDirs: dirs}), nil
 }
 
 // directoryFor chooses the directory of a new replica: the first usable one with the fewest

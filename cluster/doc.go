@@ -36,11 +36,12 @@
 // Package raftstore stores and verifies raft's log and snapshots. This package defines their
 // content. A snapshot has the same format as an entry, with the image's index in place of the term:
 //
-//	entry:  | version u8 = 1 | term uvarint | number of records uvarint | records |
-//	record: | kind u8 | version u8 | length uvarint | payload |
+//	entry:  | version u8 = 2 | term uvarint | number of records uvarint | records |
+//	record: | length uvarint | frame version = 1 | type | version | payload |
 //
-// record.go defines the payloads. An unknown version or kind stops the state machine, because
-// skipping a record would leave the metadata incomplete.
+// After its length, a record has the bytes that it has in KRaft's metadata log. An unknown version,
+// type or tag stops the state machine, because skipping it would leave the metadata incomplete.
+// legacy.go reads entries of version 1.
 //
 // [Open] restores the newest intact snapshot and replays the later entries. The result is either
 // the complete metadata or a [DamageError], which [Salvage] and [Rebuild] resolve.
@@ -52,6 +53,7 @@
 //   - Topic ids are never reused. A name is free once its topic is deleted.
 //   - All producer ids below the image's next id are allocated. A block is committed before any of
 //     its ids is used.
-//   - Replaying the one registration record of a restarted broker raises the leader epoch of every
-//     partition that it leads.
+//   - A restarted broker never leads a partition in a leader epoch from before its restart.
+//   - A partition has a leader exactly if its ISR is not empty. Each member of its ISR and ELR
+//     holds all committed records; see elect.go.
 package cluster

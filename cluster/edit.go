@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,10 +8,6 @@ import (
 	iradix "github.com/hashicorp/go-immutable-radix"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
-
-// restartEpochs is the increase of a leader epoch when the leader restarts. It matches Kafka, where
-// the partition first loses its leader and then regains it.
-const restartEpochs = 2
 
 // edit builds the successor of an image. It is owned by one goroutine and used once. The trees are
 // copy-on-write, so the cost depends on the size of the change, not of the image.
@@ -24,7 +19,9 @@ type edit struct {
 	configs     *iradix.Txn
 	quotas      *iradix.Txn
 	credentials *iradix.Txn
-	change      change
+	aclsByID    *iradix.Txn
+	owned       map[[16]byte]*Topic // copies that no image has yet, by id
+	change      *change
 }
 
 // replay returns the image that results from applying records to im.
@@ -48,9 +45,11 @@ func (im *Image) edit(index int64) *edit {
 		configs:     im.configs.Txn(),
 		quotas:      im.quotas.Txn(),
 		credentials: im.credentials.Txn(),
+		aclsByID:    im.aclsByID.Txn(),
+		owned:       map[[16]byte]*Topic{},
+		change:      &change{from: im.Index},
 	}
 	e.im.Index = index
-	e.change.from = im.Index
 	return e
 }
 
@@ -59,8 +58,8 @@ func (e *edit) commit() *Image {
 	e.im.topics, e.im.ids = e.topics.Commit(), e.ids.Commit()
 	e.im.collisions, e.im.configs = e.collisions.Commit(), e.configs.Commit()
 	e.im.quotas, e.im.credentials = e.quotas.Commit(), e.credentials.Commit()
-	kept := e.im.recent[max(0, len(e.im.recent)-recentChanges+1):]
-	e.im.recent = slices.Concat(kept, []change{e.change})
+	e.im.aclsByID = e.aclsByID.Commit()
+	e.im.history = e.im.history.with(e.change)
 	im := e.im
 	return &im
 }
@@ -81,10 +80,16 @@ func (e *edit) replay(rec record) error {
 		e.replayBroker(rec)
 	case removeBrokerRecord:
 		return e.replayRemoveBroker(rec)
-	case directoryRecord:
-		return e.replayDirectory(rec)
-	case logDirsRecord:
-		return e.replayLogDirs(rec)
+	case brokerChangeRecord:
+		return e.replayBrokerChange(rec)
+	case restartRecord:
+		return e.replayRestart(rec)
+	case partitionChangeRecord:
+		return e.replayPartitionChange(rec)
+	case clearELRRecord:
+		return e.replayClearELR(rec)
+	case legacyRecord:
+		return rec(e)
 	case topicRecord:
 		return e.replayTopic(rec)
 	case partitionsRecord:
@@ -98,7 +103,9 @@ func (e *edit) replay(rec record) error {
 	case credentialRecord:
 		return e.replayCredential(rec)
 	case aclRecord:
-		e.replayACL(rec)
+		return e.replayACL(rec)
+	case removeACLRecord:
+		e.replayRemoveACL(rec)
 	case tokenRecord:
 		e.im.tokens, _, _ = e.im.tokens.Insert([]byte(rec.token.ID), &rec.token)
 	case removeTokenRecord:
@@ -122,78 +129,59 @@ func (e *edit) replayFeature(rec featureRecord) {
 	e.im.features[rec.name] = rec.level
 }
 
-func compareBrokerID(b *Broker, id int32) int { return cmp.Compare(b.ID, id) }
-
-func (e *edit) replayBroker(rec brokerRecord) {
-	b := rec.broker
-	if b.Epoch == 0 {
-		b.Epoch = e.im.Index
+// own returns a version of t that this edit may modify. It copies the partitions once per edit.
+func (e *edit) own(t *Topic) *Topic {
+	if e.owned[t.ID] == t {
+		return t
 	}
-	brokers := slices.Clone(e.im.brokers)
-	i, known := slices.BinarySearchFunc(brokers, b.ID, compareBrokerID)
-	if known {
-		brokers[i] = &b
-	} else {
-		brokers = slices.Insert(brokers, i, &b)
-	}
-	e.im.brokers = brokers
-	if !known {
-		return
-	}
-	// The broker has restarted: raise the epoch of each partition that it continues to lead.
-	e.changePartitions(b.mayLead, func(p *Partition) {
-		if p.Leader == b.ID && b.canUse(p.Directory(b.ID)) {
-			p.LeaderEpoch += restartEpochs
-			p.PartitionEpoch += restartEpochs
-			return
-		}
-		p.updateLeader(&b)
-	})
+	next := *t
+	next.Partitions = slices.Clone(t.Partitions)
+	e.owned[t.ID] = &next
+	e.putTopic(&next)
+	return &next
 }
 
-func (e *edit) replayRemoveBroker(rec removeBrokerRecord) error {
-	i, known := slices.BinarySearchFunc(e.im.brokers, rec.id, compareBrokerID)
-	if !known {
-		return fmt.Errorf("%w: unknown broker %d is removed", errCorrupt, rec.id)
+func (e *edit) ownTopic(id [16]byte) (*Topic, error) {
+	v, ok := e.ids.Get(id[:])
+	if !ok {
+		return nil, fmt.Errorf("%w: unknown topic id %x is changed", errCorrupt, id)
 	}
-	e.im.brokers = slices.Delete(slices.Clone(e.im.brokers), i, i+1)
-	affected := func(p *Partition) bool {
-		return p.Leader == rec.id || slices.Contains(p.ISR, rec.id) && len(p.ISR) > 1
-	}
-	e.changePartitions(affected, func(p *Partition) {
-		if len(p.ISR) > 1 {
-			p.ISR = slices.DeleteFunc(slices.Clone(p.ISR), func(id int32) bool {
-				return id == rec.id
-			})
-		}
-		if p.Leader == rec.id {
-			p.Leader = -1
-			p.LeaderEpoch++
-		}
-		p.PartitionEpoch++
-	})
-	return nil
+	return e.own(v.(*Topic)), nil
 }
 
-// changePartitions applies change to a copy of each partition that satisfies match.
+func (e *edit) ownPartition(topicID [16]byte, index int32) (*Partition, error) {
+	t, err := e.ownTopic(topicID)
+	if err != nil {
+		return nil, err
+	}
+	if index < 0 || int(index) >= len(t.Partitions) {
+		return nil, fmt.Errorf("%w: partition %d of %s is changed, but it has %d",
+			errCorrupt, index, t.Name, len(t.Partitions))
+	}
+	return &t.Partitions[index], nil
+}
+
+// changePartitions applies change to each partition that satisfies match.
 func (e *edit) changePartitions(match func(*Partition) bool, change func(*Partition)) {
-	var topics []*Topic
+	var topics []*Topic // the tree must not change during the iteration
 	it := e.topics.Root().Iterator()
 	for _, v, ok := it.Next(); ok; _, v, ok = it.Next() {
-		t := v.(*Topic)
-		if slices.ContainsFunc(t.Partitions, func(p Partition) bool { return match(&p) }) {
-			topics = append(topics, t)
-		}
+		topics = append(topics, v.(*Topic))
 	}
 	for _, t := range topics {
-		next := *t
-		next.Partitions = slices.Clone(t.Partitions)
-		for i := range next.Partitions {
-			if p := &next.Partitions[i]; match(p) {
-				change(p)
-			}
+		e.changeTopic(t, match, change)
+	}
+}
+
+func (e *edit) changeTopic(t *Topic, match func(*Partition) bool, change func(*Partition)) {
+	if !t.any(match) {
+		return
+	}
+	t = e.own(t)
+	for i := range t.Partitions {
+		if p := &t.Partitions[i]; match(p) {
+			change(p)
 		}
-		e.putTopic(&next)
 	}
 }
 
@@ -216,22 +204,6 @@ func (e *edit) replayTopic(rec topicRecord) error {
 	if key := collisionKey(rec.name); key != nil {
 		e.collisions.Insert(key, rec.name)
 	}
-	e.im.partitions += len(rec.partitions)
-	return nil
-}
-
-func (e *edit) replayPartitions(rec partitionsRecord) error {
-	v, ok := e.ids.Get(rec.topicID[:])
-	if !ok {
-		return fmt.Errorf("%w: partitions for unknown topic id %x", errCorrupt, rec.topicID)
-	}
-	t := *v.(*Topic)
-	if int(rec.first) != len(t.Partitions) {
-		return fmt.Errorf("%w: new partitions of %s start at %d, but it has %d",
-			errCorrupt, t.Name, rec.first, len(t.Partitions))
-	}
-	t.Partitions = slices.Concat(t.Partitions, rec.partitions)
-	e.putTopic(&t)
 	e.im.partitions += len(rec.partitions)
 	return nil
 }
@@ -273,8 +245,7 @@ func (e *edit) replayConfig(rec configRecord) {
 	e.configs.Insert(key, values)
 }
 
-// records returns the minimal records that reproduce the image, for snapshots. Brokers precede
-// topics, because a registration raises leader epochs.
+// records returns the minimal records that reproduce the image, for snapshots.
 func (im *Image) records() []record {
 	var rs []record
 	if im.ClusterID != "" {
@@ -284,7 +255,7 @@ func (im *Image) records() []record {
 		rs = append(rs, featureRecord{name, im.features[name]})
 	}
 	for _, b := range im.brokers {
-		rs = append(rs, brokerRecord{*b})
+		rs = append(rs, brokerRecord{broker: *b})
 	}
 	for t := range im.Topics() {
 		rs = append(rs, topicRecord{t.Name, t.ID, t.Partitions})

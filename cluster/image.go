@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"iter"
+	"slices"
 	"strings"
 
 	iradix "github.com/hashicorp/go-immutable-radix"
@@ -27,14 +28,14 @@ type Image struct {
 	credentials *iradix.Tree // user name -> *ScramUser
 	tokens      *iradix.Tree // id -> *DelegationToken
 	acls        *security.ACLSet
+	aclsByID    *iradix.Tree // id -> security.ACL
 
 	brokers        []*Broker // sorted by ID
 	features       map[string]int16
 	nextProducerID int64 // first id of the next block to allocate
 	partitions     int   // sum over all topics
 
-	// recent holds the latest changes for Since, oldest first.
-	recent []change
+	history history
 }
 
 // Topic is a topic and its partitions; Partitions[i] is partition i.
@@ -43,6 +44,16 @@ type Topic struct {
 	ID         [16]byte
 	Internal   bool // see IsInternal
 	Partitions []Partition
+}
+
+// any reports whether a partition of t satisfies match.
+func (t *Topic) any(match func(*Partition) bool) bool {
+	for i := range t.Partitions {
+		if match(&t.Partitions[i]) {
+			return true
+		}
+	}
+	return false
 }
 
 // Partition is the controller's view of one partition.
@@ -57,8 +68,8 @@ type Partition struct {
 	// ELR lists the eligible leader replicas (KIP-966). They left the ISR while it was smaller than
 	// min.insync.replicas, which stops the high watermark, so they hold every committed record.
 	ELR []int32
-	// LastKnownELR lists the replicas that left the ISR or ELR of a leaderless partition because
-	// they may have lost records. The first is the best candidate.
+	// LastKnownELR lists the candidates for the time when the ISR and the ELR are empty, best
+	// first: the last leader, and the replicas that left those sets after an unclean stop.
 	LastKnownELR []int32
 	Adding       []int32 // replicas that a reassignment adds
 	Removing     []int32 // replicas that a reassignment removes
@@ -87,15 +98,44 @@ type Endpoint struct {
 	Protocol string // security protocol: PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL
 }
 
-// recentChanges is the number of changes that an image retains. A reader that falls further behind
-// must compare entire images.
-const recentChanges = 32
+// recentChanges is the minimum number of changes that an image retains. A reader that falls further
+// behind must compare entire images.
+const recentChanges = 1024
 
-// change lists the topics and configs that one entry modified.
+// change lists the topics and configs that one entry modified. It is immutable once it is part of a
+// history.
 type change struct {
 	from    int64 // index of the previous image
 	topics  []string
 	configs []Resource
+	earlier *change
+}
+
+// history holds the latest changes in two linked lists, which successive images share. When the
+// newer list is full, it replaces the older one.
+type history struct {
+	newer, older *change
+	length       int // of newer
+}
+
+func (h history) with(c *change) history {
+	if h.length == recentChanges {
+		h = history{older: h.newer}
+	}
+	c.earlier = h.newer
+	return history{c, h.older, h.length + 1}
+}
+
+// since returns the changes after the image with the given index, newest first, or nil.
+func (h history) since(index int64) (changes []*change) {
+	for _, c := range []*change{h.newer, h.older} {
+		for ; c != nil; c = c.earlier {
+			if changes = append(changes, c); c.from == index {
+				return changes
+			}
+		}
+	}
+	return nil
 }
 
 // Resource identifies an entity that has dynamic configs, such as a topic or a broker.
@@ -115,17 +155,12 @@ func (im *Image) Since(old *Image) (d Delta, ok bool) {
 	if old.Index == im.Index {
 		return d, true
 	}
-	for i := len(im.recent) - 1; i >= 0; i-- {
-		if im.recent[i].from != old.Index {
-			continue
-		}
-		for _, c := range im.recent[i:] {
-			d.Topics = append(d.Topics, c.topics...)
-			d.Configs = append(d.Configs, c.configs...)
-		}
-		return d, true
+	changes := im.history.since(old.Index)
+	for _, c := range slices.Backward(changes) {
+		d.Topics = append(d.Topics, c.topics...)
+		d.Configs = append(d.Configs, c.configs...)
 	}
-	return d, false
+	return d, changes != nil
 }
 
 // Topic returns the topic with the given name, or nil.
@@ -245,6 +280,7 @@ func emptyImage() *Image {
 		quotas:       iradix.New(),
 		credentials:  iradix.New(),
 		tokens:       iradix.New(),
+		aclsByID:     iradix.New(),
 		acls:         new(security.ACLSet),
 		features:     map[string]int16{},
 	}

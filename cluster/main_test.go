@@ -59,6 +59,9 @@ func describe(im *Image) string {
 		if k.Fenced {
 			b.WriteString(" fenced")
 		}
+		if k.InControlledShutdown {
+			b.WriteString(" shutting down")
+		}
 		for _, e := range k.Endpoints {
 			fmt.Fprintf(&b, " %s=%s:%d/%s", e.Name, e.Host, e.Port, e.Protocol)
 		}
@@ -74,12 +77,7 @@ func describe(im *Image) string {
 			b.WriteString("  IS NOT FOUND BY ITS ID\n")
 		}
 		for i, p := range t.Partitions {
-			fmt.Fprintf(&b, "  %d leader %d epoch %d/%d replicas %v isr %v",
-				i, p.Leader, p.LeaderEpoch, p.PartitionEpoch, p.Replicas, p.ISR)
-			if dirs := formatDirs(p.Directories); strings.Trim(dirs, "\x00\r") != "" {
-				b.WriteString(" in " + dirs)
-			}
-			b.WriteString("\n")
+			fmt.Fprintf(&b, "  %d %s\n", i, describePartition(&p))
 		}
 	}
 	for _, kind := range []kmsg.ConfigResourceType{2, 4, 16, 32} {
@@ -105,6 +103,23 @@ func describe(im *Image) string {
 		fmt.Fprintf(&b, "token %v\n", *t)
 	}
 	return b.String()
+}
+
+func describePartition(p *Partition) string {
+	s := fmt.Sprintf("leader %d epoch %d/%d replicas %v isr %v",
+		p.Leader, p.LeaderEpoch, p.PartitionEpoch, p.Replicas, p.ISR)
+	for i, list := range [][]int32{p.ELR, p.LastKnownELR, p.Adding, p.Removing} {
+		if len(list) > 0 {
+			s += fmt.Sprintf(" %s %v", []string{"elr", "last", "adding", "removing"}[i], list)
+		}
+	}
+	if p.Recovering {
+		s += " recovering"
+	}
+	if dirs := formatDirs(p.Directories); strings.Trim(dirs, "\x00\r") != "" {
+		s += " in " + dirs
+	}
+	return s
 }
 
 func shortID(id [16]byte) string {

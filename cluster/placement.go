@@ -99,14 +99,14 @@ func (d *decider) checkReplicas(replicas []int32, factor int) error {
 	return nil
 }
 
-// newPartition returns a partition on the given brokers. ok is false if all of them are fenced.
+// newPartition returns a partition on the given brokers. ok is false if none of them is active.
 func (d *decider) newPartition(replicas []int32) (p Partition, ok bool) {
 	p.Replicas = slices.Clone(replicas)
 	p.Directories = make([][16]byte, len(replicas))
 	for i, id := range replicas {
 		b := d.im.Broker(id)
 		p.Directories[i] = d.directoryFor(b)
-		if !b.Fenced {
+		if b.active() {
 			p.ISR = append(p.ISR, id)
 		}
 	}
@@ -118,15 +118,16 @@ func (d *decider) newPartition(replicas []int32) (p Partition, ok bool) {
 }
 
 // placeRoundRobin assigns n partitions, starting at index first, to the brokers in turn. The topic
-// id determines the first broker. Only unfenced brokers become leaders.
+// id determines the first broker. Only active brokers become leaders. The followers rotate with
+// each round, so that all other brokers share the partitions of a lost leader.
 func (d *decider) placeRoundRobin(id [16]byte, first, n, factor int) ([]Partition, error) {
 	alive := make([]int32, 0, len(d.im.brokers))
 	fenced := make([]int32, 0, len(d.im.brokers))
 	for _, b := range d.im.brokers {
-		if b.Fenced {
-			fenced = append(fenced, b.ID)
-		} else {
+		if b.active() {
 			alive = append(alive, b.ID)
+		} else {
+			fenced = append(fenced, b.ID)
 		}
 	}
 	if len(alive) == 0 {
@@ -145,12 +146,14 @@ func (d *decider) placeRoundRobin(id [16]byte, first, n, factor int) ([]Partitio
 	partitions := make([]Partition, n)
 	replicas := make([]int32, 0, factor)
 	for i := range partitions {
-		replicas = replicas[:0]
-		for j := range min(factor, len(alive)) {
-			replicas = append(replicas, alive[(start+first+i+j)%len(alive)])
+		turn := start + first + i
+		replicas = append(replicas[:0], alive[turn%len(alive)])
+		for j := range min(factor, len(alive)) - 1 {
+			distance := 1 + (turn/len(alive)+j)%(len(alive)-1)
+			replicas = append(replicas, alive[(turn+distance)%len(alive)])
 		}
 		for j := range factor - len(replicas) {
-			replicas = append(replicas, fenced[(start+first+i+j)%len(fenced)])
+			replicas = append(replicas, fenced[(turn+j)%len(fenced)])
 		}
 		partitions[i], _ = d.newPartition(replicas)
 	}

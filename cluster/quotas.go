@@ -3,7 +3,6 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"fmt"
 	"iter"
 	"maps"
@@ -58,43 +57,46 @@ type quotaRecord struct {
 	value  *float64
 }
 
-func (quotaRecord) kind() recordKind { return kindQuota }
-
-func (q quotaRecord) encode(b []byte) []byte {
-	b = appendQuotaEntity(b, q.entity)
-	b = appendString(b, q.key)
-	b = appendBool(b, q.value != nil)
-	if q.value != nil {
-		b = binary.BigEndian.AppendUint64(b, math.Float64bits(*q.value))
-	}
-	return b
-}
-
-func appendQuotaEntity(b []byte, entity []QuotaPart) []byte {
-	b = binary.AppendUvarint(b, uint64(len(entity)))
-	for _, p := range entity {
-		b = appendOptional(appendString(b, p.Type), p.Name)
-	}
-	return b
+func (q quotaRecord) encode(w *writer) {
+	w.plain(keyQuota, func() {
+		w.count(len(q.entity))
+		for _, p := range q.entity {
+			w.string(p.Type)
+			w.optional(p.Name)
+			w.tags()
+		}
+		w.string(q.key)
+		w.int64(int64(math.Float64bits(*cmp.Or(q.value, new(0.0)))))
+		w.bool(q.value == nil)
+	})
 }
 
 func (r *reader) quota() quotaRecord {
-	var q quotaRecord
-	for range r.count(2) {
-		q.entity = append(q.entity, QuotaPart{r.string(), r.optional()})
+	part := func() QuotaPart {
+		p := QuotaPart{r.string(), r.optional()}
+		r.tags(nil)
+		return p
 	}
-	q.key = r.string()
+	q := quotaRecord{readList(r.count(3), part), r.string(), new(math.Float64frombits(r.fixed(8)))}
 	if r.bool() {
-		if bits := r.bytes(8); bits != nil {
-			value := math.Float64frombits(binary.BigEndian.Uint64(bits))
-			q.value = &value
-		}
+		q.value = nil
 	}
 	return q
 }
 
+// quotaKey returns the key of an entity in the image's tree.
+func quotaKey(entity []QuotaPart) []byte {
+	var w writer
+	w.count(len(entity))
+	for _, p := range entity {
+		w.string(p.Type)
+		w.optional(p.Name)
+	}
+	return w.b
+}
+
 func (e *edit) replayQuota(rec quotaRecord) {
-	key := appendQuotaEntity(nil, rec.entity)
+	key := quotaKey(rec.entity)
 	next := &ClientQuota{Entity: rec.entity, Limits: map[string]float64{}}
 	if v, ok := e.quotas.Get(key); ok {
 		next.Limits = maps.Clone(v.(*ClientQuota).Limits)
@@ -164,7 +166,7 @@ func (d *decider) alterClientQuotas(
 	var records []record
 	for i := range req.Entries {
 		entity, ops := quotaEntity(req.Entries[i].Entity), req.Entries[i].Ops
-		key := string(appendQuotaEntity(nil, entity))
+		key := string(quotaKey(entity))
 		row, seen := rows[key]
 		var err error
 		if seen || hasDuplicateKey(ops) {
@@ -193,7 +195,7 @@ func (d *decider) alterQuota(
 		return nil, err
 	}
 	var current map[string]float64
-	if v, ok := d.im.quotas.Get(appendQuotaEntity(nil, entity)); ok {
+	if v, ok := d.im.quotas.Get(quotaKey(entity)); ok {
 		current = v.(*ClientQuota).Limits
 	}
 	var records []record

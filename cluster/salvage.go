@@ -30,6 +30,10 @@ func Salvage(dir string) (im *Image, complete bool, err error) {
 		if term != l.Term {
 			continue
 		}
+		if next, err := im.replay(int64(l.Index), records); err == nil {
+			im = next
+			continue
+		}
 		for _, rec := range records {
 			if next, err := im.replay(int64(l.Index), []record{rec}); err == nil {
 				im = next

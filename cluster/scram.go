@@ -5,7 +5,6 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"crypto/sha512"
-	"encoding/binary"
 	"fmt"
 	"hash"
 	"iter"
@@ -61,29 +60,28 @@ type credentialRecord struct {
 	credential *ScramCredential
 }
 
-func (credentialRecord) kind() recordKind { return kindCredential }
-
-func (c credentialRecord) encode(b []byte) []byte {
-	b = append(appendString(b, c.user), byte(c.mechanism))
-	b = appendBool(b, c.credential != nil)
+func (c credentialRecord) encode(w *writer) {
+	key := keyCredential
 	if c.credential == nil {
-		return b
+		key = keyRemoveCredential
 	}
-	b = appendString(b, string(c.credential.Salt))
-	b = appendString(b, string(c.credential.StoredKey))
-	b = appendString(b, string(c.credential.ServerKey))
-	return binary.AppendVarint(b, int64(c.credential.Iterations))
+	w.plain(key, func() {
+		w.string(c.user)
+		w.byte(byte(c.mechanism))
+		if c.credential != nil {
+			w.string(string(c.credential.Salt))
+			w.string(string(c.credential.StoredKey))
+			w.string(string(c.credential.ServerKey))
+			w.int32(c.credential.Iterations)
+		}
+	})
 }
 
 func (r *reader) credential() credentialRecord {
-	c := credentialRecord{user: r.string(), mechanism: int8(r.byte())}
-	if r.bool() {
-		c.credential = &ScramCredential{
-			Salt: []byte(r.string()), StoredKey: []byte(r.string()), ServerKey: []byte(r.string()),
-			Iterations: r.int32(),
-		}
-	}
-	return c
+	return credentialRecord{r.string(), int8(r.byte()), &ScramCredential{
+		Salt: []byte(r.string()), StoredKey: []byte(r.string()), ServerKey: []byte(r.string()),
+		Iterations: r.int32(),
+	}}
 }
 
 func (e *edit) replayCredential(rec credentialRecord) error {

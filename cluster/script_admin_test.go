@@ -20,8 +20,7 @@ func (s *script) admin(td *datadriven.TestData) (records []record, ok bool) {
 	case "scram":
 		return s.scram(td), true
 	case "elect":
-		s.elect(td)
-		return nil, true
+		return s.elect(td), true
 	case "reassign":
 		s.reassign(td)
 		return nil, true
@@ -183,7 +182,7 @@ func formatDirs(dirs [][16]byte) string {
 }
 
 // elect runs "elect [type=] [all]". Each line is "topic partitions".
-func (s *script) elect(td *datadriven.TestData) {
+func (s *script) elect(td *datadriven.TestData) []record {
 	req := kmsg.NewPtrElectLeadersRequest()
 	req.Version = 2
 	kind := 0
@@ -198,12 +197,14 @@ func (s *script) elect(td *datadriven.TestData) {
 	if td.HasArg("all") {
 		req.Topics = nil
 	}
-	for _, t := range s.d.electLeaders(req).Topics {
+	resp, records := s.d.electLeaders(req)
+	for _, t := range resp.Topics {
 		fmt.Fprintf(&s.out, "%s, %d partitions\n", t.Topic, len(t.Partitions))
 		for _, p := range t.Partitions {
 			s.printResult("  %d", p.ErrorCode, p.ErrorMessage, p.Partition)
 		}
 	}
+	return records
 }
 
 // reassign runs "reassign". Each line is "topic index replicas". The replicas "cancel" stand for

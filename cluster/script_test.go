@@ -40,6 +40,8 @@ func (s *script) run(t *testing.T, td *datadriven.TestData) string {
 	switch td.Cmd {
 	case "node": // replace the static settings, as a restart would
 		s.d.static = testConfig(t, strings.Fields(td.Input)...)
+	case "clustered":
+		s.d.clustered = true
 	case "register":
 		records = s.register(td)
 	case "create":
@@ -63,15 +65,20 @@ func (s *script) run(t *testing.T, td *datadriven.TestData) string {
 	default:
 		var ok bool
 		if records, ok = s.admin(td); !ok {
+			records, ok = s.replication(td)
+		}
+		if !ok {
 			td.Fatalf(t, "no such command")
 		}
 	}
-	for _, r := range records {
-		fmt.Fprintf(&s.out, "-> %s\n", formatRecord(r))
-	}
 	if len(records) > 0 {
 		before := describe(s.im)
-		s.im = mustReplay(t, s.im, records...)
+		_, decoded, err := decodeEntry(encodeEntry(1, records))
+		noError(t, err)
+		s.im = mustReplay(t, s.im, decoded...)
+		for _, r := range records {
+			fmt.Fprintf(&s.out, "-> %s\n", s.formatRecord(r))
+		}
 		if before != describe(s.d.im) {
 			t.Error("replay modified the previous image")
 		}
@@ -110,7 +117,8 @@ func (s *script) printResult(format string, code int16, text *string, args ...an
 	s.out.WriteString("\n")
 }
 
-// register runs "register [id=] [life=] [cluster=] [dirs=]", where life is the incarnation.
+// register runs "register [id=] [life=] [cluster=] [dirs=] [previous=]". life is the incarnation,
+// and previous the epoch of a clean stop.
 func (s *script) register(td *datadriven.TestData) []record {
 	r := Registration{
 		BrokerID: 1, ClusterID: "c", Endpoints: []Endpoint{{"PLAINTEXT", "h", 9092, "PLAINTEXT"}},
@@ -128,6 +136,7 @@ func (s *script) register(td *datadriven.TestData) []record {
 	var dirs string
 	td.MaybeScanArgs(s.t, "dirs", &dirs)
 	r.LogDirs = append(r.LogDirs, parseDirs(dirs)...)
+	td.MaybeScanArgs(s.t, "previous", &r.PreviousEpoch)
 	records, err := s.d.register(r)
 	s.printOutcome("broker %d", err, id)
 	return records
@@ -278,7 +287,8 @@ func (s *script) alter(td *datadriven.TestData) []record {
 	return records
 }
 
-func formatRecord(r record) string {
+// formatRecord formats a record that has been applied. A partition change shows its result.
+func (s *script) formatRecord(r record) string {
 	switch r := r.(type) {
 	case clusterRecord:
 		return "cluster " + r.clusterID
@@ -300,11 +310,22 @@ func formatRecord(r record) string {
 			value = strconv.Quote(*r.value)
 		}
 		return fmt.Sprintf("config %d %q %s %s", r.resource, r.name, r.key, value)
-	case directoryRecord:
-		return fmt.Sprintf("directory of %s-%d on %d is %s",
-			shortID(r.topicID), r.index, r.brokerID, shortID(r.dir))
-	case logDirsRecord:
-		return fmt.Sprintf("log dirs of %d %s", r.brokerID, formatDirs(r.dirs))
+	case partitionChangeRecord:
+		t := s.im.TopicByID(r.topicID)
+		return fmt.Sprintf("%s-%d %s", t.Name, r.index, describePartition(&t.Partitions[r.index]))
+	case clearELRRecord:
+		return "clear elr of " + r.topic
+	case restartRecord:
+		return fmt.Sprintf("restart of %d", r.id)
+	case brokerChangeRecord:
+		change := map[int8]string{1: "fenced", -1: "unfenced"}[r.fenced]
+		if r.shutdown {
+			change += "shutting down"
+		}
+		if r.logDirs != nil {
+			change += "dirs " + formatDirs(r.logDirs)
+		}
+		return fmt.Sprintf("broker %d epoch %d %s", r.id, r.epoch, change)
 	case removeBrokerRecord:
 		return fmt.Sprintf("remove broker %d", r.id)
 	case quotaRecord:

@@ -119,7 +119,7 @@ func (d *decider) createToken(t *DelegationToken, lifetime, now int64) ([]record
 	cfg, rec := d.broker(), tokenRecord{*t}
 	limit, perUser := cfg.Int("max.delegation.tokens"), cfg.Int("max.delegation.tokens.per.user")
 	switch {
-	case len(rec.encode(nil)) > maxTokenBytes:
+	case len(encodeEntry(0, []record{rec})) > maxTokenBytes:
 		return nil, reject(kerr.PolicyViolation, "its principals exceed %d bytes", maxTokenBytes)
 	case owned >= perUser:
 		return nil, reject(kerr.PolicyViolation,

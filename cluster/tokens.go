@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"encoding/binary"
 	"iter"
 	"math"
 	"time"
@@ -60,30 +59,27 @@ type (
 	removeTokenRecord struct{ id string }
 )
 
-func (tokenRecord) kind() recordKind       { return kindToken }
-func (removeTokenRecord) kind() recordKind { return kindRemoveToken }
-
-func (r tokenRecord) encode(b []byte) []byte {
+func (r tokenRecord) encode(w *writer) {
 	t := &r.token
-	b = appendString(b, t.ID)
-	b = appendString(b, t.Owner)
-	b = appendString(b, t.Requester)
-	b = binary.AppendUvarint(b, uint64(len(t.Renewers)))
-	for _, renewer := range t.Renewers {
-		b = appendString(b, renewer)
-	}
-	b = binary.AppendVarint(b, t.IssueMillis)
-	b = binary.AppendVarint(b, t.ExpiryMillis)
-	return binary.AppendVarint(b, t.MaxMillis)
+	w.plain(keyToken, func() {
+		w.string(t.Owner)
+		w.string(t.Requester)
+		w.count(len(t.Renewers))
+		for _, renewer := range t.Renewers {
+			w.string(renewer)
+		}
+		w.int64(t.IssueMillis)
+		w.int64(t.MaxMillis)
+		w.int64(t.ExpiryMillis)
+		w.string(t.ID)
+	})
 }
 
-func (r removeTokenRecord) encode(b []byte) []byte { return appendString(b, r.id) }
+func (r removeTokenRecord) encode(w *writer) { w.plain(keyRemoveToken, func() { w.string(r.id) }) }
 
 func (r *reader) token() tokenRecord {
-	t := DelegationToken{ID: r.string(), Owner: r.string(), Requester: r.string()}
-	for range r.count(1) {
-		t.Renewers = append(t.Renewers, r.string())
-	}
-	t.IssueMillis, t.ExpiryMillis, t.MaxMillis = r.varint(), r.varint(), r.varint()
-	return tokenRecord{t}
+	return tokenRecord{DelegationToken{
+		Owner: r.string(), Requester: r.string(), Renewers: readList(r.count(1), r.string),
+		IssueMillis: r.int64(), MaxMillis: r.int64(), ExpiryMillis: r.int64(), ID: r.string(),
+	}}
 }

@@ -240,9 +240,6 @@ func (m *metadataBuilder) partition(
 	result := kmsg.NewMetadataResponseTopicPartition()
 	result.Partition, result.Leader, result.LeaderEpoch = index, p.Leader, p.LeaderEpoch
 	result.Replicas, result.ISR = p.Replicas, p.ISR
-	if p.Leader < 0 {
-		result.ISR = nil // the last ISR members are now eligible leader replicas (KIP-966)
-	}
 	for _, id := range p.Replicas {
 		if !m.reachable[id] || m.im.Offline(p, id) {
 			result.OfflineReplicas = append(result.OfflineReplicas, id)

@@ -163,10 +163,8 @@ func (d *topicDescriber) partition(
 		result.LeaderID = p.Leader
 	}
 	result.Replicas, result.ISR = p.Replicas, p.ISR
-	result.EligibleLeaderReplicas, result.LastKnownELR = []int32{}, []int32{}
-	if p.Leader < 0 {
-		result.ISR, result.EligibleLeaderReplicas = []int32{}, p.ISR
-	}
+	result.EligibleLeaderReplicas = append([]int32{}, p.ELR...)
+	result.LastKnownELR = append([]int32{}, p.LastKnownELR...)
 	for _, id := range p.Replicas {
 		if !d.reachable[id] || d.im.Offline(p, id) {
 			result.OfflineReplicas = append(result.OfflineReplicas, id)

@@ -17,7 +17,7 @@ import (
 var version, commit string
 
 // dataFormat is the newest data directory format; see docs/compatibility.md.
-const dataFormat = 3
+const dataFormat = 4
 
 var versionCommand = command{
 	name:    "version",

@@ -1,0 +1,256 @@
+package cluster
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/config"
+)
+
+// Every change of a partition's leader or ISR is built by elector.next.
+//
+// Invariant: each member of the ISR and of the ELR holds all committed records. The leader advances
+// the high watermark only while the ISR has min.insync.replicas members, so a replica that leaves a
+// smaller ISR stays complete (KIP-966). A replica that may have lost records leaves both sets. Only
+// their members are elected as long as one exists, even if that means waiting for it.
+
+const uncleanLeaderElection = "unclean.leader.election.enable"
+
+// election selects the leader that a change aims at.
+type election int
+
+const (
+	anyLeader       election = iota // the current leader, or else any complete replica
+	preferredLeader                 // the first replica, if it is in sync
+	uncleanLeader                   // as anyLeader, but an incomplete replica is better than none
+)
+
+// loss is what may have happened to the records of a replica.
+type loss int
+
+const (
+	lostNothing loss = iota
+	lostTail         // its broker stopped uncleanly, so unsynced records may be missing
+	lostAll          // its disk or its broker has been replaced
+)
+
+// A wish is the input of a change, besides the state of the brokers. The zero wish only adapts the
+// partition to that state.
+type wish struct {
+	election election
+
+	isr        []int32 // proposed by the leader, together with recovering; nil keeps both
+	recovering bool
+
+	broker    int32 // whose replica loss and directory apply to
+	loss      loss
+	directory *[16]byte
+}
+
+// partitionID identifies a partition.
+type partitionID struct {
+	topicID [16]byte
+	index   int32
+}
+
+// An elector builds the changes of one decision. It is owned by one goroutine.
+type elector struct {
+	im       Image // with the brokers and configs as they are after the decision
+	d        *decider
+	defaults *config.Broker // computed on first use
+	topic    *Topic         // the last topic whose settings were needed
+	settings *config.Topic  // of topic
+	records  []record
+	changed  map[partitionID]bool // by changeOnce
+}
+
+func (d *decider) elector() *elector { return &elector{im: *d.im, d: d} }
+
+// electorWith returns an elector for which the broker with the given id is b, which may be nil.
+func (d *decider) electorWith(id int32, b *Broker) *elector {
+	e := d.elector()
+	e.im.brokers = withBroker(e.im.brokers, id, b)
+	return e
+}
+
+func (e *elector) config(t *Topic) *config.Topic {
+	if e.defaults == nil {
+		e.defaults = e.im.BrokerConfig(e.d.static, e.d.nodeID)
+	}
+	if e.topic != t {
+		overrides := e.im.Config(kmsg.ConfigResourceTypeTopic, t.Name)
+		if overrides[minInsyncReplicas] == "" && overrides[uncleanLeaderElection] == "" {
+			overrides = nil // the settings of a topic without overrides are cached
+		}
+		e.topic, e.settings = t, e.defaults.Topic(overrides)
+	}
+	return e.settings
+}
+
+// change adds the record that fulfills w, if one is needed, and returns the resulting partition.
+func (e *elector) change(t *Topic, index int32, w wish) Partition {
+	p := t.Partitions[index]
+	next := e.next(&p, e.config(t), w)
+	// A proposal always raises the partition epoch, which fences the leader's earlier proposals.
+	if rec, differs := difference(t.ID, index, &p, &next); differs || w.isr != nil {
+		e.records = append(e.records, rec)
+		rec.apply(&p)
+	}
+	return p
+}
+
+// changeOnce is like change, for a request that may repeat a partition. Changes are built on the
+// image, so the caller must reject a partition that is in e.changed.
+func (e *elector) changeOnce(t *Topic, index int32, w wish) Partition {
+	if e.changed == nil {
+		e.changed = map[partitionID]bool{}
+	}
+	e.changed[partitionID{t.ID, index}] = true
+	return e.change(t, index, w)
+}
+
+// changeAll changes the partitions for which decide returns true, and returns all records.
+func (e *elector) changeAll(decide func(t *Topic, p *Partition) (wish, bool)) []record {
+	for t := range e.im.Topics() {
+		for i := range t.Partitions {
+			if w, ok := decide(t, &t.Partitions[i]); ok {
+				e.change(t, int32(i), w)
+			}
+		}
+	}
+	return e.records
+}
+
+// adapt changes the partitions that have a replica on the broker.
+func (e *elector) adapt(id int32, l loss) []record {
+	return e.changeAll(func(_ *Topic, p *Partition) (wish, bool) {
+		return wish{broker: id, loss: l}, slices.Contains(p.Replicas, id)
+	})
+}
+
+// next returns old after the change, except for its epochs.
+func (e *elector) next(old *Partition, cfg *config.Topic, w wish) Partition {
+	p := *old
+	if w.directory != nil {
+		p.setDirectory(w.broker, *w.directory)
+	}
+	if w.isr != nil {
+		p.ISR, p.Recovering = w.isr, w.recovering
+	}
+	available := func(id int32) bool { return e.available(&p, id) }
+	complete := func(id int32) bool { return id != w.broker || w.loss == lostNothing }
+
+	// The ELR and the last known ELR are computed as if the ISR ended up below its minimum.
+	eligible := union(old.ELR, old.ISR)
+	p.ISR = filter(p.ISR, func(id int32) bool { return available(id) && complete(id) })
+	p.ELR = filter(eligible, complete)
+	if !complete(w.broker) && slices.Contains(eligible, w.broker) {
+		p.LastKnownELR = union(p.LastKnownELR, []int32{w.broker})
+	}
+	p.Leader = cleanLeader(&p, w.election, available)
+	if p.Leader == noLeader && old.Leader != noLeader && e.d.clustered {
+		p.LastKnownELR = union([]int32{old.Leader}, p.LastKnownELR)
+	}
+	if w.loss == lostAll && len(p.Replicas) > 1 {
+		e.forget(&p, w.broker)
+	}
+	if p.Leader == noLeader {
+		p.Leader = incompleteLeader(&p, cfg.UncleanLeaderElection || w.election == uncleanLeader,
+			available)
+		if p.Leader != noLeader { // its log now defines what is committed
+			p.ELR, p.LastKnownELR, p.Recovering = nil, nil, true
+		}
+	}
+	if p.Leader != noLeader && len(p.ISR) == 0 {
+		p.ISR = []int32{p.Leader}
+	}
+	if len(p.ISR) >= min(int(cfg.MinInsyncReplicas), len(p.Replicas)) {
+		p.ELR, p.LastKnownELR = nil, nil
+	}
+	outside := func(id int32) bool { return !slices.Contains(p.ISR, id) }
+	p.ELR, p.LastKnownELR = filter(p.ELR, outside), filter(p.LastKnownELR, outside)
+	return p
+}
+
+// available reports whether a broker's replica of p can be in the ISR and lead.
+func (e *elector) available(p *Partition, id int32) bool {
+	b := e.im.Broker(id)
+	return b != nil && b.active() && b.canUse(p.Directory(id))
+}
+
+func (b *Broker) active() bool { return !b.Fenced && !b.InControlledShutdown }
+
+// cleanLeader returns a replica that holds all committed records, or noLeader. All members of the
+// ISR must be available.
+func cleanLeader(p *Partition, kind election, available func(int32) bool) int32 {
+	switch {
+	case kind == preferredLeader && slices.Contains(p.ISR, p.Replicas[0]):
+		return p.Replicas[0]
+	case slices.Contains(p.ISR, p.Leader):
+		return p.Leader
+	case len(p.ISR) > 0:
+		return firstOf(p.Replicas, func(id int32) bool { return slices.Contains(p.ISR, id) })
+	}
+	return firstOf(p.Replicas, func(id int32) bool {
+		return slices.Contains(p.ELR, id) && available(id)
+	})
+}
+
+// incompleteLeader returns a replica that may lack committed records, or noLeader. Unless unclean
+// elections are allowed, that is only the last known leader, once no complete replica can return.
+func incompleteLeader(p *Partition, unclean bool, available func(int32) bool) int32 {
+	switch {
+	case unclean:
+		return firstOf(union(p.LastKnownELR, p.Replicas), available)
+	case len(p.ELR) == 0 && len(p.LastKnownELR) > 0:
+		return firstOf(p.LastKnownELR[:1], available)
+	}
+	return noLeader
+}
+
+// forget keeps a replica that has lost everything from becoming the last known leader, because the
+// others would truncate their logs to match it. If no candidate remains, all others become one.
+func (e *elector) forget(p *Partition, id int32) {
+	p.LastKnownELR = without(p.LastKnownELR, id)
+	if len(p.ISR) == 0 && !p.hasELR() {
+		others := without(p.Replicas, id)
+		available := filter(others, func(id int32) bool { return e.available(p, id) })
+		registered := filter(others, func(id int32) bool { return e.im.Broker(id) != nil })
+		p.LastKnownELR = union(union(available, registered), others)
+	}
+}
+
+// The functions on lists of broker ids never modify their arguments, but may return one.
+
+func firstOf(ids []int32, match func(int32) bool) int32 {
+	if i := slices.IndexFunc(ids, match); i >= 0 {
+		return ids[i]
+	}
+	return noLeader
+}
+
+func filter(ids []int32, keep func(int32) bool) []int32 {
+	drop := func(id int32) bool { return !keep(id) }
+	if !slices.ContainsFunc(ids, drop) {
+		return ids
+	}
+	return slices.DeleteFunc(slices.Clone(ids), drop)
+}
+
+func without(ids []int32, id int32) []int32 {
+	return filter(ids, func(other int32) bool { return other != id })
+}
+
+// union returns a, followed by the ids that only b has.
+func union(a, b []int32) []int32 {
+	if len(a) == 0 {
+		return b
+	}
+	for _, id := range b {
+		if !slices.Contains(a, id) {
+			a = append(slices.Clip(a), id)
+		}
+	}
+	return a
+}

@@ -1,0 +1,249 @@
+package cluster
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Entries and snapshots of version 1 are read, but never written. Only single nodes wrote them.
+// Their records about brokers and directories imply the changes of partitions, so their replay
+// must never change.
+//
+//	record: | kind u8 | version u8 = 0 | length uvarint | payload |
+
+const legacyEntryVersion = 1
+
+// legacyRecord is a record of version 1 that has no equivalent in version 2.
+type legacyRecord func(e *edit) error
+
+func (legacyRecord) encode(*writer) { panic("a record of entry version 1 cannot be written") }
+
+// legacyReader replaces the encodings that differ in version 1: integers are varints, and strings
+// and lists start with their length.
+type legacyReader struct{ *reader }
+
+func (r legacyReader) records() (records []record) {
+	for n := r.count(3); n > 0 && r.err == nil; n-- {
+		kind, version := r.byte(), r.byte()
+		if version > 0 {
+			r.failNewer("record kind and version", [2]byte{kind, version})
+		}
+		r.sized(func() { records = append(records, r.payload(kind)) })
+	}
+	return records
+}
+
+func (r legacyReader) payload(kind byte) record {
+	switch kind {
+	case 1:
+		return clusterRecord{r.string()}
+	case 2:
+		return featureRecord{r.string(), r.int16()}
+	case 3:
+		return legacyRegister(r.broker())
+	case 4:
+		return topicRecord{r.string(), r.id(), readList(r.count(6), r.partition)}
+	case 5:
+		return partitionsRecord{r.id(), r.int32(), readList(r.count(6), r.partition)}
+	case 6:
+		return removeTopicRecord{r.id()}
+	case 7:
+		return configRecord{kmsg.ConfigResourceType(r.byte()), r.string(), r.string(), r.optional()}
+	case 8:
+		return producerIDsRecord{r.int32(), r.int64(), r.int64()}
+	case 9:
+		return r.quota()
+	case 10:
+		return r.credential()
+	case 11:
+		return legacyUnregister(r.int32())
+	case 12:
+		return legacyAssign(r.id(), r.int32(), r.int32(), r.id())
+	case 13:
+		return legacySetLogDirs(r.int32(), r.ids())
+	case 14:
+		rec := addACL(r.acl(r.string))
+		if !r.bool() {
+			return removeACLRecord{rec.id}
+		}
+		return rec
+	case 15:
+		return tokenRecord{DelegationToken{
+			ID: r.string(), Owner: r.string(), Requester: r.string(),
+			Renewers:    readList(r.count(1), r.string),
+			IssueMillis: r.int64(), ExpiryMillis: r.int64(), MaxMillis: r.int64(),
+		}}
+	case 16:
+		return removeTokenRecord{r.string()}
+	}
+	r.failNewer("record kind", kind)
+	return nil
+}
+
+// varint reads an integer that must fit the given number of bits.
+func (r legacyReader) varint(bits int) int64 {
+	v, n := binary.Varint(r.src)
+	if n <= 0 || v<<(64-bits)>>(64-bits) != v {
+		r.fail("bad varint")
+		return 0
+	}
+	r.src = r.src[n:]
+	return v
+}
+
+func (r legacyReader) int16() int16       { return int16(r.varint(16)) }
+func (r legacyReader) int32() int32       { return int32(r.varint(32)) }
+func (r legacyReader) int64() int64       { return r.varint(64) }
+func (r legacyReader) count(size int) int { return r.bounded(r.uvarint(), size) }
+func (r legacyReader) string() string     { return string(r.bytes(r.uvarint())) }
+func (r legacyReader) int32s() []int32    { return readList(r.count(1), r.int32) }
+func (r legacyReader) ids() [][16]byte    { return readList(r.count(16), r.id) }
+
+func (r legacyReader) partition() Partition {
+	p := Partition{
+		Leader: r.int32(), LeaderEpoch: r.int32(), PartitionEpoch: r.int32(),
+		Replicas: r.int32s(), ISR: r.int32s(), Directories: r.ids(),
+	}
+	p.swapLegacyISR()
+	return p
+}
+
+func (r legacyReader) broker() Broker {
+	return Broker{
+		ID: r.int32(), Epoch: r.int64(), Incarnation: r.id(),
+		Endpoints: readList(r.count(4), func() Endpoint {
+			return Endpoint{r.string(), r.string(), r.int32(), r.string()}
+		}),
+		Rack: r.optional(), Fenced: r.bool(), LogDirs: r.ids(),
+	}
+}
+
+func (r legacyReader) quota() quotaRecord {
+	part := func() QuotaPart { return QuotaPart{r.string(), r.optional()} }
+	q := quotaRecord{entity: readList(r.count(2), part), key: r.string()}
+	if r.bool() {
+		q.value = new(math.Float64frombits(r.fixed(8)))
+	}
+	return q
+}
+
+func (r legacyReader) credential() credentialRecord {
+	c := credentialRecord{user: r.string(), mechanism: int8(r.byte())}
+	if r.bool() {
+		c.credential = &ScramCredential{
+			[]byte(r.string()), []byte(r.string()), []byte(r.string()), r.int32(),
+		}
+	}
+	return c
+}
+
+// swapLegacyISR converts a partition from or to version 1, where a partition without a leader has
+// its eligible leaders in the ISR.
+func (p *Partition) swapLegacyISR() {
+	if p.Leader < 0 {
+		p.ISR, p.ELR = p.ELR, p.ISR
+	}
+}
+
+// legacyChange applies change, in the terms of version 1, to the partitions that the broker leads
+// or could lead.
+func (e *edit) legacyChange(id int32, change func(p *Partition)) {
+	e.changePartitions(
+		func(p *Partition) bool {
+			return p.Leader == id || slices.Contains(p.ISR, id) || slices.Contains(p.ELR, id)
+		},
+		func(p *Partition) {
+			p.swapLegacyISR()
+			change(p)
+			p.swapLegacyISR()
+		})
+}
+
+// updateLegacyLeader leaves p without a leader while the replica of b is offline.
+func (p *Partition) updateLegacyLeader(b *Broker) {
+	usable := b.canUse(p.Directory(b.ID))
+	switch {
+	case p.Leader == b.ID && !usable:
+		p.Leader = noLeader
+	case p.Leader < 0 && usable && slices.Contains(p.ISR, b.ID):
+		p.Leader = b.ID
+	default:
+		return
+	}
+	p.LeaderEpoch++
+	p.PartitionEpoch++
+}
+
+// legacyRegister registers a broker. If it was registered before, it has restarted.
+func legacyRegister(b Broker) legacyRecord {
+	return func(e *edit) error {
+		known := e.im.Broker(b.ID) != nil
+		if e.replayBroker(brokerRecord{broker: b}); !known {
+			return nil
+		}
+		err := e.replayRestart(restartRecord{b.ID})
+		e.legacyChange(b.ID, func(p *Partition) { p.updateLegacyLeader(&b) })
+		return err
+	}
+}
+
+// legacyUnregister removes a broker. Its partitions lose their leader, and it leaves every ISR
+// that has another member.
+func legacyUnregister(id int32) legacyRecord {
+	return func(e *edit) error {
+		e.legacyChange(id, func(p *Partition) {
+			if len(p.ISR) > 1 || p.Leader == id {
+				p.PartitionEpoch++
+			}
+			if len(p.ISR) > 1 {
+				p.ISR = without(p.ISR, id)
+			}
+			if p.Leader == id {
+				p.Leader = noLeader
+				p.LeaderEpoch++
+			}
+		})
+		return e.replayRemoveBroker(removeBrokerRecord{id: id})
+	}
+}
+
+// legacyAssign assigns a broker's replica to a log directory.
+func legacyAssign(topicID [16]byte, index, brokerID int32, dir [16]byte) legacyRecord {
+	return func(e *edit) error {
+		p, err := e.ownPartition(topicID, index)
+		if err != nil {
+			return err
+		}
+		if !slices.Contains(p.Replicas, brokerID) {
+			return fmt.Errorf("%w: a directory for %x-%d on broker %d, which has no replica of it",
+				errCorrupt, topicID, index, brokerID)
+		}
+		p.setDirectory(brokerID, dir)
+		p.PartitionEpoch++
+		if b := e.im.Broker(brokerID); b != nil {
+			p.swapLegacyISR()
+			p.updateLegacyLeader(b)
+			p.swapLegacyISR()
+		}
+		return nil
+	}
+}
+
+// legacySetLogDirs replaces the list of a broker's usable log directories.
+func legacySetLogDirs(id int32, dirs [][16]byte) legacyRecord {
+	return func(e *edit) error {
+		old, err := e.registered(id)
+		if err != nil {
+			return err
+		}
+		b := *old
+		b.LogDirs = dirs
+		e.im.brokers = withBroker(e.im.brokers, id, &b)
+		e.legacyChange(id, func(p *Partition) { p.updateLegacyLeader(&b) })
+		return nil
+	}
+}

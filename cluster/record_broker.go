@@ -1,0 +1,214 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
+
+type (
+	// brokerRecord adds or replaces the registration of a broker. An epoch of 0 stands for the
+	// index of the entry.
+	brokerRecord struct {
+		broker   Broker
+		features []Feature // supported by the broker; not part of the image
+	}
+
+	// brokerChangeRecord changes a registration. A zero field changes nothing.
+	brokerChangeRecord struct {
+		id       int32
+		epoch    int64
+		fenced   int8 // 1 fences the broker, and -1 unfences it
+		shutdown bool
+		logDirs  [][16]byte
+	}
+
+	// removeBrokerRecord unregisters a broker.
+	removeBrokerRecord struct {
+		id    int32
+		epoch int64
+	}
+
+	// restartRecord raises the epochs of the partitions that a single node continues to lead after
+	// a restart. It replaces two changes per partition, which every later start would replay.
+	restartRecord struct{ id int32 }
+)
+
+// restartEpochs is the increase of a leader epoch when the leader restarts. It matches Kafka, where
+// the partition first loses its leader and then regains it.
+const restartEpochs = 2
+
+// securityProtocols is indexed by Kafka's ids of the protocols.
+var securityProtocols = []string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}
+
+func (r brokerRecord) encode(w *writer) {
+	b := &r.broker
+	w.record(keyBroker, brokerVersion, func() {
+		w.int32(b.ID)
+		w.bool(false) // migrating from ZooKeeper
+		w.id(b.Incarnation)
+		w.int64(b.Epoch)
+		w.count(len(b.Endpoints))
+		for _, e := range b.Endpoints {
+			w.string(e.Name)
+			w.string(e.Host)
+			w.int16(int16(e.Port))
+			w.int16(int16(slices.Index(securityProtocols, e.Protocol)))
+			w.tags()
+		}
+		w.count(len(r.features))
+		for _, f := range r.features {
+			w.string(f.Name)
+			w.int16(f.Min)
+			w.int16(f.Max)
+			w.tags()
+		}
+		w.optional(b.Rack)
+		w.bool(b.Fenced)
+		w.bool(b.InControlledShutdown)
+		w.tags()
+		w.tag(0, len(b.LogDirs) > 0, func() { w.ids(b.LogDirs) })
+	})
+}
+
+func (r *reader) broker() (rec brokerRecord) {
+	b := &rec.broker
+	if b.ID = r.int32(); r.bool() {
+		r.fail("broker migrates from ZooKeeper")
+	}
+	b.Incarnation, b.Epoch = r.id(), r.int64()
+	b.Endpoints = readList(r.count(7), r.endpoint)
+	rec.features = readList(r.count(6), func() Feature {
+		f := Feature{r.string(), r.int16(), r.int16()}
+		r.tags(nil)
+		return f
+	})
+	b.Rack, b.Fenced, b.InControlledShutdown = r.optional(), r.bool(), r.bool()
+	r.tags(func(tag uint64) bool {
+		if tag == 0 {
+			b.LogDirs = r.ids()
+		}
+		return tag == 0
+	})
+	return rec
+}
+
+func (r *reader) endpoint() Endpoint {
+	e := Endpoint{Name: r.string(), Host: r.string(), Port: int32(r.fixed(2))}
+	switch id := int(r.int16()); {
+	case id >= len(securityProtocols):
+		r.failNewer("security protocol", id)
+	case id >= 0:
+		e.Protocol = securityProtocols[id]
+	}
+	r.tags(nil)
+	return e
+}
+
+// encode uses the oldest version that has the fields, as Kafka does.
+func (c brokerChangeRecord) encode(w *writer) {
+	version := 0
+	switch {
+	case len(c.logDirs) > 0:
+		version = 2
+	case c.shutdown:
+		version = 1
+	}
+	w.record(keyBrokerChange, version, func() {
+		w.int32(c.id)
+		w.int64(c.epoch)
+		w.tags()
+		w.tag(0, c.fenced != 0, func() { w.byte(byte(c.fenced)) })
+		w.tag(1, c.shutdown, func() { w.bool(true) })
+		w.tag(2, len(c.logDirs) > 0, func() { w.ids(c.logDirs) })
+	})
+}
+
+func (r *reader) brokerChange() brokerChangeRecord {
+	c := brokerChangeRecord{id: r.int32(), epoch: r.int64()}
+	r.tags(func(tag uint64) bool {
+		switch tag {
+		case 0:
+			c.fenced = int8(r.byte())
+		case 1:
+			c.shutdown = r.bool()
+		case 2:
+			c.logDirs = r.ids()
+		}
+		return tag <= 2
+	})
+	return c
+}
+
+func (r removeBrokerRecord) encode(w *writer) {
+	w.plain(keyRemoveBroker, func() {
+		w.int32(r.id)
+		w.int64(r.epoch)
+	})
+}
+
+func (r restartRecord) encode(w *writer) { w.plain(keyRestart, func() { w.int32(r.id) }) }
+
+// apply returns a copy of b with the change.
+func (c brokerChangeRecord) apply(b Broker) *Broker {
+	if c.fenced != 0 {
+		b.Fenced = c.fenced > 0
+	}
+	b.InControlledShutdown = b.InControlledShutdown || c.shutdown
+	if len(c.logDirs) > 0 {
+		b.LogDirs = c.logDirs
+	}
+	return &b
+}
+
+// withBroker returns a copy of brokers in which b has the given id. A nil b removes that id.
+func withBroker(brokers []*Broker, id int32, b *Broker) []*Broker {
+	brokers = slices.DeleteFunc(slices.Clone(brokers), func(b *Broker) bool { return b.ID == id })
+	if b != nil {
+		brokers = append(brokers, b)
+		slices.SortFunc(brokers, func(a, b *Broker) int { return cmp.Compare(a.ID, b.ID) })
+	}
+	return brokers
+}
+
+// registered returns the broker that a record refers to.
+func (e *edit) registered(id int32) (*Broker, error) {
+	if b := e.im.Broker(id); b != nil {
+		return b, nil
+	}
+	return nil, fmt.Errorf("%w: unknown broker %d is changed", errCorrupt, id)
+}
+
+func (e *edit) replayBroker(rec brokerRecord) {
+	b := rec.broker
+	b.Epoch = cmp.Or(b.Epoch, e.im.Index)
+	e.im.brokers = withBroker(e.im.brokers, b.ID, &b)
+}
+
+func (e *edit) replayBrokerChange(rec brokerChangeRecord) error {
+	b, err := e.registered(rec.id)
+	if err == nil {
+		e.im.brokers = withBroker(e.im.brokers, rec.id, rec.apply(*b))
+	}
+	return err
+}
+
+func (e *edit) replayRemoveBroker(rec removeBrokerRecord) error {
+	_, err := e.registered(rec.id)
+	e.im.brokers = withBroker(e.im.brokers, rec.id, nil)
+	return err
+}
+
+func (e *edit) replayRestart(rec restartRecord) error {
+	b, err := e.registered(rec.id)
+	if err != nil {
+		return err
+	}
+	e.changePartitions(
+		func(p *Partition) bool { return p.Leader == b.ID && b.canUse(p.Directory(b.ID)) },
+		func(p *Partition) {
+			p.LeaderEpoch += restartEpochs
+			p.PartitionEpoch += restartEpochs
+		})
+	return nil
+}

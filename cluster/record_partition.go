@@ -1,0 +1,246 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+)
+
+type (
+	// partitionsRecord adds partitions to a topic, starting at index first.
+	partitionsRecord struct {
+		topicID    [16]byte
+		first      int32
+		partitions []Partition
+	}
+
+	// partitionChangeRecord changes a partition and raises its partition epoch. Setting the leader
+	// also raises the leader epoch. A nil list changes nothing, unlike an empty one.
+	partitionChangeRecord struct {
+		topicID  [16]byte
+		index    int32
+		leader   int32 // or sameLeader
+		recovery int8  // recovered, recovering or sameRecovery
+
+		isr, elr, lastKnownELR     []int32
+		replicas, removing, adding []int32
+		directories                [][16]byte
+	}
+
+	// clearELRRecord empties the ELR and the last known ELR of a topic's partitions. An empty name
+	// stands for all topics.
+	clearELRRecord struct{ topic string }
+)
+
+const (
+	noLeader   int32 = -1
+	sameLeader int32 = -2
+)
+
+// Leader recovery states (KIP-704).
+const (
+	sameRecovery int8 = -1
+	recovered    int8 = 0
+	recovering   int8 = 1
+)
+
+func (p *Partition) recovery() int8 {
+	if p.Recovering {
+		return recovering
+	}
+	return recovered
+}
+
+func (r partitionsRecord) encode(w *writer) {
+	for i := range r.partitions {
+		p := &r.partitions[i]
+		w.record(keyPartition, partitionVersion, func() {
+			w.int32(r.first + int32(i))
+			w.id(r.topicID)
+			w.int32s(p.Replicas)
+			w.int32s(p.ISR)
+			w.int32s(p.Removing)
+			w.int32s(p.Adding)
+			w.int32(p.Leader)
+			w.int32(p.LeaderEpoch)
+			w.int32(p.PartitionEpoch)
+			w.ids(p.Directories)
+			w.tags()
+			w.tag(0, p.Recovering, func() { w.bool(true) })
+			w.tag(1, len(p.ELR) > 0, func() { w.int32s(p.ELR) })
+			w.tag(2, len(p.LastKnownELR) > 0, func() { w.int32s(p.LastKnownELR) })
+		})
+	}
+}
+
+// partition reads the fields after the index and the topic id.
+func (r *reader) partition() Partition {
+	p := Partition{
+		Replicas: r.int32s(), ISR: r.int32s(), Removing: r.int32s(), Adding: r.int32s(),
+		Leader: r.int32(), LeaderEpoch: r.int32(), PartitionEpoch: r.int32(), Directories: r.ids(),
+	}
+	r.tags(func(tag uint64) bool {
+		switch tag {
+		case 0:
+			p.Recovering = r.bool()
+		case 1:
+			p.ELR = r.int32s()
+		case 2:
+			p.LastKnownELR = r.int32s()
+		}
+		return tag <= 2
+	})
+	return p
+}
+
+func (c partitionChangeRecord) encode(w *writer) {
+	list := func(tag int, ids []int32) { w.tag(tag, ids != nil, func() { w.int32s(ids) }) }
+	w.record(keyPartitionChange, partitionVersion, func() {
+		w.int32(c.index)
+		w.id(c.topicID)
+		w.tags()
+		list(0, c.isr)
+		w.tag(1, c.leader != sameLeader, func() { w.int32(c.leader) })
+		list(2, c.replicas)
+		list(3, c.removing)
+		list(4, c.adding)
+		w.tag(5, c.recovery != sameRecovery, func() { w.byte(byte(c.recovery)) })
+		list(6, c.elr)
+		list(7, c.lastKnownELR)
+		w.tag(8, c.directories != nil, func() { w.ids(c.directories) })
+	})
+}
+
+func (r *reader) partitionChange() partitionChangeRecord {
+	c := partitionChangeRecord{
+		index: r.int32(), topicID: r.id(), leader: sameLeader, recovery: sameRecovery,
+	}
+	r.tags(func(tag uint64) bool {
+		switch tag {
+		case 0:
+			c.isr = notNil(r.int32s())
+		case 1:
+			c.leader = r.int32()
+		case 2:
+			c.replicas = notNil(r.int32s())
+		case 3:
+			c.removing = notNil(r.int32s())
+		case 4:
+			c.adding = notNil(r.int32s())
+		case 5:
+			c.recovery = int8(r.byte())
+		case 6:
+			c.elr = notNil(r.int32s())
+		case 7:
+			c.lastKnownELR = notNil(r.int32s())
+		case 8:
+			c.directories = notNil(r.ids())
+		}
+		return tag <= 8
+	})
+	return c
+}
+
+func (c clearELRRecord) encode(w *writer) { w.plain(keyClearELR, func() { w.string(c.topic) }) }
+
+func notNil[T any](list []T) []T {
+	if list == nil {
+		return []T{}
+	}
+	return list
+}
+
+// difference returns the record that turns old into next, and whether they differ. It compares
+// neither epochs nor assignments.
+func difference(topicID [16]byte, index int32, old, next *Partition) (partitionChangeRecord, bool) {
+	c := partitionChangeRecord{
+		topicID: topicID, index: index, leader: sameLeader, recovery: sameRecovery,
+		isr:          changedList(old.ISR, next.ISR),
+		elr:          changedList(old.ELR, next.ELR),
+		lastKnownELR: changedList(old.LastKnownELR, next.LastKnownELR),
+		directories:  changedList(old.Directories, next.Directories),
+	}
+	if next.Leader != old.Leader {
+		c.leader = next.Leader
+	}
+	if next.Recovering != old.Recovering {
+		c.recovery = next.recovery()
+	}
+	return c, c.leader != sameLeader || c.recovery != sameRecovery ||
+		c.isr != nil || c.elr != nil || c.lastKnownELR != nil || c.directories != nil
+}
+
+func changedList[T comparable](old, next []T) []T {
+	if slices.Equal(old, next) {
+		return nil
+	}
+	return notNil(next)
+}
+
+// apply changes p, whose lists it replaces but does not modify.
+func (c *partitionChangeRecord) apply(p *Partition) {
+	p.PartitionEpoch++
+	if c.leader != sameLeader {
+		p.Leader = c.leader
+		p.LeaderEpoch++
+	}
+	if c.recovery != sameRecovery {
+		p.Recovering = c.recovery == recovering
+	}
+	setList(&p.ISR, c.isr)
+	setList(&p.ELR, c.elr)
+	setList(&p.LastKnownELR, c.lastKnownELR)
+	setList(&p.Replicas, c.replicas)
+	setList(&p.Removing, c.removing)
+	setList(&p.Adding, c.adding)
+	setList(&p.Directories, c.directories)
+}
+
+// setList applies one list of a change. An empty list in an image is nil.
+func setList[T any](field *[]T, list []T) {
+	if len(list) > 0 {
+		*field = list
+	} else if list != nil {
+		*field = nil
+	}
+}
+
+func (e *edit) replayPartitions(rec partitionsRecord) error {
+	t, err := e.ownTopic(rec.topicID)
+	if err != nil {
+		return err
+	}
+	if int(rec.first) != len(t.Partitions) {
+		return fmt.Errorf("%w: new partitions of %s start at %d, but it has %d",
+			errCorrupt, t.Name, rec.first, len(t.Partitions))
+	}
+	t.Partitions = append(t.Partitions, rec.partitions...)
+	e.im.partitions += len(rec.partitions)
+	return nil
+}
+
+func (e *edit) replayPartitionChange(rec partitionChangeRecord) error {
+	p, err := e.ownPartition(rec.topicID, rec.index)
+	if err == nil {
+		rec.apply(p)
+	}
+	return err
+}
+
+func (p *Partition) hasELR() bool { return len(p.ELR)+len(p.LastKnownELR) > 0 }
+
+func (e *edit) replayClearELR(rec clearELRRecord) error {
+	change := func(p *Partition) {
+		p.ELR, p.LastKnownELR = nil, nil
+		p.PartitionEpoch++
+	}
+	if rec.topic == "" {
+		e.changePartitions((*Partition).hasELR, change)
+		return nil
+	}
+	v, ok := e.topics.Get([]byte(rec.topic))
+	if !ok {
+		return fmt.Errorf("%w: the ELR of unknown topic %s is cleared", errCorrupt, rec.topic)
+	}
+	e.changeTopic(v.(*Topic), (*Partition).hasELR, change)
+	return nil
+}

@@ -1,0 +1,90 @@
+package cluster
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/cockroachdb/datadriven"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// replication runs the commands that change leaders and ISRs.
+func (s *script) replication(td *datadriven.TestData) (records []record, ok bool) {
+	var id int
+	td.MaybeScanArgs(s.t, "id", &id)
+	switch td.Cmd {
+	case "form": // registers and unfences the brokers 1 to 3, with the directories a to c
+		s.d.clustered = true
+		s.im = formCluster(s.t, &s.d, 3)
+		s.d.im = s.im
+		return nil, true
+	case "fence":
+		return s.d.fence(int32(id)), true
+	case "unfence":
+		return s.d.unfence(int32(id)), true
+	case "shutdown":
+		return s.d.beginShutdown(int32(id)), true
+	case "leads":
+		fmt.Fprintln(&s.out, s.im.leadsAny(int32(id)))
+		return nil, true
+	case "balance":
+		return s.d.balanceLeaders(), true
+	case "unclean":
+		return s.d.electUnclean(), true
+	case "isr":
+		return s.alterPartition(td, int32(id)), true
+	}
+	return nil, false
+}
+
+// alterPartition runs "isr id= [epoch=] [v=]". Each line is "topic index leaderEpoch/partitionEpoch
+// members [recovery state]". A member is an id, or id@brokerEpoch.
+func (s *script) alterPartition(td *datadriven.TestData, id int32) []record {
+	req := kmsg.NewPtrAlterPartitionRequest()
+	version := 3
+	td.MaybeScanArgs(s.t, "v", &version)
+	req.Version, req.BrokerID = int16(version), id
+	if b := s.im.Broker(id); b != nil {
+		req.BrokerEpoch = b.Epoch
+	}
+	td.MaybeScanArgs(s.t, "epoch", &req.BrokerEpoch)
+	for line := range strings.Lines(td.Input) {
+		words := append(strings.Fields(line), "0")
+		epochs := ints(s.t, strings.ReplaceAll(words[2], "/", ","))
+		p := kmsg.AlterPartitionRequestTopicPartition{
+			Partition:   int32(atoi(s.t, words[1])),
+			LeaderEpoch: epochs[0], PartitionEpoch: epochs[1],
+			LeaderRecoveryState: int8(atoi(s.t, words[4])),
+		}
+		for member := range strings.SplitSeq(words[3], ",") {
+			m := append(ints(s.t, strings.ReplaceAll(member, "@", ",")), -1)
+			if version < 3 {
+				p.NewISR = append(p.NewISR, m[0])
+				continue
+			}
+			e := kmsg.NewAlterPartitionRequestTopicPartitionNewEpochISR()
+			e.BrokerID, e.BrokerEpoch = m[0], int64(m[1])
+			p.NewEpochISR = append(p.NewEpochISR, e)
+		}
+		rt := kmsg.NewAlterPartitionRequestTopic()
+		if t := s.im.Topic(words[0]); t != nil {
+			rt.TopicID = t.ID
+		}
+		rt.Partitions = append(rt.Partitions, p)
+		req.Topics = append(req.Topics, rt)
+	}
+	resp, records := s.d.alterPartition(req)
+	if resp.ErrorCode != 0 {
+		s.printResult("request", resp.ErrorCode, nil)
+	}
+	for _, t := range resp.Topics {
+		p := t.Partitions[0]
+		state := ""
+		if p.ErrorCode == 0 {
+			state = fmt.Sprintf(" leader %d epoch %d/%d isr %v recovery %d",
+				p.LeaderID, p.LeaderEpoch, p.PartitionEpoch, p.ISR, p.LeaderRecoveryState)
+		}
+		s.printResult("%s-%d%s", p.ErrorCode, nil, shortID(t.TopidID), p.Partition, state)
+	}
+	return records
+}

@@ -34,6 +34,8 @@ const (
 	ReadCommitted
 	// ReadLogEnd reads up to the log end offset. It is for replicas.
 	ReadLogEnd
+	// ReadLocal is like ReadLogEnd, but OffsetFor also accepts it on a follower.
+	ReadLocal
 )
 
 // AppendRequest is a request to append one batch. Append modifies Batch in place, even if it
@@ -66,7 +68,7 @@ type Appended struct {
 	LogStart    int64
 	LeaderEpoch int32
 	Duplicate   bool // nothing was appended; the offsets are those of the original batch
-	// Flush, if not 0, is the offset to pass to AwaitDurable before the append is acknowledged
+	// Flush, if not 0, is the offset that must be durable before the append is acknowledged
 	// (flush.messages).
 	Flush int64
 	// SyncedHere reports whether Append ran an fsync on the calling goroutine.
@@ -135,6 +137,15 @@ type ReadResult struct {
 	LeaderEpoch int32
 	Aborted     []AbortedTxn // sorted by marker offset; never nil for ReadCommitted
 	Diverging   *EpochEnd    // if not nil, where the reader's log diverges; Slice is then empty
+
+	log         *log.Log // nil if Slice is empty
+	truncations int64    // of log, before the read
+}
+
+// Truncated reports whether the log has been truncated since the read. If so, the file under Slice
+// may hold other records, and what was copied from it must be discarded.
+func (r *ReadResult) Truncated() bool {
+	return r.log != nil && r.log.Truncations() != r.truncations
 }
 
 // AbortedTxn is a transaction whose records a reader must skip up to its marker.
@@ -183,3 +194,11 @@ type Waiter chan struct{}
 
 // NewWaiter returns a new Waiter.
 func NewWaiter() Waiter { return make(Waiter, 1) }
+
+// Notify sends a notification without blocking.
+func (w Waiter) Notify() {
+	select {
+	case w <- struct{}{}:
+	default: // one is already pending
+	}
+}

@@ -27,7 +27,7 @@ type appendOp struct {
 }
 
 // Append appends one batch. Its records become readable once the high watermark has passed them;
-// see AwaitHW. A rejected batch leaves the partition unchanged.
+// see Leader.Await. A rejected batch leaves the partition unchanged.
 //
 // Errors wrap protocol error codes. As in Kafka, only a *RecordErrors carries a message for the
 // client.
@@ -246,9 +246,9 @@ func (p *Partition) Verify(
 	return g, needed, err
 }
 
-// WriteMarker appends a transaction marker with acks=-1. The marker is committed once
-// AwaitHW(lastOffset+1) returns. It is written even if no transaction is open, and fences older
-// producer epochs.
+// WriteMarker appends a transaction marker with acks=-1. To await its commit, the caller must know
+// the leader epoch, so it sets ExpectEpoch. The marker is written even if no transaction is open,
+// and fences older producer epochs.
 func (p *Partition) WriteMarker(r MarkerRequest) (lastOffset int64, err error) {
 	marker := controlmarkers.Marker{Commit: r.Commit, CoordinatorEpoch: r.CoordinatorEpoch}
 	b := controlmarkers.Encode(marker, r.ProducerID, r.Epoch, r.Now.UnixMilli())

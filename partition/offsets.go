@@ -22,12 +22,13 @@ func (p *Partition) OffsetFor(
 	if err := p.loadProducers(); err != nil {
 		return f, err
 	}
-	o, epochStart, err := p.view.checkRead(currentLeaderEpoch, currentLeaderEpoch != -1, false)
+	checkEpoch := currentLeaderEpoch != -1
+	o, epochStart, err := p.view.checkRead(currentLeaderEpoch, checkEpoch, i == ReadLocal)
 	if err != nil {
 		return f, err
 	}
 	var notAvailable error
-	if i != ReadLogEnd && o.HW < epochStart {
+	if i != ReadLogEnd && i != ReadLocal && o.HW < epochStart {
 		notAvailable = fmt.Errorf("high watermark %d, epoch began at %d: %w",
 			o.HW, epochStart, kerr.OffsetNotAvailable)
 	}

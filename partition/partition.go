@@ -5,9 +5,9 @@ import (
 	"log/slog"
 	"math"
 	"runtime/debug"
-	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -111,22 +111,7 @@ func (p *Partition) Offsets() Offsets {
 // Lead makes this node the leader at an epoch, with the given replicas and in-sync replicas. An
 // older epoch is rejected. The current epoch updates the ISR.
 func (p *Partition) Lead(epoch int32, replicas, isr []int32) (err error) {
-	defer p.failOnPanic(&err)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if err := p.Err(); err != nil {
-		return err
-	}
-	if epoch < p.view.offsets.LeaderEpoch {
-		return fmt.Errorf("epoch %d, have %d: %w",
-			epoch, p.view.offsets.LeaderEpoch, kerr.FencedLeaderEpoch)
-	}
-	end := p.log.End()
-	p.epochs.begin(epoch, end)
-	p.view.lead(epoch, end, len(replicas), len(isr), slices.Equal(isr, []int32{p.env.nodeID}))
-	p.publishLocked()
-	p.syncBacklogLocked()
-	return nil
+	return p.Leader().Assign(Assignment{epoch, -1, replicas, isr}, time.Now())
 }
 
 // Resign ends leadership, unless the current leader epoch is newer than epoch. Until the next Lead,
@@ -145,8 +130,8 @@ func (p *Partition) Follow(epoch int32) error {
 	return p.view.follow(epoch)
 }
 
-// publishLocked updates the view from the log and wakes its waiters. It advances the high watermark
-// only if this node is the sole in-sync replica.
+// publishLocked updates the view from the log and wakes its waiters. On a leader, it advances the
+// high watermark as far as this replica and the followers allow.
 func (p *Partition) publishLocked() {
 	p.view.Lock()
 	defer p.view.Unlock()
@@ -154,8 +139,9 @@ func (p *Partition) publishLocked() {
 	before := *o
 	o.Start, o.End = p.log.Start(), p.log.End()
 	o.HW = min(max(o.HW, o.Start), o.End)
-	if p.view.soleInSync && p.view.isr >= min(int(cfg.MinInsyncReplicas), p.view.replicas) {
-		o.HW = max(o.HW, committable(p.log, cfg))
+	if p.view.leading {
+		replicated := p.view.replicas.replicated(cfg.MinInsyncReplicas)
+		o.HW = max(o.HW, min(replicated, committable(p.log, cfg)))
 	}
 	o.LSO = min(o.LSO, o.HW)
 	if p.mu.producers != nil {
@@ -173,7 +159,12 @@ func (p *Partition) publishLocked() {
 	synced := durable != p.view.durable
 	p.view.durable = durable
 	if *o != before {
-		p.view.wakeLocked(o.HW != before.HW)
+		p.view.replicas.notify(o.End != before.End)
+		if before.End = o.End; *o == before {
+			p.view.wakeLogEndLocked()
+		} else {
+			p.view.wakeLocked(o.HW != before.HW)
+		}
 	}
 	if synced || o.HW != before.HW {
 		p.view.releaseLocked()

@@ -19,13 +19,29 @@ func (p *Partition) Read(r ReadRequest) (res ReadResult, err error) {
 	if err := p.loadProducers(); err != nil {
 		return res, err
 	}
+	for {
+		truncations := p.log.Truncations()
+		res, err = p.read(&r)
+		if p.log.Truncations() == truncations {
+			if res.Slice.Len > 0 {
+				res.log, res.truncations = p.log, truncations
+			}
+			return res, err
+		}
+		if err == nil { // the records may not be those that the offsets described
+			res.Slice.Release()
+		}
+	}
+}
+
+func (p *Partition) read(r *ReadRequest) (res ReadResult, err error) {
 	o, _, err := p.view.checkRead(r.CurrentLeaderEpoch, r.CurrentLeaderEpoch >= 0, r.AnyReplica)
 	if err != nil {
 		return res, err
 	}
 	res = ReadResult{HW: o.HW, LSO: o.LSO, LogStart: o.Start, LeaderEpoch: o.LeaderEpoch}
 	if r.LastFetchedEpoch >= 0 {
-		res.Diverging, err = p.epochs.get().diverging(r, o)
+		res.Diverging, err = p.epochs.get().diverging(*r, o)
 		if err != nil || res.Diverging != nil {
 			return res, err
 		}
@@ -69,7 +85,7 @@ func (o Offsets) bound(i Isolation) int64 {
 	switch i {
 	case ReadCommitted:
 		return o.LSO
-	case ReadLogEnd:
+	case ReadLogEnd, ReadLocal:
 		return o.End
 	default:
 		return o.HW

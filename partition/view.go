@@ -1,10 +1,10 @@
 package partition
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 )
@@ -19,26 +19,20 @@ type view struct {
 	err        error // set once, when the partition goes offline or is deleted or closed
 	leading    bool
 	epochStart int64 // log end offset at the start of the current epoch
-	replicas   int   // number of assigned replicas
-	isr        int   // number of in-sync replicas
-	soleInSync bool  // this node is the only in-sync replica
+	termStart  int32 // first leader epoch of the current term
+	previous   term  // the last term that ended
+	replicas   replicaSet
 
-	watchers []Waiter
-	waiters  []offsetWaiter
+	watchers []watcher
+	waiters  []*offsetWaiter
+	spare    []*offsetWaiter
 	moved    chan struct{} // closed when the high watermark moves; created on demand
 }
 
-// offsetWaiter is one blocked call to AwaitHW or AwaitDurable.
-type offsetWaiter struct {
-	waitTarget
-	done chan struct{}
-}
-
-// waitTarget is an offset that the high watermark or, if durable is set, the durable offset must
-// reach.
-type waitTarget struct {
-	offset  int64
-	durable bool
+// A watcher is a Waiter that Watch or WatchCommitted has registered.
+type watcher struct {
+	waiter Waiter
+	logEnd bool // it also needs the changes that consumers cannot see
 }
 
 func (v *view) highWatermark() int64 {
@@ -47,20 +41,10 @@ func (v *view) highWatermark() int64 {
 	return v.offsets.HW
 }
 
-func (v *view) reachedLocked(a waitTarget) bool {
-	if a.durable {
-		return a.offset <= v.durable
-	}
-	return a.offset <= v.offsets.HW
-}
-
 // wakeLocked notifies the watchers without blocking.
 func (v *view) wakeLocked(highWatermarkMoved bool) {
 	for _, w := range v.watchers {
-		select {
-		case w <- struct{}{}:
-		default: // a notification is already pending
-		}
+		w.waiter.Notify()
 	}
 	if highWatermarkMoved && v.moved != nil {
 		close(v.moved)
@@ -68,35 +52,52 @@ func (v *view) wakeLocked(highWatermarkMoved bool) {
 	}
 }
 
-// releaseLocked unblocks the waiters whose target has been reached or has become unreachable.
-func (v *view) releaseLocked() {
-	v.waiters = slices.DeleteFunc(v.waiters, func(a offsetWaiter) bool {
-		done := v.reachedLocked(a.waitTarget) || v.err != nil || !v.leading
-		if done {
-			close(a.done)
+// wakeLogEndLocked notifies the watchers of a change that consumers cannot see.
+func (v *view) wakeLogEndLocked() {
+	for _, w := range v.watchers {
+		if w.logEnd {
+			w.waiter.Notify()
 		}
-		return done
-	})
+	}
 }
 
-func (v *view) lead(epoch int32, end int64, replicas, isr int, soleInSync bool) {
+func (v *view) lead(a *Assignment, self int32, end int64, now time.Time) {
 	v.Lock()
 	defer v.Unlock()
-	if !v.leading || epoch > v.offsets.LeaderEpoch {
+	switch {
+	case v.err != nil:
+		return
+	case !v.leading:
+		v.termStart = a.LeaderEpoch
+		fallthrough
+	case a.LeaderEpoch > v.offsets.LeaderEpoch:
 		v.epochStart = end
+		v.replicas.reset(self)
+	case a.PartitionEpoch >= 0 && a.PartitionEpoch <= v.replicas.partitionEpoch:
+		return
 	}
-	v.leading, v.offsets.LeaderEpoch = true, epoch
-	v.replicas, v.isr, v.soleInSync = replicas, isr, soleInSync
+	v.leading, v.offsets.LeaderEpoch = true, a.LeaderEpoch
+	v.replicas.assign(a.Replicas, now)
+	v.replicas.commit(a.PartitionEpoch, a.ISR)
 	v.wakeLocked(false)
+}
+
+// endTermLocked ends leadership, if any, and wakes all watchers and waiters.
+func (v *view) endTermLocked() {
+	if v.leading {
+		v.previous, _ = v.termLocked(v.offsets.LeaderEpoch)
+		v.leading = false
+		v.replicas.reset(v.replicas.self)
+	}
+	v.wakeLocked(true)
+	v.releaseLocked()
 }
 
 func (v *view) resign(epoch int32) {
 	v.Lock()
 	defer v.Unlock()
 	if v.leading && v.offsets.LeaderEpoch <= epoch {
-		v.leading, v.soleInSync = false, false
-		v.wakeLocked(true)
-		v.releaseLocked()
+		v.endTermLocked()
 	}
 }
 
@@ -112,9 +113,8 @@ func (v *view) follow(epoch int32) error {
 	case epoch == v.offsets.LeaderEpoch && !v.leading:
 		return nil
 	}
-	v.leading, v.soleInSync, v.offsets.LeaderEpoch = false, false, epoch
-	v.wakeLocked(true)
-	v.releaseLocked()
+	v.endTermLocked()
+	v.offsets.LeaderEpoch = epoch
 	return nil
 }
 
@@ -126,10 +126,16 @@ func (v *view) close(err error) bool {
 	if v.err != nil {
 		return false
 	}
-	v.err, v.leading, v.soleInSync = err, false, false
-	v.wakeLocked(true)
-	v.releaseLocked()
+	v.err = err
+	v.endTermLocked()
 	return true
+}
+
+func (v *view) notLeadingLocked() error {
+	if v.err == nil && !v.leading {
+		return kerr.NotLeaderForPartition
+	}
+	return v.err
 }
 
 // checkLeader returns the offsets, and an error unless this node leads at the given epoch (-1 for
@@ -137,24 +143,20 @@ func (v *view) close(err error) bool {
 func (v *view) checkLeader(epoch int32) (Offsets, error) {
 	v.Lock()
 	defer v.Unlock()
-	switch {
-	case v.err != nil:
-		return v.offsets, v.err
-	case !v.leading:
-		return v.offsets, kerr.NotLeaderForPartition
-	case epoch >= 0 && epoch != v.offsets.LeaderEpoch:
-		return v.offsets, fmt.Errorf("leader epoch is %d, expected %d: %w",
+	err := v.notLeadingLocked()
+	if err == nil && epoch >= 0 && epoch != v.offsets.LeaderEpoch {
+		err = fmt.Errorf("leader epoch is %d, expected %d: %w",
 			v.offsets.LeaderEpoch, epoch, kerr.NotLeaderForPartition)
 	}
-	return v.offsets, nil
+	return v.offsets, err
 }
 
 // checkInSync enforces min.insync.replicas before an append with acks=-1.
 func (v *view) checkInSync(minInsyncReplicas int32) error {
 	v.Lock()
 	defer v.Unlock()
-	if need := min(int(minInsyncReplicas), v.replicas); v.isr < need {
-		return fmt.Errorf("%d replicas in sync, %d needed: %w", v.isr, need, kerr.NotEnoughReplicas)
+	if isr, need := v.replicas.isr, v.replicas.minISR(minInsyncReplicas); isr < need {
+		return fmt.Errorf("%d replicas in sync, %d needed: %w", isr, need, kerr.NotEnoughReplicas)
 	}
 	return nil
 }
@@ -182,83 +184,25 @@ func (v *view) checkRead(
 
 // Watch notifies w of every change to the offsets, leadership or error, until Unwatch. Callers must
 // check the partition after Watch, because earlier changes send no notification.
-func (p *Partition) Watch(w Waiter) {
-	p.view.Lock()
-	defer p.view.Unlock()
-	p.view.watchers = append(p.view.watchers, w)
+func (p *Partition) Watch(w Waiter) { p.view.watch(watcher{w, true}) }
+
+// WatchCommitted is like Watch, but omits the changes that only move the log end offset.
+func (p *Partition) WatchCommitted(w Waiter) { p.view.watch(watcher{w, false}) }
+
+func (v *view) watch(w watcher) {
+	v.Lock()
+	defer v.Unlock()
+	v.watchers = append(v.watchers, w)
 }
 
 // Unwatch undoes Watch. It keeps the list's capacity for the next long poll.
 func (p *Partition) Unwatch(w Waiter) {
 	p.view.Lock()
 	defer p.view.Unlock()
-	if i := slices.Index(p.view.watchers, w); i >= 0 {
+	i := slices.IndexFunc(p.view.watchers, func(o watcher) bool { return o.waiter == w })
+	if i >= 0 {
 		last := len(p.view.watchers) - 1
-		p.view.watchers[i], p.view.watchers[last] = p.view.watchers[last], nil
+		p.view.watchers[i], p.view.watchers[last] = p.view.watchers[last], watcher{}
 		p.view.watchers = p.view.watchers[:last]
 	}
-}
-
-// Committed returns the high watermark and a channel that is closed when it moves or leadership
-// ends.
-func (p *Partition) Committed() (highWatermark int64, changed <-chan struct{}) {
-	p.view.Lock()
-	defer p.view.Unlock()
-	if p.view.moved == nil {
-		p.view.moved = make(chan struct{})
-		if p.view.err != nil {
-			close(p.view.moved)
-		}
-	}
-	return p.view.offsets.HW, p.view.moved
-}
-
-// AwaitHW blocks until the high watermark reaches offset. It fails if ctx is canceled, leadership
-// ends (NOT_LEADER_OR_FOLLOWER), or the partition fails.
-func (p *Partition) AwaitHW(ctx context.Context, offset int64) error {
-	return p.view.await(ctx, waitTarget{offset: offset})
-}
-
-// AwaitDurable blocks until all records below offset are durable. It does not request a sync; see
-// Appended.Flush. It fails like AwaitHW.
-func (p *Partition) AwaitDurable(ctx context.Context, offset int64) error {
-	return p.view.await(ctx, waitTarget{offset: offset, durable: true})
-}
-
-func (v *view) await(ctx context.Context, a waitTarget) error {
-	for {
-		done, err := v.addWaiter(a)
-		if done == nil {
-			return err
-		}
-		select {
-		case <-done:
-		case <-ctx.Done():
-			v.removeWaiter(done)
-			return ctx.Err()
-		}
-	}
-}
-
-// addWaiter returns a channel to wait on, or nil if the outcome is already known.
-func (v *view) addWaiter(a waitTarget) (chan struct{}, error) {
-	v.Lock()
-	defer v.Unlock()
-	switch {
-	case v.err != nil:
-		return nil, v.err
-	case !v.leading:
-		return nil, kerr.NotLeaderForPartition
-	case v.reachedLocked(a):
-		return nil, nil
-	}
-	done := make(chan struct{})
-	v.waiters = append(v.waiters, offsetWaiter{a, done})
-	return done, nil
-}
-
-func (v *view) removeWaiter(done chan struct{}) {
-	v.Lock()
-	defer v.Unlock()
-	v.waiters = slices.DeleteFunc(v.waiters, func(a offsetWaiter) bool { return a.done == done })
 }

@@ -343,7 +343,7 @@ func (p *produceOp) acknowledged() bool {
 	for i := range p.entries {
 		e := &p.entries[i]
 		if e.err == nil && (e.appended.Flush > 0 ||
-			p.req.Acks == -1 && e.replica.Offsets().HW <= e.appended.LastOffset) {
+			p.req.Acks == -1 && !e.replica.Leader().Reached(e.commit(time.Time{}))) {
 			return false
 		}
 	}
@@ -353,20 +353,27 @@ func (p *produceOp) acknowledged() bool {
 // awaitAcknowledged blocks until all batches are as replicated and durable as required. A timeout
 // does not undo the appends.
 func (p *produceOp) awaitAcknowledged(ctx context.Context) {
+	var deadline time.Time
 	if p.req.Acks == -1 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx,
-			p.request.Received.Add(time.Duration(p.req.TimeoutMillis)*time.Millisecond))
-		defer cancel()
+		deadline = p.request.Received.Add(time.Duration(p.req.TimeoutMillis) * time.Millisecond)
 	}
 	for i := range p.entries {
 		e := &p.entries[i]
+		w := e.commit(deadline)
 		if e.err == nil && p.req.Acks == -1 {
-			e.err = e.replica.AwaitHW(ctx, e.appended.LastOffset+1)
+			e.err = e.replica.Leader().Await(ctx, w)
 		}
 		if e.err == nil && e.appended.Flush > 0 {
-			e.err = e.replica.AwaitDurable(ctx, e.appended.Flush)
+			w.Offset, w.Durable = e.appended.Flush, true
+			e.err = e.replica.Leader().Await(ctx, w)
 		}
+	}
+}
+
+// commit returns the wait for the batch to be committed. A duplicate waits for its original.
+func (e *produceEntry) commit(deadline time.Time) partition.Wait {
+	return partition.Wait{
+		LeaderEpoch: e.appended.LeaderEpoch, Offset: e.appended.LastOffset + 1, Deadline: deadline,
 	}
 }
 

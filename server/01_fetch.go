@@ -28,6 +28,9 @@ import (
 //   - If a partition is listed twice, its last entry wins.
 //   - Unknown and denied partitions come last in the response and do not end a long poll.
 //   - A response beyond the client's quota is sent without partitions.
+//   - A follower's fetch reports its progress. In a session, its long poll also ends for any error,
+//     and a few milliseconds after the high watermark or the log start offset has moved.
+//   - With replica.selector.class, the leader refers a consumer to a follower in its rack.
 //
 // Version notes: v4 adds isolation levels and aborted transactions, v5 the log start offset, v7
 // sessions, v9 the current leader epoch, v11 the rack and reads from any replica, v12 flexible
@@ -40,6 +43,7 @@ import (
 // moving between log directories.
 const (
 	consumerID      = -1
+	debuggingID     = -2
 	movingReplicaID = -3
 )
 
@@ -59,23 +63,26 @@ type fetchOp struct {
 	params  fetchParams
 	access  access.Fetch
 	quota   *quota.Fetch // nil if the client has none
+	moved   bool         // a partition's leader epoch changed during the long poll
 }
 
 // Release returns f to the pool.
 func (f *fetchOp) Release() {
 	f.Response.Release()
-	f.h, f.request, f.quota, f.access = nil, nil, nil, access.Fetch{}
+	f.h, f.request, f.quota, f.access, f.moved = nil, nil, nil, access.Fetch{}, false
 	fetchPool.Put(f)
 }
 
 // fetchParams apply to all partitions of a fetch.
 type fetchParams struct {
-	isolation  partition.Isolation
-	replicaID  int32
-	anyReplica bool
-	maxBytes   int64
-	minBytes   int64
-	deadline   time.Time
+	isolation    partition.Isolation
+	replicaID    int32
+	replicaEpoch int64 // the follower's broker epoch, or -1
+	rack         string
+	anyReplica   bool
+	maxBytes     int64
+	minBytes     int64
+	deadline     time.Time
 }
 
 var fetchPool = sync.Pool{New: func() any { return new(fetchOp) }}
@@ -123,9 +130,9 @@ func (f *fetchOp) readable() bool {
 
 func (f *fetchOp) setParams(req *kmsg.FetchRequest) {
 	p := &f.params
-	p.replicaID = req.ReplicaID
+	p.replicaID, p.replicaEpoch, p.rack = fetch.ReplicaID(req), -1, req.Rack
 	if req.Version >= 15 {
-		p.replicaID = req.ReplicaState.ID
+		p.replicaEpoch = req.ReplicaState.Epoch
 	}
 	switch {
 	case p.replicaID >= 0 || p.replicaID == movingReplicaID:
@@ -137,12 +144,17 @@ func (f *fetchOp) setParams(req *kmsg.FetchRequest) {
 	}
 	p.anyReplica = p.replicaID < 0 && req.Version >= 11
 	p.maxBytes = min(int64(req.MaxBytes), f.h.cfg().Int("fetch.max.bytes"))
-	if f.quota = f.h.quotas.Fetch(f.request); f.quota != nil {
+	if !f.fromFollower() {
+		f.quota = f.h.quotas.Fetch(f.request)
+	}
+	if f.quota != nil {
 		p.maxBytes = min(p.maxBytes, f.quota.MaxBytes())
 	}
 	p.minBytes = min(int64(req.MinBytes), p.maxBytes)
 	p.deadline = f.request.Received.Add(time.Duration(req.MaxWaitMillis) * time.Millisecond)
 }
+
+func (f *fetchOp) fromFollower() bool { return f.params.replicaID >= 0 && f.h.leaders != nil }
 
 // read reads all partitions within the byte limits. A repeated read skips unresolved partitions,
 // because the long poll does not watch them.
@@ -153,8 +165,12 @@ func (f *fetchOp) read(repeated bool) {
 		if repeated && e.Unresolved {
 			continue
 		}
-		watched := e.Replica
+		watched, epoch := e.Replica, e.Result.LeaderEpoch
 		f.readEntry(e, min(int64(e.MaxBytes), remaining), minOne)
+		if f.h.leaders != nil && e.ErrorCode == 0 && e.Result.Diverging == nil {
+			f.replicate(e, repeated)
+		}
+		f.moved = f.moved || repeated && watched != nil && e.Result.LeaderEpoch != epoch
 		if repeated && e.Replica == nil {
 			// The partition was deleted during the long poll, which still has to unwatch it.
 			e.Unresolved, e.Replica = false, watched
@@ -194,6 +210,29 @@ func (f *fetchOp) readEntry(e *fetch.Entry, limit int64, minOne bool) {
 	}
 	if err != nil {
 		e.Fail(f.h.codeOf(err, "topic", e.Topic, "partition", e.Partition))
+	}
+}
+
+// replicate records a follower's progress, once per request, or chooses a consumer's replica. The
+// read must have shown that the fetcher's log is a prefix of this one.
+func (f *fetchOp) replicate(e *fetch.Entry, repeated bool) {
+	p, leaders := &f.params, f.h.leaders
+	switch {
+	case p.replicaID == consumerID:
+		if id := leaders.PreferredReplica(e.Replica, p.rack, e.Offset); id >= 0 {
+			e.Redirect(id)
+		}
+	case p.replicaID >= 0 && !repeated:
+		var err error
+		e.Settled, err = leaders.Fetched(e.Replica, partition.Progress{
+			Replica: p.replicaID, BrokerEpoch: p.replicaEpoch, LeaderEpoch: e.Result.LeaderEpoch,
+			Offset: e.Offset, LogStart: e.LogStart, Subscriber: e.Subscriber(),
+			Now: f.request.Received,
+		})
+		if err != nil {
+			e.Result.Slice.Release()
+			e.Fail(errorCode(err))
+		}
 	}
 }
 
@@ -268,40 +307,52 @@ func (f *fetchOp) checkReplica(e *fetch.Entry) error {
 
 // ready reports whether the results can be sent without waiting for more records.
 func (f *fetchOp) ready() bool {
-	readable, bytes := false, int64(0)
+	subscribed := f.Subscription() != nil
+	readable, bytes := subscribed, int64(0)
 	for i := range f.Entries {
 		e := &f.Entries[i]
-		if e.Unresolved {
+		if e.Unresolved && !subscribed {
 			continue
 		}
 		readable = true
-		if e.ErrorCode != 0 || e.Result.Diverging != nil {
+		if e.ErrorCode != 0 || e.Result.Diverging != nil || e.Redirected {
 			return true
 		}
 		bytes += int64(e.Result.Slice.Len)
 	}
-	return !readable || bytes >= f.params.minBytes
+	return !readable || bytes >= f.params.minBytes || f.moved || f.Overdue()
 }
 
-// longPoll blocks until the fetch is ready or its deadline passes. It always ends with a read.
-func (f *fetchOp) longPoll(ctx context.Context) {
-	w := partition.NewWaiter()
+// watch registers w with the partitions, using one of their methods.
+func (f *fetchOp) watch(w partition.Waiter, method func(*partition.Partition, partition.Waiter)) {
 	for i := range f.Entries {
-		if !f.Entries[i].Unresolved {
-			f.Entries[i].Replica.Watch(w)
+		if e := &f.Entries[i]; !e.Unresolved {
+			method(e.Replica, w)
 		}
 	}
-	defer func() {
-		for i := range f.Entries {
-			if !f.Entries[i].Unresolved {
-				f.Entries[i].Replica.Unwatch(w)
-			}
+}
+
+// longPoll blocks until the fetch is ready, its deadline passes, or a follower's next request in
+// the session supersedes it.
+func (f *fetchOp) longPoll(ctx context.Context) {
+	w := f.Subscription()
+	if w == nil {
+		w = partition.NewWaiter()
+		if f.params.isolation == partition.ReadLogEnd {
+			f.watch(w, (*partition.Partition).Watch)
+		} else {
+			f.watch(w, (*partition.Partition).WatchCommitted)
 		}
-	}()
+		defer f.watch(w, (*partition.Partition).Unwatch)
+	}
 	timer := time.NewTimer(time.Until(f.params.deadline))
 	defer timer.Stop()
 	for {
-		if f.mayBeReady() {
+		changed, superseded := f.Refresh()
+		if superseded {
+			return
+		}
+		if changed || f.mayBeReady() {
 			f.read(true)
 			if f.ready() {
 				return
@@ -361,7 +412,7 @@ func (f *fetchOp) finish() {
 			m.fetchError(e.ErrorCode)
 			f.addLeaderHint(e)
 		}
-		if n := e.Result.Slice.Len; n > 0 {
+		if n := e.Result.Slice.Len; n > 0 && !f.fromFollower() {
 			m.topic(e.Topic).bytesOut.Add(int64(n))
 		}
 	}

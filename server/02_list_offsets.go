@@ -15,6 +15,7 @@ import (
 //     If there is none, the offset is -1 without an error.
 //   - Each topic appears once in the response. A duplicate partition gets one INVALID_REQUEST.
 //   - A special timestamp that is newer than the request version gets UNSUPPORTED_VERSION.
+//   - Only the leader responds, except to replica ID -2.
 //   - An invalid isolation level fails every entry with UNKNOWN_SERVER_ERROR.
 //
 // Version notes: v2 adds the isolation level, v4 leader epochs, v5 OFFSET_NOT_AVAILABLE (previously
@@ -114,6 +115,8 @@ func (h *replicaHandler) listOffset(
 	switch {
 	case !validIsolation(req.IsolationLevel):
 		return partition.FoundOffset{}, kerr.UnknownServerError
+	case req.ReplicaID == debuggingID:
+		isolation = partition.ReadLocal
 	case req.ReplicaID != consumerID: // as in Kafka, only consumers are isolated
 		isolation = partition.ReadLogEnd
 	case req.IsolationLevel == 1:

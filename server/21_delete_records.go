@@ -1,18 +1,23 @@
 package server
 
 import (
+	"context"
+	"time"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
 	"oncelog/network"
+	"oncelog/partition"
 )
 
 // DeleteRecords (21), versions 0 to 2.
 //
 // Behavior
-//   - Advances the log start offset to the given offset, or to the high watermark for -1. This node
-//     is the only replica, so it returns the low watermark immediately.
+//   - Advances the log start offset to the given offset, or to the high watermark for -1. The
+//     response waits until every live replica has done the same, and has their lowest log start
+//     offset. A timeout does not undo the deletion.
 //   - Internal topics get INVALID_TOPIC_EXCEPTION, and compact-only topics POLICY_VIOLATION. An
 //     error has low watermark -1.
 //   - If a partition is listed twice, its last entry wins.
@@ -20,7 +25,7 @@ import (
 // Version notes: v2 is flexible.
 
 func (h *replicaHandler) handleDeleteRecords(
-	_ *network.Request, req *kmsg.DeleteRecordsRequest,
+	r *network.Request, req *kmsg.DeleteRecordsRequest,
 ) network.Pending {
 	resp := req.ResponseKind().(*kmsg.DeleteRecordsResponse)
 	offsets := make(map[topicPartition]int64)
@@ -39,31 +44,58 @@ func (h *replicaHandler) handleDeleteRecords(
 			offsets[key] = p.Offset
 		}
 	}
+	var deletions []recordDeletion
 	for i := range resp.Topics {
 		t := &resp.Topics[i]
 		for j := range t.Partitions {
-			result := &t.Partitions[j]
-			offset := offsets[topicPartition{t.Topic, result.Partition}]
-			low, err := h.deleteRecords(t.Topic, result.Partition, offset)
-			result.LowWatermark = low
-			if err != nil {
-				result.LowWatermark = -1
-				result.ErrorCode = h.codeOf(err, "topic", t.Topic, "partition", result.Partition)
+			d := recordDeletion{topic: t.Topic, result: &t.Partitions[j]}
+			d.offset = offsets[topicPartition{t.Topic, d.result.Partition}]
+			low, err := h.deleteRecords(&d)
+			if h.setLowWatermark(&d, low, err); err == nil && h.leaders != nil {
+				deletions = append(deletions, d)
 			}
 		}
 	}
-	return network.Respond(resp)
+	if len(deletions) == 0 {
+		return network.Respond(resp)
+	}
+	deadline := r.Received.Add(time.Duration(req.TimeoutMillis) * time.Millisecond)
+	return network.Await(func(ctx context.Context) kmsg.Response {
+		ctx, cancel := context.WithDeadline(ctx, deadline)
+		defer cancel()
+		for _, d := range deletions {
+			low, err := h.leaders.AwaitLowWatermark(ctx, d.replica, d.offset,
+				h.metadata.Load().Changed)
+			h.setLowWatermark(&d, low, err)
+		}
+		return resp
+	})
 }
 
-func (h *replicaHandler) deleteRecords(
-	topic string, index int32, offset int64,
-) (low int64, err error) {
-	replica := h.replicas.Get(topic, index)
-	switch {
-	case replica == nil:
-		return -1, h.noReplicaError(topic, index)
-	case cluster.IsInternal(topic):
+// A recordDeletion is the part of a DeleteRecords request for one partition.
+type recordDeletion struct {
+	topic   string
+	offset  int64
+	replica *partition.Partition
+	result  *kmsg.DeleteRecordsResponseTopicPartition
+}
+
+func (h *replicaHandler) deleteRecords(d *recordDeletion) (low int64, err error) {
+	switch d.replica = h.replicas.Get(d.topic, d.result.Partition); {
+	case d.replica == nil:
+		return -1, h.noReplicaError(d.topic, d.result.Partition)
+	case cluster.IsInternal(d.topic):
 		return -1, kerr.InvalidTopicException
 	}
-	return replica.DeleteRecords(offset)
+	if low, err = d.replica.DeleteRecords(d.offset); d.offset == -1 {
+		d.offset = low
+	}
+	return low, err
+}
+
+func (h *replicaHandler) setLowWatermark(d *recordDeletion, low int64, err error) {
+	if d.result.LowWatermark = low; err != nil {
+		d.result.LowWatermark = -1
+		d.result.ErrorCode = h.codeOf(err, "topic", d.topic, "partition", d.result.Partition)
+	}
 }

@@ -85,7 +85,7 @@ type markerWrite struct {
 
 	call      coordinator.Call[struct{}] // set while a coordinator writes the marker
 	partition *partition.Partition       // set while a direct append is uncommitted
-	last      int64                      // offset of the marker
+	commit    partition.Wait             // for that append
 }
 
 func (w *markerWrite) pending() bool { return !w.call.IsZero() || w.partition != nil }
@@ -225,15 +225,19 @@ func (mw *markerWriter) writeMarker(
 		}
 		return w
 	}
+	if leaderEpoch < 0 { // the wait needs the epoch of the append
+		leaderEpoch = p.Offsets().LeaderEpoch
+	}
 	last, err := p.WriteMarker(partition.MarkerRequest{
 		ProducerID: m.ProducerID, Epoch: m.ProducerEpoch, CoordinatorEpoch: m.CoordinatorEpoch,
 		Commit: m.Committed, TransactionVersion: int16(m.TransactionVersion),
 		ExpectEpoch: leaderEpoch, Now: now,
 	})
+	w.commit = partition.Wait{LeaderEpoch: leaderEpoch, Offset: last + 1}
 	if err != nil {
 		w.code = mw.codeOf(err, "topic", topic, "partition", index)
-	} else if hw, _ := p.Committed(); hw <= last {
-		w.partition, w.last = p, last
+	} else if !p.Leader().Reached(w.commit) {
+		w.partition = p
 	}
 	return w
 }
@@ -244,7 +248,7 @@ func (mw *markerWriter) awaitMarker(ctx context.Context, w *markerWrite) {
 	if !w.call.IsZero() {
 		_, err = w.call.Await(ctx)
 	} else {
-		err = w.partition.AwaitHW(ctx, w.last+1)
+		err = w.partition.Leader().Await(ctx, w.commit)
 	}
 	w.call, w.partition = coordinator.Call[struct{}]{}, nil
 	switch w.code = mw.codeOf(err); w.code {

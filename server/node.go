@@ -16,6 +16,7 @@ import (
 	"oncelog/config"
 	"oncelog/network"
 	"oncelog/quota"
+	"oncelog/replication"
 	"oncelog/security"
 	"oncelog/security/access"
 )
@@ -31,6 +32,7 @@ type node struct {
 	// barrier returns once the image holds everything that was committed before the call. It is nil
 	// on a single node, and set before the coordinators open.
 	barrier func(context.Context) error
+	leaders *replication.Leaders // nil on a single node
 
 	config   atomic.Pointer[config.Broker]      // read through cfg
 	metadata atomic.Pointer[cluster.Controller] // read through image; nil until it is open

@@ -1,7 +1,8 @@
 // Package fetch tracks the partitions of a Fetch request, from its session to its encoded response.
 //
 // With a session (KIP-227), a client lists its partitions once and then sends only changes, and
-// responses omit the partitions that have not changed.
+// responses omit the partitions that have not changed. A follower's session also avoids reading
+// them; see subscription.go.
 //
 // A handler calls [Sessions.Begin] to fill a [Response] with entries, stores a read result in each
 // entry, and calls [Response.UpdateSession]. The connection then writes and releases the response.

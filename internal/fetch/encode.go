@@ -134,7 +134,11 @@ func (resp *Response) appendEntry(dst []byte, e *Entry, flexible bool) []byte {
 		}
 	}
 	if resp.Version >= 11 {
-		dst = binary.BigEndian.AppendUint32(dst, 0xffffffff) // preferred read replica: none
+		preferred := int32(-1)
+		if e.Redirected {
+			preferred = e.Preferred
+		}
+		dst = binary.BigEndian.AppendUint32(dst, uint32(preferred))
 	}
 	return appendLength(dst, e.Result.Slice.Len, flexible)
 }
@@ -229,6 +233,9 @@ func (resp *Response) ReadFrom([]byte) error { panic("fetch responses cannot be 
 
 var _ network.StreamedResponse = (*Response)(nil)
 
+// errTruncated closes the connection before the frame is complete, so the client discards it.
+var errTruncated = errors.New("the log was truncated during the response")
+
 // WriteBody writes the response, with the records taken from their segment files.
 func (resp *Response) WriteBody(w *network.FrameWriter) error {
 	splices := make([]splice, 0, 16)
@@ -244,7 +251,11 @@ func (resp *Response) WriteBody(w *network.FrameWriter) error {
 		at = c.at
 		e := &resp.Entries[c.entry]
 		s := &e.Result.Slice
-		if err := w.WriteSection(s, s.Len, s.File().OS(), s.Pos); err != nil {
+		err := w.WriteSection(s, s.Len, s.File().OS(), s.Pos)
+		if e.Result.Truncated() {
+			err = errTruncated
+		}
+		if err != nil {
 			if errors.Is(err, network.ErrSource) {
 				resp.Log.Error("records cannot be read",
 					"topic", e.Topic, "partition", e.Partition, "offset", e.Offset, "error", err)

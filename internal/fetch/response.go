@@ -15,6 +15,7 @@ type Target struct {
 	Partition          int32
 	MaxBytes           int32
 	Offset             int64
+	LogStart           int64 // the follower's log start offset
 	CurrentLeaderEpoch int32 // the leader epoch known to the client; negative matches any
 	LastFetchedEpoch   int32 // the epoch of the client's last record; negative if none
 }
@@ -26,8 +27,11 @@ type Entry struct {
 	Replica     *partition.Partition
 	ErrorCode   int16
 	Unresolved  bool // this node has no replica to read
-	Result      partition.ReadResult
+	Settled     bool // a subscription need not read it again until it changes
+	Redirected  bool // the consumer should read from Preferred instead (KIP-392)
 	omit        bool // unchanged since the session's last response
+	Preferred   int32
+	Result      partition.ReadResult
 	Leader      int32
 	LeaderEpoch int32 // with Leader, the leader hint (KIP-951); -1 if unset
 }
@@ -36,6 +40,24 @@ type Entry struct {
 func (e *Entry) Fail(code int16) {
 	e.ErrorCode = code
 	e.Result = partition.ReadResult{HW: -1, LSO: -1, LogStart: -1}
+}
+
+// Redirect replaces the entry's records with the replica that the consumer should read from.
+func (e *Entry) Redirect(replica int32) {
+	r := &e.Result
+	r.Slice.Release()
+	*r = partition.ReadResult{
+		HW: r.HW, LSO: r.LSO, LogStart: r.LogStart, LeaderEpoch: r.LeaderEpoch,
+	}
+	e.Redirected, e.Preferred = true, replica
+}
+
+// ReplicaID returns the ID of the follower that sent req, or a negative number.
+func ReplicaID(req *kmsg.FetchRequest) int32 {
+	if req.Version >= 15 {
+		return req.ReplicaState.ID
+	}
+	return req.ReplicaID
 }
 
 // A Response is a Fetch response whose records are still in their segment files.
@@ -47,6 +69,8 @@ type Response struct {
 	Log       *slog.Logger // receives read errors during WriteBody
 
 	session *session // nil without a session
+	epoch   int32    // the session's epoch after this request
+	due     bool     // see Overdue
 	full    bool     // not incremental: every entry is sent
 	head    []byte   // the encoded response without its records
 }
@@ -78,7 +102,7 @@ func appendTargets(entries []Entry, req *kmsg.FetchRequest) []Entry {
 			p := &t.Partitions[j]
 			target := Target{
 				Topic: t.Topic, TopicID: t.TopicID, Partition: p.Partition,
-				MaxBytes: p.PartitionMaxBytes, Offset: p.FetchOffset,
+				MaxBytes: p.PartitionMaxBytes, Offset: p.FetchOffset, LogStart: p.LogStartOffset,
 				CurrentLeaderEpoch: p.CurrentLeaderEpoch, LastFetchedEpoch: p.LastFetchedEpoch,
 			}
 			entries = append(entries, Entry{Target: target, Leader: -1, LeaderEpoch: -1})

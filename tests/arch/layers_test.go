@@ -17,7 +17,7 @@ cmd/broker         -> server inspect console tools config protocol internal/spel
                       security security/ cluster
 server             -> network telemetry txncoordinator groupcoordinator coordinator cluster
                       partition logdir controlmarkers config protocol internal/fetch
-                      internal/loglevel internal/vfs security security/ quota
+                      internal/loglevel internal/vfs security security/ quota replication
 inspect            -> cluster partition logdir log idempotence controlmarkers config protocol
                       internal/vfs security
 console            -> protocol internal/loglimit
@@ -37,6 +37,7 @@ groupcoordinator   -> coordinator internal/timerheap
 coordinator        -> controlmarkers protocol
 cluster            -> cluster/raftstore security config protocol
 cluster/raftstore  ->
+replication        -> partition cluster config protocol
 partition          -> logdir log idempotence controlmarkers config protocol internal/timerheap
                       internal/vfs
 logdir             -> protocol internal/vfs

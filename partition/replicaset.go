@@ -1,0 +1,160 @@
+package partition
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+)
+
+// JoinTime is how long the high watermark may wait for a follower that is about to join the ISR.
+const JoinTime = time.Second
+
+// A replicaSet is a leader's knowledge of the replicas during one leader epoch. The view's lock
+// guards it.
+//
+// Invariant: the high watermark waits for every replica that the controller may have in the ISR.
+// That is the maximal ISR: the committed one, and all that were proposed at this partition epoch.
+type replicaSet struct {
+	self           int32
+	partitionEpoch int32
+	assigned       int // number of replicas
+	isr            int // number of replicas in the committed ISR
+	selfInISR      bool
+	followers      []remoteReplica
+	proposal       *Proposal // the change that awaits its outcome, or nil
+}
+
+// remoteReplica is what the leader knows of one follower.
+type remoteReplica struct {
+	id       int32
+	inISR    bool
+	proposed bool // not in the committed ISR, but the controller may have added it
+	joining  bool // holds the high watermark back, so that it can reach it
+
+	// As of the last fetch; -1 before the first.
+	start, end, brokerEpoch int64
+
+	fetched   time.Time // time of the last fetch
+	leaderEnd int64     // the leader's log end offset at that time
+	// atEnd means that the follower was last seen at the log end. It does not report an idle
+	// partition, so it counts as caught up until it is seen behind.
+	atEnd    bool
+	caughtUp time.Time // when it last had every record
+
+	subscriber Subscriber
+}
+
+// reset starts a leader epoch. Earlier progress is void, because the followers may have followed
+// another leader in between.
+func (s *replicaSet) reset(self int32) {
+	s.notify(true)
+	*s = replicaSet{self: self}
+}
+
+// assign sets the replicas. Followers that remain keep their state.
+func (s *replicaSet) assign(replicas []int32, now time.Time) {
+	var followers []remoteReplica
+	for _, id := range replicas {
+		if f := s.follower(id); f != nil {
+			followers = append(followers, *f)
+		} else if id != s.self {
+			followers = append(followers, remoteReplica{
+				id: id, start: -1, end: -1, brokerEpoch: -1, leaderEnd: math.MaxInt64,
+				caughtUp: now,
+			})
+		}
+	}
+	s.notify(true)
+	s.assigned, s.followers = len(replicas), followers
+}
+
+// commit adopts the controller's ISR. No proposal for an earlier partition epoch can succeed.
+func (s *replicaSet) commit(partitionEpoch int32, isr []int32) {
+	s.partitionEpoch, s.proposal = partitionEpoch, nil
+	s.isr, s.selfInISR = len(isr), slices.Contains(isr, s.self)
+	for i := range s.followers {
+		f := &s.followers[i]
+		f.inISR, f.proposed, f.joining = slices.Contains(isr, f.id), false, false
+	}
+	s.notify(false)
+}
+
+func (s *replicaSet) follower(id int32) *remoteReplica {
+	for i := range s.followers {
+		if s.followers[i].id == id {
+			return &s.followers[i]
+		}
+	}
+	return nil
+}
+
+// minISR returns the effective min.insync.replicas.
+func (s *replicaSet) minISR(configured int32) int { return min(int(configured), s.assigned) }
+
+// replicated returns the offset that the followers allow the high watermark to reach. It is -1
+// below the minimum ISR, so that eligible leader replicas have every committed record (KIP-966).
+func (s *replicaSet) replicated(minInsyncReplicas int32) int64 {
+	if !s.selfInISR || s.isr < s.minISR(minInsyncReplicas) {
+		return -1
+	}
+	end := int64(math.MaxInt64)
+	for i := range s.followers {
+		if f := &s.followers[i]; f.inISR || f.proposed || f.joining {
+			end = min(end, f.end)
+		}
+	}
+	return end
+}
+
+func (s *replicaSet) notify(urgent bool) {
+	for i := range s.followers {
+		if sub := s.followers[i].subscriber; sub != nil {
+			sub.Changed(urgent)
+		}
+	}
+}
+
+// propose starts a change of the ISR to the leader and the followers that keep selects.
+func (s *replicaSet) propose(leaderEpoch int32, keep func(*remoteReplica) bool) *Proposal {
+	s.proposal = &Proposal{
+		LeaderEpoch: leaderEpoch, PartitionEpoch: s.partitionEpoch, ISR: []Member{{s.self, -1}},
+	}
+	for i := range s.followers {
+		if f := &s.followers[i]; keep(f) {
+			s.proposal.ISR = append(s.proposal.ISR, Member{f.id, f.brokerEpoch})
+			f.proposed = !f.inISR
+		}
+	}
+	slices.SortFunc(s.proposal.ISR, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
+	return s.proposal
+}
+
+func (f *remoteReplica) committed() bool { return f.inISR }
+
+// record notes a fetch. It reports whether the follower keeps pace: it has all that the leader had
+// at its previous fetch, a moment ago.
+func (f *remoteReplica) record(r *Progress, leaderEnd int64) (keepsPace bool) {
+	hasPrevious := r.Offset >= f.leaderEnd
+	keepsPace = hasPrevious && r.Now.Sub(f.fetched) < JoinTime
+	switch {
+	case r.Offset >= leaderEnd || f.atEnd:
+		f.caughtUp = r.Now
+	case hasPrevious && f.fetched.After(f.caughtUp):
+		f.caughtUp = f.fetched
+	}
+	f.start, f.end, f.brokerEpoch = r.LogStart, r.Offset, r.BrokerEpoch
+	f.fetched, f.leaderEnd, f.atEnd = r.Now, leaderEnd, r.Offset >= leaderEnd
+	return keepsPace
+}
+
+// lags reports whether the follower has been behind the log end for maxLag.
+func (f *remoteReplica) lags(leaderEnd int64, now time.Time, maxLag time.Duration) bool {
+	if f.end >= leaderEnd {
+		return false
+	}
+	if f.atEnd {
+		f.atEnd, f.caughtUp = false, now
+	}
+	return now.Sub(f.caughtUp) >= maxLag
+}

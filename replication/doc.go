@@ -1,0 +1,27 @@
+// Package replication keeps the replicas of a partition equal. [Followers] copies the logs of the
+// partitions that other nodes lead. [Leaders] maintains the in-sync replicas of those that this
+// node leads. The reconciler tells both what the cluster metadata assigns.
+//
+// # Fetchers
+//
+// A fetcher is one goroutine with one connection to a leader. It sends Fetch in an incremental
+// session (KIP-227) that lists only the partitions whose position has changed, appends the response
+// and fetches again. The position of a fetch acknowledges the records before it.
+//
+// Each leader gets up to two fetchers. The tail lane has the replicas that keep up. A replica that
+// ends below the leader's high watermark cannot be in sync, and uses the catch-up lane until it has
+// reached it. Large reads therefore never delay an acknowledgement.
+//
+// # Failures
+//
+// A partition that fails leaves the session and is retried with exponential backoff, because a new
+// leader may learn of its role after its followers. No long poll lasts beyond the next retry. A new
+// assignment ends a long poll by closing its connection. Polls are short after an assignment, so a
+// burst of assignments closes a connection only once.
+//
+// # Invariants
+//
+//   - A fetcher changes a replica only through a [partition.Follower], which rejects responses from
+//     an earlier leader epoch or position. A role change therefore never waits for a fetcher.
+//   - Followers.mu is acquired before link.mu. Neither is held during I/O.
+package replication

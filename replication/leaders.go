@@ -1,0 +1,202 @@
+package replication
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/cluster"
+	"oncelog/config"
+	"oncelog/partition"
+)
+
+// LeaderOptions are the arguments of NewLeaders.
+type LeaderOptions struct {
+	NodeID      int32
+	BrokerEpoch func() int64
+	Config      func() *config.Broker
+	Image       func() *cluster.Image
+	// AlterPartition sends a request to the active controller. After an error, the request may
+	// still be applied.
+	AlterPartition func(
+		context.Context, *kmsg.AlterPartitionRequest,
+	) (*kmsg.AlterPartitionResponse, error)
+	Logger     *slog.Logger          // nil to discard
+	Registerer prometheus.Registerer // nil for no metrics
+}
+
+// Leaders maintains the ISR of the partitions that this node leads. One goroutine looks for lagging
+// followers and sends the changes to the controller. It is safe for concurrent use.
+type Leaders struct {
+	o         LeaderOptions
+	rackAware bool
+	metrics   *leaderMetrics
+	wake      partition.Waiter // notified when a change is queued
+	stop      context.CancelFunc
+	stopped   chan struct{}
+
+	mu struct {
+		sync.Mutex
+		led   map[*partition.Partition]struct{}
+		queue []isrChange // at most one pending change per partition
+	}
+}
+
+// NewLeaders returns a Leaders without partitions. The caller must close it.
+func NewLeaders(o LeaderOptions) *Leaders {
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	l := &Leaders{o: o, wake: partition.NewWaiter(), stopped: make(chan struct{})}
+	l.mu.led = make(map[*partition.Partition]struct{})
+	l.rackAware = selectsByRack(o.Config(), o.Logger)
+	l.metrics = newLeaderMetrics(l)
+	ctx, stop := context.WithCancel(context.Background())
+	l.stop = stop
+	go l.run(ctx)
+	return l
+}
+
+// Close stops changing ISRs. It cancels a request in flight.
+func (l *Leaders) Close() {
+	l.stop()
+	<-l.stopped
+	l.metrics.close()
+}
+
+// Lead applies the controller's state of a partition that this node leads.
+func (l *Leaders) Lead(p *partition.Partition, state *cluster.Partition) error {
+	err := p.Leader().Assign(partition.Assignment{
+		LeaderEpoch: state.LeaderEpoch, PartitionEpoch: state.PartitionEpoch,
+		Replicas: state.Replicas, ISR: state.ISR,
+	}, time.Now())
+	if err != nil {
+		return err
+	}
+	l.mu.Lock()
+	l.mu.led[p] = struct{}{}
+	l.mu.Unlock()
+	if state.Recovering { // an open log needs no further recovery (KIP-704)
+		l.enqueue(isrChange{p: p, proposal: p.Leader().Reaffirm(nil), binding: true})
+	}
+	return nil
+}
+
+// Resign forgets p. The caller ends its leadership.
+func (l *Leaders) Resign(p *partition.Partition) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.mu.led, p)
+}
+
+func (l *Leaders) partitions() []*partition.Partition {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Collect(maps.Keys(l.mu.led))
+}
+
+// Fetched records a follower's progress, and adds it to the ISR once it has caught up. settled
+// means that the follower need not report again until its subscriber is notified. A fetch from an
+// earlier incarnation of the follower fails (KIP-903).
+func (l *Leaders) Fetched(p *partition.Partition, r partition.Progress) (settled bool, err error) {
+	// A newer epoch only means that this node's image lags.
+	b := l.o.Image().Broker(r.Replica)
+	if b != nil && r.BrokerEpoch >= 0 && r.BrokerEpoch < b.Epoch {
+		return false, kerr.NotLeaderForPartition
+	}
+	leader := p.Leader()
+	standing, err := leader.Fetched(r)
+	if standing == partition.Candidate && isActive(b) &&
+		(r.BrokerEpoch < 0 || r.BrokerEpoch == b.Epoch) {
+		id := r.Replica
+		proposal, held := leader.Admit(id, r.Now)
+		if held {
+			time.AfterFunc(partition.JoinTime, func() { leader.Release(id) })
+		}
+		l.enqueue(isrChange{p: p, proposal: proposal, counter: l.metrics.expands})
+	}
+	return standing == partition.Settled, err
+}
+
+func isActive(b *cluster.Broker) bool { return b != nil && !b.Fenced && !b.InControlledShutdown }
+
+// AwaitLowWatermark blocks until the log start offset of every live replica has reached offset, and
+// returns the lowest. imageChanged returns a channel that is closed when the image changes.
+func (l *Leaders) AwaitLowWatermark(
+	ctx context.Context, p *partition.Partition, offset int64, imageChanged func() <-chan struct{},
+) (low int64, err error) {
+	w := partition.NewWaiter()
+	p.Watch(w)
+	defer p.Unwatch(w)
+	for {
+		changed := imageChanged()
+		if low, err = l.lowWatermark(p); err != nil || low >= offset {
+			return low, err
+		}
+		select {
+		case <-w:
+		case <-changed:
+		case <-ctx.Done():
+			return low, ctx.Err()
+		}
+	}
+}
+
+func (l *Leaders) lowWatermark(p *partition.Partition) (int64, error) {
+	r, err := p.Leader().Replication(nil)
+	low, im := p.Offsets().Start, l.o.Image()
+	for _, f := range r.Followers {
+		if b := im.Broker(f.ID); b != nil && !b.Fenced {
+			low = min(low, f.Start)
+		}
+	}
+	return low, err
+}
+
+// The values of replica.selector.class.
+const (
+	rackAwareSelector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
+	leaderSelector    = "org.apache.kafka.common.replica.LeaderSelector"
+)
+
+func selectsByRack(cfg *config.Broker, log *slog.Logger) bool {
+	class := cfg.String("replica.selector.class")
+	if class != "" && class != rackAwareSelector && class != leaderSelector {
+		log.Warn("unknown replica.selector.class, consumers read from leaders",
+			"class", class, "supported", rackAwareSelector)
+	}
+	return class == rackAwareSelector
+}
+
+// PreferredReplica returns the follower that a consumer in a rack should read an offset from, or -1
+// to read here (KIP-392). It is the most advanced in-sync follower in that rack, unless the leader
+// is in the rack too.
+func (l *Leaders) PreferredReplica(p *partition.Partition, rack string, offset int64) int32 {
+	if !l.rackAware || rack == "" {
+		return -1
+	}
+	im := l.o.Image()
+	inRack := func(id int32) bool {
+		b := im.Broker(id)
+		return isActive(b) && b.Rack != nil && *b.Rack == rack
+	}
+	if inRack(l.o.NodeID) {
+		return -1
+	}
+	var buf [4]partition.FollowerOffsets
+	r, _ := p.Leader().Replication(buf[:0]) // a follower has none to offer
+	best := partition.FollowerOffsets{ID: -1, End: -1}
+	for _, f := range r.Followers {
+		if f.InISR && f.Start <= offset && offset <= f.End && f.End > best.End && inRack(f.ID) {
+			best = f
+		}
+	}
+	return best.ID
+}

@@ -14,15 +14,10 @@ import (
 
 	"oncelog/internal/testenv"
 	"oncelog/tests/brokertest"
+	"oncelog/tests/workload"
 )
 
 func TestMain(m *testing.M) { os.Exit(brokertest.Main(m.Run)) }
-
-const (
-	inTopic, outTopic, plainTopic = "in", "out", "plain"
-	partitions                    = 4
-	writers, copiers              = 3, 2
-)
 
 var settings = []string{
 	"group.initial.rebalance.delay.ms=0",
@@ -63,35 +58,21 @@ func kills(t *testing.T) int {
 	return int(envUint(t, "CRASH_KILLS", testenv.Size[uint64](2, 6)))
 }
 
-// wait blocks for d or until ctx is done.
-func wait(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
-}
-
-func clientOptions(b *brokertest.Broker) []kgo.Opt {
-	return []kgo.Opt{
-		kgo.SeedBrokers(b.Addr()),
-		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }),
-		kgo.MetadataMinAge(50 * time.Millisecond),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.ProducerLinger(0),
-		kgo.DialTimeout(2 * time.Second),
-		kgo.FetchMaxWait(250 * time.Millisecond),
-		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
-	}
-}
-
 func newClient(b *brokertest.Broker, opts ...kgo.Opt) *kgo.Client {
-	cl, err := kgo.NewClient(append(clientOptions(b), opts...)...)
-	if err != nil {
-		panic(err) // invalid options
-	}
-	return cl
+	return workload.Brokers{b.Addr()}.NewClient(opts...)
+}
+
+// newLoad creates the topics of a load on b.
+func newLoad(
+	t *testing.T, ctx context.Context, b *brokertest.Broker, random *rand.Rand,
+) *workload.Load {
+	t.Helper()
+	l := workload.New(ctx, workload.Options{
+		Brokers: workload.Brokers{b.Addr()}, Seed: random.Uint64(), Timeout: 20 * time.Second,
+		SessionTimeout: testenv.Size(time.Second, 3*time.Second),
+	})
+	createTopics(t, ctx, b, workload.Partitions, l.Topics()...)
+	return l
 }
 
 func createTopics(
@@ -117,12 +98,11 @@ func TestExactlyOnceAcrossKills(t *testing.T) {
 	b := brokertest.Start(t, settings...)
 	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second+time.Duration(n)*4*time.Second)
 	defer cancel()
-	createTopics(t, ctx, b, partitions, inTopic, outTopic, plainTopic)
 
-	l := newLoad(ctx, b, random)
-	l.start()
+	l := newLoad(t, ctx, b, random)
+	l.Start()
 	for i := range n {
-		wait(ctx, time.Duration(50+random.IntN(testenv.Size(300, 700)))*time.Millisecond)
+		workload.Wait(ctx, time.Duration(50+random.IntN(testenv.Size(300, 700)))*time.Millisecond)
 		if random.IntN(8) == 0 {
 			b.Stop()
 		} else {
@@ -133,20 +113,16 @@ func TestExactlyOnceAcrossKills(t *testing.T) {
 			t.Fatalf("out of time after %d kills", i+1)
 		}
 	}
-	wait(ctx, testenv.Size[time.Duration](100, 500)*time.Millisecond)
-	l.stopWriting()
-	found := readStableInput(t, ctx, b)
-	l.stopCopying(t, found)
-	before := read(t, ctx, b)
-	checkAll(t, l, before)
+	workload.Wait(ctx, testenv.Size[time.Duration](100, 500)*time.Millisecond)
+	before := l.Finish(t)
 
 	// A clean restart must preserve the contents.
 	b.Stop()
 	b.Restart()
-	if after := read(t, ctx, b); !before.equal(after) {
+	if !before.Equal(l.Read(t)) {
 		t.Error("a clean restart changed what readers see")
 	}
-	t.Logf("%d kills, %s", n, l.summary())
+	t.Logf("%d kills, %s", n, l.Summary())
 }
 
 // A commit that a crash interrupts is visible in all of its partitions or in none. If it was
@@ -173,7 +149,7 @@ func TestInterruptedCommitIsAtomic(t *testing.T) {
 		}
 		successor.Close()
 	}
-	got, err := readTopic(ctx, b, "wide")
+	got, err := workload.Brokers{b.Addr()}.ReadTopic(ctx, "wide")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -227,7 +203,7 @@ func commitAndCrash(
 	if round%2 == 0 {
 		err, responded = <-end, true
 	} else {
-		wait(ctx, time.Duration(random.IntN(1500))*time.Microsecond)
+		workload.Wait(ctx, time.Duration(random.IntN(1500))*time.Microsecond)
 	}
 	if round%4 < 2 {
 		b.Kill()

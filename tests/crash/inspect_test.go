@@ -12,6 +12,7 @@ import (
 
 	"oncelog/internal/testenv"
 	"oncelog/tests/brokertest"
+	"oncelog/tests/workload"
 )
 
 // The check command reports no corruption, neither under load nor after a kill.
@@ -26,7 +27,6 @@ func TestCheckFindsNoDamage(t *testing.T) {
 	}, settings...)...)
 	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second+time.Duration(n)*10*time.Second)
 	defer cancel()
-	createTopics(t, ctx, b, partitions, inTopic, outTopic, plainTopic)
 	check := func(args ...string) {
 		t.Helper()
 		out, err := exec.Command(brokertest.Binary(t),
@@ -36,19 +36,19 @@ func TestCheckFindsNoDamage(t *testing.T) {
 		}
 	}
 
-	l := newLoad(ctx, b, random)
-	l.start()
+	l := newLoad(t, ctx, b, random)
+	l.Start()
 	var churning sync.WaitGroup
 	for _, policy := range []string{"compact", "delete"} {
 		churning.Go(func() {
-			for l.writing.Err() == nil {
-				churn(l.writing, b, policy)
+			for ctx.Err() == nil {
+				churn(ctx, b, policy)
 			}
 		})
 	}
 	for i := 0; i < n && !t.Failed(); i++ {
 		for range testenv.Size(2, 4) {
-			wait(ctx, time.Duration(random.IntN(200))*time.Millisecond)
+			workload.Wait(ctx, time.Duration(random.IntN(200))*time.Millisecond)
 			check("--live")
 		}
 		b.Kill()
@@ -56,9 +56,7 @@ func TestCheckFindsNoDamage(t *testing.T) {
 		b.Restart()
 	}
 	cancel()
-	l.stopWriting()
-	l.copiers.Wait()
-	l.follow.Wait()
+	l.Close()
 	churning.Wait()
 	b.Kill()
 	check()
@@ -82,7 +80,7 @@ func churn(ctx context.Context, b *brokertest.Broker, policy string) {
 		cl.Produce(ctx, &kgo.Record{
 			Topic: policy, Key: []byte{byte(i % 3)}, Value: []byte("value"),
 		}, nil)
-		wait(ctx, 3*time.Millisecond)
+		workload.Wait(ctx, 3*time.Millisecond)
 	}
 	_, _ = admin.DeleteTopic(ctx, policy)
 }

@@ -1,7 +1,6 @@
-package crash
+package workload
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,16 +9,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"oncelog/tests/brokertest"
 )
 
-// contents holds the committed records, by topic and partition.
-type contents map[string]map[int32][]*kgo.Record
+// Contents holds the committed records, by topic and partition.
+type Contents map[string]map[int32][]*kgo.Record
 
-func (c contents) equal(o contents) bool {
+// Equal reports whether o has the same records at the same offsets.
+func (c Contents) Equal(o Contents) bool {
 	for topic, ps := range c {
-		for p := range int32(partitions) {
+		for p := range int32(Partitions) {
 			same := slices.EqualFunc(ps[p], o[topic][p], func(a, b *kgo.Record) bool {
 				return a.Offset == b.Offset && string(a.Value) == string(b.Value)
 			})
@@ -31,11 +29,12 @@ func (c contents) equal(o contents) bool {
 	return true
 }
 
-func read(t *testing.T, ctx context.Context, b *brokertest.Broker) contents {
+// Read returns the committed records of the load's topics.
+func (l *Load) Read(t *testing.T) Contents {
 	t.Helper()
-	c := contents{}
-	for _, topic := range []string{inTopic, outTopic, plainTopic} {
-		rs, err := readTopic(ctx, b, topic)
+	c := Contents{}
+	for _, topic := range l.Topics() {
+		rs, err := l.Brokers.ReadTopic(l.ctx, topic)
 		if err != nil {
 			t.Fatalf("read %s: %v", topic, err)
 		}
@@ -44,75 +43,10 @@ func read(t *testing.T, ctx context.Context, b *brokertest.Broker) contents {
 	return c
 }
 
-// readTopic returns the committed records of a topic. Once all transactions have ended, each
-// partition ends with a marker or a visible record, so the reader can detect the end.
-func readTopic(
-	ctx context.Context, b *brokertest.Broker, topic string,
-) (map[int32][]*kgo.Record, error) {
-	cl := newClient(b)
-	defer cl.Close()
-	ends, err := kadm.NewClient(cl).ListCommittedOffsets(ctx, topic)
-	if err == nil {
-		err = ends.Error()
-	}
-	if err != nil {
-		return nil, err
-	}
-	from := map[int32]kgo.Offset{}
-	ends.Each(func(o kadm.ListedOffset) {
-		if o.Offset > 0 {
-			from[o.Partition] = kgo.NewOffset().At(0)
-		}
-	})
-	got := map[int32][]*kgo.Record{}
-	if len(from) == 0 {
-		return got, nil
-	}
-	reader := newClient(b, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: from}),
-		kgo.KeepControlRecords())
-	defer reader.Close()
-	// While transactions are open, the last offset below the LSO may be an aborted record. The
-	// client never returns it, so the read needs a timeout.
-	pollCtx, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	for len(from) > 0 {
-		fs := reader.PollFetches(pollCtx)
-		if pollCtx.Err() != nil {
-			return got, ctx.Err()
-		}
-		if errs := fs.Errors(); len(errs) > 0 {
-			return nil, errs[0].Err
-		}
-		fs.EachRecord(func(r *kgo.Record) {
-			end := ends[topic][r.Partition].Offset
-			if r.Offset < end && !r.Attrs.IsControl() {
-				got[r.Partition] = append(got[r.Partition], r)
-			}
-			if r.Offset >= end-1 {
-				delete(from, r.Partition)
-			}
-		})
-	}
-	return got, nil
-}
-
-// readStableInput waits until inTopic has no open transaction, and returns its records.
-func readStableInput(
-	t *testing.T, ctx context.Context, b *brokertest.Broker,
-) map[int32][]*kgo.Record {
-	t.Helper()
-	awaitStable(t, ctx, b, inTopic)
-	rs, err := readTopic(ctx, b, inTopic)
-	if err != nil {
-		t.Fatalf("read in: %v", err)
-	}
-	return rs
-}
-
 // awaitStable waits until the last stable offsets of a topic have reached the high watermarks.
-func awaitStable(t *testing.T, ctx context.Context, b *brokertest.Broker, topic string) {
+func (l *Load) awaitStable(t *testing.T, topic string) {
 	t.Helper()
-	cl := newClient(b)
+	ctx, cl := l.ctx, l.Brokers.NewClient()
 	defer cl.Close()
 	adm := kadm.NewClient(cl)
 	for {
@@ -137,21 +71,54 @@ func awaitStable(t *testing.T, ctx context.Context, b *brokertest.Broker, topic 
 		if ctx.Err() != nil {
 			t.Fatal("a transaction hangs: ", open)
 		}
-		wait(ctx, 50*time.Millisecond)
+		Wait(ctx, 50*time.Millisecond)
 	}
 }
 
-// checkAll compares the clients' history with the topics' contents.
-func checkAll(t *testing.T, l *load, c contents) {
+// Finish stops the writers, waits until their records are copied, and compares the clients' history
+// with the contents of the topics, which it returns. The brokers must be healthy.
+func (l *Load) Finish(t *testing.T) Contents {
+	t.Helper()
+	l.endWriting()
+	l.writers.Wait()
+	l.awaitStable(t, l.in)
+	l.awaitCopied(t)
+	l.Close()
+	l.awaitStable(t, l.out)
+	c := l.Read(t)
+	l.check(t, c)
+	return c
+}
+
+// awaitCopied blocks until the output has at least as many records as the input.
+func (l *Load) awaitCopied(t *testing.T) {
+	t.Helper()
+	count := func(topic string) (n int) {
+		records, err := l.Brokers.ReadTopic(l.ctx, topic)
+		if err != nil {
+			t.Fatalf("read %s: %v", topic, err)
+		}
+		for _, rs := range records {
+			n += len(rs)
+		}
+		return n
+	}
+	want, deadline := count(l.in), time.Now().Add(time.Minute)
+	for count(l.out) < want && time.Now().Before(deadline) { // check reports what is missing
+		Wait(l.ctx, 100*time.Millisecond)
+	}
+}
+
+func (l *Load) check(t *testing.T, c Contents) {
 	t.Helper()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, f := range l.faults {
 		t.Error(f)
 	}
-	checkTransactions(t, l.transactions, c[inTopic])
-	checkCopies(t, c[inTopic], c[outTopic])
-	if got := valuesOf(c[plainTopic][0]); !slices.Equal(got, l.acked) {
+	checkTransactions(t, l.transactions, c[l.in])
+	checkCopies(t, c[l.in], c[l.out])
+	if got := valuesOf(c[l.plain][0]); !slices.Equal(got, l.acked) {
 		t.Errorf("plain: %s", difference(got, l.acked))
 	}
 	for topic, seen := range l.seen {
@@ -245,7 +212,7 @@ func parse(t *testing.T, value string) (writer string, number int, name string) 
 // checkCopies checks that out has each record of in once, in the same partition and order.
 func checkCopies(t *testing.T, in, out map[int32][]*kgo.Record) {
 	t.Helper()
-	for p := range int32(partitions) {
+	for p := range int32(Partitions) {
 		var want []string
 		for _, r := range in[p] {
 			want = append(want, fmt.Sprintf("%d %s", r.Offset, r.Value))

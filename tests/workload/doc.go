@@ -1,0 +1,12 @@
+// Package workload runs clients whose history shows whether a broker keeps its exactly-once
+// guarantees under faults. A [Load] has three topics and these clients:
+//
+//   - Writers run transactions over several partitions of "in", and abort a third of them.
+//   - Copiers form a group that copies "in" to "out", with their offsets in the transaction.
+//   - An idempotent producer numbers the records of "plain".
+//   - A read_committed reader follows "in" and "out".
+//
+// [Load.Finish] checks that no acknowledged record is lost or duplicated, that no aborted record is
+// visible, that each transaction is atomic, and that nothing the reader saw has changed. The checks
+// do not depend on timing.
+package workload

@@ -1,0 +1,31 @@
+// Package chaos runs three broker processes under faults and checks that clients lose nothing.
+//
+//	go test -tags chaos ./tests/chaos -v -timeout 0 -duration 10m [-java=false] [-seed N]
+//
+// It needs Linux, and a JDK and Maven unless -java=false. -dir DIR keeps the logs, and -faults
+// selects faults by a regular expression. The seed decides the faults, but not how they interleave
+// with the clients.
+//
+// # Faults
+//
+// Every listener is behind a proxy on loopback, which refuses connections while its node is dead.
+// Each round applies one fault for up to six seconds, twice the brokers' session timeout:
+//
+//	kill      SIGKILL for one node
+//	stop      SIGTERM for one node
+//	pause     SIGSTOP for one node
+//	reset     all connections to one node are closed, again and again
+//	isolate   no bytes pass between one node and the others; clients still reach it
+//	cut       no bytes pass between two nodes
+//	kill-two  SIGKILL for two nodes, one after the other
+//	kill-all  SIGKILL for all nodes at once
+//
+// Half of the rounds begin before the cluster has recovered from the previous one.
+//
+// # Checks
+//
+// The clients and the exactly-once checks are those of package workload, once with franz-go and
+// once with Java. Writers may see only retriable errors. Before each of the other rounds, and after
+// the last, every client must make progress within ten seconds. In the end all replicas must be in
+// sync and hold the same batches, and no node may have logged an error.
+package chaos

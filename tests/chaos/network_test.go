@@ -1,0 +1,190 @@
+//go:build chaos
+
+package chaos
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"oncelog/tests/brokertest"
+)
+
+// client stands for any process that is not a node.
+const client = 0
+
+// A network forwards all connections to the nodes, and can hold or close them.
+type network struct {
+	t       *testing.T
+	routes  map[int32]map[string]string // by node: the listener behind each proxy address
+	running sync.WaitGroup
+
+	mu        sync.Mutex
+	listeners map[int32][]net.Listener
+	pids      map[int32]int
+	links     map[*link]bool
+	blocks    func(from, to int32) bool // nil while nothing is cut
+	healed    chan struct{}             // closed when blocks is reset
+}
+
+// A link is one forwarded connection.
+type link struct {
+	to      int32
+	from    func() int32
+	in, out net.Conn
+}
+
+func (l *link) close() {
+	l.in.Close()
+	l.out.Close()
+}
+
+// newNetwork makes the nodes advertise proxies. They refuse connections until open is called.
+func newNetwork(t *testing.T, c *brokertest.Cluster) *network {
+	w := &network{
+		t: t, routes: map[int32]map[string]string{}, listeners: map[int32][]net.Listener{},
+		pids: map[int32]int{}, links: map[*link]bool{},
+	}
+	for _, n := range c.Nodes {
+		broker, controller := brokertest.FreeAddr(t), brokertest.FreeAddr(t)
+		n.Advertise(broker, controller)
+		w.routes[n.ID()] = map[string]string{broker: n.Addr(), controller: n.ControllerAddr()}
+	}
+	t.Cleanup(func() {
+		w.heal()
+		for id := range w.routes {
+			w.refuse(id)
+			w.reset(id)
+		}
+		w.running.Wait()
+	})
+	return w
+}
+
+// open starts the proxies of a node that has been launched.
+func (w *network) open(n *brokertest.Node) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.pids[n.ID()] = n.PID()
+	for proxy, target := range w.routes[n.ID()] {
+		l, err := net.Listen("tcp", proxy)
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		w.listeners[n.ID()] = append(w.listeners[n.ID()], l)
+		w.running.Go(func() {
+			for {
+				in, err := l.Accept()
+				if err != nil {
+					return
+				}
+				w.running.Go(func() { w.forward(in, n.ID(), target) })
+			}
+		})
+	}
+}
+
+// refuse stops the proxies of a node from accepting connections.
+func (w *network) refuse(id int32) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, l := range w.listeners[id] {
+		l.Close()
+	}
+	delete(w.listeners, id)
+}
+
+// reset closes all connections to a node.
+func (w *network) reset(id int32) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for l := range w.links {
+		if l.to == id {
+			l.close()
+		}
+	}
+}
+
+// cut holds the bytes of the connections that blocks selects, in both directions, until heal. They
+// are then delivered, even if their sender has closed the connection.
+func (w *network) cut(blocks func(from, to int32) bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.blocks, w.healed = blocks, make(chan struct{})
+}
+
+func (w *network) heal() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.blocks != nil {
+		w.blocks = nil
+		close(w.healed)
+	}
+}
+
+func (w *network) forward(in net.Conn, to int32, target string) {
+	out, err := net.Dial("tcp", target)
+	if err != nil {
+		in.Close()
+		return
+	}
+	l := &link{to: to, in: in, out: out, from: sync.OnceValue(func() int32 { return w.dialer(in) })}
+	w.mu.Lock()
+	w.links[l] = true
+	w.mu.Unlock()
+	w.running.Go(func() { w.copy(l, in, out) })
+	w.copy(l, out, in)
+	w.mu.Lock()
+	delete(w.links, l)
+	w.mu.Unlock()
+}
+
+func (w *network) copy(l *link, dst, src net.Conn) {
+	defer l.close()
+	buf := make([]byte, 32<<10)
+	for {
+		n, err := src.Read(buf)
+		w.mu.Lock()
+		blocks, healed := w.blocks, w.healed
+		w.mu.Unlock()
+		if blocks != nil && blocks(l.from(), l.to) {
+			<-healed
+		}
+		if _, writeErr := dst.Write(buf[:n]); err != nil || writeErr != nil {
+			return
+		}
+	}
+}
+
+// dialer returns the node that owns the other end of an accepted connection, or client. All nodes
+// dial the same addresses from the same host, so only the socket tells them apart.
+func (w *network) dialer(in net.Conn) int32 {
+	table, err := os.ReadFile("/proc/net/tcp")
+	if err != nil {
+		w.t.Error(err)
+	}
+	port := func(a net.Addr) string { return fmt.Sprintf(":%04X", a.(*net.TCPAddr).Port) }
+	source, destination, socket := port(in.RemoteAddr()), port(in.LocalAddr()), "none"
+	for line := range strings.Lines(string(table)) {
+		f := strings.Fields(line)
+		if strings.HasSuffix(f[1], source) && strings.HasSuffix(f[2], destination) {
+			socket = "socket:[" + f[9] + "]"
+		}
+	}
+	for id := range w.routes {
+		w.mu.Lock()
+		pid := w.pids[id]
+		w.mu.Unlock()
+		fds, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid))
+		for _, fd := range fds {
+			if name, _ := os.Readlink(fd); name == socket {
+				return id
+			}
+		}
+	}
+	return client
+}

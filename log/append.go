@@ -20,46 +20,85 @@ import (
 // After an error such as a full disk, the log is unchanged except for a roll (Appended.Rolled), and
 // the caller may retry. ErrFailed is permanent.
 func (l *Log) Append(b protocol.Batch, now time.Time) (Appended, error) {
-	if err := l.writable(); err != nil {
-		return Appended{}, err
+	if hdr := b.Header(); int(hdr.Size) != len(b) {
+		return Appended{}, fmt.Errorf("%s: batch of %d bytes with header %+v: %w",
+			l.dir, len(b), hdr, ErrOutOfRange)
 	}
-	hdr := b.Header()
-	end := l.end.Load()
-	if hdr.BaseOffset < end || int(hdr.Size) != len(b) || hdr.LastOffsetDelta < 0 {
-		return Appended{}, fmt.Errorf("%s: batch of %d bytes with header %+v at end %d: %w",
-			l.dir, len(b), hdr, end, ErrOutOfRange)
+	done, _, err := l.AppendRun(b, now)
+	return done, err
+}
+
+// AppendRun is like Append for one or more complete batches with ascending offsets. It writes the
+// leading batches that belong in one segment with one system call, and returns their size. Segments
+// and indexes end up as if each batch had been appended alone.
+func (l *Log) AppendRun(run []byte, now time.Time) (done Appended, n int, err error) {
+	if err := l.writable(); err != nil {
+		return done, 0, err
+	}
+	hdr := protocol.Batch(run).Header()
+	if end := l.end.Load(); hdr.BaseOffset < end || hdr.LastOffsetDelta < 0 {
+		return done, 0, fmt.Errorf("%s: batch with header %+v at end %d: %w",
+			l.dir, hdr, end, ErrOutOfRange)
 	}
 	if err := l.ensureCreated(); err != nil {
-		return Appended{}, err
+		return done, 0, err
 	}
 	s := l.active()
 	if err := s.loadAppendState(); err != nil {
-		return Appended{}, err
+		return done, 0, err
 	}
-	var done Appended
-	if l.shouldRoll(s, &hdr, now) {
-		next, err := l.roll(s, max(l.end.Load(), hdr.BaseOffset), now)
-		if err != nil {
-			return Appended{}, err
+	if l.shouldRoll(s, s.fillLevel(), &hdr, now) {
+		if s, err = l.roll(s, max(l.end.Load(), hdr.BaseOffset), now); err != nil {
+			return done, 0, err
 		}
-		s, done.Rolled = next, true
+		done.Rolled = true
 	}
-	done.Segment = s.base
 	e := s.extent()
-	done.Position = e.size
-	if err := s.reserve(int64(l.settings.IndexIntervalBytes)); err != nil {
-		return done, err
+	done.Segment, done.Position = s.base, e.size
+	n, entries := s.measureRun(run, hdr, now)
+	if err := s.reserveEntries(entries); err != nil {
+		return done, 0, err
 	}
-	if err := s.write(b, e.size); err != nil {
-		return done, err
+	if err := s.write(run[:n], e.size); err != nil {
+		return done, 0, err
 	}
-	s.indexBatch(&e, &hdr, e.size, int64(l.settings.IndexIntervalBytes))
-	e.size += int64(len(b))
+	for at := 0; at < n; at += int(hdr.Size) {
+		if at > 0 {
+			hdr = protocol.Batch(run[at:]).Header()
+		}
+		s.indexBatch(&e, &hdr, e.size, int64(l.settings.IndexIntervalBytes))
+		e.size += int64(hdr.Size)
+	}
 	e.next = hdr.LastOffset() + 1
-	e.tail, e.tailSize = hdr.BaseOffset, int64(len(b))
+	e.tail, e.tailSize = hdr.BaseOffset, int64(hdr.Size)
 	s.publish(e)
 	l.end.Store(e.next)
-	return done, nil
+	return done, n, nil
+}
+
+// measureRun returns the size of the leading batches of run that need no roll, and the number of
+// index entries to reserve for them. hdr is the header of the first batch, which always counts.
+func (s *segment) measureRun(run []byte, hdr protocol.BatchHeader, now time.Time) (n, entries int) {
+	l := s.log
+	f, sinceEntry := s.fillLevel(), s.sinceEntry
+	if f.size == 0 {
+		f.firstTime = hdr.MaxTimestamp
+	}
+	for {
+		if sinceEntry > int64(l.settings.IndexIntervalBytes) {
+			// The time index may get no entry. Counting one only ends the run early.
+			entries, f.offsets, f.times, sinceEntry = entries+1, f.offsets+1, f.times+1, 0
+		}
+		n += int(hdr.Size)
+		f.size += int64(hdr.Size)
+		sinceEntry += int64(hdr.Size)
+		if n == len(run) || entries == maxTailEntries {
+			return n, entries
+		}
+		if hdr = protocol.Batch(run[n:]).Header(); l.shouldRoll(s, f, &hdr, now) {
+			return n, entries
+		}
+	}
 }
 
 // write writes b at pos, the end of the segment. If the write fails, it truncates the partial data.
@@ -79,31 +118,36 @@ func (s *segment) write(b []byte, pos int64) error {
 	return err
 }
 
-// shouldRoll reports whether the batch needs a new segment. It does if it would exceed
-// segment.bytes, the segment is too old, an index is full, or its last offset relative to the
-// segment's base overflows an int32. An empty segment rolls only for the last reason.
-func (l *Log) shouldRoll(s *segment, hdr *protocol.BatchHeader, now time.Time) bool {
+// A fillLevel is the state of a segment that decides when it rolls.
+type fillLevel struct {
+	size           int64
+	firstTime      int64
+	offsets, times int // index entries
+}
+
+func (s *segment) fillLevel() fillLevel {
+	return fillLevel{s.size.Load(), s.firstTime, s.offsets.entries(), s.times.entries()}
+}
+
+// shouldRoll reports whether the batch needs a new segment when s is filled to f. It does if it
+// would exceed segment.bytes, the segment is too old, an index is full, or its last offset relative
+// to the segment's base overflows an int32. An empty segment rolls only for the last reason.
+func (l *Log) shouldRoll(s *segment, f fillLevel, hdr *protocol.BatchHeader, now time.Time) bool {
 	if hdr.LastOffset()-s.base > math.MaxInt32 {
 		return true
 	}
-	size := s.size.Load()
-	if size == 0 {
+	if f.size == 0 {
 		return false
 	}
-	entries := int64(l.settings.SegmentIndexBytes)
-	return size > int64(l.settings.SegmentBytes)-int64(hdr.Size) ||
-		s.age(now, hdr.MaxTimestamp) > l.settings.SegmentMs-s.jitter ||
-		int64(s.offsets.entries()) >= entries/offsetEntryLen ||
-		int64(s.times.entries()) >= entries/timeEntryLen-1
-}
-
-// age returns the age of the segment in milliseconds. As in Kafka, it uses batch timestamps if the
-// first batch has one, and the clock otherwise.
-func (s *segment) age(now time.Time, timestamp int64) int64 {
-	if s.firstTime >= 0 {
-		return timestamp - s.firstTime
+	// As in Kafka, the age comes from batch timestamps if the first batch has one.
+	age := hdr.MaxTimestamp - f.firstTime
+	if f.firstTime < 0 {
+		age = now.UnixMilli() - s.created
 	}
-	return now.UnixMilli() - s.created
+	indexBytes := int(l.settings.SegmentIndexBytes)
+	return f.size > int64(l.settings.SegmentBytes)-int64(hdr.Size) ||
+		age > l.settings.SegmentMs-s.jitter ||
+		f.offsets >= indexBytes/offsetEntryLen || f.times >= indexBytes/timeEntryLen-1
 }
 
 // Roll starts a new segment at the end of the log, unless the active segment is empty. It returns

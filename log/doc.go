@@ -84,8 +84,8 @@
 //
 //  1. Roll if the batch needs a new segment.
 //  2. If the batch needs an index entry and the in-memory tail is full, write the tail.
-//  3. Write the batch at the end of the .log. If that fails, truncate the partial write. If the
-//     truncation fails too, fail the log.
+//  3. Write the batch, or a run of batches, at the end of the .log. If that fails, truncate the
+//     partial write. If the truncation fails too, fail the log.
 //  4. Publish the index entries, the segment's end and the log's end.
 //
 // The batch survives SIGKILL after step 3, and a power loss after the next Sync. Recovery either

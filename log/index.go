@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"math/bits"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -102,15 +103,16 @@ func (x *index) reset(inFile int) { x.body.Store(&indexBody{inFile: inFile}) }
 
 func (x *index) entries() int { return x.body.Load().entries() }
 
-// reserve makes room for one more entry, so that the next add cannot fail.
-func (x *index) reserve() error {
+// reserve makes room for up to maxTailEntries more entries, so that adding them cannot fail.
+func (x *index) reserve(more int) error {
 	b := x.body.Load()
 	n := int(b.count.Load())
-	if (n+1)*x.width <= len(b.tail) {
+	if (n+more)*x.width <= len(b.tail) {
 		return nil
 	}
-	if n < maxTailEntries || x.rebuilding {
-		grown := &indexBody{inFile: b.inFile, tail: make([]byte, max(minTailEntries, 2*n)*x.width)}
+	if n+more <= maxTailEntries || x.rebuilding {
+		size := max(minTailEntries, 1<<bits.Len(uint(n+more-1)))
+		grown := &indexBody{inFile: b.inFile, tail: make([]byte, size*x.width)}
 		copy(grown.tail, b.tail[:n*x.width])
 		grown.count.Store(int32(n))
 		x.body.Store(grown)
@@ -119,7 +121,7 @@ func (x *index) reserve() error {
 	if err := x.write(); err != nil {
 		return err
 	}
-	x.body.Store(&indexBody{inFile: b.inFile + n, tail: make([]byte, len(b.tail))})
+	x.body.Store(&indexBody{inFile: b.inFile + n, tail: make([]byte, maxTailEntries*x.width)})
 	return nil
 }
 

@@ -26,7 +26,7 @@ func indexFile(t *testing.T, width int, entries []entry) (x *index, reads *int) 
 	}
 	x.rebuilding = true
 	for _, e := range entries {
-		if err := x.reserve(); err != nil {
+		if err := x.reserve(1); err != nil {
 			t.Fatal(err)
 		}
 		x.add(e)

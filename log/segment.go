@@ -333,10 +333,14 @@ func (s *segment) reserve(interval int64) error {
 	if s.sinceEntry <= interval {
 		return nil
 	}
-	if err := s.offsets.reserve(); err != nil {
+	return s.reserveEntries(1)
+}
+
+func (s *segment) reserveEntries(n int) error {
+	if err := s.offsets.reserve(n); err != nil {
 		return err
 	}
-	return s.times.reserve()
+	return s.times.reserve(n)
 }
 
 // sealIndexes adds a final time index entry for the greatest timestamp and flushes both indexes. It
@@ -347,7 +351,7 @@ func (s *segment) sealIndexes() error {
 		return nil
 	}
 	if e := s.extent(); s.loaded && e.maxTime > s.lastTime {
-		if err := s.times.reserve(); err != nil {
+		if err := s.times.reserve(1); err != nil {
 			return err
 		}
 		s.addTime(e)

@@ -48,6 +48,12 @@ func (l *Log) TruncateTo(offset int64, now time.Time) ([]Removed, error) {
 	return removed, nil
 }
 
+// LowerRecoveryPoint caps the recovery point at offset. An owner that checkpoints the result before
+// it truncates has no stale checkpoint after a crash. It must exclude Sync until it has truncated.
+func (l *Log) LowerRecoveryPoint(offset int64) {
+	l.recoveryPoint.Store(min(l.recoveryPoint.Load(), offset))
+}
+
 // countTruncation records a truncation for Truncations and TakeTruncated. The caller must hold
 // replaceMu.
 func (l *Log) countTruncation(offset int64) {

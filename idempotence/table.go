@@ -305,14 +305,22 @@ func (t *Table) ApplyMarker(
 	if ok {
 		t.ongoing = slices.Delete(t.ongoing, i, i+1)
 	}
-	i, _ = slices.BinarySearchFunc(t.unreplicated, e.First,
-		func(u unreplicatedTxn, first int64) int { return cmp.Compare(u.first, first) })
-	t.unreplicated = slices.Insert(t.unreplicated, i, unreplicatedTxn{e.First, e.Last})
+	t.AddUnreplicated(e.First, e.Last)
 	e.LastStable = e.Last + 1
 	if len(t.ongoing) > 0 {
 		e.LastStable = t.ongoing[0].first
 	}
 	return e, true
+}
+
+// AddUnreplicated keeps the transaction from first to its marker at last unstable until the high
+// watermark has passed the marker. ApplyMarker calls it; snapshots do not hold this state.
+func (t *Table) AddUnreplicated(first, last int64) {
+	i, found := slices.BinarySearchFunc(t.unreplicated, first,
+		func(u unreplicatedTxn, first int64) int { return cmp.Compare(u.first, first) })
+	if !found {
+		t.unreplicated = slices.Insert(t.unreplicated, i, unreplicatedTxn{first, last})
+	}
 }
 
 func (t *Table) producer(id int64) *producer {

@@ -52,6 +52,12 @@ func (s *LogDir) checkpointTask(checkpoint func() error) func() {
 	}
 }
 
+// checkpointAll writes the checkpoints that are out of date.
+func (s *LogDir) checkpointAll() error {
+	return errors.Join(s.checkpointRecoveryPoints(), s.checkpointHighWatermarks(),
+		s.checkpointCleaned())
+}
+
 // checkpointRecoveryPoints writes the recovery points and the log start offsets.
 func (s *LogDir) checkpointRecoveryPoints() error {
 	return s.recoveryWriter.write(s.writeRecoveryPoints)

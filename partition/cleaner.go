@@ -210,7 +210,7 @@ func (c *cleaner) takeDirtiest() (dirtiest *Partition, dirty dirtyRange, ok bool
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for p, d := range c.mu.ready {
-		if p.cleaning.excluded.Load() {
+		if p.cleaning.excluded.Load() > 0 {
 			delete(c.mu.ready, p)
 			continue
 		}
@@ -256,7 +256,7 @@ func (c *cleaner) compact(
 			err = fmt.Errorf("panic: %v\n%s", v, debug.Stack())
 		}
 	}()
-	if err := c.markCompacted(p, d); err != nil {
+	if err := p.cleaning.markCompacted(d.from, c.checkpoint); err != nil {
 		return 0, err
 	}
 	run := c.newCompaction(ctx, p, d, now.UnixMilli())
@@ -290,9 +290,9 @@ func (c *cleaner) newCompaction(
 	}
 }
 
-// exclude permanently stops the compaction of a partition. It blocks until a running one has ended.
+// exclude stops the compaction of a partition until include. It waits for a running one to end.
 func (c *cleaner) exclude(p *Partition) {
-	p.cleaning.excluded.Store(true)
+	p.cleaning.excluded.Add(1)
 	for c != nil {
 		c.mu.Lock()
 		running, ended := c.mu.running[p], c.mu.ended
@@ -304,18 +304,10 @@ func (c *cleaner) exclude(p *Partition) {
 	}
 }
 
-// markCompacted adds a log to the cleaner checkpoint before its first compaction. Recovery relies
-// on that entry to accept offset gaps, even if the cleanup policy changes later.
-func (c *cleaner) markCompacted(p *Partition, d dirtyRange) error {
-	if _, compacted := p.cleaning.checkpoint(); compacted {
-		return nil
-	}
-	p.cleaning.setCheckpoint(d.from, true)
-	err := c.checkpoint()
-	if err != nil {
-		p.cleaning.setCheckpoint(d.from, false)
-	}
-	return err
+// include undoes exclude.
+func (c *cleaner) include(p *Partition) {
+	p.cleaning.excluded.Add(-1)
+	c.enqueue(p)
 }
 
 // handleError handles a failed evaluation or compaction. An unexpected error marks the log as

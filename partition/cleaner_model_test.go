@@ -163,7 +163,7 @@ func (m *cleanerModel) clean() {
 		return
 	}
 	c := m.n.env.cleaner
-	must(m.t, c.markCompacted(m.p, d))
+	must(m.t, m.p.cleaning.markCompacted(d.from, c.checkpoint))
 	run := c.newCompaction(context.Background(), m.p, d, m.now.UnixMilli())
 	if m.rng.IntN(3) == 0 {
 		run.keys.limit = 1 + m.rng.IntN(8)

@@ -15,8 +15,8 @@ type cleanerState struct {
 	enqueueAt int64
 	// queued is set while the partition is in the cleaner's queue.
 	queued atomic.Bool
-	// excluded is set when the partition is about to move. It cancels and prevents compactions.
-	excluded atomic.Bool
+	// excluded counts the moves and truncations that cancel and prevent compactions.
+	excluded atomic.Int32
 
 	mu struct {
 		sync.Mutex
@@ -40,6 +40,20 @@ func (c *cleanerState) setCheckpoint(firstDirty int64, compacted bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.mu.firstDirty, c.mu.compacted = firstDirty, compacted
+}
+
+// markCompacted adds a log to the cleaner checkpoint before it gets its first offset gap. Recovery
+// relies on that entry to accept gaps, even if the cleanup policy changes later.
+func (c *cleanerState) markCompacted(firstDirty int64, checkpoint func() error) error {
+	if _, compacted := c.checkpoint(); compacted {
+		return nil
+	}
+	c.setCheckpoint(firstDirty, true)
+	err := checkpoint()
+	if err != nil {
+		c.setCheckpoint(firstDirty, false)
+	}
+	return err
 }
 
 // markCleaned records a successful compaction of the offsets below end.

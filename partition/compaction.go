@@ -39,7 +39,6 @@ type compaction struct {
 	bufferBytes int
 	keys        *offsetMap
 
-	truncations   int64 // the log's truncation count at the start
 	highWatermark int64
 	last          map[int64]lastRecord // by producer ID
 	txns          *cleanedTxns
@@ -65,7 +64,6 @@ type lastRecord struct {
 
 // run compacts the log and returns the new first dirty offset.
 func (c *compaction) run() (end int64, err error) {
-	c.truncations = c.p.log.Truncations()
 	c.p.mu.Lock()
 	err = c.p.txns.flush()
 	c.p.mu.Unlock()
@@ -107,7 +105,7 @@ func (c *compaction) captureProducers() error {
 // step throttles I/O. It returns errStopped if the compaction has been canceled.
 func (c *compaction) step(bytes int) error {
 	switch {
-	case c.ctx.Err() != nil, c.p.Err() != nil, c.p.cleaning.excluded.Load(),
+	case c.ctx.Err() != nil, c.p.Err() != nil, c.p.cleaning.excluded.Load() > 0,
 		!c.p.cfg.Load().CleanupCompact, c.p.log.Truncations() != c.truncations:
 		return errStopped
 	case bytes == 0:

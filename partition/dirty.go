@@ -16,6 +16,8 @@ type dirtyRange struct {
 	// overdue is how far the oldest segment exceeds max.compaction.lag.ms. If it is positive, the
 	// range is compacted regardless of the dirty ratio.
 	overdue time.Duration
+	// truncations is the log's truncation count. The range is void once that changes.
+	truncations int64
 }
 
 // ratio returns the dirty ratio, as defined by min.cleanable.dirty.ratio.
@@ -34,9 +36,15 @@ func (d dirtyRange) needsCompaction(cfg *config.Topic) bool {
 // change the result, or 0 for never.
 func (p *Partition) findDirty(now time.Time) (d dirtyRange, recheck time.Duration, err error) {
 	cfg := p.cfg.Load()
-	if p.log == nil || p.Err() != nil || !cfg.CleanupCompact || p.cleaning.excluded.Load() {
+	if p.log == nil || p.Err() != nil || !cfg.CleanupCompact || p.cleaning.excluded.Load() > 0 {
 		return d, 0, nil
 	}
+	truncations := p.log.Truncations()
+	defer func() {
+		if d.truncations = truncations; p.log.Truncations() != truncations {
+			err = errStopped
+		}
+	}()
 	segments := p.log.Segments()
 	if len(segments) == 1 {
 		return d, 0, nil

@@ -79,5 +79,7 @@
 // Checkpoints: They are replaced atomically and durably. An unreadable one counts as empty, which
 // lengthens recovery.
 //
+// Truncation of a follower: See truncate.go.
+//
 // Moving to another log directory: See move.go.
 package partition

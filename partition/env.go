@@ -13,6 +13,7 @@ import (
 
 // env holds the resources that the partitions of one log directory share.
 type env struct {
+	dir            *LogDir
 	fsys           vfs.FS
 	logger         *slog.Logger
 	nodeID         int32

@@ -111,6 +111,13 @@ func (c *epochCache) begin(epoch int32, start int64) {
 	}
 }
 
+// truncate drops the epochs that begin at or above end.
+func (c *epochCache) truncate(end int64) {
+	if e := c.get(); len(e) > 0 && e[len(e)-1].Start >= end {
+		c.set(e.truncate(end))
+	}
+}
+
 func (c *epochCache) trim(start int64) { c.set(c.get().trim(start)) }
 
 // load reads leader-epoch-checkpoint. If that is invalid, it rebuilds the epochs from the log.

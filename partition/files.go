@@ -82,10 +82,16 @@ func isBase(segments []log.Segment, offset int64) bool {
 func (f partitionFiles) replay(
 	table *idempotence.Table, from, end int64, onEnd func(idempotence.Ended) error,
 ) error {
+	return f.replayAt(f.env.openedAt.UnixMilli(), table, from, end, onEnd)
+}
+
+// replayAt is like replay, with now as the append time of the batches.
+func (f partitionFiles) replayAt(
+	now int64, table *idempotence.Table, from, end int64, onEnd func(idempotence.Ended) error,
+) error {
 	if from >= end {
 		return nil
 	}
-	now := f.env.openedAt.UnixMilli()
 	for b, err := range f.log.Batches(from) {
 		if err != nil {
 			return err

@@ -293,8 +293,7 @@ func (s *LogDir) Close() error {
 			unclean.Store(true)
 		}
 	})
-	err := errors.Join(s.checkpointRecoveryPoints(), s.checkpointHighWatermarks(),
-		s.checkpointCleaned())
+	err := s.checkpointAll()
 	if err == nil && !unclean.Load() {
 		err = errors.Join(s.writeManifest(), s.markClean())
 	}

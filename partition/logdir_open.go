@@ -74,6 +74,7 @@ func newLogDir(o Options, lock *logdir.Lock, now time.Time) *LogDir {
 		previousEpoch: -1,
 		idleCloser:    workerPool{limit: 1},
 	}
+	s.env.dir = s
 	s.env.fileCache.KeepUnsynced(unsynced)
 	if o.Logger == nil {
 		s.env.logger = slog.New(slog.DiscardHandler)

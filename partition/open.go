@@ -70,7 +70,7 @@ func (p *Partition) open(
 	p.view.offsets.HW = min(max(highWatermark, l.Start()), l.End())
 	p.publishLocked()
 	if l.End() == 0 {
-		return nil
+		return p.txns.drop(0) // a crash may have kept the index of removed records
 	}
 	if base, ok := recoveredFrom(report); ok && rec.base < 0 {
 		// The log needed recovery despite a clean shutdown. Make finish replay it.

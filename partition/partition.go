@@ -57,6 +57,7 @@ type Partition struct {
 		active         bool  // there was an append since the last quiesce
 		// replayBytes is the number of bytes appended since the recovery point last advanced.
 		replayBytes int64
+		following   followerState
 	}
 	view            view
 	cleaning        cleanerState
@@ -138,7 +139,7 @@ func (p *Partition) publishLocked() {
 	o, cfg := &p.view.offsets, p.cfg.Load()
 	before := *o
 	o.Start, o.End = p.log.Start(), p.log.End()
-	o.HW = min(max(o.HW, o.Start), o.End)
+	o.HW = min(max(o.HW, o.Start, p.mu.following.highWatermark), o.End)
 	if p.view.leading {
 		replicated := p.view.replicas.replicated(cfg.MinInsyncReplicas)
 		o.HW = max(o.HW, min(replicated, committable(p.log, cfg)))

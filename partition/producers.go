@@ -45,7 +45,19 @@ func (p *Partition) loadProducersLocked() error {
 
 // setProducersLocked installs the loaded producer state and publishes the last stable offset.
 func (p *Partition) setProducersLocked(table *idempotence.Table) (err error) {
-	if first := table.FirstUnstable(p.view.highWatermark()); first >= 0 && first < p.log.Start() {
+	highWatermark := p.view.highWatermark()
+	if end := p.log.End(); highWatermark < end {
+		// A snapshot may include markers that a truncation can still remove. If an abort's index
+		// entry vanished below the last stable offset, its records would be read as committed.
+		aborted, err := p.txns.collect(nil, highWatermark, end)
+		if err != nil {
+			return err
+		}
+		for _, a := range aborted {
+			table.AddUnreplicated(a.First, a.Last)
+		}
+	}
+	if first := table.FirstUnstable(highWatermark); first >= 0 && first < p.log.Start() {
 		if p.mu.unstableFloor, err = firstBatchBase(p.log); err != nil {
 			return err
 		}

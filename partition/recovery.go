@@ -27,7 +27,7 @@ type recovery struct {
 	abortAtPoint bool
 
 	latestEpoch int32
-	epochs      epochs
+	epochs      epochs // of the scanned batches, in their order
 	segments    []recoveredSegment
 	// pendingSnapshot is the end offset of the previous segment if its snapshot was deferred, or
 	// -1. A snapshot without producers is needed only if more batches follow.
@@ -106,7 +106,7 @@ func (r *recovery) restoreProducers(base, from int64) error {
 		}
 	}
 	r.table = idempotence.New()
-	at, err := p.snapshots.loadNewest(r.table, newest)
+	at, err := p.snapshots.loadNewest(r.table, newest, p.env.openedAt.UnixMilli())
 	if err != nil {
 		return err
 	}
@@ -130,7 +130,7 @@ func (r *recovery) Batch(segment int64, h *protocol.BatchHeader, b protocol.Batc
 		r.segments = append(r.segments, recoveredSegment{base: segment})
 		n++
 	}
-	if h.LeaderEpoch > r.latestEpoch {
+	if h.LeaderEpoch != r.latestEpoch {
 		r.latestEpoch = h.LeaderEpoch
 		r.epochs = append(r.epochs, logdir.EpochStart{Epoch: h.LeaderEpoch, Start: h.BaseOffset})
 	}
@@ -185,7 +185,13 @@ func (r *recovery) finish() error {
 	if err := r.indexAbortAtPoint(); err != nil {
 		return err
 	}
+	if len(r.epochs) > 0 { // the checkpoint may predate a truncation
+		p.epochs.truncate(r.epochs[0].Start)
+	}
 	for _, e := range r.epochs {
+		if e.Start <= p.log.Start() {
+			p.epochs.set(nil) // deleted records may have diverged in an unclean election
+		}
 		p.epochs.begin(e.Epoch, e.Start)
 	}
 	p.epochs.trim(p.log.Start())

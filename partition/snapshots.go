@@ -33,11 +33,16 @@ type snapshotStore struct {
 // restore fills an empty table with the producer state at end, from a snapshot and the batches
 // after it.
 func (s *snapshotStore) restore(table *idempotence.Table, end int64) error {
-	from, err := s.loadNewest(table, end)
+	return s.restoreAt(s.env.openedAt.UnixMilli(), table, end)
+}
+
+// restoreAt is like restore, with now as the append time of the replayed batches.
+func (s *snapshotStore) restoreAt(now int64, table *idempotence.Table, end int64) error {
+	from, err := s.loadNewest(table, end, now)
 	if err != nil {
 		return err
 	}
-	return s.replay(table, from, end, nil)
+	return s.replayAt(now, table, from, end, nil)
 }
 
 // loadNewest loads the newest usable snapshot at or below end into table and returns its offset. If
@@ -46,7 +51,7 @@ func (s *snapshotStore) restore(table *idempotence.Table, end int64) error {
 //
 // Damaged snapshots are removed. A snapshot with a damaged window file is used only if no older one
 // is intact and the log cannot be replayed from offset 0.
-func (s *snapshotStore) loadNewest(table *idempotence.Table, end int64) (int64, error) {
+func (s *snapshotStore) loadNewest(table *idempotence.Table, end, now int64) (int64, error) {
 	first := s.log.First()
 	type candidate struct {
 		offset  int64
@@ -60,7 +65,7 @@ func (s *snapshotStore) loadNewest(table *idempotence.Table, end int64) (int64, 
 		entries, windows, err := s.read(offset)
 		switch {
 		case err == nil:
-			table.Restore(entries, windows, s.env.openedAt.UnixMilli())
+			table.Restore(entries, windows, now)
 			return offset, nil
 		case entries != nil && withoutWindows == nil:
 			s.logger().Warn("window file is unusable", "offset", offset, "err", err)
@@ -76,7 +81,7 @@ func (s *snapshotStore) loadNewest(table *idempotence.Table, end int64) (int64, 
 		}
 	}
 	if withoutWindows != nil && first > 0 {
-		table.Restore(withoutWindows.entries, nil, s.env.openedAt.UnixMilli())
+		table.Restore(withoutWindows.entries, nil, now)
 		return withoutWindows.offset, nil
 	}
 	return first, nil
@@ -194,6 +199,17 @@ func (s *snapshotStore) remove(offset int64) error {
 func (s *snapshotStore) removeBelow(offset int64) error {
 	for len(s.offsets) > 0 && s.offsets[0] < offset {
 		if err := s.remove(s.offsets[0]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// removeFrom deletes the snapshots at or above offset.
+func (s *snapshotStore) removeFrom(offset int64) error {
+	s.midSegment = slices.DeleteFunc(s.midSegment, func(o int64) bool { return o >= offset })
+	for n := len(s.offsets); n > 0 && s.offsets[n-1] >= offset; n-- {
+		if err := s.remove(s.offsets[n-1]); err != nil {
 			return err
 		}
 	}

@@ -169,7 +169,8 @@ func (x *txnIndex) resume(base, below int64, entries controlmarkers.Index) error
 		return err
 	}
 	n := 0
-	for n < len(existing) && existing[n].Last < below {
+	// No marker has offset 0. A power failure can leave such an entry, which is all zeros.
+	for n < len(existing) && existing[n].Last < below && existing[n].Last > 0 {
 		n++
 	}
 	// The kept prefix is durable and must not be rewritten.

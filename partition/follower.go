@@ -1,0 +1,239 @@
+package partition
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"oncelog/controlmarkers"
+	"oncelog/protocol"
+)
+
+// A Follower applies one leader's responses to a replica. It is owned by one goroutine.
+//
+// A response answers a fetch at the last Position. It is rejected with FENCED_LEADER_EPOCH if the
+// replica no longer follows at that epoch or its log has changed since.
+type Follower struct {
+	p     *Partition
+	epoch int32
+	end   int64 // the log end offset at the last Position
+}
+
+// followerState is the part of a replica that outlives a Follower. It is guarded by Partition.mu.
+type followerState struct {
+	highWatermark int64 // learned from a leader; at most the log end offset
+	// staleCheckpoints is set while a checkpoint file may be above its lowered value in memory.
+	staleCheckpoints bool
+}
+
+// NewFollower returns a Follower for the leader epoch that was passed to Partition.Follow.
+func NewFollower(p *Partition, epoch int32) *Follower {
+	return &Follower{p: p, epoch: epoch, end: unknownOffset}
+}
+
+// Position is what a follower reports to its leader.
+type Position struct {
+	Start, End int64
+	LastEpoch  int32 // of the last batch; -1 if there is none
+}
+
+// Fetched is the leader's response for a partition whose log does not diverge.
+type Fetched struct {
+	Records  []byte // may end in a partial batch
+	HW       int64
+	LogStart int64
+}
+
+// checkEpochLocked returns an error unless the replica follows at f's epoch.
+func (f *Follower) checkEpochLocked() error {
+	v := &f.p.view
+	v.Lock()
+	defer v.Unlock()
+	if v.err == nil && (v.leading || v.offsets.LeaderEpoch != f.epoch) {
+		return fmt.Errorf("no longer following at epoch %d: %w", f.epoch, kerr.FencedLeaderEpoch)
+	}
+	return v.err
+}
+
+// checkLocked returns an error unless a response to a fetch at the last Position still applies.
+func (f *Follower) checkLocked() error {
+	if err := f.checkEpochLocked(); err != nil {
+		return err
+	}
+	if end := f.p.log.End(); end != f.end {
+		return fmt.Errorf("fetched at %d, the log ends at %d: %w",
+			f.end, end, kerr.FencedLeaderEpoch)
+	}
+	return nil
+}
+
+// Position returns the position of the next fetch. The leader counts the records before it as
+// replicated, so with flush.messages=1 Position blocks until they are durable.
+func (f *Follower) Position() (Position, error) {
+	p := f.p
+	p.mu.Lock()
+	err := f.checkEpochLocked()
+	at := Position{LastEpoch: -1}
+	if err == nil {
+		at.Start, at.End = p.log.Start(), p.log.End()
+		at.LastEpoch, f.end = p.epochs.get().at(at.End-1), at.End
+	}
+	p.mu.Unlock()
+	if err == nil && committable(p.log, p.cfg.Load()) < at.End {
+		// On a full disk, Sync fails although the records are durable.
+		if err := p.Sync(); p.log.Durable() < at.End {
+			return at, errors.Join(err, kerr.KafkaStorageError)
+		}
+	}
+	return at, err
+}
+
+// A fetchedRun is a sequence of verified batches.
+type fetchedRun struct {
+	batches []byte
+	gap     bool // offsets are missing, so the leader has compacted its log
+}
+
+// verify returns the batches of records that may be appended. It stops at a partial batch, and at
+// one of a later epoch, which a deposed leader may send while it overwrites its log. If the first
+// batch is unusable, the error says why.
+func (f *Follower) verify(records []byte) (run fetchedRun, err error) {
+	n, next := 0, f.end
+	for n < len(records) && err == nil {
+		var size int
+		if size, err = protocol.BatchSize(records[n:]); err != nil {
+			break
+		}
+		if size > len(records)-n {
+			err = protocol.ErrShort
+			break
+		}
+		b := protocol.Batch(records[n : n+size])
+		h := b.Header()
+		switch err = b.CheckCRC(); {
+		case err != nil:
+		case h.LeaderEpoch > f.epoch:
+			err = fmt.Errorf("batch of epoch %d at epoch %d", h.LeaderEpoch, f.epoch)
+		case h.BaseOffset < 0, h.LastOffset() < max(next, h.BaseOffset), h.LastOffset()+1 < 0,
+			h.BaseOffset < next && n > 0:
+			err = fmt.Errorf("batch has the offsets %d to %d", h.BaseOffset, h.LastOffset())
+		case h.Control():
+			_, _, err = controlmarkers.Decode(b)
+		}
+		if err == nil {
+			run.gap = run.gap || h.BaseOffset > next
+			n, next = n+size, h.LastOffset()+1
+		}
+	}
+	if run.batches = records[:n]; n == 0 && err != nil {
+		return run, fmt.Errorf("fetched at %d: %w: %w", next, kerr.CorruptMessage, err)
+	}
+	return run, nil
+}
+
+// Append appends the fetched batches unchanged, adopts the leader's high watermark and log start
+// offset, and returns the log end offset. After an error, some batches may have been appended. A
+// full disk fails only this call.
+func (f *Follower) Append(r Fetched, now time.Time) (end int64, err error) {
+	p := f.p
+	defer p.failOnPanic(&err)
+	run, err := f.verify(r.Records)
+	if err == nil && len(run.batches) > 0 {
+		p.env.flusher.admit()
+		// An empty log may start within the leader's batch.
+		base := protocol.Batch(run.batches).Header().BaseOffset
+		if base < f.end && p.log.Start() == f.end {
+			err = f.Restart(base, now)
+		}
+	}
+	if err != nil {
+		return f.end, err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err := f.checkLocked(); err != nil {
+		return f.end, err
+	}
+	if len(run.batches) > 0 {
+		err = f.writeLocked(run, now)
+	}
+	before := f.end
+	f.end = p.log.End()
+	p.mu.following.highWatermark = max(p.mu.following.highWatermark, min(r.HW, f.end))
+	p.publishLocked()
+	p.scheduleFlushLocked()
+	if p.flushTargetLocked(before, f.end, p.cfg.Load()) > 0 {
+		p.requestSync()
+	}
+	start := min(r.LogStart, p.mu.following.highWatermark)
+	if err == nil && start > p.log.Start() {
+		if err := p.log.TrimTo(start); err != nil {
+			return f.end, p.storageErrorLocked(err)
+		}
+		err = p.afterTrimLocked()
+	}
+	return f.end, err
+}
+
+// writeLocked writes a run to the log and applies it to the derived state.
+func (f *Follower) writeLocked(run fetchedRun, now time.Time) error {
+	p := f.p
+	if base := protocol.Batch(run.batches).Header().BaseOffset; base < f.end {
+		return fmt.Errorf("fetched at %d, the batch starts at %d: %w",
+			f.end, base, kerr.CorruptMessage)
+	}
+	if err := p.loadProducersLocked(); err != nil {
+		return err
+	}
+	if err := p.syncNewFilesLocked(); err != nil {
+		return err
+	}
+	if run.gap {
+		if err := p.cleaning.markCompacted(p.log.Start(), p.env.dir.checkpointCleaned); err != nil {
+			return p.storageErrorLocked(err)
+		}
+	}
+	if err := p.rollEarlyLocked(now); err != nil {
+		return p.storageErrorLocked(err)
+	}
+	p.epochs.truncate(f.end) // epochs in which this replica led without appending
+	for rest := run.batches; len(rest) > 0; {
+		at, n, err := p.log.AppendRun(rest, now)
+		if at.Rolled {
+			p.afterRollLocked(at.Segment)
+			p.requestSync()
+		}
+		if err != nil {
+			return p.storageErrorLocked(err)
+		}
+		p.mu.noSpaceLogged, p.mu.active = false, true
+		p.mu.replayBytes += int64(n)
+		p.env.flusher.add(int64(n))
+		if err := f.applyLocked(rest[:n], at.Segment, now); err != nil {
+			return err
+		}
+		rest = rest[n:]
+	}
+	return nil
+}
+
+// applyLocked applies the batches that were written to one segment.
+func (f *Follower) applyLocked(batches []byte, segment int64, now time.Time) error {
+	op := appendOp{req: AppendRequest{Now: now}}
+	for ; len(batches) > 0; batches = batches[op.header.Size:] {
+		op.header, op.isMarker = protocol.Batch(batches).Header(), false
+		f.p.epochs.begin(op.header.LeaderEpoch, op.header.BaseOffset)
+		if op.header.Control() {
+			op.marker, op.isMarker, _ = controlmarkers.Decode(batches[:op.header.Size])
+			if !op.isMarker {
+				continue // emptied by compaction
+			}
+		}
+		if err := f.p.applyLocked(&op, segment); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,203 @@
+package partition
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"oncelog/log"
+)
+
+// A follower removes records in these steps:
+//
+//  1. The recovery point, the high watermark and the first dirty offset are lowered to the cut.
+//     Each checkpoint that may hold a higher value is written.
+//  2. The snapshots beyond the cut are removed.
+//  3. The log is truncated durably. This is the commit point.
+//  4. The transaction index, the leader epochs and the producer state are cut back.
+//
+// Step 1 makes a recovery derive everything beyond the cut from the log, whichever steps were
+// completed. The files of steps 2 and 4 are synced before the recovery point moves again.
+
+// Diverged truncates the log after the leader has reported where an epoch ends in its own log
+// (KIP-279). If this replica lacks that epoch, the next fetch may diverge again, at a lower one.
+func (f *Follower) Diverged(leader EpochEnd, now time.Time) error {
+	offset := leader.EndOffset
+	if own := f.p.epochs.get().end(leader.Epoch, f.end); own.EndOffset >= 0 {
+		offset = min(offset, own.EndOffset)
+	}
+	return f.Truncate(offset, now)
+}
+
+// Truncate removes the batches that end at or above offset, which must be below the log end offset.
+func (f *Follower) Truncate(offset int64, now time.Time) error {
+	if offset < 0 || offset >= f.end {
+		return fmt.Errorf("truncation to %d, the log ends at %d: %w",
+			offset, f.end, kerr.OffsetOutOfRange)
+	}
+	return f.cut(offset < f.p.view.highWatermark(), func() error {
+		l := f.p.log
+		if offset >= l.Start() {
+			for b, err := range l.Batches(offset) {
+				if err != nil {
+					return err
+				}
+				offset = min(offset, b.Header().BaseOffset)
+				break
+			}
+		}
+		if offset < l.Start() {
+			return f.restartLocked(offset, now)
+		}
+		return f.truncateLocked(offset, now)
+	})
+}
+
+// Restart removes all records and derived state. The log then starts at offset.
+func (f *Follower) Restart(offset int64, now time.Time) error {
+	return f.cut(true, func() error { return f.restartLocked(offset, now) })
+}
+
+// cut calls remove while appends and syncs are excluded. Only committed records are compacted, so
+// the cleaner is excluded only if those are removed. remove must fail the partition itself if it
+// meets a full disk after its first change.
+func (f *Follower) cut(committed bool, remove func() error) (err error) {
+	p := f.p
+	defer p.failOnPanic(&err)
+	if committed {
+		p.env.cleaner.exclude(p)
+		defer p.env.cleaner.include(p)
+	}
+	p.syncMu.Lock()
+	defer p.syncMu.Unlock()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err := f.checkLocked(); err != nil {
+		return err
+	}
+	if err := p.loadProducersLocked(); err != nil {
+		return err
+	}
+	// Pending writes come first, so that a full disk fails the call before anything has changed.
+	if err = errors.Join(p.txns.flush(), p.log.Quiesce()); err == nil {
+		err = remove()
+	}
+	if err != nil {
+		return p.storageErrorLocked(err)
+	}
+	f.end = p.log.End()
+	p.scheduleFlushLocked()
+	if err := p.setProducersLocked(p.mu.producers); err != nil {
+		return p.fail(err)
+	}
+	return nil
+}
+
+func (f *Follower) truncateLocked(offset int64, now time.Time) error {
+	p := f.p
+	level, highWatermark := slog.LevelDebug, p.view.highWatermark()
+	if offset < highWatermark {
+		level = slog.LevelWarn // after an unclean election
+	}
+	if err := f.lowerCheckpointsLocked(offset); err != nil {
+		return err
+	}
+	if err := p.snapshots.removeFrom(offset + 1); err != nil {
+		return err
+	}
+	removed, err := p.log.TruncateTo(offset, now)
+	if err == nil {
+		err = errors.Join(f.dropSegmentsLocked(removed),
+			p.txns.resumeOrRepair(floorBase(p.log, offset), offset, nil))
+	}
+	if err == nil {
+		p.epochs.truncate(offset)
+		p.mu.producers.Reset()
+		err = p.snapshots.restoreAt(now.UnixMilli(), p.mu.producers, offset)
+	}
+	if err != nil {
+		return p.fail(err)
+	}
+	p.logger().Log(context.Background(), level, "truncated the log to match the leader",
+		"offset", offset, "end", f.end, "high watermark", highWatermark, "epoch", f.epoch)
+	return nil
+}
+
+func (f *Follower) restartLocked(offset int64, now time.Time) error {
+	p := f.p
+	start := p.log.Start()
+	if p.log.Size() > 0 || offset < start {
+		if err := f.lowerCheckpointsLocked(min(offset, p.log.First())); err != nil {
+			return err
+		}
+	}
+	// The epoch checkpoint is emptied first, because recovery keeps its entries below the new log.
+	known := p.epochs.get()
+	p.epochs.set(nil)
+	err := p.epochs.save(p.files(), math.MaxInt64)
+	if err == nil {
+		err = p.snapshots.removeFrom(offset)
+	}
+	if err != nil {
+		p.epochs.set(known)
+		return err
+	}
+	removed, err := p.log.ResetTo(offset, now)
+	if err == nil {
+		err = errors.Join(f.dropSegmentsLocked(removed), p.snapshots.removeFrom(0))
+	}
+	p.mu.producers.Reset()
+	p.mu.unstableFloor, p.mu.replayBytes = offset, 0
+	if err == nil && offset < start {
+		p.publishLocked()
+		err = p.env.dir.checkpointAll() // the old log start offset would hide new records
+	}
+	if err != nil {
+		return p.fail(err)
+	}
+	p.logger().Info("restarted the log to match the leader",
+		"offset", offset, "start", start, "end", f.end, "epoch", f.epoch)
+	return nil
+}
+
+// lowerCheckpointsLocked durably lowers the checkpointed offsets that cover records at or above
+// offset. Usually none does, and nothing is written.
+func (f *Follower) lowerCheckpointsLocked(offset int64) error {
+	p, state := f.p, &f.p.mu.following
+	state.highWatermark = min(state.highWatermark, offset)
+	p.view.Lock()
+	o := &p.view.offsets
+	// A clean shutdown checkpoints a recovery point that is one above the reopened log's.
+	if offset < o.HW || offset <= p.log.RecoveryPoint()+1 {
+		state.staleCheckpoints = true
+	}
+	o.HW = min(o.HW, max(offset, o.Start))
+	o.LSO = min(o.LSO, o.HW)
+	p.view.Unlock()
+	if !state.staleCheckpoints {
+		return nil
+	}
+	p.log.LowerRecoveryPoint(max(0, offset-1))
+	firstDirty, compacted := p.cleaning.checkpoint()
+	p.cleaning.setCheckpoint(min(firstDirty, offset), compacted)
+	err := p.env.dir.checkpointAll()
+	state.staleCheckpoints = err != nil
+	return err
+}
+
+// dropSegmentsLocked removes what belongs to the segments that the log has removed.
+func (f *Follower) dropSegmentsLocked(removed []log.Removed) (err error) {
+	p := f.p
+	for _, r := range removed {
+		err = errors.Join(err, r.Unlink(p.env.fsys), p.txns.drop(r.Base))
+	}
+	if p.mu.dir.created {
+		p.log.DirChanged()
+	}
+	return err
+}

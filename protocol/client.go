@@ -77,7 +77,7 @@ func (c *Client) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, 
 		if !ok {
 			return nil, c.failure()
 		}
-		if err := parseResponse(frame, resp); err != nil {
+		if err := ParseResponse(frame, resp); err != nil {
 			return nil, fmt.Errorf("%s v%d response: %w",
 				kmsg.NameForKey(req.Key()), req.GetVersion(), err)
 		}

@@ -139,8 +139,8 @@ func finishFrame(dst []byte, start int) []byte {
 	return dst
 }
 
-// parseResponse decodes a frame without its size prefix into resp.
-func parseResponse(frame []byte, resp kmsg.Response) error {
+// ParseResponse decodes a frame without its size prefix into resp.
+func ParseResponse(frame []byte, resp kmsg.Response) error {
 	body := frame[4:]
 	switch {
 	case resp.Key() == apiVersionsKey:

@@ -294,7 +294,7 @@ func TestResponseHeaders(t *testing.T) {
 		}
 		again := kmsg.ResponseForKey(c.key)
 		again.SetVersion(c.version)
-		if err := parseResponse(frame[4:], again); err != nil {
+		if err := ParseResponse(frame[4:], again); err != nil {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}

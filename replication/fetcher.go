@@ -1,0 +1,357 @@
+package replication
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/partition"
+)
+
+// maxDiskWorkers is the number of partitions of one response that may wait for an fsync at once.
+const maxDiskWorkers = 16
+
+// listOffsetsVersion is the version of ListOffsets between brokers.
+const listOffsetsVersion = 7
+
+// A fetcher copies the partitions of one lane. Except for inbox and wake, it is owned by its
+// goroutine, which exits when no partition is left.
+type fetcher struct {
+	lane
+	owner *Followers
+	inbox []*assignment // given to or taken from this fetcher; guarded by Followers.mu
+	wake  chan struct{} // capacity 1; a signal is dropped if one is pending
+
+	log        *slog.Logger
+	link       link
+	session    session
+	backoff    backoff   // of the connection
+	assignedAt time.Time // of the latest new partition
+	req        kmsg.FetchRequest
+	resp       kmsg.FetchResponse
+}
+
+func newFetcher(owner *Followers, l lane) *fetcher {
+	f := &fetcher{
+		lane: l, owner: owner, wake: make(chan struct{}, 1),
+		log:     owner.options.Logger.With("leader", l.leader),
+		session: session{slots: map[partitionKey]*slot{}},
+		req:     kmsg.NewFetchRequest(),
+	}
+	f.link.options, f.link.leader = &owner.options, l.leader
+	f.link.clientID = fmt.Sprintf("broker-%d-fetcher-0", owner.options.NodeID)
+	if l.catchUp {
+		f.link.clientID = fmt.Sprintf("broker-%d-fetcher-1", owner.options.NodeID)
+	}
+	f.req.Version, f.req.ReplicaState.ID = fetchVersion, owner.options.NodeID
+	return f
+}
+
+func (f *fetcher) notifyLocked(a *assignment) {
+	f.inbox = append(f.inbox, a)
+	select {
+	case f.wake <- struct{}{}:
+	default:
+	}
+}
+
+func (f *fetcher) run() {
+	defer f.link.close()
+	for f.owner.ctx.Err() == nil && f.takeAssignments() {
+		err := f.fetch()
+		if err == nil || f.owner.ctx.Err() != nil {
+			continue
+		}
+		f.session.reset()
+		if errors.Is(err, errInterrupted) {
+			continue
+		}
+		f.owner.metrics.errors.Inc()
+		now := time.Now()
+		delay, report := f.backoff.fail(now, f.setting("replica.fetch.backoff.ms"))
+		if report {
+			f.log.Warn("cannot fetch from the leader, retrying", "err", err)
+		}
+		f.sleep(now.Add(delay))
+	}
+}
+
+func (f *fetcher) setting(name string) time.Duration {
+	return time.Duration(f.owner.options.Config().Int(name)) * time.Millisecond
+}
+
+// sleep blocks until the given time or a change of the assignments.
+func (f *fetcher) sleep(until time.Time) {
+	timer := time.NewTimer(time.Until(until))
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-f.wake:
+	case <-f.owner.ctx.Done():
+	}
+}
+
+// takeAssignments applies the inbox to the session. It reports false if the fetcher must exit.
+func (f *fetcher) takeAssignments() bool {
+	f.owner.mu.Lock()
+	defer f.owner.mu.Unlock()
+	for _, a := range f.inbox {
+		if a.fetcher != f {
+			f.session.remove(a)
+			continue
+		}
+		f.session.add(a)
+		f.assignedAt, f.backoff.since = time.Now(), time.Time{}
+	}
+	f.inbox = nil
+	f.link.resume()
+	if f.session.assigned > 0 || f.session.listed > 0 { // the leader must drop the session too
+		return true
+	}
+	delete(f.owner.mu.fetchers, f.lane)
+	return false
+}
+
+// fetch sends one request and applies its response. An error concerns all partitions.
+func (f *fetcher) fetch() error {
+	s, req, o := &f.session, &f.req, &f.owner.options
+	if err := f.link.connect(f.owner.ctx); err != nil {
+		return err
+	}
+	if epoch := o.BrokerEpoch(); epoch != req.ReplicaState.Epoch {
+		req.ReplicaState.Epoch = epoch
+		s.reset()
+	}
+	s.resume(time.Now())
+	cfg := o.Config()
+	fresh := s.list(req, int32(cfg.Int("replica.fetch.max.bytes")), f.position)
+	if s.listed == 0 && len(req.ForgottenTopics) == 0 {
+		f.sleep(s.nextRetry)
+		return nil
+	}
+	// A leader holds a long poll although a partition is unknown to it, so fresh ones do not wait.
+	wait := time.Duration(0)
+	if !fresh {
+		wait = f.pollDuration()
+	}
+	req.MaxWaitMillis = int32(wait.Milliseconds())
+	req.MinBytes = int32(cfg.Int("replica.fetch.min.bytes"))
+	req.MaxBytes = int32(cfg.Int("replica.fetch.response.max.bytes"))
+	if err := f.link.request(req, &f.resp, wait); err != nil {
+		return err
+	}
+	if err := kerr.ErrorForCode(f.resp.ErrorCode); err != nil {
+		return err
+	}
+	if f.backoff.logged {
+		f.log.Info("fetching from the leader again")
+	}
+	f.backoff = backoff{}
+	s.advance(f.resp.SessionID)
+	return f.applyResponse()
+}
+
+// pollDuration returns how long the leader may hold the next fetch.
+func (f *fetcher) pollDuration() time.Duration {
+	now := time.Now()
+	wait := min(f.setting("replica.fetch.wait.max.ms"), max(shortPoll, now.Sub(f.assignedAt)))
+	if len(f.session.waiting) > 0 {
+		wait = min(wait, f.session.nextRetry.Sub(now)+time.Millisecond-1)
+	}
+	return max(0, wait).Truncate(time.Millisecond)
+}
+
+func (f *fetcher) position(x *slot) (partition.Position, bool) {
+	at, err := x.follower.Position()
+	if err != nil {
+		f.suspend(x, err, time.Now())
+	}
+	return at, err == nil
+}
+
+// suspend backs off from a partition that has failed. A replica that is offline, removed or closed
+// never recovers, so its assignment ends.
+func (f *fetcher) suspend(x *slot, err error, now time.Time) {
+	a := x.assignment
+	if a.p.Err() != nil {
+		f.owner.end(a)
+	}
+	f.owner.metrics.errors.Inc()
+	delay, report := x.backoff.fail(now, f.setting("replica.fetch.backoff.ms"))
+	if report {
+		f.log.Warn("cannot replicate partition, retrying",
+			"topic", a.p.Topic(), "partition", a.p.Index(), "epoch", a.epoch, "err", err)
+	}
+	f.session.suspend(x, now.Add(delay))
+}
+
+// An update is the response for one partition and the result of applying it.
+type update struct {
+	slot *slot
+	resp *kmsg.FetchResponseTopicPartition
+	end  int64 // the log end offset after an append
+	err  error
+}
+
+func (u *update) diverges() bool { return u.resp.DivergingEpoch.EndOffset >= 0 }
+
+// applyResponse applies the response to each partition. Truncations and first appends need fsyncs,
+// so they run concurrently.
+func (f *fetcher) applyResponse() error {
+	var slow []update
+	var outOfRange []*slot
+	now := time.Now()
+	for i := range f.resp.Topics {
+		t := &f.resp.Topics[i]
+		for j := range t.Partitions {
+			u := update{resp: &t.Partitions[j]}
+			u.slot = f.session.slots[partitionKey{t.TopicID, u.resp.Partition}]
+			switch x := u.slot; {
+			case x == nil || x.assignment == nil || !x.retryAt.IsZero():
+			case u.resp.ErrorCode == kerr.OffsetOutOfRange.Code:
+				outOfRange = append(outOfRange, x)
+			case u.resp.ErrorCode != 0:
+				f.suspend(x, kerr.ErrorForCode(u.resp.ErrorCode), now)
+			case u.diverges(), x.sent.End == x.sent.Start && len(u.resp.RecordBatches) > 0:
+				slow = append(slow, u)
+			default:
+				u.apply(now)
+				f.finish(&u, now)
+			}
+		}
+	}
+	if len(slow) > 0 {
+		applyConcurrently(slow, now)
+	}
+	for i := range slow {
+		f.finish(&slow[i], now)
+	}
+	if len(outOfRange) > 0 {
+		return f.realign(outOfRange)
+	}
+	return nil
+}
+
+func (u *update) apply(now time.Time) {
+	r := u.resp
+	if u.diverges() {
+		u.err = u.slot.follower.Diverged(partition.EpochEnd{
+			Epoch: r.DivergingEpoch.Epoch, EndOffset: r.DivergingEpoch.EndOffset,
+		}, now)
+		return
+	}
+	u.end, u.err = u.slot.follower.Append(partition.Fetched{
+		Records: r.RecordBatches, HW: r.HighWatermark, LogStart: r.LogStartOffset,
+	}, now)
+}
+
+func applyConcurrently(updates []update, now time.Time) {
+	var next atomic.Int64
+	var workers sync.WaitGroup
+	for range min(len(updates), maxDiskWorkers) {
+		workers.Go(func() {
+			for i := next.Add(1); i <= int64(len(updates)); i = next.Add(1) {
+				updates[i-1].apply(now)
+			}
+		})
+	}
+	workers.Wait()
+}
+
+// finish records the result of an update, and moves the partition to the lane that suits its lag.
+func (f *fetcher) finish(u *update, now time.Time) {
+	x := u.slot
+	if u.err != nil {
+		f.suspend(x, u.err, now)
+		return
+	}
+	x.backoff = backoff{}
+	f.session.markDirty(x)
+	if u.diverges() {
+		f.owner.metrics.truncations.Inc()
+		return
+	}
+	f.owner.metrics.fetchedBytes.Add(float64(len(u.resp.RecordBatches)))
+	lag := max(0, u.resp.HighWatermark-u.end)
+	x.assignment.lag.Store(lag)
+	if f.catchUp != (lag > 0) {
+		f.owner.switchLane(x.assignment, f)
+	}
+}
+
+// realign handles OFFSET_OUT_OF_RANGE. A log that ends beyond the leader's is truncated, and one
+// that ends before the leader's begins is restarted there.
+func (f *fetcher) realign(slots []*slot) error {
+	ends, err := f.listOffsets(slots, partition.LatestTimestamp)
+	if err != nil {
+		return err
+	}
+	starts, err := f.listOffsets(slots, partition.EarliestTimestamp)
+	if err != nil {
+		return err
+	}
+	for _, x := range slots {
+		name, now := nameOf(x), time.Now()
+		end, start := ends[name], starts[name]
+		switch {
+		case end == nil || start == nil:
+			err = kerr.UnknownTopicOrPartition
+		case end.ErrorCode != 0 || start.ErrorCode != 0:
+			err = kerr.ErrorForCode(cmp.Or(end.ErrorCode, start.ErrorCode))
+		case end.Offset < x.sent.End:
+			err = x.follower.Truncate(end.Offset, now)
+		case start.Offset > x.sent.End:
+			err = x.follower.Restart(start.Offset, now)
+		default:
+			err = kerr.OffsetOutOfRange
+		}
+		if err != nil {
+			f.suspend(x, err, now)
+			continue
+		}
+		f.owner.metrics.truncations.Inc()
+		f.session.markDirty(x)
+	}
+	return nil
+}
+
+// partitionName identifies a partition in ListOffsets.
+type partitionName struct {
+	topic string
+	index int32
+}
+
+func nameOf(x *slot) partitionName { return partitionName{x.assignment.p.Topic(), x.key.index} }
+
+func (f *fetcher) listOffsets(
+	slots []*slot, timestamp int64,
+) (map[partitionName]*kmsg.ListOffsetsResponseTopicPartition, error) {
+	req := kmsg.ListOffsetsRequest{Version: listOffsetsVersion, ReplicaID: f.req.ReplicaState.ID}
+	for _, x := range slots {
+		req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{
+			Topic: nameOf(x).topic,
+			Partitions: []kmsg.ListOffsetsRequestTopicPartition{{
+				Partition: x.key.index, Timestamp: timestamp,
+				CurrentLeaderEpoch: x.assignment.epoch,
+			}},
+		})
+	}
+	var resp kmsg.ListOffsetsResponse
+	if err := f.link.request(&req, &resp, 0); err != nil {
+		return nil, err
+	}
+	found := map[partitionName]*kmsg.ListOffsetsResponseTopicPartition{}
+	for _, t := range resp.Topics {
+		for i, p := range t.Partitions {
+			found[partitionName{t.Topic, p.Partition}] = &t.Partitions[i]
+		}
+	}
+	return found, nil
+}

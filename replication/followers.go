@@ -1,0 +1,182 @@
+package replication
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"oncelog/config"
+	"oncelog/partition"
+)
+
+// FollowerOptions configures NewFollowers.
+type FollowerOptions struct {
+	NodeID      int32
+	BrokerEpoch func() int64
+	Config      func() *config.Broker
+	// Connect returns an authenticated connection to a broker and how long it may be used, or 0 for
+	// no limit. ctx covers only the call.
+	Connect func(
+		ctx context.Context, broker int32,
+	) (conn net.Conn, lifetime time.Duration, err error)
+	Logger     *slog.Logger          // nil logs nothing
+	Registerer prometheus.Registerer // nil for no metrics
+}
+
+// Followers copies replicas from their leaders. It is safe for concurrent use.
+type Followers struct {
+	options FollowerOptions
+	metrics followerMetrics
+	ctx     context.Context
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+
+	mu struct {
+		sync.Mutex
+		assigned map[*partition.Partition]*assignment
+		fetchers map[lane]*fetcher
+	}
+}
+
+// A lane identifies a fetcher.
+type lane struct {
+	leader  int32
+	catchUp bool
+}
+
+// An assignment is a replica's leader at one epoch.
+type assignment struct {
+	p             *partition.Partition
+	leader, epoch int32
+	lag           atomic.Int64 // offsets from the log end to the leader's high watermark
+	fetcher       *fetcher     // nil once the assignment has ended; guarded by Followers.mu
+}
+
+// NewFollowers returns Followers without replicas. Its goroutines run until Close.
+func NewFollowers(o FollowerOptions) *Followers {
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	f := &Followers{options: o}
+	f.ctx, f.cancel = context.WithCancel(context.Background())
+	f.mu.assigned, f.mu.fetchers = map[*partition.Partition]*assignment{}, map[lane]*fetcher{}
+	f.metrics.register(o.Registerer, f.maxLag)
+	return f
+}
+
+// Follow starts copying p from a leader, or stops if leader is -1. The caller must have called
+// p.Follow(epoch). Repeating the last call for p has no effect.
+func (f *Followers) Follow(p *partition.Partition, leader, epoch int32) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if old := f.mu.assigned[p]; old != nil {
+		if old.leader == leader && old.epoch == epoch {
+			return
+		}
+		f.endLocked(old)
+	}
+	if leader >= 0 && f.ctx.Err() == nil {
+		a := &assignment{p: p, leader: leader, epoch: epoch}
+		f.mu.assigned[p] = a
+		f.placeLocked(a, lane{leader: leader})
+	}
+}
+
+// Stop stops copying p. A response in flight may still be appended unless p's epoch changes.
+func (f *Followers) Stop(p *partition.Partition) { f.Follow(p, -1, -1) }
+
+// Close closes all connections and waits for the fetchers to exit.
+func (f *Followers) Close() {
+	f.mu.Lock()
+	f.cancel()
+	f.mu.Unlock()
+	f.running.Wait()
+	f.metrics.unregister(f.options.Registerer)
+}
+
+func (f *Followers) endLocked(a *assignment) {
+	delete(f.mu.assigned, a.p)
+	a.fetcher.notifyLocked(a)
+	a.fetcher = nil
+}
+
+// placeLocked gives an assignment to the fetcher of a lane, which it starts if necessary.
+func (f *Followers) placeLocked(a *assignment, l lane) {
+	to := f.mu.fetchers[l]
+	if to == nil {
+		to = newFetcher(f, l)
+		f.mu.fetchers[l] = to
+		f.running.Go(to.run)
+	}
+	a.fetcher = to
+	to.notifyLocked(a)
+	to.link.interrupt()
+}
+
+// switchLane moves an assignment that from still has to the other lane of its leader.
+func (f *Followers) switchLane(a *assignment, from *fetcher) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if a.fetcher == from && f.ctx.Err() == nil {
+		from.notifyLocked(a)
+		f.placeLocked(a, lane{a.leader, !from.catchUp})
+	}
+}
+
+// end ends an assignment unless it has ended already.
+func (f *Followers) end(a *assignment) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if a.fetcher != nil {
+		f.endLocked(a)
+	}
+}
+
+func (f *Followers) maxLag() float64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	lag := int64(0)
+	for _, a := range f.mu.assigned {
+		lag = max(lag, a.lag.Load())
+	}
+	return float64(lag)
+}
+
+type followerMetrics struct {
+	fetchedBytes, truncations, errors prometheus.Counter
+	all                               []prometheus.Collector
+}
+
+func (m *followerMetrics) register(r prometheus.Registerer, maxLag func() float64) {
+	counter := func(name, help string) prometheus.Counter {
+		return prometheus.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
+	}
+	m.fetchedBytes = counter("oncelog_replication_fetched_bytes_total",
+		"Bytes of records that this node fetched from leaders.")
+	m.truncations = counter("oncelog_replication_truncations_total",
+		"Logs that were truncated or restarted to match their leader.")
+	m.errors = counter("oncelog_replication_fetch_errors_total",
+		"Failed connections to leaders, and failed fetches of single partitions.")
+	m.all = []prometheus.Collector{
+		m.fetchedBytes, m.truncations, m.errors,
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "oncelog_replication_max_lag_offsets",
+			Help: "Largest distance from a follower's log end to its leader's high watermark.",
+		}, maxLag),
+	}
+	if r != nil {
+		r.MustRegister(m.all...)
+	}
+}
+
+func (m *followerMetrics) unregister(r prometheus.Registerer) {
+	for _, c := range m.all {
+		if r != nil {
+			r.Unregister(c)
+		}
+	}
+}

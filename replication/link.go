@@ -1,0 +1,201 @@
+package replication
+
+import (
+	"bufio"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"net"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/protocol"
+)
+
+const (
+	// minPatience is how long a connection may make no progress beyond a request's long poll. It
+	// doubles with each consecutive timeout, up to replica.socket.timeout.ms.
+	minPatience = 3 * time.Second
+	// interruptGrace lets a busy leader respond, which saves an interrupted connection.
+	interruptGrace = 3 * time.Millisecond
+	// shortPoll is the longest wait that is cheaper than a new connection and session.
+	shortPoll = 10 * time.Millisecond
+	// readAheadBytes lets one read return a small response. Larger ones bypass this buffer.
+	readAheadBytes = 4096
+)
+
+// errInterrupted ends a long poll that lacks a newly assigned partition.
+var errInterrupted = errors.New("long poll interrupted")
+
+// A link is a fetcher's connection to a leader, with one request in flight. It is owned by the
+// fetcher's goroutine, except for interrupt and resume.
+type link struct {
+	options  *FollowerOptions
+	leader   int32
+	clientID string
+
+	conn      net.Conn    // nil if there is none
+	expires   time.Time   // zero if conn may be used forever
+	stopClose func() bool // detaches conn from the context that closes it
+	in        *bufio.Reader
+	awaiting  bool // no byte of the response has arrived, and the read deadline is set
+	patience  time.Duration
+	lastID    int32
+	out       []byte
+	frame     []byte // the last response
+
+	mu struct {
+		sync.Mutex
+		interrupted bool
+		parked      net.Conn  // conn while it awaits a response; else nil
+		pollEnd     time.Time // when the leader will respond at the latest
+	}
+}
+
+// interrupt ends the current or next long poll with errInterrupted, unless that is about to end.
+func (l *link) interrupt() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.mu.interrupted {
+		l.mu.interrupted = true
+		l.shortenLocked()
+	}
+}
+
+// resume cancels interrupt.
+func (l *link) resume() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.mu.interrupted = false
+}
+
+func (l *link) shortenLocked() {
+	if l.mu.parked != nil && time.Until(l.mu.pollEnd) > shortPoll {
+		_ = l.mu.parked.SetReadDeadline(time.Now().Add(interruptGrace))
+	}
+}
+
+// connect makes sure that there is a connection that outlasts a request. ctx closes it.
+func (l *link) connect(ctx context.Context) error {
+	if l.conn != nil && (l.expires.IsZero() || time.Now().Before(l.expires)) {
+		return nil
+	}
+	l.close()
+	dial, cancel := context.WithTimeout(ctx, l.timeout())
+	defer cancel()
+	conn, lifetime, err := l.options.Connect(dial, l.leader)
+	if err != nil {
+		if dial.Err() != nil {
+			l.patience = 2 * l.timeout()
+		}
+		return err
+	}
+	l.conn, l.expires = conn, time.Time{}
+	if lifetime > 0 {
+		l.expires = time.Now().Add(lifetime - lifetime/4)
+	}
+	l.stopClose = context.AfterFunc(ctx, func() { _ = conn.Close() })
+	l.in = bufio.NewReaderSize(l, readAheadBytes)
+	return nil
+}
+
+func (l *link) close() {
+	if l.conn != nil {
+		l.stopClose()
+		_ = l.conn.Close()
+		l.conn = nil
+	}
+}
+
+func (l *link) timeout() time.Duration {
+	limit := time.Duration(l.options.Config().Int("replica.socket.timeout.ms")) * time.Millisecond
+	return min(max(l.patience, minPatience), limit)
+}
+
+// request sends req, which the leader may hold for wait, and decodes the response into resp. The
+// bytes of resp are valid until the next request. An error closes the connection.
+func (l *link) request(req kmsg.Request, resp kmsg.Response, wait time.Duration) error {
+	err := l.exchange(req, wait)
+	if err == nil {
+		resp.SetVersion(req.GetVersion())
+		err = protocol.ParseResponse(l.frame, resp)
+	}
+	switch {
+	case err == nil:
+		l.patience = 0
+		return nil
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		l.patience = 2 * l.timeout()
+	}
+	l.close()
+	return err
+}
+
+func (l *link) exchange(req kmsg.Request, wait time.Duration) error {
+	l.lastID = (l.lastID + 1) & math.MaxInt32
+	l.out = protocol.AppendRequest(l.out[:0], l.lastID, &l.clientID, req)
+	pollEnd := time.Now().Add(wait)
+	deadline := pollEnd.Add(l.timeout())
+	if err := l.conn.SetDeadline(deadline); err != nil {
+		return err
+	}
+	if _, err := l.conn.Write(l.out); err != nil {
+		return err
+	}
+	l.park(l.conn, pollEnd)
+	l.awaiting = true
+	_, err := l.in.Peek(1)
+	l.awaiting = false
+	l.park(nil, pollEnd)
+	if errors.Is(err, os.ErrDeadlineExceeded) && time.Now().Before(deadline) {
+		return errInterrupted
+	}
+	if err != nil {
+		return err
+	}
+	// A response exceeds its limit by at most one batch, which was once part of a request.
+	cfg := l.options.Config()
+	usual := cfg.Int("replica.fetch.response.max.bytes")
+	if int64(cap(l.frame)) > 2*usual {
+		l.frame = nil
+	}
+	frames := protocol.FrameReader{
+		Max: int32(min(usual+2*cfg.Int("socket.request.max.bytes"), math.MaxInt32)), Grow: grow,
+	}
+	if l.frame, err = frames.Read(l.in, l.frame); err != nil {
+		return err
+	}
+	if len(l.frame) < 4 || int32(binary.BigEndian.Uint32(l.frame)) != l.lastID {
+		return fmt.Errorf("response lacks the correlation id %d", l.lastID)
+	}
+	return nil
+}
+
+// grow leaves room, so that slightly larger responses do not allocate again.
+func grow(old []byte, need int) ([]byte, error) {
+	return append(make([]byte, 0, need+need/2), old...), nil
+}
+
+func (l *link) park(conn net.Conn, pollEnd time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.mu.parked, l.mu.pollEnd = conn, pollEnd
+	if l.mu.interrupted {
+		l.shortenLocked()
+	}
+}
+
+// Read reads from the connection. Within a response, each read has its own deadline.
+func (l *link) Read(p []byte) (int, error) {
+	if !l.awaiting {
+		if err := l.conn.SetReadDeadline(time.Now().Add(l.timeout())); err != nil {
+			return 0, err
+		}
+	}
+	return l.conn.Read(p)
+}

@@ -1,0 +1,209 @@
+package replication
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/partition"
+)
+
+// fetchVersion is the version of Fetch between brokers.
+const fetchVersion = 17
+
+// minBackoff is the delay before the first retry.
+const minBackoff = 2 * time.Millisecond
+
+// A backoff spaces the retries of one operation.
+type backoff struct {
+	since  time.Time // of the first consecutive failure; zero if there is none
+	logged bool
+}
+
+// fail records a failure and returns the delay before the next attempt. The delay is a quarter of
+// the time spent failing, so a recovery is noticed that much later at most. report is true once,
+// when the delay reaches limit.
+func (b *backoff) fail(now time.Time, limit time.Duration) (delay time.Duration, report bool) {
+	if b.since.IsZero() {
+		b.since = now
+	}
+	delay = now.Sub(b.since) / 4
+	report = !b.logged && delay >= limit
+	b.logged = b.logged || report
+	return max(minBackoff, min(delay, limit)), report
+}
+
+// partitionKey identifies a partition in a fetch.
+type partitionKey struct {
+	topic [16]byte
+	index int32
+}
+
+// A slot is a partition in a fetcher.
+type slot struct {
+	key        partitionKey
+	assignment *assignment // nil if the partition only remains to be forgotten
+	follower   *partition.Follower
+	sent       partition.Position
+	listed     bool      // the leader's session has the partition
+	fresh      bool      // the leader has not seen it since its assignment or last failure
+	dirty      bool      // it is in session.dirty
+	retryAt    time.Time // zero unless it is backing off
+	backoff    backoff
+}
+
+// A session is a fetcher's set of partitions and what the leader knows of it (KIP-227). The cost of
+// an incremental request depends only on the number of changed partitions.
+type session struct {
+	id, epoch int32 // epoch is 0 if the next request is a full one
+	slots     map[partitionKey]*slot
+	dirty     []*slot // to be updated or forgotten by the next request
+	waiting   []*slot // backing off
+	nextRetry time.Time
+	assigned  int // slots with an assignment
+	listed    int // slots in the leader's session
+}
+
+func (s *session) markDirty(x *slot) {
+	if !x.dirty {
+		x.dirty, s.dirty = true, append(s.dirty, x)
+	}
+}
+
+// add adds a partition, or replaces its assignment.
+func (s *session) add(a *assignment) {
+	key := partitionKey{a.p.TopicID(), a.p.Index()}
+	x := s.slots[key]
+	if x == nil {
+		x = &slot{key: key}
+		s.slots[key] = x
+	}
+	if x.assignment == nil {
+		s.assigned++
+	}
+	x.assignment, x.follower = a, partition.NewFollower(a.p, a.epoch)
+	x.fresh, x.retryAt, x.backoff = true, time.Time{}, backoff{}
+	s.markDirty(x)
+}
+
+// remove removes a partition if it still has this assignment.
+func (s *session) remove(a *assignment) {
+	if x := s.slots[partitionKey{a.p.TopicID(), a.p.Index()}]; x != nil && x.assignment == a {
+		s.assigned--
+		x.assignment, x.follower, x.retryAt = nil, nil, time.Time{}
+		s.markDirty(x)
+	}
+}
+
+// suspend takes a partition out of the session until retryAt. Otherwise its error would end every
+// long poll.
+func (s *session) suspend(x *slot, retryAt time.Time) {
+	if len(s.waiting) == 0 || retryAt.Before(s.nextRetry) {
+		s.nextRetry = retryAt
+	}
+	x.retryAt, s.waiting = retryAt, append(s.waiting, x)
+	s.markDirty(x)
+}
+
+// resume puts back the partitions whose backoff has ended.
+func (s *session) resume(now time.Time) {
+	if len(s.waiting) == 0 || now.Before(s.nextRetry) {
+		return
+	}
+	s.nextRetry = time.Time{}
+	s.waiting = slices.DeleteFunc(s.waiting, func(x *slot) bool {
+		if x.retryAt.After(now) {
+			if s.nextRetry.IsZero() || x.retryAt.Before(s.nextRetry) {
+				s.nextRetry = x.retryAt
+			}
+			return false
+		}
+		if !x.retryAt.IsZero() {
+			x.retryAt, x.fresh = time.Time{}, true
+			s.markDirty(x)
+		}
+		return true
+	})
+}
+
+// reset makes the next request a full one. It keeps the ID, so that the leader drops that session.
+func (s *session) reset() {
+	s.epoch, s.listed = 0, 0
+	for _, x := range s.slots {
+		x.listed = false
+		s.markDirty(x)
+	}
+}
+
+// advance records the session ID of a successful response. It is 0 if the leader keeps no session.
+func (s *session) advance(id int32) {
+	if s.id = id; id == 0 {
+		s.reset()
+		return
+	}
+	s.epoch = s.epoch%math.MaxInt32 + 1
+}
+
+// list puts the changes into req and reports whether a partition is fresh. position is called for
+// each partition to fetch. It may suspend the partition and return false.
+func (s *session) list(
+	req *kmsg.FetchRequest, maxBytes int32, position func(*slot) (partition.Position, bool),
+) (fresh bool) {
+	req.SessionID, req.SessionEpoch = s.id, s.epoch
+	req.Topics, req.ForgottenTopics = req.Topics[:0], req.ForgottenTopics[:0]
+	for _, x := range s.dirty {
+		at, ok := partition.Position{}, x.assignment != nil && x.retryAt.IsZero()
+		if ok {
+			at, ok = position(x)
+		}
+		x.dirty = false
+		switch {
+		case !ok:
+			s.forget(req, x)
+		case x.fresh || !x.listed || at != x.sent:
+			if !x.listed {
+				s.listed++
+			}
+			fresh = fresh || x.fresh
+			x.sent, x.listed, x.fresh = at, true, false
+			appendPartition(req, x, maxBytes)
+		}
+	}
+	s.dirty = s.dirty[:0]
+	return fresh
+}
+
+func (s *session) forget(req *kmsg.FetchRequest, x *slot) {
+	if x.assignment == nil {
+		delete(s.slots, x.key)
+	}
+	if !x.listed {
+		return
+	}
+	x.listed = false
+	s.listed--
+	n := len(req.ForgottenTopics)
+	if n == 0 || req.ForgottenTopics[n-1].TopicID != x.key.topic {
+		req.ForgottenTopics = append(req.ForgottenTopics,
+			kmsg.FetchRequestForgottenTopic{TopicID: x.key.topic})
+		n++
+	}
+	t := &req.ForgottenTopics[n-1]
+	t.Partitions = append(t.Partitions, x.key.index)
+}
+
+func appendPartition(req *kmsg.FetchRequest, x *slot, maxBytes int32) {
+	n := len(req.Topics)
+	if n == 0 || req.Topics[n-1].TopicID != x.key.topic {
+		req.Topics = slices.Grow(req.Topics, 1)[:n+1] // reuses the entry's list of partitions
+		req.Topics[n].TopicID, req.Topics[n].Partitions = x.key.topic, req.Topics[n].Partitions[:0]
+		n++
+	}
+	p := kmsg.NewFetchRequestTopicPartition()
+	p.Partition, p.CurrentLeaderEpoch = x.key.index, x.assignment.epoch
+	p.FetchOffset, p.LastFetchedEpoch, p.LogStartOffset = x.sent.End, x.sent.LastEpoch, x.sent.Start
+	p.PartitionMaxBytes = maxBytes
+	req.Topics[n-1].Partitions = append(req.Topics[n-1].Partitions, p)
+}

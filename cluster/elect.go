@@ -141,36 +141,38 @@ func (e *elector) next(old *Partition, cfg *config.Topic, w wish) Partition {
 	available := func(id int32) bool { return e.available(&p, id) }
 	complete := func(id int32) bool { return id != w.broker || w.loss == lostNothing }
 
-	// The ELR and the last known ELR are computed as if the ISR ended up below its minimum.
-	eligible := union(old.ELR, old.ISR)
 	p.ISR = filter(p.ISR, func(id int32) bool { return available(id) && complete(id) })
-	p.ELR = filter(eligible, complete)
-	if !complete(w.broker) && slices.Contains(eligible, w.broker) {
-		p.LastKnownELR = union(p.LastKnownELR, []int32{w.broker})
-	}
-	p.Leader = cleanLeader(&p, w.election, available)
-	if p.Leader == noLeader && old.Leader != noLeader && e.d.clustered {
-		p.LastKnownELR = union([]int32{old.Leader}, p.LastKnownELR)
+	p.ELR = filter(union(old.ELR, old.ISR), complete) // trimmed once the ISR is final
+	if e.d.clustered {
+		p.LastKnownELR = union(leavers(old, p.ISR), p.LastKnownELR)
 	}
 	if w.loss == lostAll && len(p.Replicas) > 1 {
 		e.forget(&p, w.broker)
 	}
-	if p.Leader == noLeader {
-		p.Leader = incompleteLeader(&p, cfg.UncleanLeaderElection || w.election == uncleanLeader,
-			available)
-		if p.Leader != noLeader { // its log now defines what is committed
-			p.ELR, p.LastKnownELR, p.Recovering = nil, nil, true
+	if p.Leader = cleanLeader(&p, w.election, available); p.Leader == noLeader {
+		unclean := cfg.UncleanLeaderElection || w.election == uncleanLeader
+		if p.Leader = incompleteLeader(&p, unclean, available); p.Leader != noLeader {
+			p.ELR, p.Recovering = nil, true // its log now defines what is committed
 		}
 	}
 	if p.Leader != noLeader && len(p.ISR) == 0 {
 		p.ISR = []int32{p.Leader}
 	}
 	if len(p.ISR) >= min(int(cfg.MinInsyncReplicas), len(p.Replicas)) {
-		p.ELR, p.LastKnownELR = nil, nil
+		p.ELR = nil
 	}
 	outside := func(id int32) bool { return !slices.Contains(p.ISR, id) }
 	p.ELR, p.LastKnownELR = filter(p.ELR, outside), filter(p.LastKnownELR, outside)
 	return p
+}
+
+// leavers returns the members of p's ISR that isr lacks, starting with the leader.
+func leavers(p *Partition, isr []int32) []int32 {
+	left := filter(p.ISR, func(id int32) bool { return !slices.Contains(isr, id) })
+	if len(left) > 1 && slices.Contains(left, p.Leader) {
+		return union([]int32{p.Leader}, left)
+	}
+	return left
 }
 
 // available reports whether a broker's replica of p can be in the ISR and lead.
@@ -210,14 +212,14 @@ func incompleteLeader(p *Partition, unclean bool, available func(int32) bool) in
 }
 
 // forget keeps a replica that has lost everything from becoming the last known leader, because the
-// others would truncate their logs to match it. If no candidate remains, all others become one.
+// others would truncate their logs to match it. If no former member of the ISR remains, all other
+// replicas become candidates.
 func (e *elector) forget(p *Partition, id int32) {
 	p.LastKnownELR = without(p.LastKnownELR, id)
 	if len(p.ISR) == 0 && !p.hasELR() {
 		others := without(p.Replicas, id)
 		available := filter(others, func(id int32) bool { return e.available(p, id) })
-		registered := filter(others, func(id int32) bool { return e.im.Broker(id) != nil })
-		p.LastKnownELR = union(union(available, registered), others)
+		p.LastKnownELR = union(available, others)
 	}
 }
 

@@ -68,8 +68,8 @@ type Partition struct {
 	// ELR lists the eligible leader replicas (KIP-966). They left the ISR while it was smaller than
 	// min.insync.replicas, which stops the high watermark, so they hold every committed record.
 	ELR []int32
-	// LastKnownELR lists the candidates for the time when the ISR and the ELR are empty, best
-	// first: the last leader, and the replicas that left those sets after an unclean stop.
+	// LastKnownELR lists the former members of the ISR in a cluster, latest first, except those
+	// whose disk was replaced. The first is elected once the ISR and the ELR are empty.
 	LastKnownELR []int32
 	Adding       []int32 // replicas that a reassignment adds
 	Removing     []int32 // replicas that a reassignment removes

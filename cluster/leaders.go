@@ -139,12 +139,14 @@ func (d *decider) withElections(configs []record) []record {
 	}
 	edit := d.im.edit(d.im.Index)
 	for _, rec := range configs {
-		edit.replayConfig(rec.(configRecord))
+		if c, ok := rec.(configRecord); ok {
+			edit.replayConfig(c)
+		}
 	}
 	before, after := d.elector(), d.elector()
 	after.im, after.records = *edit.commit(), configs
 	for t := range d.im.Topics() {
-		if t.any((*Partition).hasELR) &&
+		if t.any(func(p *Partition) bool { return p.Leader != noLeader && len(p.ELR) > 0 }) &&
 			before.config(t).MinInsyncReplicas != after.config(t).MinInsyncReplicas {
 			after.records = append(after.records, clearELR(t)...)
 		}
@@ -163,9 +165,6 @@ func affectsElections(rec record) bool {
 // records that the ELR lacks. A partition without a leader commits nothing. It keeps its lists,
 // without which it would need an unclean election.
 func clearELR(t *Topic) []record {
-	if !t.any(func(p *Partition) bool { return p.Leader != noLeader && p.hasELR() }) {
-		return nil
-	}
 	records := []record{clearELRRecord{t.Name}}
 	for i := range t.Partitions {
 		p, cleared := &t.Partitions[i], t.Partitions[i]

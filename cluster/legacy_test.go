@@ -1,9 +1,13 @@
 package cluster
 
 import (
+	"encoding/hex"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
+
+	"github.com/cockroachdb/datadriven"
 )
 
 // Entries of version 1 decode to the same changes as when they were written.
@@ -21,4 +25,19 @@ func TestGoldenLegacyEntry(t *testing.T) {
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("%#v", got)
 	}
+}
+
+// load runs "entry" and "snapshot", whose input is in hexadecimal.
+func (s *script) load(td *datadriven.TestData) {
+	data, err := hex.DecodeString(strings.ReplaceAll(td.Input, "\n", ""))
+	noError(s.t, err)
+	if td.Cmd == "snapshot" {
+		s.im, err = decodeSnapshot(data)
+		noError(s.t, err)
+		return
+	}
+	_, records, err := decodeEntry(data)
+	noError(s.t, err)
+	s.im = mustReplay(s.t, s.im, records...)
+	s.checkSnapshot()
 }

@@ -40,6 +40,8 @@ func (s *script) run(t *testing.T, td *datadriven.TestData) string {
 	switch td.Cmd {
 	case "node": // replace the static settings, as a restart would
 		s.d.static = testConfig(t, strings.Fields(td.Input)...)
+	case "entry", "snapshot":
+		s.load(td)
 	case "clustered":
 		s.d.clustered = true
 	case "register":

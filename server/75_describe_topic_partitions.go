@@ -23,7 +23,8 @@ import (
 //   - An unknown topic gets UNKNOWN_TOPIC_OR_PARTITION, and an invalid name
 //     INVALID_TOPIC_EXCEPTION. Neither counts against the limit.
 //   - A partition without a reachable leader has leader -1 and no error.
-//   - The lists of eligible leader replicas are never null.
+//   - The lists of eligible leader replicas are never null. As in Kafka, the last known ELR is the
+//     last known leader of a partition without a leader.
 //
 // Where we differ: an empty name gets INVALID_TOPIC_EXCEPTION. Kafka fails the whole request with
 // UNKNOWN_SERVER_ERROR.
@@ -164,7 +165,10 @@ func (d *topicDescriber) partition(
 	}
 	result.Replicas, result.ISR = p.Replicas, p.ISR
 	result.EligibleLeaderReplicas = append([]int32{}, p.ELR...)
-	result.LastKnownELR = append([]int32{}, p.LastKnownELR...)
+	result.LastKnownELR = []int32{}
+	if p.Leader < 0 && len(p.LastKnownELR) > 0 {
+		result.LastKnownELR = p.LastKnownELR[:1]
+	}
 	for _, id := range p.Replicas {
 		if !d.reachable[id] || d.im.Offline(p, id) {
 			result.OfflineReplicas = append(result.OfflineReplicas, id)

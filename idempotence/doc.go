@@ -4,7 +4,7 @@
 // A [Table] is a fold over the partition's log. Check and CheckMarker do not modify it. Apply and
 // ApplyMarker run after a successful append, and during recovery. Only verifications (KIP-890) are
 // not in the log: after a restart, the next append is verified with the transaction coordinator
-// again.
+// again. [Table.Rollback] undoes the batches that a follower truncates.
 //
 // A Table is guarded by its partition's lock.
 //

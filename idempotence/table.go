@@ -100,6 +100,7 @@ type Table struct {
 	unreplicated  []unreplicatedTxn // sorted by first offset
 	verifications map[int64]*verification
 	lastGuard     Guard // only increases, even across Reset and Restore
+	journal       journal
 }
 
 // New returns an empty table.
@@ -263,6 +264,7 @@ func (t *Table) Verify(
 // Apply records an appended data batch that has a producer id. h must hold the assigned offsets.
 func (t *Table) Apply(h *protocol.BatchHeader, nowMillis int64) {
 	p := t.producer(h.ProducerID)
+	t.journal.record(h, p)
 	p.setEpoch(h.ProducerEpoch)
 	p.add(batch{
 		lastSequence: h.LastSequence(), offsetDelta: h.LastOffsetDelta,
@@ -285,6 +287,7 @@ func (t *Table) ApplyMarker(
 	h *protocol.BatchHeader, m controlmarkers.Marker, nowMillis int64,
 ) (Ended, bool) {
 	p := t.producer(h.ProducerID)
+	t.journal.record(h, p)
 	p.setEpoch(h.ProducerEpoch)
 	p.coordinatorEpoch = m.CoordinatorEpoch
 	p.lastTimestamp, p.appended = h.MaxTimestamp, nowMillis
@@ -333,8 +336,9 @@ func (t *Table) producer(id int64) *producer {
 }
 
 // FirstUnstable returns the first offset of the oldest open or unreplicated transaction, or -1 if
-// there is none. highWatermark must not decrease between calls.
+// there is none. It forgets how to undo the batches below highWatermark, which must not decrease.
 func (t *Table) FirstUnstable(highWatermark int64) int64 {
+	t.journal.commit(highWatermark)
 	if len(t.unreplicated) > 0 {
 		t.unreplicated = slices.DeleteFunc(t.unreplicated, func(u unreplicatedTxn) bool {
 			return u.last < highWatermark

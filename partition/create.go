@@ -52,6 +52,7 @@ func (s *LogDir) Create(
 	// There is no producer state to load, so readers need not wait for mu while the files are
 	// created.
 	p.mu.producers = idempotence.New()
+	p.mu.producers.StartJournal(0)
 	p.producersLoaded.Store(true)
 	s.register(p)
 	s.env.createPool.add(p.createFiles)

@@ -62,6 +62,7 @@ func (p *Partition) setProducersLocked(table *idempotence.Table) (err error) {
 			return err
 		}
 	}
+	table.StartJournal(p.log.End())
 	p.mu.producers = table
 	p.producersLoaded.Store(true)
 	p.publishLocked()

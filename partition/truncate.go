@@ -115,8 +115,8 @@ func (f *Follower) truncateLocked(offset int64, now time.Time) error {
 		err = errors.Join(f.dropSegmentsLocked(removed),
 			p.txns.resumeOrRepair(floorBase(p.log, offset), offset, nil))
 	}
-	if err == nil {
-		p.epochs.truncate(offset)
+	p.epochs.truncate(offset)
+	if err == nil && !p.mu.producers.Rollback(offset) {
 		p.mu.producers.Reset()
 		err = p.snapshots.restoreAt(now.UnixMilli(), p.mu.producers, offset)
 	}

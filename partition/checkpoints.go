@@ -155,6 +155,25 @@ func (s *LogDir) markRemoved(initial checkpointOffsets) {
 	}
 }
 
+// checkLosses compares the loaded replicas with their checkpoints. A node that lacks records must
+// not stay in sync on the strength of its clean shutdown.
+func (s *LogDir) checkLosses(initial checkpointOffsets) {
+	shorter := false
+	s.intactEpoch = s.previousEpoch
+	for k, point := range initial.recovery {
+		switch p := s.Get(k.Topic, k.Index); {
+		case point == 0:
+		case p == nil || p.log == nil:
+			s.intactEpoch = -1
+		case p.log.End() < point:
+			s.intactEpoch, shorter = -1, true
+		}
+	}
+	if shorter { // the old recovery point would vouch for the next appends
+		s.env.recoveryCheckpoint.do()
+	}
+}
+
 // purgeCheckpoints removes a deleted partition from the checkpoint files before its name is reused.
 // Otherwise the new partition would inherit its offsets after a crash.
 func (s *LogDir) purgeCheckpoints(k logdir.Key) error {

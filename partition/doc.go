@@ -72,9 +72,10 @@
 //
 // Damage: A clean shutdown lists all segments and their sizes in a manifest. If the next start
 // finds a segment missing or shorter, it describes the loss in damage.txt. The partition stays
-// offline until an operator removes that file. Missing or invalid indexes, transaction indexes and
-// rebuilding leader epochs from the log, and invalid snapshots are discarded. A partition without
-// a readable partition.metadata is offline until Create supplies its topic ID or Stray retires it.
+// offline until an operator removes that file or DiscardDamaged retires it. Missing or invalid
+// indexes, transaction indexes and leader epochs are rebuilt from the log, and invalid snapshots
+// are discarded. A partition without a readable partition.metadata is offline until Create supplies
+// its topic ID or Stray retires it.
 //
 // Checkpoints: They are replaced atomically and durably. An unreadable one counts as empty, which
 // lengthens recovery.

@@ -46,7 +46,8 @@ type Options struct {
 	Dir     string // the log directory; created if missing
 	NodeID  int32
 	RaftDir string // name of a subdirectory of Dir to ignore; "" for none
-	// BrokerEpoch returns the epoch for the clean-shutdown marker. If it is nil, the epoch is -1.
+	// BrokerEpoch returns the epoch for the clean-shutdown marker. Unless it is positive, the
+	// marker keeps the previous epoch. It may be nil.
 	BrokerEpoch func() int64
 	Config      *config.Broker
 	// TopicConfig returns the settings to load a topic's partitions with. If it is nil, the
@@ -79,6 +80,7 @@ type LogDir struct {
 	registerer    prometheus.Registerer
 	collector     prometheus.Collector
 	previousEpoch int64                            // see PreviousBrokerEpoch
+	intactEpoch   int64                            // previousEpoch, or -1 after a loss
 	clean         bool                             // the last shutdown was clean
 	manifests     map[logdir.Key]*shutdownManifest // only while loading; nil if unavailable
 
@@ -345,10 +347,11 @@ func (s *LogDir) replicaCount() int {
 	return len(s.mu.names)
 }
 
-// markClean writes the clean-shutdown marker.
+// markClean writes the clean-shutdown marker. A node that has not registered keeps its previous
+// epoch, because the controller has yet to learn of an earlier loss.
 func (s *LogDir) markClean() error {
-	epoch := int64(-1)
-	if s.brokerEpoch != nil {
+	epoch := s.intactEpoch
+	if s.brokerEpoch != nil && s.brokerEpoch() > 0 {
 		epoch = s.brokerEpoch()
 	}
 	return logdir.WriteShutdownMarker(s.env.fsys, s.dir, epoch)

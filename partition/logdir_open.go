@@ -138,6 +138,7 @@ func (s *LogDir) load(o Options, now time.Time) error {
 	})
 	loading.count(s)
 	s.markRemoved(initial)
+	s.checkLosses(initial)
 	s.manifests = nil // free the memory
 	for _, dir := range leftovers {
 		s.removeLater(filepath.Join(s.dir, dir), o.Config.Int("log.segment.delete.delay.ms"))
@@ -203,7 +204,7 @@ func (s *LogDir) loadPartition(
 	cleaned, compacted := initial.cleaner[e.Key]
 	p.cleaning.setCheckpoint(cleaned, compacted)
 	if err == nil {
-		err = checkDamage(p.env.fsys, p.dir)
+		p.damaged, err = checkDamage(p.env.fsys, p.dir)
 	}
 	if err == nil {
 		err = p.openWithManifest(log.Recovery{
@@ -212,7 +213,7 @@ func (s *LogDir) loadPartition(
 		}, s.manifestOf(e.Key), initial.highWatermark[e.Key], e.task, now)
 	}
 	if err != nil {
-		p.retryLoad = isNoSpace(err)
+		p.retryLoad, p.damaged = isNoSpace(err), p.damaged || errors.Is(err, log.ErrCorrupt)
 		_ = p.fail(fmt.Errorf("load: %w", err))
 	}
 	s.register(p)

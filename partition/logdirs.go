@@ -215,6 +215,18 @@ func (d *LogDirs) usable() iter.Seq[*LogDir] {
 // ClusterID returns the cluster ID that the directories share.
 func (d *LogDirs) ClusterID() string { return d.opened[0].ClusterID() }
 
+// PreviousEpoch returns the broker epoch at the last shutdown, or -1 unless that was clean in every
+// directory and no replica has lost records since.
+func (d *LogDirs) PreviousEpoch() int64 {
+	epoch := d.opened[0].intactEpoch
+	for _, dir := range d.dirs {
+		if dir.logDir == nil || dir.logDir.intactEpoch != epoch {
+			return -1
+		}
+	}
+	return epoch
+}
+
 // IDs returns the IDs of the online directories, in configured order.
 func (d *LogDirs) IDs() [][16]byte {
 	var ids [][16]byte
@@ -351,6 +363,17 @@ func (d *LogDirs) Stray(p *Partition) error {
 		return s.Stray(p.topic, p.index)
 	}
 	return nil
+}
+
+// DiscardDamaged turns a replica into a stray if it could not be loaded because records are corrupt
+// or missing. Create then starts an empty one. The caller must know that the leader is another node
+// and that this replica is neither in the ISR nor eligible to lead.
+func (d *LogDirs) DiscardDamaged(p *Partition) error {
+	if !p.damaged {
+		return nil
+	}
+	p.logger().Warn("replica is damaged, copying it again from the leader")
+	return d.Stray(p)
 }
 
 // SetConfig changes the settings of a topic's partitions.

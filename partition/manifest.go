@@ -30,7 +30,8 @@ import (
 // the checkpoints, so a manifest becomes invalid when Kafka changes the directory.
 //
 // A partition that has lost records gets a damage report (logdir.DamageFile). It stays offline
-// across restarts until an operator accepts the loss by removing that file.
+// across restarts until an operator accepts the loss by removing that file, or until another
+// replica leads and LogDirs.DiscardDamaged makes room for a new copy.
 
 // maxManifestBytes limits the size of a manifest that is read. It allows about 500,000 segments.
 const maxManifestBytes = 64 << 20
@@ -167,17 +168,17 @@ func (s *LogDir) manifestOf(k logdir.Key) *shutdownManifest {
 	return &shutdownManifest{segments: []log.Segment{}}
 }
 
-// checkDamage returns an error if a partition directory contains a damage report.
-func checkDamage(fsys vfs.FS, dir string) error {
+// checkDamage returns true and an error if a partition directory contains a damage report.
+func checkDamage(fsys vfs.FS, dir string) (bool, error) {
 	name := filepath.Join(dir, logdir.DamageFile)
 	data, err := vfs.ReadFile(fsys, name, maxDamageBytes)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil
+		return false, nil
 	case err != nil:
-		return err
+		return false, err
 	}
-	return fmt.Errorf("%s: remove %s to accept the data loss",
+	return true, fmt.Errorf("%s: remove %s to accept the data loss",
 		strings.TrimSpace(string(data)), name)
 }
 

@@ -47,6 +47,8 @@ type move struct {
 	active string                 // file name of the active segment in the previous pass
 	clean  bool                   // the replica was closed cleanly
 
+	truncations int64 // the log's truncation count at the start of the previous pass
+
 	bytes, end atomic.Int64 // see Move.Bytes and Move.End
 }
 
@@ -80,7 +82,7 @@ func (d *LogDirs) Moves() []Move {
 
 // Move moves a replica to another log directory. It returns p if the replica is already there.
 //
-// Any other non-nil result replaces p, even if there is an error. The caller must call Lead on it;
+// Any other non-nil result replaces p, even if there is an error. The caller must give it its role;
 // p fails with NOT_LEADER_OR_FOLLOWER from then on.
 func (d *LogDirs) Move(
 	ctx context.Context, p *Partition, dir [16]byte, now time.Time,
@@ -270,6 +272,15 @@ func (m *move) open(s *LogDir, highWatermark int64, now time.Time) *Partition {
 // copyPass copies the changes since the previous pass and returns the number of bytes copied. While
 // the replica is in use, it copies only .log files.
 func (m *move) copyPass(ctx context.Context, inUse bool) (n int64, err error) {
+	m.p.mu.Lock() // a truncation is counted before it changes the files
+	truncations := m.p.log.Truncations()
+	m.p.mu.Unlock()
+	if truncations != m.truncations { // a follower may have overwritten what was copied
+		m.truncations = truncations
+		for name := range m.files {
+			m.files[name] = fileVersion{}
+		}
+	}
 	list, err := m.p.env.fsys.ReadDir(m.p.dir)
 	if err != nil {
 		return 0, err
@@ -289,8 +300,9 @@ func (m *move) copyPass(ctx context.Context, inUse bool) (n int64, err error) {
 		}
 		present[name] = true
 		copied, err := m.copyFile(ctx, name, name == active && name == m.active)
-		if isNotExist(err) && inUse {
-			continue // removed by retention
+		if err != nil && inUse && (isNotExist(err) || m.p.log.Truncations() != truncations) {
+			m.files[name] = fileVersion{}
+			continue // removed by retention, or truncated
 		}
 		if err != nil {
 			return n, err

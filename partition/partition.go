@@ -33,7 +33,9 @@ type Partition struct {
 	log *log.Log // nil if opening failed; the partition is then offline
 	// retryLoad is set if loading failed on a full disk, so that Create retries it. It is immutable
 	// once the partition is registered.
-	retryLoad       bool
+	retryLoad bool
+	// damaged is set if loading failed because records are corrupt or missing. It is immutable too.
+	damaged         bool
 	txns            *txnIndex
 	cfg             atomic.Pointer[config.Topic]
 	snapshots       snapshotStore

@@ -1,0 +1,287 @@
+package partition
+
+import (
+	"bytes"
+	"context"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"oncelog/internal/vfs"
+	"oncelog/logdir"
+	"oncelog/protocol"
+)
+
+// batchesAt returns batches of two records at the given offsets.
+func batchesAt(t testing.TB, epoch int32, offsets ...int64) (run []byte) {
+	for _, offset := range offsets {
+		b := spec{n: 2, times: []int64{start.UnixMilli() + offset%1e6}}.build(t)
+		b.SetBase(offset, epoch)
+		run = append(run, b...)
+	}
+	return run
+}
+
+func follow(t testing.TB, p *Partition, epoch int32) *Follower {
+	t.Helper()
+	must(t, p.Follow(epoch))
+	f := NewFollower(p, epoch)
+	_, err := f.Position()
+	must(t, err)
+	return f
+}
+
+func mustCopy(t testing.TB, f *Follower, records []byte, highWatermark int64) {
+	t.Helper()
+	_, err := f.Append(Fetched{Records: records, HW: highWatermark}, start)
+	must(t, err)
+}
+
+// A follower appends the intact batches before the first defect, and fails if there are none.
+func TestFollowerStopsAtTheFirstDefect(t *testing.T) {
+	flipped := batchesAt(t, 1, 4)
+	flipped[len(flipped)-1]++
+	for name, defect := range map[string][]byte{
+		"partial":     batchesAt(t, 1, 4)[:70],
+		"checksum":    flipped,
+		"later epoch": batchesAt(t, 2, 4),
+		"repeated":    batchesAt(t, 1, 2),
+		"overlapping": batchesAt(t, 1, 3),
+		"overflow":    batchesAt(t, 1, math.MaxInt64-1),
+		"zeros":       make([]byte, 99),
+	} {
+		r := openReplica(t, vfs.NewMem(), topicConfig(t))
+		f, intact := follow(t, r.Partition, 1), batchesAt(t, 1, 0, 2)
+		mustCopy(t, f, slices.Concat(intact, defect), 99)
+		_, err := f.Append(Fetched{Records: defect, HW: 99}, start)
+		if o := r.Offsets(); !isCode(err, kerr.CorruptMessage) || o.End != 4 || o.HW != 4 ||
+			!bytes.Equal(logBytes(t, r.Partition, 0), intact) {
+			t.Errorf("%s: %+v, %v", name, o, err)
+		}
+	}
+}
+
+func FuzzFollowerAppend(f *testing.F) {
+	f.Add(batchesAt(f, 1, 0, 2, 9))
+	f.Add(batchesAt(f, 0, 1<<40))
+	f.Fuzz(func(t *testing.T, records []byte) {
+		r := openReplica(t, vfs.NewMem(), smallSegments(t))
+		_, _ = follow(t, r.Partition, 1).Append(Fetched{Records: records}, start)
+		if !bytes.HasPrefix(records, logBytes(t, r.Partition, 0)) {
+			t.Error("the log is not a prefix of the input")
+		}
+	})
+}
+
+// A response is void once the replica's epoch, role or log end has changed.
+func TestStaleFollowerIsFenced(t *testing.T) {
+	for name, change := range map[string]func(p *Partition){
+		"epoch":   func(p *Partition) { must(t, p.Follow(2)) },
+		"leading": func(p *Partition) { leadWithISR(t, p, 1, 1, 2) },
+		"log":     func(p *Partition) { mustCopy(t, follow(t, p, 1), batchesAt(t, 1, 4), 0) },
+	} {
+		r := openReplica(t, vfs.NewMem(), topicConfig(t))
+		f := follow(t, r.Partition, 1)
+		mustCopy(t, f, batchesAt(t, 1, 0, 2), 0)
+		change(r.Partition)
+		before := r.Offsets()
+		_, err := f.Append(Fetched{Records: batchesAt(t, 1, 6), HW: 4}, start)
+		for _, err := range []error{err, f.Truncate(2, start), f.Restart(9, start)} {
+			if !isCode(err, kerr.FencedLeaderEpoch) || r.Offsets() != before {
+				t.Errorf("%s: %+v, %v", name, r.Offsets(), err)
+			}
+		}
+	}
+}
+
+// A run is one write. A leader change without a cut costs no fsync, even after a term without
+// appends, and a cut above the high watermark writes no checkpoint and replays nothing.
+func TestCostOfFollowing(t *testing.T) {
+	r := openReplica(t, vfs.NewMem(), topicConfig(t))
+	f := follow(t, r.Partition, 1)
+	for offset := int64(0); offset < 8000; offset += 2 {
+		mustCopy(t, f, batchesAt(t, 1, offset), offset+2)
+	}
+	var ops, bytesRead, checkpoints atomic.Int64
+	r.faults.set(func(op vfs.Op) error {
+		ops.Add(1)
+		if op.Kind == vfs.OpRead {
+			bytesRead.Add(int64(op.Len))
+		}
+		if strings.Contains(op.Name, "checkpoint") {
+			checkpoints.Add(1)
+		}
+		return nil
+	})
+	leadWithISR(t, r.Partition, 2, 1, 2)
+	f = follow(t, r.Partition, 3)
+	if at, _ := f.Position(); at.LastEpoch != 1 {
+		t.Errorf("position %+v", at)
+	}
+	mustCopy(t, f, batchesAt(t, 1, 8000, 8002, 8004), 0)
+	if ops.Load() != 1 || r.epochs.get().latest() != 1 {
+		t.Errorf("%d operations, epochs %v", ops.Load(), r.epochs.get())
+	}
+	must(t, f.Truncate(8002, start))
+	if checkpoints.Load() > 0 || bytesRead.Load() > r.Size()/4 {
+		t.Errorf("%d checkpoint operations, %d bytes read", checkpoints.Load(), bytesRead.Load())
+	}
+}
+
+// Gaps from a compacted leader survive a crash, although the topic's settings are unknown then.
+func TestFollowerKeepsGapsAcrossACrash(t *testing.T) {
+	r := openReplica(t, vfs.NewMem(), smallSegments(t))
+	var run []byte
+	for i := range int64(30) {
+		run = append(run, batchesAt(t, 1, 5*i+i/20<<32)...)
+	}
+	mustCopy(t, follow(t, r.Partition, 1), run, 0)
+	if r = r.crash(t, nil); !bytes.Equal(logBytes(t, r.Partition, 0), run) {
+		t.Errorf("%+v\n%s", r.Offsets(), r.node.logs)
+	}
+}
+
+// Neither retention, compaction nor a restart passes the high watermark that the leader has told.
+func TestFollowerStaysBelowTheHighWatermark(t *testing.T) {
+	cfg := compactedTopic(t, 300, "cleanup.policy", "compact,delete", "retention.bytes", "0")
+	r := openReplica(t, vfs.NewMem(), cfg)
+	f := follow(t, r.Partition, 1)
+	for offset := int64(0); offset < 60; offset += 2 {
+		mustCopy(t, f, batchesAt(t, 1, offset), 20)
+	}
+	d, _, err := r.findDirty(start)
+	must(t, err)
+	must(t, r.applyRetention(start))
+	r.node.close()
+	o := openReplica(t, r.disk, cfg).Offsets()
+	if d.to == 0 || d.to > 20 || o.Start == 0 || o.Start > 20 || o.HW != 20 || o.End != 60 {
+		t.Errorf("cleanable up to %d, then %+v", d.to, o)
+	}
+}
+
+// A cut that meets a full disk changes nothing, and succeeds once there is space.
+func TestCutOnAFullDisk(t *testing.T) {
+	r := openReplica(t, vfs.NewMem(), smallSegments(t))
+	leadWithISR(t, r.Partition, 1, 1)
+	appendRandom(t, r.Partition, rand.New(rand.NewPCG(1, 1)), 40)
+	must(t, r.sync(true))
+	must(t, r.node.checkpointAll())
+	f, before := follow(t, r.Partition, 2), logBytes(t, r.Partition, 0)
+	r.faults.set(func(op vfs.Op) error {
+		if op.Kind == vfs.OpWrite {
+			return syscall.ENOSPC
+		}
+		return nil
+	})
+	wantCode(t, f.Truncate(10, start), kerr.KafkaStorageError)
+	wantCode(t, f.Restart(999, start), kerr.KafkaStorageError)
+	if !bytes.Equal(logBytes(t, r.Partition, 0), before) {
+		t.Error("the log has changed")
+	}
+	r.checkDerived(t, true, "full")
+	r.faults.set(nil)
+	must(t, f.Truncate(30, start))
+	points, err := logdir.ReadOffsets(r.disk, "/data/"+logdir.RecoveryPointFile)
+	if must(t, err); points[r.key()] >= r.Offsets().End {
+		t.Errorf("recovery points %v at %+v", points, r.Offsets())
+	}
+	r.checkDerived(t, true, "cut")
+}
+
+func openTwoDirs(t *testing.T, fsys vfs.FS, epoch int64) *LogDirs {
+	t.Helper()
+	d, err := OpenLogDirs(Options{
+		FS: fsys, NodeID: 1, Config: brokerConfig(t), BrokerEpoch: func() int64 { return epoch },
+	}, []string{"/a", "/b"}, start)
+	must(t, err)
+	return d
+}
+
+func createIn(t *testing.T, d *LogDirs, dir int) *Partition {
+	t.Helper()
+	p, err := d.Create(d.IDs()[dir], "t", protocol.UUID{1}, 0, topicConfig(t), start)
+	must(t, err)
+	return p
+}
+
+// A follower that overwrites records while it moves to another directory arrives with the new ones.
+func TestMoveOfATruncatingFollower(t *testing.T) {
+	copied, overwritten := make(chan struct{}), make(chan struct{})
+	var once atomic.Bool
+	d := openTwoDirs(t, vfs.Inject(vfs.NewMem(), func(op vfs.Op) error {
+		if op.Kind == vfs.OpSync && strings.Contains(op.Name, logdir.FutureSuffix) &&
+			!once.Swap(true) {
+			close(copied)
+			<-overwritten
+		}
+		return nil
+	}), 1)
+	defer d.Close()
+	p := createIn(t, d, 0)
+	f := follow(t, p, 2)
+	mustCopy(t, f, batchesAt(t, 1, 0, 2, 4), 0)
+	go func() {
+		defer close(overwritten)
+		<-copied
+		_ = f.Truncate(2, start)
+		_, _ = f.Append(Fetched{Records: batchesAt(t, 2, 2, 4, 6)}, start)
+	}()
+	moved, err := d.Move(context.Background(), p, d.IDs()[1], start)
+	must(t, err)
+	want := append(batchesAt(t, 1, 0), batchesAt(t, 2, 2, 4, 6)...)
+	if !bytes.Equal(logBytes(t, moved, 0), want) {
+		t.Errorf("the copy has stale records: %+v", moved.Offsets())
+	}
+}
+
+// The previous epoch vouches for all records. A loss or a crash voids it until the node has
+// registered again, however often it is stopped cleanly before that.
+func TestPreviousEpochAfterALoss(t *testing.T) {
+	const marker = "/b/" + logdir.CleanShutdownFile
+	const segment = "/b/t-0/00000000000000000000.log"
+	for name, c := range map[string]struct {
+		lose    func(*vfs.Mem) error
+		damaged bool
+	}{
+		"nothing":   {},
+		"crash":     {lose: func(m *vfs.Mem) error { return m.Remove(marker) }},
+		"directory": {lose: func(m *vfs.Mem) error { return m.RemoveAll("/b/t-0") }},
+		"segment":   {func(m *vfs.Mem) error { return m.Remove(segment) }, true},
+		"segment and manifest": {lose: func(m *vfs.Mem) error {
+			must(t, m.Remove("/b/"+logdir.ManifestFile))
+			return writeFile(m, segment, batchesAt(t, 1, 0))
+		}},
+	} {
+		disk, want := vfs.NewMem(), int64(7)
+		d := openTwoDirs(t, disk, 7)
+		mustCopy(t, follow(t, createIn(t, d, 1), 1), batchesAt(t, 1, 0, 2), 4)
+		must(t, d.Close())
+		if c.lose != nil {
+			must(t, c.lose(disk))
+			want = -1
+		}
+		for _, epoch := range []int64{0, -1, 9} {
+			if d = openTwoDirs(t, disk, epoch); d.PreviousEpoch() != want {
+				t.Errorf("%s: previous epoch %d", name, d.PreviousEpoch())
+			}
+			if epoch == 9 {
+				p := createIn(t, d, 1)
+				must(t, d.DiscardDamaged(p))
+				if again := createIn(t, d, 1); (again != p) != c.damaged || again.Err() != nil {
+					t.Errorf("%s: replaced: %v, %v", name, again != p, again.Err())
+				}
+			}
+			must(t, d.Close())
+		}
+		if d = openTwoDirs(t, disk, 0); d.PreviousEpoch() != 9 {
+			t.Errorf("%s: previous epoch %d after a registration", name, d.PreviousEpoch())
+		}
+		must(t, d.Close())
+	}
+}

@@ -153,6 +153,9 @@ func (c *conn) readLoop() (err error) {
 	if c.newcomer != nil && (c.authenticate() != nil || c.conns.settle(c) != nil) {
 		return errStopReading
 	}
+	if c.stream != nil && c.session.Listener.Controller && c.serveStream() {
+		return errStopReading
+	}
 	for {
 		if !c.frames.buffered() && c.inflight.Load() == 0 && !c.out.empty() {
 			c.scheduler.beforeWrite(&c.yield, time.Duration(c.lastActive.Load()))

@@ -28,7 +28,7 @@ type Session struct {
 	Mechanism       string // of SASL, if any; it does not change either
 	DelegationToken bool   // the client logged in with a delegation token
 
-	inProcess bool
+	inProcess, forwarded bool
 
 	// SoftwareName and SoftwareVersion are empty until the client sends them in ApiVersions
 	// (KIP-511). Only Route and Handle may access them.
@@ -50,6 +50,21 @@ type Request struct {
 	shared *shared
 	conn   *conn // nil for a request from Service.Call
 }
+
+// Forwarded returns the request that r carries for a client of another node (KIP-590). It has no
+// connection. A client without a principal is that node itself, which makes the request trusted.
+func (r *Request) Forwarded(h protocol.RequestHeader, body kmsg.Request, client Session) *Request {
+	client.Listener, client.inProcess = r.Session.Listener, client.Principal == ""
+	client.LocalAddr, client.RemoteAddr = r.Session.LocalAddr, r.Session.RemoteAddr
+	client.forwarded = true
+	return &Request{
+		Header: h, Body: body, Session: &client,
+		Size: r.Size, Received: r.Received, shared: r.shared,
+	}
+}
+
+// IsForwarded reports whether the request comes from [Request.Forwarded].
+func (s *Session) IsForwarded() bool { return s.forwarded }
 
 // Context returns a context that is canceled when the client disconnects or the service closes.
 func (r *Request) Context() context.Context {

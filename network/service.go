@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"runtime/debug"
 	"sync"
 	"time"
@@ -33,6 +34,11 @@ type Options struct {
 	// the memory available to the process.
 	MaxQueuedBytes int64
 
+	// Stream, if not nil, serves a connection to a controller listener that begins with
+	// protocol.StreamMagic instead of a request. The connection closes when it returns. Reads fail
+	// once the service drains.
+	Stream func(context.Context, *Session, net.Conn)
+
 	Login          LoginOptions
 	ConnectionRate ConnectionRate // nil means no limit
 
@@ -40,8 +46,8 @@ type Options struct {
 	Registerer prometheus.Registerer // nil means that metrics are not exported
 }
 
-// A Service serves the connections of any number of listeners. The caller calls Serve, Drain and
-// Close in that order, each at most once. The other methods are safe for concurrent use.
+// A Service serves the connections of any number of listeners. One goroutine calls Serve, Drain
+// and Close in that order, each any number of times. The other methods are safe for concurrent use.
 type Service struct {
 	shared
 	listeners []*Listener
@@ -54,6 +60,7 @@ type Service struct {
 // shared holds what all connections of a service use. Its fields are set once.
 type shared struct {
 	handler         Handler
+	stream          func(context.Context, *Session, net.Conn)
 	conns           *connSet
 	maxRequestBytes int64
 	memory          *memoryPool // bytes of all requests
@@ -75,6 +82,7 @@ func New(o Options) *Service {
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &Service{cancel: cancel, shared: shared{
 		handler:         o.Handler,
+		stream:          o.Stream,
 		maxRequestBytes: o.MaxRequestBytes,
 		memory:          newMemoryPool(requestMemory(o.MaxQueuedBytes, o.MaxRequestBytes)),
 		admission:       newMemoryPool(maxAdmittedBytes),
@@ -99,7 +107,7 @@ func (s *Service) SetLimits(l Limits) { s.conns.setLimits(l) }
 
 // Serve starts to accept connections and returns.
 func (s *Service) Serve(listeners []*Listener) {
-	s.listeners = listeners
+	s.listeners = append(s.listeners, listeners...)
 	for _, l := range listeners {
 		if l.authenticates() {
 			s.metrics.logins.WithLabelValues(l.Name, "failure") // lets a rate see the first one
@@ -115,6 +123,9 @@ func (s *Service) Serve(listeners []*Listener) {
 func (s *Service) Drain(ctx context.Context) {
 	for _, l := range s.listeners {
 		l.Close()
+	}
+	if s.isDraining() {
+		return
 	}
 	close(s.draining)
 	s.conns.drain()

@@ -75,7 +75,7 @@ func (c *Client) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, 
 	select {
 	case frame, ok := <-response:
 		if !ok {
-			return nil, c.failure()
+			return nil, c.Err()
 		}
 		if err := ParseResponse(frame, resp); err != nil {
 			return nil, fmt.Errorf("%s v%d response: %w",
@@ -105,7 +105,7 @@ func (c *Client) acquire(ctx context.Context, semaphore chan struct{}) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-c.done:
-		return c.failure()
+		return c.Err()
 	}
 }
 
@@ -187,7 +187,8 @@ func (c *Client) fail(err error) {
 	_ = c.conn.Close()
 }
 
-func (c *Client) failure() error {
+// Err returns the error that ended the connection, or nil while it is open.
+func (c *Client) Err() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.err

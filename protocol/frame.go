@@ -82,3 +82,7 @@ func protocolHint(prefix []byte) string {
 	}
 	return ""
 }
+
+// StreamMagic begins a connection between two voters of the metadata quorum. No Kafka frame begins
+// with these bytes, because they would be a negative size.
+const StreamMagic = "\xffOLR"

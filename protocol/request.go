@@ -139,8 +139,11 @@ func finishFrame(dst []byte, start int) []byte {
 	return dst
 }
 
-// ParseResponse decodes a frame without its size prefix into resp.
+// ParseResponse decodes a frame without its size prefix into resp, whose version must be set.
 func ParseResponse(frame []byte, resp kmsg.Response) error {
+	if len(frame) < 4 {
+		return errTruncated
+	}
 	body := frame[4:]
 	switch {
 	case resp.Key() == apiVersionsKey:

@@ -1,0 +1,43 @@
+package network
+
+import (
+	"net"
+	"time"
+
+	"oncelog/protocol"
+)
+
+// serveStream passes the connection to Options.Stream if it begins with the magic, and reports
+// whether it did. A failed read is left to the request loop, which repeats it.
+func (c *conn) serveStream() bool {
+	f := &c.frames
+	if c.flushIfOwner() != nil || f.fill(sizeLen) != nil ||
+		string(f.in[f.start:f.start+sizeLen]) != protocol.StreamMagic {
+		return false
+	}
+	c.unanswered.Add(1) // a stream is never idle
+	if c.sasl.expires != 0 {
+		defer time.AfterFunc(c.sasl.expires-c.clock.now(), c.close).Stop()
+	}
+	s := &streamConn{Conn: c.socket, buffered: string(f.in[f.start+sizeLen : f.end])}
+	if c.tls != nil {
+		s.Conn = c.tls
+	}
+	c.stream(c.ctx, &c.session, s)
+	return true
+}
+
+// A streamConn yields the bytes that were read ahead before it reads from the connection.
+type streamConn struct {
+	net.Conn
+	buffered string
+}
+
+func (s *streamConn) Read(b []byte) (int, error) {
+	if s.buffered == "" {
+		return s.Conn.Read(b)
+	}
+	n := copy(b, s.buffered)
+	s.buffered = s.buffered[n:]
+	return n, nil
+}

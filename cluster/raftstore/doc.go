@@ -27,7 +27,8 @@
 //
 //   - Neither bbolt nor raft reads a file before it is verified. [Open] yields every committed
 //     entry or a [DamageError], which [Salvage] and [Replace] resolve.
-//   - The log reaches back to the older snapshot, so either snapshot may be lost.
+//   - The log reaches back to the older snapshot, so either snapshot may be lost. The exception is
+//     a snapshot from the leader of a cluster: the log then starts again after it.
 //   - snapshots/ is created after metadata.db is durable. A short or missing metadata.db is damage
 //     if snapshots/ exists, and an interrupted first start otherwise.
 package raftstore

@@ -24,13 +24,24 @@ const (
 // repairs damage that loses nothing, and returns a *DamageError for other damage. Raft's snapshot
 // store logs to raftLogger.
 func Open(dir string, logger *slog.Logger, raftLogger hclog.Logger) (*Store, error) {
+	return open(dir, true, logger, raftLogger)
+}
+
+// OpenMember is like [Open] for one of several voters, whose term and vote are durable at once.
+func OpenMember(dir string, logger *slog.Logger, raftLogger hclog.Logger) (*Store, error) {
+	return open(dir, false, logger, raftLogger)
+}
+
+func open(
+	dir string, singleVoter bool, logger *slog.Logger, raftLogger hclog.Logger,
+) (*Store, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
 	if err := checkPresent(dir); err != nil {
 		return nil, err
 	}
-	s, err := openStore(filepath.Join(dir, storeFile), true, logger)
+	s, err := openStore(filepath.Join(dir, storeFile), singleVoter, logger)
 	if err != nil {
 		return nil, err
 	}
@@ -45,8 +56,8 @@ func Open(dir string, logger *slog.Logger, raftLogger hclog.Logger) (*Store, err
 		return nil, errors.Join(err, s.Close())
 	}
 	makePrivate(dir, logger)
-	if s.last == 0 {
-		// Raft would mistake a stored term for a completed bootstrap.
+	if s.last == 0 && (singleVoter || indexOf(s.stable[keyTerm]) <= 1) {
+		// Raft would mistake a stored term for a completed bootstrap. No vote is cast in term 1.
 		delete(s.stable, keyTerm)
 	}
 	return s, nil

@@ -33,6 +33,7 @@ type storedSnapshot struct {
 	dir         string
 	term, index uint64       // from the name of dir
 	damage      *DamageError // nil if it is intact
+	ofQuorum    bool         // it is intact and from a cluster, so a leader may have sent it
 }
 
 // snapshotSet lists snapshots, the newest first.
@@ -74,7 +75,7 @@ func verifySnapshots(dir string) (snapshotSet, error) {
 
 // verify checks both files. meta.json has no checksum, but every field that raft uses can be
 // cross-checked.
-func (s storedSnapshot) verify() error {
+func (s *storedSnapshot) verify() error {
 	var m struct {
 		raft.SnapshotMeta
 		CRC []byte
@@ -87,7 +88,8 @@ func (s storedSnapshot) verify() error {
 			m.Term != s.term || m.Index != s.index {
 			return corruptf("it does not match the name of its directory")
 		}
-		if !isSingleVoter(m.Configuration) || m.ConfigurationIndex != 1 {
+		if !(isSingleVoter(m.Configuration) && m.ConfigurationIndex == 1) &&
+			!isQuorum(&m.SnapshotMeta) {
 			return corruptf("invalid list of voters")
 		}
 		return nil
@@ -95,7 +97,7 @@ func (s storedSnapshot) verify() error {
 	if err != nil {
 		return err
 	}
-	return s.read(snapshotStateFile, func(f *os.File) error {
+	err = s.read(snapshotStateFile, func(f *os.File) error {
 		sum := crc64.New(crc64.MakeTable(crc64.ECMA))
 		n, err := io.Copy(sum, f)
 		if err == nil && (n != m.Size || !bytes.Equal(sum.Sum(nil), m.CRC)) {
@@ -103,6 +105,8 @@ func (s storedSnapshot) verify() error {
 		}
 		return err
 	})
+	s.ofQuorum = err == nil && isQuorum(&m.SnapshotMeta)
+	return err
 }
 
 func (s storedSnapshot) read(file string, do func(*os.File) error) error {
@@ -124,6 +128,19 @@ func isSingleVoter(c raft.Configuration) bool {
 	}
 	s := c.Servers[0]
 	return s.Suffrage == raft.Voter && s.ID != "" && string(s.ID) == string(s.Address)
+}
+
+// isQuorum reports whether the voters of a snapshot are those of a cluster. Each address begins
+// with the voter's id, and raft repeats it in Peers.
+func isQuorum(m *raft.SnapshotMeta) bool {
+	invalid := func(s raft.Server) bool {
+		return s.Suffrage != raft.Voter ||
+			!strings.HasPrefix(string(s.Address), string(s.ID)+"/") ||
+			!bytes.Contains(m.Peers, []byte(s.Address))
+	}
+	servers := m.Configuration.Servers
+	return len(servers) > 0 && !slices.ContainsFunc(servers, invalid) &&
+		m.ConfigurationIndex > 0 && m.ConfigurationIndex <= m.Index
 }
 
 // restore loads the snapshot into machine. It does nothing for the zero value.

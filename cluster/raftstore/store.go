@@ -49,7 +49,8 @@ type Store struct {
 	opened      storeSummary // the state of the file when it was opened
 	singleVoter bool
 	logger      *slog.Logger
-	closing     chan struct{} // closed by Close
+	closing     chan struct{} // closed by Interrupt
+	interrupt   sync.Once
 
 	mu          sync.Mutex
 	stable      map[string][]byte // all stable values, including unwritten ones
@@ -96,9 +97,12 @@ func (s *Store) LastWriteError() error {
 	return cmp.Or(s.err, s.writeErr)
 }
 
+// Interrupt makes Set fail instead of waiting for disk space, so that raft can shut down.
+func (s *Store) Interrupt() { s.interrupt.Do(func() { close(s.closing) }) }
+
 // Close writes any deferred stable values and closes the file.
 func (s *Store) Close() error {
-	close(s.closing)
+	s.Interrupt()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var err error
@@ -197,14 +201,21 @@ func (s *Store) GetLog(index uint64, l *raft.Log) error {
 // StoreLog appends one entry.
 func (s *Store) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
-// StoreLogs appends entries atomically.
+// StoreLogs appends entries atomically. Entries that would leave a gap replace the log: they follow
+// a snapshot that the leader has sent.
 func (s *Store) StoreLogs(logs []*raft.Log) error {
 	if len(logs) == 0 {
 		return nil
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	replace := s.last > 0 && logs[0].Index > s.last+1
 	err := s.updateLocked(func(tx *bbolt.Tx) error {
+		if replace {
+			if err := tx.DeleteBucket(bucketLog); err != nil {
+				return err
+			}
+		}
 		b, err := tx.CreateBucketIfNotExists(bucketLog)
 		if err != nil {
 			return err
@@ -220,7 +231,7 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 	if err != nil {
 		return err
 	}
-	if s.first == 0 {
+	if s.first == 0 || replace {
 		s.first = logs[0].Index
 	}
 	s.last = logs[len(logs)-1].Index
@@ -273,7 +284,7 @@ func (s *Store) Set(key, value []byte) error {
 }
 
 // persistLocked writes the stable values. Raft panics if that fails, so on a full disk it retries
-// until the store is closed. It releases mu while it waits.
+// until the store is interrupted. It releases mu while it waits.
 func (s *Store) persistLocked() error {
 	for {
 		err := s.updateLocked(func(*bbolt.Tx) error { return nil })

@@ -131,7 +131,7 @@ func (s storeSummary) checkComplete(dir string, snapshots snapshotSet) error {
 	base := snapshots.intact(0).index
 	term := indexOf(s.stable[keyTerm])
 	switch {
-	case len(snapshots) > 0 && s.last < snapshots[0].index:
+	case len(snapshots) > 0 && s.last < snapshots[0].index && !snapshots[0].ofQuorum:
 		return wrapDamage(name,
 			corruptf("the log ends at entry %d, before the snapshot of entry %d",
 				s.last, snapshots[0].index))

@@ -121,9 +121,15 @@ func (d *decider) allocateProducerIDs(
 func (c *Controller) Unregister(
 	ctx context.Context, req *kmsg.UnregisterBrokerRequest,
 ) *kmsg.UnregisterBrokerResponse {
-	err := c.proposeOrReject(ctx, func(d *decider) ([]record, error) {
-		return d.unregister(req.BrokerID)
-	})
+	wasVoter, err := c.forgetVoter(ctx, req.BrokerID)
+	if err == nil {
+		err = c.proposeOrReject(ctx, func(d *decider) ([]record, error) {
+			if wasVoter && d.im.Broker(req.BrokerID) == nil {
+				return nil, nil // it has never registered
+			}
+			return d.unregister(req.BrokerID)
+		})
+	}
 	resp := req.ResponseKind().(*kmsg.UnregisterBrokerResponse)
 	resp.ErrorMessage = new("")
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -54,6 +55,29 @@ func (c *Controller) IncrementalAlterConfigs(
 		resp.Resources = append(resp.Resources, r)
 	}
 	return resp
+}
+
+// CheckBrokerConfigs validates the broker resources of an AlterConfigs or IncrementalAlterConfigs
+// request against this node's own settings and files, which the active controller does not have. It
+// returns an error or nil for each resource.
+func (c *Controller) CheckBrokerConfigs(req kmsg.Request) []error {
+	var as []alteration
+	switch req := req.(type) {
+	case *kmsg.AlterConfigsRequest:
+		as = legacyAlterations(req)
+	case *kmsg.IncrementalAlterConfigsRequest:
+		as = incrementalAlterations(req)
+	}
+	o := &c.options
+	d := decider{im: c.Image(), static: o.Config, nodeID: o.NodeID, checkConfig: o.CheckConfig}
+	d.alterConfigs(as)
+	errs := make([]error, len(as))
+	for i, a := range as {
+		if a.kind == kmsg.ConfigResourceTypeBroker {
+			errs[i] = a.err
+		}
+	}
+	return errs
 }
 
 // alter proposes the alterations and returns them with their err fields set.
@@ -129,6 +153,14 @@ func (d *decider) alterConfigs(as []alteration) []record {
 func (d *decider) alterConfig(a *alteration) ([]record, error) {
 	if err := checkOps(a.ops); err != nil {
 		return nil, err
+	}
+	if d.clustered && a.kind == kmsg.ConfigResourceTypeBroker {
+		// The broker that received the request has checked it with CheckBrokerConfigs.
+		target := *d
+		if id, err := strconv.ParseInt(a.name, 10, 32); err == nil {
+			target.nodeID = int32(id)
+		}
+		d, target.checkConfig = &target, nil
 	}
 	v, ok := configValidators[a.kind]
 	if !ok {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"runtime/debug"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"oncelog/cluster/quorum"
 	"oncelog/cluster/raftstore"
 	"oncelog/config"
 )
@@ -25,11 +27,14 @@ type Options struct {
 	Config     *config.Broker // static settings of this node
 	Logger     *slog.Logger   // nil: slog.Default()
 	Registerer prometheus.Registerer
-	// Failed, if not nil, is called when the stores have failed permanently.
+	// Failed, if not nil, is called when the stores have failed permanently, or when the other
+	// voters refuse this node.
 	Failed func(error)
 	// CheckConfig, if not nil, may reject this node's next configuration, in which a request has
 	// set or removed keys.
 	CheckConfig func(next *config.Broker, keys []string) error
+	// Dial connects to the controller listener of a voter. It is required if Config is clustered.
+	Dial func(ctx context.Context, voter int32) (net.Conn, error)
 }
 
 // Stores holds raft's log, its term and vote, and its snapshots.
@@ -43,6 +48,8 @@ type Stores struct {
 	Room func() error
 	// Err, if not nil, returns the stores' permanent failure, or nil.
 	Err func() error
+	// Interrupt, if not nil, ends the writes that wait for disk space.
+	Interrupt func()
 	// Close releases the stores.
 	Close func() error
 }
@@ -52,21 +59,40 @@ type StoresFunc func(dir string, logger *slog.Logger) (Stores, error)
 
 // openStores opens the on-disk stores of a single voter.
 func openStores(dir string, logger *slog.Logger) (Stores, error) {
-	s, err := raftstore.Open(dir, logger, raftLogger(logger))
+	return diskStores(raftstore.Open(dir, logger, raftLogger(logger, slog.LevelError)))
+}
+
+// openMemberStores opens the on-disk stores of one of several voters.
+func openMemberStores(dir string, logger *slog.Logger) (Stores, error) {
+	return diskStores(raftstore.OpenMember(dir, logger, raftLogger(logger, slog.LevelError)))
+}
+
+func diskStores(s *raftstore.Store, err error) (Stores, error) {
 	if err != nil {
 		return Stores{}, err
 	}
 	return Stores{
 		Log: s.Log(), Stable: s, Snapshots: s.Snapshots(),
-		Room: s.CheckSpace, Err: s.Err, Close: s.Close,
+		Room: s.CheckSpace, Err: s.Err, Interrupt: s.Interrupt, Close: s.Close,
 	}, nil
 }
 
-// Bounds of the exponential backoff between failed elections. The usual cause is a full disk.
-const (
-	minElectionBackoff = 100 * time.Millisecond
-	maxElectionBackoff = 5 * time.Second
-)
+// open fills in the defaults of o and opens its stores.
+func (o *Options) open() (Stores, error) {
+	if o.Logger == nil {
+		o.Logger = slog.Default()
+	}
+	if o.Stores == nil && o.Config.Clustered() {
+		o.Stores = openMemberStores
+	} else if o.Stores == nil {
+		o.Stores = openStores
+	}
+	stores, err := o.Stores(o.Dir, o.Logger)
+	if _, damaged := errors.AsType[*DamageError](err); err != nil && !damaged {
+		err = fmt.Errorf("metadata in %s: %w", o.Dir, err)
+	}
+	return stores, err
+}
 
 // maxProposals limits the number of proposals that share one raft entry.
 const maxProposals = 64
@@ -79,14 +105,19 @@ type Controller struct {
 	options   Options
 	publisher *imagePublisher
 	machine   *fsm
-	voter     *voter
+	stores    Stores
+	raft      *raft.Raft
+	voter     *voter         // nil on a clustered node
+	member    *quorum.Member // nil on a single node
 	metrics   *metrics
 
-	proposals chan *proposal // unbuffered; senders block until run receives or they time out
+	proposals chan *proposal // unbuffered; senders block until it is received or they time out
 	stop      context.CancelFunc
-	stopped   chan struct{} // closed when run returns
+	stopped   chan struct{} // closed when the controller's goroutine returns
 
-	tokenLimitLogged time.Time // owned by run
+	// Owned by the controller's goroutine.
+	tokenLimitLogged time.Time
+	sessions         sessions
 }
 
 // proposal is a request that waits for a decision.
@@ -97,48 +128,47 @@ type proposal struct {
 	done   chan error // capacity 1
 }
 
-// Open loads the stored metadata and starts the controller. When it returns, this node is the
-// leader and its image is up to date.
+// Open loads the stored metadata and starts the controller. A single node is the leader when it
+// returns, and its image is up to date. A clustered node does not wait for the other voters, and
+// its image is incomplete until it has heard from their leader.
 func Open(o Options) (*Controller, error) {
-	if o.Logger == nil {
-		o.Logger = slog.Default()
-	}
-	if o.Stores == nil {
-		o.Stores = openStores
-	}
-	stores, err := o.Stores(o.Dir, o.Logger)
-	if _, damaged := errors.AsType[*DamageError](err); damaged {
-		return nil, err
-	}
+	stores, err := o.open()
 	if err != nil {
-		return nil, fmt.Errorf("metadata in %s: %w", o.Dir, err)
+		return nil, err
 	}
 	c := &Controller{
 		options:   o,
+		stores:    stores,
 		publisher: newImagePublisher(),
 		proposals: make(chan *proposal),
 		stopped:   make(chan struct{}),
 	}
 	c.machine = &fsm{publisher: c.publisher}
-	if c.voter, err = openVoter(o.NodeID, c.machine, stores, raftLogger(o.Logger)); err != nil {
-		return nil, fmt.Errorf("metadata in %s: %w", o.Dir, err)
-	}
 	ctx, cancel := context.WithCancel(context.Background())
 	c.stop = cancel
-	term, err := c.elect(ctx)
-	if err == nil {
-		err = c.machine.Err()
+	open := c.openSingle
+	if o.Config.Clustered() {
+		open = c.openMember
 	}
-	if id := c.Image().ClusterID; err == nil && id != "" && o.ClusterID != "" && id != o.ClusterID {
-		err = fmt.Errorf("it belongs to cluster %s, but this node belongs to %s", id, o.ClusterID)
-	}
+	run, err := open(ctx)
 	if err != nil {
 		cancel()
-		return nil, errors.Join(fmt.Errorf("metadata in %s: %w", o.Dir, err), c.voter.close())
+		return nil, fmt.Errorf("metadata in %s: %w", o.Dir, err)
 	}
 	c.metrics = newMetrics(o.Registerer, c)
-	go c.run(ctx, term)
+	go func() {
+		defer close(c.stopped)
+		run()
+	}()
 	return c, nil
+}
+
+// checkImage returns an error if the image is unusable or belongs to another cluster.
+func (c *Controller) checkImage() error {
+	if id, own := c.Image().ClusterID, c.options.ClusterID; id != "" && own != "" && id != own {
+		return fmt.Errorf("it belongs to cluster %s, but this node belongs to %s", id, own)
+	}
+	return c.machine.Err()
 }
 
 // Image returns this node's latest image, which is never nil.
@@ -151,33 +181,17 @@ func (c *Controller) Changed() <-chan struct{} { return c.publisher.nextChange()
 // Close stops the controller. Waiting requests fail with NOT_CONTROLLER.
 func (c *Controller) Close() error {
 	c.stop()
+	if c.member != nil {
+		return c.closeMember()
+	}
 	<-c.stopped
 	c.metrics.close()
 	return c.voter.close()
 }
 
-// run processes proposals until ctx is done. After a failed write it retries the election with
-// backoff.
-func (c *Controller) run(ctx context.Context, term uint64) {
-	defer close(c.stopped)
-	for ctx.Err() == nil {
-		err := c.lead(ctx, term)
-		if err != nil {
-			c.reportFailure()
-		}
-		for backoff := minElectionBackoff; err != nil && ctx.Err() == nil; {
-			c.options.Logger.Error("metadata cannot be written",
-				slog.Any("error", err), slog.Duration("retry_in", backoff))
-			c.rejectFor(ctx, backoff, err)
-			term, err = c.elect(ctx)
-			backoff = min(2*backoff, maxElectionBackoff)
-		}
-	}
-}
-
 // reportFailure calls Options.Failed if the stores have failed permanently.
 func (c *Controller) reportFailure() {
-	failure := c.voter.stores.Err
+	failure := c.stores.Err
 	if failure == nil || c.options.Failed == nil {
 		return
 	}
@@ -186,43 +200,24 @@ func (c *Controller) reportFailure() {
 	}
 }
 
-// elect makes this node the active controller and blocks until the image includes every committed
-// entry.
-func (c *Controller) elect(ctx context.Context) (term uint64, err error) {
-	if term, err = c.voter.elect(ctx); err != nil {
-		return 0, err
-	}
+// publishLeader puts the id of the active controller into the image.
+func (c *Controller) publishLeader(id int32) {
 	c.publisher.update(func(im *Image) *Image {
-		if im.ControllerID == c.options.NodeID {
+		if im.ControllerID == id {
 			return nil
 		}
 		next := *im
-		next.ControllerID = c.options.NodeID
+		next.ControllerID = id
 		return &next
 	})
-	return term, nil
 }
 
-// rejectFor fails all proposals with a retriable error for the duration of backoff.
-func (c *Controller) rejectFor(ctx context.Context, backoff time.Duration, err error) {
-	timer := time.NewTimer(backoff)
-	defer timer.Stop()
-	for {
-		select {
-		case p := <-c.proposals:
-			p.done <- storageError(err)
-		case <-timer.C:
-			return
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// lead processes proposals until ctx is done or a write fails. The outcome of a failed write is
-// unknown until the next barrier.
+// lead processes proposals until ctx is done, a write fails or another node leads. The outcome of a
+// failed write is unknown until the next barrier.
 func (c *Controller) lead(ctx context.Context, term uint64) error {
 	var sweep <-chan time.Time
+	duties := c.newDuties()
+	defer duties.timer.Stop()
 	for {
 		if sweep == nil {
 			sweep = c.nextSweep()
@@ -233,13 +228,24 @@ func (c *Controller) lead(ctx context.Context, term uint64) error {
 			return nil
 		case p = <-c.proposals:
 		case now := <-sweep:
-			decide := func(d *decider) []record { return d.sweepTokens(now.UnixMilli()) }
-			p, sweep = &proposal{decide: decide, done: make(chan error, 1)}, nil
+			p = newProposal(func(d *decider) []record { return d.sweepTokens(now.UnixMilli()) })
+			sweep = nil
+		case <-duties.changed:
+			if duties.changed = c.member.Changed(); !c.member.Leads(term) {
+				return raft.ErrLeadershipLost
+			}
+			p = newProposal(duties.decide)
+		case <-duties.timer.C:
+			p = newProposal(duties.decide)
 		}
 		if err := c.commitBatch(term, c.collectBatch(p)); err != nil {
 			return err
 		}
 	}
+}
+
+func newProposal(decide func(d *decider) []record) *proposal {
+	return &proposal{decide: decide, done: make(chan error, 1)}
 }
 
 // collectBatch returns p and the proposals that are already waiting.
@@ -257,12 +263,13 @@ func (c *Controller) collectBatch(p *proposal) []*proposal {
 }
 
 // commitBatch decides the proposals in order and writes their records as one entry. It returns an
-// error only if raft failed to commit or apply that entry.
+// error only if this node must stop leading.
 func (c *Controller) commitBatch(term uint64, ps []*proposal) error {
 	start := time.Now()
 	d := decider{
 		im: c.Image(), static: c.options.Config, nodeID: c.options.NodeID, newID: newTopicID,
 		checkConfig: c.options.CheckConfig,
+		clustered:   c.member != nil, index: int64(c.raft.LastIndex()) + 1,
 	}
 	var all []record
 	results := make([]error, len(ps))
@@ -277,16 +284,19 @@ func (c *Controller) commitBatch(term uint64, ps []*proposal) error {
 			d.im, err = d.im.replay(d.im.Index+1, records)
 		}
 	}
-	raftFailed := false
-	if checkSpace := c.voter.stores.Room; err == nil && len(all) > 0 && checkSpace != nil {
+	abdicate := false
+	if checkSpace := c.stores.Room; err == nil && len(all) > 0 && checkSpace != nil {
 		err = checkSpace()
+		abdicate = err != nil && c.member != nil // another voter can take over
 	}
 	if err == nil && len(all) > 0 {
-		f := c.voter.raft.Apply(encodeEntry(term, all), 0)
+		f := c.raft.Apply(encodeEntry(term, all), 0)
 		if err = f.Error(); err != nil {
-			raftFailed = true
+			abdicate = true
 		} else if applyErr, ok := f.Response().(error); ok {
-			err, raftFailed = applyErr, true
+			err, abdicate = applyErr, true
+		} else if c.member != nil {
+			c.member.Announce(term, f.Index())
 		}
 		c.metrics.observeWrite(time.Since(start))
 	}
@@ -296,7 +306,7 @@ func (c *Controller) commitBatch(term uint64, ps []*proposal) error {
 		}
 		p.done <- results[i]
 	}
-	if raftFailed {
+	if abdicate {
 		return err
 	}
 	return nil
@@ -318,7 +328,10 @@ func (c *Controller) decideOne(p *proposal, d decider) (records []record, err er
 // applied. After an error decide may still be running, so the caller must not access variables that
 // decide writes.
 func (c *Controller) propose(ctx context.Context, decide func(d *decider) []record) error {
-	p := &proposal{decide: decide, done: make(chan error, 1)}
+	if ctx.Err() != nil {
+		return kerr.RequestTimedOut
+	}
+	p := newProposal(decide)
 	select {
 	case c.proposals <- p:
 	case <-c.stopped:

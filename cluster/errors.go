@@ -44,7 +44,8 @@ func storageError(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, errStaleTerm), errors.Is(err, raft.ErrLeadershipLost),
-		errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrRaftShutdown):
+		errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrRaftShutdown),
+		errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return fmt.Errorf("%w: %w", err, kerr.NotController)
 	}
 	return fmt.Errorf("%w: %w", err, kerr.KafkaStorageError)

@@ -21,7 +21,7 @@ func newMetrics(r prometheus.Registerer, c *Controller) *metrics {
 		}, value)
 	}
 	leads := func() float64 {
-		if c.voter.raft.State() == raft.Leader {
+		if c.raft.State() == raft.Leader {
 			return 1
 		}
 		return 0
@@ -35,13 +35,13 @@ func newMetrics(r prometheus.Registerer, c *Controller) *metrics {
 		m.writes,
 		gauge("active", "1 if this node is the active controller (ActiveControllerCount).", leads),
 		gauge("raft_term", "Current term of raft.",
-			func() float64 { return float64(c.voter.raft.CurrentTerm()) }),
+			func() float64 { return float64(c.raft.CurrentTerm()) }),
 		gauge("raft_last_index", "Index of the newest entry of the metadata log.",
-			func() float64 { return float64(c.voter.raft.LastIndex()) }),
+			func() float64 { return float64(c.raft.LastIndex()) }),
 		gauge("raft_commit_index", "Index up to which the metadata log is committed.",
-			func() float64 { return float64(c.voter.raft.CommitIndex()) }),
+			func() float64 { return float64(c.raft.CommitIndex()) }),
 		gauge("raft_applied_index", "Index up to which the metadata log is applied.",
-			func() float64 { return float64(c.voter.raft.AppliedIndex()) }),
+			func() float64 { return float64(c.raft.AppliedIndex()) }),
 		gauge("topics", "Topics of the cluster (GlobalTopicCount).",
 			func() float64 { return float64(c.Image().NumTopics()) }),
 		gauge("partitions", "Partitions of the cluster (GlobalPartitionCount).",
@@ -51,10 +51,48 @@ func newMetrics(r prometheus.Registerer, c *Controller) *metrics {
 		gauge("delegation_tokens", "Delegation tokens, including expired ones until the sweep.",
 			func() float64 { return float64(c.Image().tokens.Len()) }),
 	}
+	if c.member != nil {
+		m.collectors = append(m.collectors,
+			gauge("voters_reachable", "Voters that answer this node, including itself.",
+				func() float64 { return float64(c.member.Reachable()) }),
+			gauge("active_brokers", "Registered brokers that are not fenced (ActiveBrokerCount).",
+				c.countBrokers(func(b *Broker) bool { return !b.Fenced })),
+			gauge("fenced_brokers", "Registered brokers that are fenced (FencedBrokerCount).",
+				c.countBrokers(func(b *Broker) bool { return b.Fenced })),
+			gauge("offline_partitions", "Partitions without a leader (OfflinePartitionsCount).",
+				c.countPartitions(func(p *Partition) bool { return p.Leader < 0 })),
+			gauge("preferred_leader_imbalance",
+				"Partitions not led by their first replica (PreferredReplicaImbalanceCount).",
+				c.countPartitions(func(p *Partition) bool { return p.Leader != p.Replicas[0] })))
+	}
 	if r != nil {
 		r.MustRegister(m.collectors...)
 	}
 	return m
+}
+
+func (c *Controller) countBrokers(match func(*Broker) bool) func() float64 {
+	return func() (n float64) {
+		for _, b := range c.Image().Brokers() {
+			if match(b) {
+				n++
+			}
+		}
+		return n
+	}
+}
+
+func (c *Controller) countPartitions(match func(*Partition) bool) func() float64 {
+	return func() (n float64) {
+		for t := range c.Image().Topics() {
+			for i := range t.Partitions {
+				if match(&t.Partitions[i]) {
+					n++
+				}
+			}
+		}
+		return n
+	}
 }
 
 func (m *metrics) observeWrite(d time.Duration) { m.writes.Observe(d.Seconds()) }

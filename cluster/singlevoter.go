@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"strconv"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"oncelog/cluster/quorum"
 	"oncelog/cluster/raftstore"
 )
 
@@ -23,12 +23,78 @@ const (
 	electionTimeout = 5 * time.Second // limits one election, including its disk writes
 )
 
-// Raft checks every two to four minutes whether there are enough new entries for a snapshot.
+// Bounds of the exponential backoff between failed elections. The usual cause is a full disk.
 const (
-	snapshotInterval  = 2 * time.Minute
-	snapshotThreshold = 2048 // entries
-	trailingLogs      = 256  // minimum number of entries to keep; the store may keep more
+	minElectionBackoff = 100 * time.Millisecond
+	maxElectionBackoff = 5 * time.Second
 )
+
+// openSingle makes this node the leader, and returns the body of the controller's goroutine.
+func (c *Controller) openSingle(ctx context.Context) (run func(), err error) {
+	logger := raftLogger(c.options.Logger, slog.LevelError)
+	if c.voter, err = openVoter(c.options.NodeID, c.machine, c.stores, logger); err != nil {
+		return nil, err
+	}
+	c.raft = c.voter.raft
+	if quorum.IsCluster(c.raft.GetConfiguration().Configuration()) {
+		return nil, errors.Join(errClustered, c.voter.close())
+	}
+	term, err := c.elect(ctx)
+	if err == nil {
+		err = c.checkImage()
+	}
+	if err != nil {
+		return nil, errors.Join(err, c.voter.close())
+	}
+	return func() { c.runSingle(ctx, term) }, nil
+}
+
+var errClustered = errors.New(
+	"it belongs to a node of a cluster: list all voters in controller.quorum.voters")
+
+// runSingle processes proposals until ctx is done. After a failed write it retries the election
+// with backoff.
+func (c *Controller) runSingle(ctx context.Context, term uint64) {
+	for ctx.Err() == nil {
+		err := c.lead(ctx, term)
+		if err != nil {
+			c.reportFailure()
+		}
+		for backoff := minElectionBackoff; err != nil && ctx.Err() == nil; {
+			c.options.Logger.Error("metadata cannot be written",
+				slog.Any("error", err), slog.Duration("retry_in", backoff))
+			c.rejectFor(ctx, backoff, err)
+			term, err = c.elect(ctx)
+			backoff = min(2*backoff, maxElectionBackoff)
+		}
+	}
+}
+
+// elect makes this node the active controller and blocks until the image includes every committed
+// entry.
+func (c *Controller) elect(ctx context.Context) (term uint64, err error) {
+	if term, err = c.voter.elect(ctx); err != nil {
+		return 0, err
+	}
+	c.publishLeader(c.options.NodeID)
+	return term, nil
+}
+
+// rejectFor fails all proposals with a retriable error for the duration of backoff.
+func (c *Controller) rejectFor(ctx context.Context, backoff time.Duration, err error) {
+	timer := time.NewTimer(backoff)
+	defer timer.Stop()
+	for {
+		select {
+		case p := <-c.proposals:
+			p.done <- storageError(err)
+		case <-timer.C:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
 
 // voter runs raft with this node as the only voter.
 type voter struct {
@@ -45,15 +111,10 @@ func openVoter(nodeID int32, machine raft.FSM, stores Stores, logger hclog.Logge
 	_, v.electionTrigger = raft.NewInmemTransport("")
 	v.electionTrigger.Connect(v.transport.LocalAddr(), v.transport)
 
-	conf := raft.DefaultConfig()
+	conf := raftConfig(logger)
 	conf.LocalID = v.id
-	conf.Logger = logger
 	conf.HeartbeatTimeout, conf.ElectionTimeout = disabledTimeout, disabledTimeout
 	conf.LeaderLeaseTimeout, conf.CommitTimeout = disabledTimeout, disabledTimeout
-	conf.SnapshotInterval = snapshotInterval
-	conf.SnapshotThreshold = snapshotThreshold
-	conf.TrailingLogs = trailingLogs
-	conf.NoLegacyTelemetry = true
 
 	bootstrapped, err := raft.HasExistingState(stores.Log, stores.Stable, stores.Snapshots)
 	if err == nil && !bootstrapped {
@@ -114,24 +175,4 @@ func (v *voter) close() error {
 		err = v.raft.Shutdown().Error()
 	}
 	return errors.Join(err, v.transport.Close(), v.electionTrigger.Close(), v.stores.Close())
-}
-
-// raftLogger forwards raft's log to slog. Everything but errors is logged at debug level.
-func raftLogger(logger *slog.Logger) hclog.Logger {
-	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{
-		Name: "raft", Level: hclog.Off, Output: io.Discard,
-	})
-	l.RegisterSink(slogSink{logger})
-	return l
-}
-
-type slogSink struct{ logger *slog.Logger }
-
-func (s slogSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
-	to := slog.LevelDebug
-	// The controller logs failed commits itself.
-	if level == hclog.Error && msg != "failed to commit logs" {
-		to = slog.LevelError
-	}
-	s.logger.Log(context.Background(), to, "raft: "+msg, args...)
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // Supported returns an *Error if the configuration needs a feature that is not implemented and is
-// unsafe to ignore: security, tiered storage or a multi-node cluster.
+// unsafe to ignore: plugins, tiered storage, a controller without a broker, or dynamic voters.
 func (b *Broker) Supported() error { return withOrigin(b.checkSupported(), b.entries) }
 
 func (b *Broker) checkSupported() error {
@@ -30,19 +30,25 @@ func (b *Broker) checkSupported() error {
 			Allowed: "false",
 		}
 	}
-	return cmp.Or(b.checkSecurity(), b.checkSingleNode())
+	return cmp.Or(b.checkSecurity(), b.checkQuorum())
 }
 
-// checkSingleNode rejects the settings of a multi-node cluster.
-func (b *Broker) checkSingleNode() error {
-	const reason = "clusters of several nodes are not supported yet"
-	if roles := b.List("process.roles"); len(roles) == 1 {
+// checkQuorum rejects every layout but a single node and a cluster of static voters. A broker that
+// is not among several voters learns from them that it cannot join.
+func (b *Broker) checkQuorum() error {
+	const reason = "clusters need every node to be a broker and a static voter"
+	isSelf := func(v Voter) bool { return v.ID == b.NodeID() }
+	outsider := b.Clustered() && !slices.ContainsFunc(b.Voters(), isSelf)
+	if roles := b.List("process.roles"); len(roles) == 1 && !(outsider && roles[0] == "broker") {
 		return &Error{
 			Key:     "process.roles",
 			Value:   roles[0],
 			Reason:  reason,
 			Allowed: "broker,controller",
 		}
+	}
+	if b.Clustered() {
+		return b.checkVoters()
 	}
 	for _, voter := range b.List("controller.quorum.voters") {
 		if id, _, _ := splitVoter(voter); id != b.NodeID() {
@@ -59,7 +65,7 @@ func (b *Broker) checkSingleNode() error {
 			Key:     "controller.quorum.bootstrap.servers",
 			Value:   strings.Join(servers, ","),
 			Reason:  reason,
-			Allowed: "only this node",
+			Allowed: "only this node, or controller.quorum.voters instead",
 		}
 	}
 	return nil
@@ -74,8 +80,11 @@ var replicaCounts = []string{
 
 // Standalone returns b's static configuration adapted to a single node: every replica count is 1,
 // and this node is the only controller. capped lists the changed settings as key=value, with their
-// original values.
+// original values. A clustered configuration is returned unchanged.
 func (b *Broker) Standalone() (single *Broker, capped []string) {
+	if b.Clustered() {
+		return b, nil
+	}
 	static, entries := maps.Clone(b.static), maps.Clone(b.entries)
 	limit := func(key, value string) {
 		capped = append(capped, key+"="+static[key])
@@ -91,13 +100,8 @@ func (b *Broker) Standalone() (single *Broker, capped []string) {
 	if b.String("process.roles") == "broker" {
 		limit("process.roles", "broker,controller")
 	}
-	voters := b.List("controller.quorum.voters")
-	own := slices.DeleteFunc(slices.Clone(voters), func(voter string) bool {
-		id, _, _ := splitVoter(voter)
-		return id != b.NodeID()
-	})
-	if len(own) < len(voters) {
-		limit("controller.quorum.voters", strings.Join(own, ","))
+	if voters := b.Voters(); len(voters) == 1 && voters[0].ID != b.NodeID() {
+		limit("controller.quorum.voters", "")
 	}
 	if len(b.List("controller.quorum.bootstrap.servers")) > 1 {
 		limit("controller.quorum.bootstrap.servers", "")

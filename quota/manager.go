@@ -92,7 +92,9 @@ func (m *Manager) fromBroker(r *network.Request) bool {
 			req.Version >= 15 && req.ReplicaState.ID >= 0
 	case *kmsg.AddPartitionsToTxnRequest:
 		internal = req.Version >= 4
-	case *kmsg.WriteTxnMarkersRequest:
+	case *kmsg.WriteTxnMarkersRequest, *kmsg.EnvelopeRequest, *kmsg.AlterPartitionRequest,
+		*kmsg.BrokerRegistrationRequest, *kmsg.BrokerHeartbeatRequest,
+		*kmsg.AllocateProducerIDsRequest, *kmsg.AssignReplicasToDirsRequest:
 		internal = true
 	}
 	return internal && m.opts.IsBroker(r)

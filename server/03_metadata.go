@@ -168,6 +168,8 @@ func (m *metadataBuilder) addBrokers() {
 	}
 	if m.reachable[m.im.ControllerID] {
 		m.resp.ControllerID = m.im.ControllerID
+	} else if len(m.resp.Brokers) > 0 {
+		m.resp.ControllerID = m.resp.Brokers[0].NodeID // any broker forwards admin requests
 	}
 	if m.req.IncludeClusterAuthorizedOperations {
 		m.resp.AuthorizedOperations = clusterOperations

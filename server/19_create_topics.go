@@ -34,5 +34,5 @@ func (h *adminHandler) handleCreateTopics(
 	}
 	timeout, quota := adminTimeout(req.TimeoutMillis), h.quotas.Mutations(r)
 	op := h.ctrl.Metered(quota.Take).CreateTopics
-	return quota.Respond(r, changeMetadata(h.ctrl, timeout, op, req, changed))
+	return quota.Respond(r, changeMetadata(h.ctrl, r, timeout, op, req, changed))
 }

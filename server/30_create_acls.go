@@ -18,7 +18,7 @@ import (
 //   - An ACL whose type, pattern, operation or permission is 0 (UNKNOWN) closes the connection.
 
 func (h *adminHandler) handleCreateACLs(
-	_ *network.Request, req *kmsg.CreateACLsRequest,
+	r *network.Request, req *kmsg.CreateACLsRequest,
 ) network.Pending {
 	if slices.ContainsFunc(req.Creations, func(c kmsg.CreateACLsRequestCreation) bool {
 		return unknownACL(c.ResourceType, c.ResourcePatternType, c.Operation, c.PermissionType)
@@ -26,7 +26,7 @@ func (h *adminHandler) handleCreateACLs(
 		return network.Disconnect()
 	}
 	if h.cfg().AuthorizerEnabled() {
-		return forward(h, h.ctrl.CreateACLs, req)
+		return forward(h, r, h.ctrl.CreateACLs, req)
 	}
 	resp := req.ResponseKind().(*kmsg.CreateACLsResponse)
 	for range req.Creations {

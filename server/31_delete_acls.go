@@ -17,7 +17,7 @@ import (
 //   - A filter whose type, pattern, operation or permission is 0 (UNKNOWN) closes the connection.
 
 func (h *adminHandler) handleDeleteACLs(
-	_ *network.Request, req *kmsg.DeleteACLsRequest,
+	r *network.Request, req *kmsg.DeleteACLsRequest,
 ) network.Pending {
 	if slices.ContainsFunc(req.Filters, func(f kmsg.DeleteACLsRequestFilter) bool {
 		return unknownACL(f.ResourceType, f.ResourcePatternType, f.Operation, f.PermissionType)
@@ -25,7 +25,7 @@ func (h *adminHandler) handleDeleteACLs(
 		return network.Disconnect()
 	}
 	if h.cfg().AuthorizerEnabled() {
-		return forward(h, h.ctrl.DeleteACLs, req)
+		return forward(h, r, h.ctrl.DeleteACLs, req)
 	}
 	resp := req.ResponseKind().(*kmsg.DeleteACLsResponse)
 	for range req.Filters {

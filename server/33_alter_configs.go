@@ -17,9 +17,47 @@ import (
 // IncrementalAlterConfigs. Kafka never responds.
 
 func (h *adminHandler) handleAlterConfigs(
-	_ *network.Request, req *kmsg.AlterConfigsRequest,
+	r *network.Request, req *kmsg.AlterConfigsRequest,
 ) network.Pending {
 	changed := func(*kmsg.AlterConfigsResponse) bool { return !req.ValidateOnly }
-	resp := changeMetadata(h.ctrl, h.requestTimeout(), h.ctrl.AlterConfigs, req, changed)
+	req = new(*req)
+	merge := checkHere(h, r, req, &req.Resources, func(
+		in kmsg.AlterConfigsRequestResource, err error,
+	) kmsg.AlterConfigsResponseResource {
+		return kmsg.AlterConfigsResponseResource{
+			ResourceType: in.ResourceType, ResourceName: in.ResourceName,
+			ErrorCode: errorCode(err), ErrorMessage: errorMessage(err),
+		}
+	})
+	resp := changeMetadata(h.ctrl, r, h.requestTimeout(), h.ctrl.AlterConfigs, req, changed)
+	resp.Resources = merge(resp.Resources)
 	return network.Respond(resp)
+}
+
+// checkHere removes the resources from req that this node of a cluster rejects for its own
+// settings. It returns a function that puts their results back among the controller's.
+func checkHere[In, Out any](
+	h *adminHandler, r *network.Request, req kmsg.Request, resources *[]In,
+	reject func(In, error) Out,
+) func([]Out) []Out {
+	if h.ctrl.link == nil || r.Session.IsForwarded() {
+		return func(results []Out) []Out { return results }
+	}
+	all, errs := *resources, h.ctrl.CheckBrokerConfigs(req)
+	*resources = nil
+	for i, err := range errs {
+		if err == nil {
+			*resources = append(*resources, all[i])
+		}
+	}
+	return func(results []Out) (merged []Out) {
+		for i, err := range errs {
+			if err != nil {
+				merged = append(merged, reject(all[i], err))
+			} else {
+				merged, results = append(merged, results[0]), results[1:]
+			}
+		}
+		return merged
+	}
 }

@@ -29,5 +29,5 @@ func (h *adminHandler) handleCreatePartitions(
 	}
 	timeout, quota := adminTimeout(req.TimeoutMillis), h.quotas.Mutations(r)
 	op := h.ctrl.Metered(quota.Take).CreatePartitions
-	return quota.Respond(r, changeMetadata(h.ctrl, timeout, op, req, changed))
+	return quota.Respond(r, changeMetadata(h.ctrl, r, timeout, op, req, changed))
 }

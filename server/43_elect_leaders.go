@@ -20,7 +20,7 @@ import (
 // Version notes: v1 adds unclean elections (KIP-460), and v2 is flexible.
 
 func (h *adminHandler) handleElectLeaders(
-	_ *network.Request, req *kmsg.ElectLeadersRequest,
+	r *network.Request, req *kmsg.ElectLeadersRequest,
 ) network.Pending {
-	return forward(h, h.ctrl.ElectLeaders, req)
+	return forward(h, r, h.ctrl.ElectLeaders, req)
 }

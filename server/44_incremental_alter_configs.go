@@ -29,7 +29,7 @@ import (
 // UNKNOWN_SERVER_ERROR.
 
 func (h *adminHandler) handleIncrementalAlterConfigs(
-	_ *network.Request, req *kmsg.IncrementalAlterConfigsRequest,
+	r *network.Request, req *kmsg.IncrementalAlterConfigsRequest,
 ) network.Pending {
 	resp := req.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
 	stored := *req // everything except loggers goes to the controller
@@ -42,7 +42,7 @@ func (h *adminHandler) handleIncrementalAlterConfigs(
 			stored.Resources = append(stored.Resources, rr)
 		}
 	}
-	results := h.alterStoredConfigs(&stored)
+	results := h.alterStoredConfigs(r, &stored)
 	for i := range req.Resources {
 		rr := &req.Resources[i]
 		if rr.ResourceType != kmsg.ConfigResourceTypeBrokerLogger {
@@ -53,24 +53,31 @@ func (h *adminHandler) handleIncrementalAlterConfigs(
 		if count[rr.ResourceName] == 1 {
 			err = h.alterLoggers(rr, req.ValidateOnly)
 		}
-		result := kmsg.NewIncrementalAlterConfigsResponseResource()
-		result.ResourceType, result.ResourceName = rr.ResourceType, rr.ResourceName
-		result.ErrorCode, result.ErrorMessage = errorCode(err), errorMessage(err)
-		resp.Resources = append(resp.Resources, result)
+		resp.Resources = append(resp.Resources, incrementalResult(*rr, err))
 	}
 	return network.Respond(resp)
 }
 
 // alterStoredConfigs forwards req to the controller and returns one result per resource.
 func (h *adminHandler) alterStoredConfigs(
-	req *kmsg.IncrementalAlterConfigsRequest,
+	r *network.Request, req *kmsg.IncrementalAlterConfigsRequest,
 ) []kmsg.IncrementalAlterConfigsResponseResource {
 	if len(req.Resources) == 0 {
 		return nil
 	}
 	changed := func(*kmsg.IncrementalAlterConfigsResponse) bool { return !req.ValidateOnly }
-	resp := changeMetadata(h.ctrl, h.requestTimeout(), h.ctrl.IncrementalAlterConfigs, req, changed)
-	return resp.Resources
+	merge := checkHere(h, r, req, &req.Resources, incrementalResult)
+	op := h.ctrl.IncrementalAlterConfigs
+	return merge(changeMetadata(h.ctrl, r, h.requestTimeout(), op, req, changed).Resources)
+}
+
+func incrementalResult(
+	in kmsg.IncrementalAlterConfigsRequestResource, err error,
+) kmsg.IncrementalAlterConfigsResponseResource {
+	return kmsg.IncrementalAlterConfigsResponseResource{
+		ResourceType: in.ResourceType, ResourceName: in.ResourceName,
+		ErrorCode: errorCode(err), ErrorMessage: errorMessage(err),
+	}
 }
 
 // alterLoggers applies either all level changes of a resource or none.

@@ -19,7 +19,7 @@ import (
 // Version notes: v1 adds AllowReplicationFactorChange (KIP-860).
 
 func (h *adminHandler) handleAlterPartitionReassignments(
-	_ *network.Request, req *kmsg.AlterPartitionAssignmentsRequest,
+	r *network.Request, req *kmsg.AlterPartitionAssignmentsRequest,
 ) network.Pending {
-	return forward(h, h.ctrl.AlterAssignments, req)
+	return forward(h, r, h.ctrl.AlterAssignments, req)
 }

@@ -18,7 +18,7 @@ import (
 //   - Results are in request order, where Kafka uses hash order.
 
 func (h *adminHandler) handleAlterClientQuotas(
-	_ *network.Request, req *kmsg.AlterClientQuotasRequest,
+	r *network.Request, req *kmsg.AlterClientQuotasRequest,
 ) network.Pending {
-	return forward(h, h.ctrl.AlterClientQuotas, req)
+	return forward(h, r, h.ctrl.AlterClientQuotas, req)
 }

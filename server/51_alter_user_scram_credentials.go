@@ -20,7 +20,7 @@ import (
 // UNKNOWN_SERVER_ERROR.
 
 func (h *adminHandler) handleAlterUserSCRAMCredentials(
-	_ *network.Request, req *kmsg.AlterUserSCRAMCredentialsRequest,
+	r *network.Request, req *kmsg.AlterUserSCRAMCredentialsRequest,
 ) network.Pending {
-	return forward(h, h.ctrl.AlterScramCredentials, req)
+	return forward(h, r, h.ctrl.AlterScramCredentials, req)
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"net"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 // Behavior
 //   - Describes the metadata quorum as partition 0 of __cluster_metadata: the leader, its epoch,
 //     the high watermark and the voters' progress. Offsets are Raft indexes.
+//   - The active controller answers. Without one, the partition gets NOT_LEADER_OR_FOLLOWER.
 //   - If the request lists anything else, every partition gets UNKNOWN_TOPIC_OR_PARTITION.
 //
 // Version notes: v1 adds the last fetch and caught-up times (KIP-836). v2 adds the controllers'
@@ -22,9 +24,22 @@ import (
 
 const metadataTopic = "__cluster_metadata"
 
+// describeQuorumTimeout is short, because operators ask when there may be no active controller.
+const describeQuorumTimeout = 5 * time.Second
+
 func (h *adminHandler) handleDescribeQuorum(
 	r *network.Request, req *kmsg.DescribeQuorumRequest,
 ) network.Pending {
+	describe := func(context.Context, *kmsg.DescribeQuorumRequest) *kmsg.DescribeQuorumResponse {
+		return h.quorumResponse(r, req)
+	}
+	never := func(*kmsg.DescribeQuorumResponse) bool { return false }
+	return network.Respond(changeMetadata(h.ctrl, r, describeQuorumTimeout, describe, req, never))
+}
+
+func (h *adminHandler) quorumResponse(
+	r *network.Request, req *kmsg.DescribeQuorumRequest,
+) *kmsg.DescribeQuorumResponse {
 	resp := req.ResponseKind().(*kmsg.DescribeQuorumResponse)
 	resp.ErrorMessage = new("")
 	valid := len(req.Topics) == 1 && req.Topics[0].Topic == metadataTopic &&
@@ -46,11 +61,25 @@ func (h *adminHandler) handleDescribeQuorum(
 		resp.Topics = append(resp.Topics, rt)
 	}
 	if valid {
-		node := kmsg.NewDescribeQuorumResponseNode()
-		node.NodeID, node.Listeners = h.nodeID, h.controllerListeners(r)
-		resp.Nodes = append(resp.Nodes, node)
+		resp.Nodes = h.voterNodes(r)
 	}
-	return network.Respond(resp)
+	return resp
+}
+
+func (h *adminHandler) voterNodes(r *network.Request) (nodes []kmsg.DescribeQuorumResponseNode) {
+	if !h.cfg().Clustered() {
+		return append(nodes,
+			kmsg.DescribeQuorumResponseNode{NodeID: h.nodeID, Listeners: h.controllerListeners(r)})
+	}
+	for _, v := range h.cfg().Voters() {
+		nodes = append(nodes, kmsg.DescribeQuorumResponseNode{
+			NodeID: v.ID,
+			Listeners: []kmsg.DescribeQuorumResponseNodeListener{
+				{Name: v.Listener.Name, Host: v.Listener.Host, Port: uint16(v.Listener.Port)},
+			},
+		})
+	}
+	return nodes
 }
 
 func (h *adminHandler) describeQuorum() kmsg.DescribeQuorumResponseTopicPartition {
@@ -58,11 +87,23 @@ func (h *adminHandler) describeQuorum() kmsg.DescribeQuorumResponseTopicPartitio
 	p := kmsg.NewDescribeQuorumResponseTopicPartition()
 	p.ErrorMessage = new("")
 	p.LeaderID, p.LeaderEpoch, p.HighWatermark = q.LeaderID, q.LeaderEpoch, q.HighWatermark
+	if !h.ctrl.Active() {
+		p.ErrorCode = kerr.NotLeaderForPartition.Code
+		p.ErrorMessage = new("This node is not the active controller, and has not reached one.")
+		return p
+	}
+	millis := func(t time.Time) int64 { return max(t.UnixMilli(), -1) }
 	for _, id := range q.Voters {
 		v := kmsg.NewDescribeQuorumResponseTopicPartitionReplicaState()
 		v.ReplicaID, v.LogEndOffset = id, q.End
 		v.LastFetchTimestamp = time.Now().UnixMilli()
 		v.LastCaughtUpTimestamp = v.LastFetchTimestamp
+		if id != h.nodeID {
+			progress := h.ctrl.Member().Progress(id)
+			v.LogEndOffset = int64(progress.LastIndex) + 1
+			v.LastFetchTimestamp = millis(progress.LastContact)
+			v.LastCaughtUpTimestamp = millis(progress.CaughtUp)
+		}
 		p.CurrentVoters = append(p.CurrentVoters, v)
 	}
 	return p

@@ -19,7 +19,7 @@ import (
 // v2 removes the per-feature results (KIP-1022).
 
 func (h *adminHandler) handleUpdateFeatures(
-	_ *network.Request, req *kmsg.UpdateFeaturesRequest,
+	r *network.Request, req *kmsg.UpdateFeaturesRequest,
 ) network.Pending {
-	return forward(h, h.ctrl.UpdateFeatures, req)
+	return forward(h, r, h.ctrl.UpdateFeatures, req)
 }

@@ -46,7 +46,13 @@ func (h *metadataHandler) handleDescribeCluster(
 		resp.EndpointType = endpointControllers
 	}
 	resp.ControllerID = im.ControllerID
-	if r.Session.Listener.Controller {
+	if r.Session.Listener.Controller && h.cfg().Clustered() {
+		for _, v := range h.cfg().Voters() {
+			resp.Brokers = append(resp.Brokers, kmsg.DescribeClusterResponseBroker{
+				NodeID: v.ID, Host: v.Listener.Host, Port: v.Listener.Port,
+			})
+		}
+	} else if r.Session.Listener.Controller {
 		node := kmsg.NewDescribeClusterResponseBroker()
 		node.NodeID = h.nodeID
 		node.Host, node.Port = network.SplitAddr(r.Session.LocalAddr)

@@ -15,7 +15,7 @@ import (
 // which then serves no clients until it restarts.
 
 func (h *adminHandler) handleUnregisterBroker(
-	_ *network.Request, req *kmsg.UnregisterBrokerRequest,
+	r *network.Request, req *kmsg.UnregisterBrokerRequest,
 ) network.Pending {
-	return forward(h, h.ctrl.Unregister, req)
+	return forward(h, r, h.ctrl.Unregister, req)
 }

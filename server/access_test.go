@@ -64,6 +64,7 @@ func startGuarded(t testing.TB, settings ...string) (*Server, *logLines) {
 
 func TestEveryAPIHasAnAuthorizationRule(t *testing.T) {
 	apis := new(handlers).apiTable()
+	new(handlers).addClusterAPIs(apis)
 	for key := range int16(max(len(apis), kmsg.MaxKey+1)) {
 		if served := apis.lookup(key) != nil; served != access.HasRule(key) {
 			t.Errorf("%s: served is %t, but its row in security/access disagrees",

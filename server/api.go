@@ -1,8 +1,10 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -30,6 +32,8 @@ const (
 	blocks       apiFlags = 1 << iota // the handler may block without calling Request.WillBlock
 	zeroCopy                          // see network.Route.ZeroCopy
 	onController                      // also served on controller listeners, for admin tools
+	forwarded                         // like onController, and accepted in an Envelope
+	betweenNodes                      // only on controller listeners, and from the start
 	ifTelemetry                       // advertised only while a subscription requests metrics
 	advertiseV0                       // advertised from version 0, regardless of min
 )
@@ -48,7 +52,12 @@ func serve[Req kmsg.Request](
 
 func (a *api) has(flag apiFlags) bool { return a.flags&flag != 0 }
 
-func (a *api) servedOn(l *network.Listener) bool { return !l.Controller || a.has(onController) }
+func (a *api) servedOn(l *network.Listener) bool {
+	if l.Controller {
+		return a.has(onController | forwarded | betweenNodes)
+	}
+	return !a.has(betweenNodes)
+}
 
 // An apiTable is indexed by API key. Unsupported keys are nil.
 type apiTable []*api
@@ -91,6 +100,7 @@ type dispatcher struct {
 	latency []prometheus.Observer // by API key
 	loggers *loglevel.Registry
 	quotas  *quota.Manager
+	ready   *atomic.Bool // all handlers are wired, and the image has the cluster's ACLs
 }
 
 func (d *dispatcher) Route(s *network.Session, key, version int16) (network.Route, error) {
@@ -98,6 +108,8 @@ func (d *dispatcher) Route(s *network.Session, key, version int16) (network.Rout
 	switch {
 	case a == nil || !a.servedOn(s.Listener):
 		return network.Route{}, fmt.Errorf("API key %d is not served", key)
+	case s.Listener.Controller && !d.ready.Load() && !a.has(betweenNodes) && key != apiVersionsKey:
+		return network.Route{}, errors.New("the node is not ready")
 	case version >= a.min && version <= a.max:
 		return network.Route{MayBlock: a.has(blocks), ZeroCopy: a.has(zeroCopy)}, nil
 	case key == apiVersionsKey:

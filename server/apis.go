@@ -21,8 +21,8 @@ func (h *handlers) apiTable() apiTable {
 		16: serve(h.groups.handleListGroups, 0, 5, blocks),
 		17: serve(handleSASLHandshake, 0, 1, onController),
 		18: serve(h.versions.handleApiVersions, 0, 5, onController),
-		19: serve(h.admin.handleCreateTopics, 2, 7, blocks|onController),
-		20: serve(h.admin.handleDeleteTopics, 1, 6, blocks|onController),
+		19: serve(h.admin.handleCreateTopics, 2, 7, blocks|forwarded),
+		20: serve(h.admin.handleDeleteTopics, 1, 6, blocks|forwarded),
 		21: serve(h.replicas.handleDeleteRecords, 0, 2, blocks),
 		22: serve(h.txns.handleInitProducerID, 0, 5, blocks),
 		23: serve(h.replicas.handleOffsetForLeaderEpoch, 2, 4, 0),
@@ -32,33 +32,33 @@ func (h *handlers) apiTable() apiTable {
 		27: serve(h.markers.handleWriteTxnMarkers, 1, 2, blocks),
 		28: serve(h.groups.handleTxnOffsetCommit, 0, 6, blocks),
 		29: serve(h.admin.handleDescribeACLs, 1, 3, onController),
-		30: serve(h.admin.handleCreateACLs, 1, 3, blocks|onController),
-		31: serve(h.admin.handleDeleteACLs, 1, 3, blocks|onController),
+		30: serve(h.admin.handleCreateACLs, 1, 3, blocks|forwarded),
+		31: serve(h.admin.handleDeleteACLs, 1, 3, blocks|forwarded),
 		32: serve(h.admin.handleDescribeConfigs, 1, 4, blocks|onController),
-		33: serve(h.admin.handleAlterConfigs, 0, 2, blocks|onController),
+		33: serve(h.admin.handleAlterConfigs, 0, 2, blocks|forwarded),
 		34: serve(h.logDirs.handleAlterReplicaLogDirs, 1, 2, blocks),
 		35: serve(h.logDirs.handleDescribeLogDirs, 1, 5, blocks),
 		36: serve(handleSASLAuthenticate, 0, 2, onController),
-		37: serve(h.admin.handleCreatePartitions, 0, 3, blocks|onController),
-		38: serve(h.admin.handleCreateDelegationToken, 1, 3, blocks|onController),
-		39: serve(h.admin.handleRenewDelegationToken, 1, 2, blocks|onController),
-		40: serve(h.admin.handleExpireDelegationToken, 1, 2, blocks|onController),
+		37: serve(h.admin.handleCreatePartitions, 0, 3, blocks|forwarded),
+		38: serve(h.admin.handleCreateDelegationToken, 1, 3, blocks|forwarded),
+		39: serve(h.admin.handleRenewDelegationToken, 1, 2, blocks|forwarded),
+		40: serve(h.admin.handleExpireDelegationToken, 1, 2, blocks|forwarded),
 		41: serve(h.admin.handleDescribeDelegationToken, 1, 3, onController),
 		42: serve(h.groups.handleDeleteGroups, 0, 3, blocks),
-		43: serve(h.admin.handleElectLeaders, 0, 2, blocks|onController),
-		44: serve(h.admin.handleIncrementalAlterConfigs, 0, 1, blocks|onController),
-		45: serve(h.admin.handleAlterPartitionReassignments, 0, 1, blocks|onController),
+		43: serve(h.admin.handleElectLeaders, 0, 2, blocks|forwarded),
+		44: serve(h.admin.handleIncrementalAlterConfigs, 0, 1, blocks|forwarded),
+		45: serve(h.admin.handleAlterPartitionReassignments, 0, 1, blocks|forwarded),
 		46: serve(handleListPartitionReassignments, 0, 0, onController),
 		47: serve(h.groups.handleOffsetDelete, 0, 0, blocks),
 		48: serve(h.admin.handleDescribeClientQuotas, 0, 1, 0),
-		49: serve(h.admin.handleAlterClientQuotas, 0, 1, blocks|onController),
+		49: serve(h.admin.handleAlterClientQuotas, 0, 1, blocks|forwarded),
 		50: serve(h.admin.handleDescribeUserSCRAMCredentials, 0, 0, onController),
-		51: serve(h.admin.handleAlterUserSCRAMCredentials, 0, 0, blocks|onController),
-		55: serve(h.admin.handleDescribeQuorum, 0, 2, onController),
-		57: serve(h.admin.handleUpdateFeatures, 0, 2, blocks|onController),
+		51: serve(h.admin.handleAlterUserSCRAMCredentials, 0, 0, blocks|forwarded),
+		55: serve(h.admin.handleDescribeQuorum, 0, 2, blocks|forwarded),
+		57: serve(h.admin.handleUpdateFeatures, 0, 2, blocks|forwarded),
 		60: serve(h.metadata.handleDescribeCluster, 0, 2, blocks|onController),
 		61: serve(h.replicas.handleDescribeProducers, 0, 0, blocks),
-		64: serve(h.admin.handleUnregisterBroker, 0, 0, blocks|onController),
+		64: serve(h.admin.handleUnregisterBroker, 0, 0, blocks|forwarded),
 		65: serve(h.txns.handleDescribeTransactions, 0, 0, blocks),
 		66: serve(h.txns.handleListTransactions, 0, 2, blocks),
 		71: serve(h.telemetry.handleGetTelemetrySubscriptions, 0, 0, ifTelemetry),
@@ -66,4 +66,16 @@ func (h *handlers) apiTable() apiTable {
 		74: serve(h.admin.handleListConfigResources, 0, 1, 0),
 		75: serve(h.metadata.handleDescribeTopicPartitions, 0, 0, blocks),
 	}
+}
+
+// addClusterAPIs adds the APIs that the nodes of a cluster send to their active controller. A
+// single node does not serve them, because no other broker can join it.
+func (h *handlers) addClusterAPIs(t apiTable) {
+	const flags = blocks | betweenNodes
+	t[56] = serve(h.controller.handleAlterPartition, 2, 3, flags)
+	t[58] = serve(h.controller.handleEnvelope, 0, 0, flags)
+	t[62] = serve(h.controller.handleBrokerRegistration, 0, 4, flags)
+	t[63] = serve(h.controller.handleBrokerHeartbeat, 0, 1, flags)
+	t[67] = serve(h.controller.handleAllocateProducerIDs, 0, 0, flags)
+	t[73] = serve(h.controller.handleAssignReplicasToDirs, 0, 0, flags)
 }

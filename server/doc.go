@@ -27,6 +27,5 @@
 // # Concurrency
 //
 // The API table and the handlers are immutable while requests are served. Configuration and
-// metadata are immutable snapshots behind atomic pointers. peers.mu is acquired before peer.mu; the
-// other locks are leaves.
+// metadata are immutable snapshots behind atomic pointers. All locks are leaves.
 package server

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"oncelog/cluster"
 	"oncelog/internal/loglevel"
 	"oncelog/internal/vfs"
 	"oncelog/partition"
@@ -10,17 +11,18 @@ import (
 // handlers holds the receivers of the API table's methods. The table is bound to these fields in
 // New. Server.wireHandlers fills them before the first request, and they are immutable afterwards.
 type handlers struct {
-	produce   produceHandler
-	fetch     fetchHandler
-	replicas  replicaHandler
-	metadata  metadataHandler
-	groups    groupHandler
-	txns      txnHandler
-	markers   markerWriter
-	admin     adminHandler
-	logDirs   logDirHandler
-	telemetry telemetryHandler
-	versions  versionsHandler
+	produce    produceHandler
+	fetch      fetchHandler
+	replicas   replicaHandler
+	metadata   metadataHandler
+	groups     groupHandler
+	txns       txnHandler
+	markers    markerWriter
+	admin      adminHandler
+	controller controllerHandler
+	logDirs    logDirHandler
+	telemetry  telemetryHandler
+	versions   versionsHandler
 }
 
 // A replicaHandler serves the APIs that need only local replicas.
@@ -41,6 +43,13 @@ type adminHandler struct {
 	*node
 	ctrl    *controllerClient
 	loggers *loglevel.Registry
+}
+
+// A controllerHandler serves the requests of other nodes. Only the active controller decides them,
+// and other voters return NOT_CONTROLLER.
+type controllerHandler struct {
+	ctrl *cluster.Controller
+	apis apiTable
 }
 
 // A logDirHandler describes log directories and moves replicas between them.

@@ -28,16 +28,11 @@ func (n *node) internalPartitions(topic string) int32 {
 }
 
 // internalTopic returns the CreateTopics entry for an internal topic. Unless they are set
-// explicitly, the replication factor and min.insync.replicas are capped at the number of live
-// brokers.
+// explicitly, the replication factor and min.insync.replicas are capped at the number of nodes,
+// including those that are away.
 func (n *node) internalTopic(topic string) kmsg.CreateTopicsRequestTopic {
 	cfg := n.cfg()
-	brokers := 0
-	for _, b := range n.image().Brokers() {
-		if !b.Fenced {
-			brokers++
-		}
-	}
+	brokers := len(cfg.Voters())
 	capped := func(key string, limit int) int {
 		if v := int(cfg.Int(key)); cfg.IsSet(key) || v < limit {
 			return v

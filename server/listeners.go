@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -81,9 +82,30 @@ func (s *Server) endpoints() []cluster.Endpoint {
 				_, e.Port = network.SplitAddr(l.Addr())
 			}
 		}
+		if e.Host == "" && s.opts.Config.Clustered() {
+			e.Host, e.Port = defaultEndpoint(s.opts.Config, l, e.Port)
+		}
 		endpoints = append(endpoints, e)
 	}
 	return endpoints
+}
+
+// defaultEndpoint returns what a clustered node advertises for a listener if no host is set: the
+// host that it listens on, or else the one under which the other voters reach it.
+func defaultEndpoint(cfg *config.Broker, l *network.Listener, port int32) (string, int32) {
+	_, bound := network.SplitAddr(l.Addr())
+	host := ""
+	for _, c := range cfg.Listeners() {
+		if c.Name == l.Name && !net.ParseIP(c.Host).IsUnspecified() {
+			host = c.Host
+		}
+	}
+	for _, v := range cfg.Voters() {
+		if v.ID == cfg.NodeID() {
+			host = cmp.Or(host, v.Listener.Host)
+		}
+	}
+	return host, cmp.Or(port, bound)
 }
 
 // Addrs returns the address of each listener by name. It must be called after Start.

@@ -25,10 +25,16 @@ func loginOptions(n *node) network.LoginOptions {
 
 // secureListeners needs the metadata, which holds the users and may name other TLS stores.
 func (s *Server) secureListeners(context.Context) (err error) {
+	var seed []byte
+	if member := s.ctrl.Member(); member != nil {
+		seed = fmt.Append(nil, member.Directory()) // the log directories are not open yet
+	} else {
+		seed = fmt.Append(nil, s.replicas.ClusterID(), s.replicas.IDs())
+	}
 	s.logins, err = login.Secure(s.node.listeners, login.Options{
 		Config:     s.node.image().BrokerConfig(s.opts.Config, s.node.nodeID),
 		Image:      s.node.image,
-		Seed:       fmt.Append(nil, s.replicas.ClusterID(), s.replicas.IDs()),
+		Seed:       seed,
 		Logger:     s.loggers.Logger(loglevel.Network),
 		Registerer: s.opts.Registry,
 	})

@@ -25,6 +25,7 @@ import (
 	"oncelog/cluster"
 	"oncelog/config"
 	"oncelog/network"
+	"oncelog/peer"
 	"oncelog/security/tlsconfig"
 )
 
@@ -299,22 +300,24 @@ func TestResponsesInFlightSurviveTheSession(t *testing.T) {
 	})
 }
 
-// peersOf returns connections that reach s under a host name, and their count.
-func peersOf(t *testing.T, s *Server, host string, cfg *config.Broker) (*peers, *int) {
+// peersOf returns a function that sends requests to s under a host name, and its count of dials.
+func peersOf(
+	t *testing.T, s *Server, host string, cfg *config.Broker,
+) (func(kmsg.Request) error, *int) {
 	l, dials := s.node.listeners[0], new(int)
-	b := &cluster.Broker{
-		Endpoints: []cluster.Endpoint{{Name: l.Name, Protocol: l.Protocol, Host: host}},
-	}
-	ps := &peers{
-		dial: func(context.Context, string, string) (net.Conn, error) {
+	e := cluster.Endpoint{Name: l.Name, Protocol: l.Protocol, Host: host}
+	pool := peer.NewPool(&peer.Dialer{
+		Dial: func(context.Context, string, string) (net.Conn, error) {
 			*dials++
 			return l.Sockets[0].(*pipeListener).dial("", "")
 		},
-		broker: func(int32) *cluster.Broker { return b },
-		config: func() *config.Broker { return cfg }, conns: map[int32]*peer{},
-	}
-	t.Cleanup(ps.close)
-	return ps, dials
+		Config: func() *config.Broker { return cfg },
+	})
+	t.Cleanup(pool.Close)
+	return func(req kmsg.Request) error {
+		_, err := pool.Request(t.Context(), e, req)
+		return err
+	}, dials
 }
 
 func TestPeersLogIn(t *testing.T) {
@@ -322,11 +325,11 @@ func TestPeersLogIn(t *testing.T) {
 		settings := withLogin(t, "SASL_SSL", shortSessions, "create.topics=t:1:1",
 			"listener.name.plaintext.ssl.client.auth=required")
 		s := startInMemory(t, settings...)
-		ps, dials := peersOf(t, s, "broker", s.node.cfg())
+		send, dials := peersOf(t, s, "broker", s.node.cfg())
 		var requests sync.WaitGroup
 		for range 2 { // the second request finds the session over and the first in flight
 			requests.Go(func() {
-				if _, err := ps.request(t.Context(), 0, idleFetch(6000)); err != nil {
+				if err := send(idleFetch(6000)); err != nil {
 					t.Error(err)
 				}
 			})
@@ -335,14 +338,14 @@ func TestPeersLogIn(t *testing.T) {
 		if requests.Wait(); *dials != 2 {
 			t.Errorf("%d connections, want 2", *dials)
 		}
-		ps, _ = peersOf(t, s, "other", s.node.cfg())
-		_, err := ps.request(t.Context(), 0, idleFetch(0))
+		send, _ = peersOf(t, s, "other", s.node.cfg())
+		err := send(idleFetch(0))
 		if err == nil {
 			t.Error("a certificate for another host was accepted")
 		}
-		ps, _ = peersOf(t, s,
+		send, _ = peersOf(t, s,
 			"broker", testConfig(t, "/data", append(settings, plainUsers("x"))...))
-		_, err = ps.request(t.Context(), 0, idleFetch(0))
+		err = send(idleFetch(0))
 		if !errors.Is(err, kerr.SaslAuthenticationFailed) {
 			t.Errorf("wrong password: %v", err)
 		}

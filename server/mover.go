@@ -17,7 +17,7 @@ type replicaMover struct {
 	ctx      context.Context
 	replicas *partition.LogDirs
 	assign   func([]cluster.Placement) error // records the new directory in the metadata
-	moved    func(topicPartition)            // called after assign
+	moved    func(topic string, index int32) // called after assign
 	log      *slog.Logger
 
 	mu      sync.Mutex // guards the fields below
@@ -124,5 +124,5 @@ func (m *replicaMover) move(ctx context.Context, name topicPartition, dir [16]by
 		m.log.Error("cannot record replica move in the metadata",
 			"topic", name.topic, "partition", name.index, "error", err)
 	}
-	m.moved(name)
+	m.moved(name.topic, name.index)
 }

@@ -28,6 +28,7 @@ type node struct {
 	log       *slog.Logger
 	guard     *access.Guard
 	quotas    *quota.Manager
+	warnings  network.LogLimiter
 	listeners []*network.Listener // immutable once they are open
 	// barrier returns once the image holds everything that was committed before the call. It is nil
 	// on a single node, and set before the coordinators open.
@@ -36,6 +37,7 @@ type node struct {
 
 	config   atomic.Pointer[config.Broker]      // read through cfg
 	metadata atomic.Pointer[cluster.Controller] // read through image; nil until it is open
+	synced   atomic.Bool                        // the image is at least as new as this process
 }
 
 // image returns this node's current view of the cluster metadata.
@@ -52,11 +54,11 @@ func (n *node) authorized(r *network.Request, op kmsg.ACLOperation, res security
 // topicConfig returns the effective configuration of a topic, whether or not it exists.
 func (n *node) topicConfig(topic string) *config.Topic {
 	var overrides map[string]string
-	if n.metadata.Load() != nil {
+	if n.synced.Load() {
 		overrides = n.image().Config(kmsg.ConfigResourceTypeTopic, topic)
 	} else {
-		// Partitions are opened before the metadata. Until the reconciler applies a topic's own
-		// settings, the broker's defaults must neither delete nor compact its records.
+		// Partitions are opened before the metadata is complete. Until the reconciler applies a
+		// topic's own settings, the broker's defaults must neither delete nor compact its records.
 		const century = "3153600000000"
 		overrides = map[string]string{
 			"retention.ms": "-1", "retention.bytes": "-1", "min.compaction.lag.ms": century,

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -71,16 +72,43 @@ func (s *Server) checkDataDirs(context.Context) error {
 				orphaned = fmt.Errorf("%s holds partitions, but %s is missing or empty: check "+
 					"log.dirs and metadata.log.dir; if the file is lost, %s",
 					dir, filepath.Join(MetadataDir(s.opts.Config), "metadata.db"),
-					cluster.RepairAdvice)
+					lostMetadataAdvice(s.opts.Config))
 			}
 		}
 	}
 	return orphaned
 }
 
-// recoverClusterID reads the cluster ID from the metadata if a log directory lacks meta.properties,
-// so that the file can be recreated. Otherwise it returns "".
-func (s *Server) recoverClusterID() (string, error) {
+func lostMetadataAdvice(cfg *config.Broker) string {
+	if cfg.Clustered() {
+		return fmt.Sprintf("empty the directories and run \"broker cluster replace %d\"",
+			cfg.NodeID())
+	}
+	return cluster.RepairAdvice
+}
+
+// storedClusterID returns the cluster ID of the log directories, or "" if none is formatted. It
+// fails if they belong to another node.
+func storedClusterID(fsys vfs.FS, cfg *config.Broker) (string, error) {
+	for _, dir := range cfg.LogDirs() {
+		p, err := logdir.ReadProperties(fsys, dir)
+		if err == nil && p.NodeID != cfg.NodeID() {
+			return "", fmt.Errorf("%s belongs to node %d, but node.id is %d",
+				dir, p.NodeID, cfg.NodeID())
+		} else if err == nil { // opening the directory reports an error
+			return p.ClusterID, nil
+		}
+	}
+	return "", nil
+}
+
+// knownClusterID reads the cluster ID from the metadata if a log directory lacks meta.properties,
+// so that the file can be created. Otherwise it may return "".
+func (s *Server) knownClusterID() (string, error) {
+	if s.member != nil {
+		stored, err := storedClusterID(s.opts.FS, s.opts.Config)
+		return cmp.Or(stored, s.node.image().ClusterID), err
+	}
 	if s.opts.RaftStores != nil {
 		return "", nil
 	}
@@ -155,7 +183,8 @@ func formattedDir(fsys vfs.FS, cfg *config.Broker) string {
 }
 
 // Provision adds users and ACLs to the metadata of a stopped broker, all or nothing. It formats new
-// log directories as the first start would.
+// log directories as the first start would. A clustered node takes them only before its first
+// start; see [cluster.Seed].
 func Provision(ctx context.Context, cfg *config.Broker, access cluster.Access) error {
 	s := &Server{opts: Options{Config: cfg, FS: vfs.OS}}
 	if err := s.checkDataDirs(ctx); err != nil {
@@ -167,6 +196,9 @@ func Provision(ctx context.Context, cfg *config.Broker, access cluster.Access) e
 	}
 	if has, _ := cluster.HasMetadata(o.Dir); has && formattedDir(vfs.OS, cfg) == "" {
 		return fmt.Errorf("%s is missing: start the broker once", logdir.PropertiesFile)
+	}
+	if cfg.Clustered() {
+		return cluster.Seed(o, access)
 	}
 	dirs, err := partition.OpenForImport(vfs.OS, cfg.LogDirs(), o.ClusterID, o.NodeID)
 	if err != nil {

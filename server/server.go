@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"strconv"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -18,6 +19,8 @@ import (
 	"oncelog/internal/vfs"
 	"oncelog/network"
 	"oncelog/partition"
+	"oncelog/peer"
+	"oncelog/reconcile"
 	"oncelog/security/login"
 	"oncelog/telemetry"
 	"oncelog/txncoordinator"
@@ -44,29 +47,33 @@ type Options struct {
 // each be called once.
 type Server struct {
 	// Set by New.
-	opts      Options // with defaults filled in; Config lacks the dynamic configs
-	node      *node
-	loggers   *loglevel.Registry
-	metrics   *metrics
-	sessions  *fetch.Sessions
-	telemetry *telemetry.Receiver
-	apis      apiTable
-	network   *network.Service
-	failed    chan error      // capacity 1; holds the first fatal error
-	ctx       context.Context // canceled when Stop no longer waits for requests
-	cancel    context.CancelFunc
+	opts       Options // with defaults filled in; Config lacks the dynamic configs
+	node       *node
+	loggers    *loglevel.Registry
+	metrics    *metrics
+	sessions   *fetch.Sessions
+	telemetry  *telemetry.Receiver
+	apis       apiTable
+	network    *network.Service
+	failed     chan error      // capacity 1; holds the first fatal error
+	failure    context.Context // canceled with that error as its cause
+	setFailure context.CancelCauseFunc
+	ready      atomic.Bool // see dispatcher.ready
+	peers      *peers
+	member     *member         // nil on a single node
+	ctx        context.Context // canceled when Stop no longer waits for requests
+	cancel     context.CancelFunc
 
 	// Set by Start.
 	replicas     *partition.LogDirs
 	ctrl         *cluster.Controller
 	logins       *login.Listeners
-	peers        *peers
 	producerIDs  *producerIDs
 	markers      markerWriter
 	coordinators coordinators
 	sender       *txncoordinator.Sender
 	brokerEpoch  atomic.Int64 // -1 until the broker has registered
-	reconciler   *reconciler
+	reconciler   *reconcile.Reconciler
 	mover        *replicaMover
 	creator      topicCreator
 	handlers     handlers
@@ -104,13 +111,21 @@ func New(o Options) (*Server, error) {
 		failed:    make(chan error, 1),
 	}
 	s.apis = s.handlers.apiTable()
+	if o.Config.Clustered() {
+		s.handlers.addClusterAPIs(s.apis)
+	}
+	s.peers = newPeers(&peer.Dialer{
+		Dial: o.Dial, Config: n.cfg, ClientID: "broker-" + strconv.Itoa(int(n.nodeID)),
+	}, n.image)
 	n.guard = s.guardAPIs()
 	s.brokerEpoch.Store(-1)
 	s.node.config.Store(o.Config)
 	n.quotas = newQuotas(n, o.Registry)
 	latency := newLatencyObservers(o.Registry, s.apis)
+	d := &dispatcher{s.apis, latency, loggers, n.quotas, &s.ready}
 	s.network = network.New(network.Options{
-		Handler:         observed(&dispatcher{s.apis, latency, loggers, n.quotas}, o.Observe),
+		Handler:         observed(d, o.Observe),
+		Stream:          n.acceptVoter,
 		ConnectionRate:  n.quotas,
 		MaxRequestBytes: o.Config.Int("socket.request.max.bytes"),
 		MaxQueuedBytes:  o.Config.Int("queued.max.request.bytes"),
@@ -119,6 +134,13 @@ func New(o Options) (*Server, error) {
 		Registerer:      o.Registry,
 	})
 	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.failure, s.setFailure = context.WithCancelCause(context.Background())
+	if o.Config.Clustered() {
+		s.member = &member{
+			node: n, fs: o.FS, registry: o.Registry, loggers: loggers, network: s.network,
+			peers: s.peers, epoch: &s.brokerEpoch, failure: s.failure,
+		}
+	}
 	return s, nil
 }
 
@@ -145,6 +167,7 @@ func (s *Server) Failed() <-chan error { return s.failed }
 
 // fail reports a fatal error. Only the first one is kept.
 func (s *Server) fail(err error) {
+	s.setFailure(err)
 	select {
 	case s.failed <- err:
 	default:

@@ -3,15 +3,17 @@ package server
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"oncelog/cluster"
 	"oncelog/config"
 	"oncelog/internal/loglevel"
+	"oncelog/network"
 	"oncelog/partition"
+	"oncelog/protocol"
 )
 
 // A step is one stage of startup and the corresponding stage of shutdown.
@@ -27,6 +29,9 @@ type step struct {
 // include the ports. They accept connections last. Shutdown stops the coordinators before it waits
 // for responses, because many responses wait for a coordinator.
 func (s *Server) steps() []step {
+	if s.opts.Config.Clustered() {
+		return s.clusterSteps()
+	}
 	return []step{
 		{"listeners", s.openListeners, s.closeListeners},
 		{"log directories", s.checkDataDirs, nil},
@@ -43,12 +48,51 @@ func (s *Server) steps() []step {
 	}
 }
 
-// Start returns when the server is serving requests. On an error it stops everything that it has
-// started. ctx bounds only the startup.
+// clusterSteps returns the startup order of a clustered node.
+//
+// The node votes before it opens its logs, because their recovery may take long and a new node
+// learns its cluster id from the quorum. The broker is unfenced only when its replicas have their
+// roles, and it hands them over before it stops serving.
+func (s *Server) clusterSteps() []step {
+	m := s.member
+	return []step{
+		{"listeners", s.openListeners, s.closeListeners},
+		{"log directories", s.checkDataDirs, nil},
+		{"metadata", s.openMetadata, s.closeMetadata},
+		{"security", s.secureListeners, s.closeLogins},
+		{"controller listeners", m.serveVoters, s.awaitResponses},
+		{"joining the cluster", m.awaitClusterID, nil},
+		{"replicas", s.openReplicas, s.closeReplicas},
+		{"responses", nil, s.awaitResponses},
+		{"coordinators", s.openCoordinators, s.closeCoordinators},
+		{"registration", s.register, m.endHeartbeats},
+		{"replication", m.startReplication, m.stopReplication},
+		{"partitions", s.startReconciler, s.stopReconciler},
+		{"handlers", s.wireHandlers, nil},
+		{"unfencing", m.unfence, nil},
+		{"create.topics", s.createInitialTopics, nil},
+		{"connections", s.serve, s.stopServing},
+		{"controlled shutdown", nil, m.handOver},
+	}
+}
+
+// Start returns when the server is serving requests. A clustered node needs a majority of the
+// voters for that. On an error it stops everything that it has started.
+// ctx bounds only the startup.
 func (s *Server) Start(ctx context.Context) error {
+	if s.opts.Config.Clustered() {
+		// Its steps wait for other nodes, which may refuse it instead.
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithCancel(ctx)
+		defer cancel()
+		defer context.AfterFunc(s.failure, cancel)()
+	}
 	for _, st := range s.steps() {
 		if st.start != nil {
 			if err := st.start(ctx); err != nil {
+				if errors.Is(err, context.Canceled) && s.failure.Err() != nil {
+					err = context.Cause(s.failure)
+				}
 				err = fmt.Errorf("%s: %w", st.name, err)
 				return errors.Join(err, s.Stop(context.WithoutCancel(ctx)))
 			}
@@ -59,7 +103,7 @@ func (s *Server) Start(ctx context.Context) error {
 }
 
 // Stop stops accepting connections, completes requests in flight until ctx is done, and marks the
-// log directories as cleanly shut down.
+// log directories as cleanly shut down. A clustered node first hands over its partitions.
 func (s *Server) Stop(ctx context.Context) error {
 	var errs []error
 	for len(s.started) > 0 {
@@ -77,7 +121,7 @@ func (s *Server) Stop(ctx context.Context) error {
 }
 
 func (s *Server) openReplicas(context.Context) error {
-	known, err := s.recoverClusterID()
+	known, err := s.knownClusterID()
 	if err != nil {
 		return err
 	}
@@ -105,10 +149,16 @@ func (s *Server) openReplicas(context.Context) error {
 
 func (s *Server) closeReplicas(context.Context) error { return s.replicas.Close() }
 
-func (s *Server) openMetadata(context.Context) (err error) {
+// openMetadata opens the controller, and wires the handlers that need nothing else.
+func (s *Server) openMetadata(context.Context) error {
+	clusterID, err := storedClusterID(s.opts.FS, s.opts.Config)
+	if err != nil {
+		return err
+	}
 	s.ctrl, err = cluster.Open(cluster.Options{
 		NodeID:     s.node.nodeID,
-		ClusterID:  s.replicas.ClusterID(),
+		ClusterID:  cmp.Or(clusterID, s.newClusterID()),
+		Dial:       s.peers.connectVoter,
 		Dir:        MetadataDir(s.opts.Config),
 		Stores:     s.opts.RaftStores,
 		Config:     s.opts.Config,
@@ -120,10 +170,22 @@ func (s *Server) openMetadata(context.Context) (err error) {
 		},
 	})
 	s.node.metadata.Store(s.ctrl)
+	h, ctrl := &s.handlers, &controllerClient{Controller: s.ctrl, log: s.node.log, ctx: s.ctx}
+	if s.member == nil {
+		s.node.synced.Store(err == nil)
+	} else {
+		ctrl.link = s.member.connect(s.ctrl)
+	}
+	h.admin = adminHandler{s.node, ctrl, s.loggers}
+	h.controller = controllerHandler{s.ctrl, s.apis}
+	h.versions = versionsHandler{s.node, s.apis}
 	return err
 }
 
-func (s *Server) closeMetadata(context.Context) error { return s.ctrl.Close() }
+func (s *Server) closeMetadata(context.Context) error {
+	s.peers.pool.Close()
+	return s.ctrl.Close()
+}
 
 // register registers this incarnation of the broker with the controller.
 func (s *Server) register(ctx context.Context) error {
@@ -133,20 +195,24 @@ func (s *Server) register(ctx context.Context) error {
 		Endpoints: s.endpoints(),
 		LogDirs:   s.replicas.IDs(),
 	}
-	if _, err := rand.Read(r.Incarnation[:]); err != nil {
-		return err
-	}
 	if rack, null := s.opts.Config.Value("broker.rack"); !null {
 		r.Rack = &rack
 	}
+	if s.member != nil {
+		return s.member.register(ctx, r, s.replicas, s.reconciler)
+	}
+	r.Incarnation = protocol.NewUUID()
 	epoch, err := s.ctrl.Register(ctx, r)
 	s.brokerEpoch.Store(epoch)
 	return err
 }
 
 func (s *Server) serve(context.Context) error {
+	s.ready.Store(true)
 	s.network.SetLimits(connectionLimits(s.node.cfg()))
-	s.network.Serve(s.node.listeners)
+	// A clustered node serves its controller listeners already.
+	s.network.Serve(slices.DeleteFunc(slices.Clone(s.node.listeners),
+		func(l *network.Listener) bool { return l.Controller && s.member != nil }))
 	return nil
 }
 
@@ -159,6 +225,7 @@ func (s *Server) stopServing(ctx context.Context) error {
 func (s *Server) awaitResponses(ctx context.Context) error {
 	// Close waits for handlers, and some of them block on s.ctx.
 	defer context.AfterFunc(ctx, s.cancel)()
+	s.network.Drain(ctx)
 	s.network.Close(ctx)
 	s.cancel()
 	s.creator.running.Wait()

@@ -13,6 +13,7 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/config"
+	"oncelog/membership"
 	"oncelog/network"
 )
 
@@ -30,9 +31,8 @@ type topicCreator struct {
 	*node
 	controller *controllerClient
 
-	warnings network.LogLimiter
-	slots    chan struct{} // semaphore of capacity maxAutoCreations
-	running  sync.WaitGroup
+	slots   chan struct{} // semaphore of capacity maxAutoCreations
+	running sync.WaitGroup
 }
 
 // ensureInternalTopic creates an internal topic if necessary and blocks until it is in the image.
@@ -46,7 +46,7 @@ func (c *topicCreator) ensureInternalTopic(
 	req.SetVersion(7)
 	req.Topics = append(req.Topics, c.internalTopic(topic))
 	req.TimeoutMillis = int32(findCoordinatorTimeout.Milliseconds())
-	resp := c.controller.CreateTopics(ctx, req)
+	resp := c.create(ctx, req)
 	for _, result := range resp.Topics {
 		if result.ErrorCode == kerr.RequestTimedOut.Code && ctx.Err() != nil {
 			return nil, ctx.Err() // the caller gave up, which needs no warning
@@ -76,6 +76,13 @@ func (c *topicCreator) ensureInternalTopic(
 	}
 }
 
+// create creates topics in the broker's own name.
+func (c *topicCreator) create(
+	ctx context.Context, req *kmsg.CreateTopicsRequest,
+) *kmsg.CreateTopicsResponse {
+	return decide(ctx, c.controller, membership.Client{}, c.controller.CreateTopics, req)
+}
+
 // autoCreate creates topics in the background, within the mutation quota of r's sender.
 func (c *topicCreator) autoCreate(r *network.Request, names []string) {
 	select {
@@ -83,14 +90,16 @@ func (c *topicCreator) autoCreate(r *network.Request, names []string) {
 	default:
 		return
 	}
-	controller := c.controller.Metered(c.quotas.Mutations(r).Take)
+	controller, from := c.controller.Metered(c.quotas.Mutations(r).Take), senderOf(r)
 	c.running.Go(func() {
-		c.createWithDefaults(controller, names)
+		c.createWithDefaults(controller, from, names)
 		<-c.slots
 	})
 }
 
-func (c *topicCreator) createWithDefaults(controller cluster.Metered, names []string) {
+func (c *topicCreator) createWithDefaults(
+	controller cluster.Metered, from membership.Client, names []string,
+) {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.SetVersion(4) // the response omits configs
 	req.TimeoutMillis = int32(autoCreateTimeout.Milliseconds())
@@ -104,7 +113,7 @@ func (c *topicCreator) createWithDefaults(controller cluster.Metered, names []st
 	}
 	ctx, cancel := context.WithTimeout(c.controller.ctx, autoCreateTimeout)
 	defer cancel()
-	for _, t := range controller.CreateTopics(ctx, req).Topics {
+	for _, t := range decide(ctx, c.controller, from, controller.CreateTopics, req).Topics {
 		if t.ErrorCode == 0 || t.ErrorCode == kerr.TopicAlreadyExists.Code {
 			continue
 		}
@@ -140,8 +149,8 @@ func (c *topicCreator) createInitialTopics(
 	if len(req.Topics) == 0 {
 		return nil
 	}
-	for _, t := range c.controller.CreateTopics(ctx, req).Topics {
-		if t.ErrorCode != 0 {
+	for _, t := range c.create(ctx, req).Topics {
+		if t.ErrorCode != 0 && t.ErrorCode != kerr.TopicAlreadyExists.Code { // by another node
 			return fmt.Errorf("topic %s: %s", t.Topic, creationError(t))
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
-	"strconv"
 	"time"
 
 	"oncelog/cluster"
@@ -13,13 +12,15 @@ import (
 	"oncelog/groupcoordinator"
 	"oncelog/internal/loglevel"
 	"oncelog/network"
+	"oncelog/reconcile"
 	"oncelog/txncoordinator"
 )
 
-// wireHandlers gives each handler its dependencies.
+// wireHandlers gives each handler its dependencies, except those that openMetadata has wired.
 func (s *Server) wireHandlers(context.Context) error {
 	n, h := s.node, &s.handlers
-	ctrl := &controllerClient{s.ctrl, s.reconciler, n.log, s.ctx}
+	ctrl := h.admin.ctrl
+	ctrl.reconciler = s.reconciler
 	verifier := &txnVerifier{n, s.coordinators.txns, s.peers}
 	s.creator = topicCreator{
 		node: n, controller: ctrl, slots: make(chan struct{}, maxAutoCreations),
@@ -32,10 +33,8 @@ func (s *Server) wireHandlers(context.Context) error {
 	h.groups = groupHandler{n, s.coordinators.groups, s.replicas, verifier, s.ctx}
 	h.txns = txnHandler{n, s.coordinators.txns, s.producerIDs}
 	h.markers = s.markers
-	h.admin = adminHandler{n, ctrl, s.loggers}
 	h.logDirs = logDirHandler{n, s.replicas, s.mover, s.opts.FS}
 	h.telemetry = telemetryHandler{n, s.telemetry}
-	h.versions = versionsHandler{n, s.apis}
 	return nil
 }
 
@@ -43,16 +42,12 @@ func (s *Server) createInitialTopics(ctx context.Context) error {
 	return s.creator.createInitialTopics(ctx, s.opts.Config.InitialTopics())
 }
 
-// openCoordinators creates both coordinators. They are idle until the reconciler loads partitions.
+// openCoordinators creates both coordinators, and the reconciler that will load their partitions.
 func (s *Server) openCoordinators(context.Context) error {
-	s.peers = &peers{
-		dial:     s.opts.Dial,
-		broker:   func(id int32) *cluster.Broker { return s.node.image().Broker(id) },
-		config:   s.node.cfg,
-		clientID: "broker-" + strconv.Itoa(int(s.node.nodeID)),
-		conns:    make(map[int32]*peer),
-	}
 	allocate := func(ctx context.Context) (int64, int32, error) {
+		if s.member != nil {
+			return s.member.link.AllocateProducerIDs(ctx, s.brokerEpoch.Load())
+		}
 		return s.ctrl.AllocateProducerIDs(ctx, s.node.nodeID, s.brokerEpoch.Load())
 	}
 	txnLog, groupLog := s.loggers.Logger(loglevel.Transactions), s.loggers.Logger(loglevel.Groups)
@@ -61,6 +56,14 @@ func (s *Server) openCoordinators(context.Context) error {
 	s.coordinators.txns, s.sender = newTxnHost(
 		s.node, &s.markers, s.producerIDs, s.ctrl.Changed, txnLog, s.opts.Registry)
 	s.coordinators.groups = newGroupHost(s.node, groupLog, s.opts.Registry)
+	s.reconciler = reconcile.New(s.node.nodeID, s.ctrl, s.replicas, reconcile.Hooks{
+		Load:          s.coordinators.load,
+		Unload:        s.coordinators.unload,
+		TopicsDeleted: s.topicsDeleted,
+		SetConfig:     s.setConfig,
+		TopicConfig:   s.node.topicConfig,
+		Assign:        s.assignDirectories,
+	}, s.loggers.Logger(loglevel.StateChanges))
 	return nil
 }
 
@@ -69,25 +72,16 @@ func (s *Server) closeCoordinators(context.Context) error {
 	s.coordinators.groups.Close()
 	s.coordinators.txns.Close()
 	s.sender.Close()
-	s.peers.close()
 	return nil
 }
 
 // startReconciler applies the metadata and allocates the first block of producer IDs. Both need the
 // broker's registration.
 func (s *Server) startReconciler(ctx context.Context) error {
-	s.reconciler = newReconciler(s.node.nodeID, s.ctrl, s.replicas, reconcileHooks{
-		load:          s.coordinators.load,
-		unload:        s.coordinators.unload,
-		topicsDeleted: s.topicsDeleted,
-		setConfig:     s.setConfig,
-		topicConfig:   s.node.topicConfig,
-		assign:        s.assignDirectories,
-	}, s.loggers.Logger(loglevel.StateChanges))
-	s.reconciler.start()
+	s.reconciler.Start()
 	s.mover = &replicaMover{
 		ctx: s.ctx, replicas: s.replicas, log: s.node.log,
-		assign: s.assignDirectories, moved: s.reconciler.notifyMoved,
+		assign: s.assignDirectories, moved: s.reconciler.NotifyMoved,
 	}
 	if err := s.producerIDs.fill(ctx); err != nil {
 		// Stop skips a step that failed to start.
@@ -98,7 +92,7 @@ func (s *Server) startReconciler(ctx context.Context) error {
 
 func (s *Server) stopReconciler(context.Context) error {
 	s.mover.close()
-	s.reconciler.stop()
+	s.reconciler.Stop()
 	s.producerIDs.close()
 	return nil
 }
@@ -119,6 +113,9 @@ func (s *Server) topicsDeleted(names []string) {
 func (s *Server) assignDirectories(placements []cluster.Placement) error {
 	ctx, cancel := context.WithTimeout(s.ctx, s.node.requestTimeout())
 	defer cancel()
+	if s.member != nil {
+		return s.member.link.AssignDirectories(ctx, s.brokerEpoch.Load(), placements)
+	}
 	return s.ctrl.AssignDirectories(ctx, s.node.nodeID, placements)
 }
 
@@ -127,6 +124,10 @@ func (s *Server) assignDirectories(placements []cluster.Placement) error {
 func (s *Server) directoryFailed(remaining [][16]byte) {
 	if len(remaining) == 0 {
 		s.fail(errors.New("all log directories have failed"))
+		return
+	}
+	if s.member != nil {
+		s.member.reportLogDirs()
 		return
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, s.node.requestTimeout())

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"reflect"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -21,6 +22,13 @@ func describeCluster(c check) network.Pending {
 }
 
 // The functions below build the responses for onCluster, with errors in the same places as Kafka's.
+
+// denyBroker serves the APIs between brokers and controllers, which all have a top-level error.
+func denyBroker(req kmsg.Request, why *refusal) kmsg.Response {
+	resp := req.ResponseKind()
+	reflect.ValueOf(resp).Elem().FieldByName("ErrorCode").SetInt(int64(why.code))
+	return resp
+}
 
 func denyDescribeACLs(_ kmsg.Request, why *refusal) kmsg.Response {
 	return &kmsg.DescribeACLsResponse{ErrorCode: why.code, ErrorMessage: why.message}

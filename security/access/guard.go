@@ -1,6 +1,7 @@
 package access
 
 import (
+	"fmt"
 	"log/slog"
 	"slices"
 	"time"
@@ -128,6 +129,16 @@ func (g *Guard) Authorized(r *network.Request, op kmsg.ACLOperation, res securit
 // Allows is like [Guard.Authorized], but leaves no trace. It is for filtering lists.
 func (g *Guard) Allows(r *network.Request, op kmsg.ACLOperation, res security.Resource) bool {
 	return g.trusts(r) || g.check(r, nil).allows(op, res)
+}
+
+// AdmitVoter returns an error unless a client may take part in the metadata quorum. ACLs cannot
+// decide that, because they are read from the quorum.
+func (g *Guard) AdmitVoter(s *network.Session) error {
+	if g.authorizer == nil || slices.Contains(g.authorizer.SuperUsers, s.Principal) {
+		return nil
+	}
+	return fmt.Errorf("%.200s may not talk to a voter: add it to super.users on all nodes",
+		s.Principal)
 }
 
 // Hides reports whether a topic is invisible to r's client.

@@ -66,14 +66,20 @@ var matrix = [...]row{
 	50: {rule: onCluster(opDescribe, denyDescribeSCRAM)},
 	51: {onCluster(opAlter, denyAlterSCRAM), audited(auditAlterSCRAM)},
 	55: {rule: onCluster(opDescribe, denyDescribeQuorum)},
+	56: {rule: onCluster(opClusterAction, denyBroker)}, // AlterPartition
 	57: {onCluster(opAlter, denyUpdateFeatures), audited(auditUpdateFeatures)},
+	58: {rule: onCluster(opClusterAction, denyBroker)}, // Envelope
 	60: {rule: describeCluster},
 	61: {rule: by(describeProducers)},
+	62: {rule: onCluster(opClusterAction, denyBroker)}, // BrokerRegistration
+	63: {rule: onCluster(opClusterAction, denyBroker)}, // BrokerHeartbeat
 	64: {onCluster(opAlter, denyUnregisterBroker), audited(auditUnregisterBroker)},
 	65: {rule: by(describeTransactions)},
 	66: {rule: listTransactions},
-	71: {rule: public}, // GetTelemetrySubscriptions
-	72: {rule: public}, // PushTelemetry
+	67: {rule: onCluster(opClusterAction, denyBroker)}, // AllocateProducerIDs
+	71: {rule: public},                                 // GetTelemetrySubscriptions
+	72: {rule: public},                                 // PushTelemetry
+	73: {rule: onCluster(opClusterAction, denyBroker)}, // AssignReplicasToDirs
 	74: {rule: onCluster(opDescribeConfigs, denyListConfigResources)},
 	75: {rule: by(describeTopicPartitions)},
 }

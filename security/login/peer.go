@@ -4,8 +4,11 @@ import (
 	"context"
 	"crypto/tls"
 	"net"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
 	"oncelog/config"
@@ -14,29 +17,63 @@ import (
 	"oncelog/security/tlsconfig"
 )
 
-// Peer secures conn, which leads to the endpoint e of another broker, with this broker's settings
-// for the same listener. A lifetime other than 0 is that of the session. An error closes conn.
+// maxLoginBytes limits a response during a login.
+const maxLoginBytes = 1 << 20
+
+// Peer is like [Connect], but returns a client.
 func Peer(
 	ctx context.Context, cfg *config.Broker, e *cluster.Endpoint, conn net.Conn, clientID string,
 ) (client *protocol.Client, lifetime time.Duration, err error) {
+	if conn, lifetime, err = Connect(ctx, cfg, e, conn, clientID); err != nil {
+		return nil, 0, err
+	}
+	return protocol.NewClient(conn, clientID), lifetime, nil
+}
+
+// Connect secures conn, which leads to the endpoint e of another node, with this node's settings
+// for the same listener. A lifetime other than 0 is that of the session. An error closes conn.
+func Connect(
+	ctx context.Context, cfg *config.Broker, e *cluster.Endpoint, conn net.Conn, clientID string,
+) (secured net.Conn, lifetime time.Duration, err error) {
 	timeout := time.Duration(cfg.Int("connections.max.login.ms")) * time.Millisecond
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	kind := config.Listener{Protocol: e.Protocol}
+	disarm := context.AfterFunc(ctx, func() { conn.Close() })
+	kind, secured := config.Listener{Protocol: e.Protocol}, conn
 	if kind.UsesTLS() {
-		if conn, err = handshake(ctx, cfg.ForListener(e.Name), e.Host, conn); err != nil {
-			conn.Close()
-			return nil, 0, err
-		}
+		secured, err = handshake(ctx, cfg.ForListener(e.Name), e.Host, conn)
 	}
-	client = protocol.NewClient(conn, clientID)
-	if kind.UsesSASL() {
-		if lifetime, err = logIn(ctx, static(cfg), e.Name, client); err != nil {
-			client.Close()
-			return nil, 0, err
-		}
+	if err == nil && kind.UsesSASL() {
+		lifetime, err = logIn(ctx, static(cfg), e.Name, lockstep{secured, clientID})
 	}
-	return client, lifetime, nil
+	if !disarm() {
+		err = ctx.Err()
+	}
+	if err != nil {
+		conn.Close()
+		return nil, 0, err
+	}
+	return secured, lifetime, nil
+}
+
+// lockstep sends one request at a time and reads nothing beyond its response, so that the
+// connection can be used for something else afterwards.
+type lockstep struct {
+	conn     net.Conn
+	clientID string
+}
+
+func (l lockstep) Request(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
+	if _, err := l.conn.Write(protocol.AppendRequest(nil, 0, &l.clientID, req)); err != nil {
+		return nil, err
+	}
+	frames := protocol.FrameReader{Max: maxLoginBytes}
+	frame, err := frames.Read(l.conn, nil)
+	if err != nil {
+		return nil, err
+	}
+	resp := req.ResponseKind()
+	return resp, protocol.ParseResponse(frame, resp)
 }
 
 func handshake(
@@ -57,9 +94,13 @@ func handshake(
 }
 
 func logIn(
-	ctx context.Context, cfg *config.Broker, listener string, conn *protocol.Client,
+	ctx context.Context, cfg *config.Broker, listener string, conn kmsg.Requestor,
 ) (time.Duration, error) {
 	mechanism := cfg.String("sasl.mechanism.inter.broker.protocol")
+	isController := func(name string) bool { return strings.EqualFold(name, listener) }
+	if slices.ContainsFunc(cfg.List("controller.listener.names"), isController) {
+		mechanism = cfg.String("sasl.mechanism.controller.protocol")
+	}
 	props, err := sasl.PeerProperties(cfg, listener, mechanism)
 	if err != nil {
 		return 0, err

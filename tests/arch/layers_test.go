@@ -18,6 +18,7 @@ cmd/broker         -> server inspect console tools config protocol internal/spel
 server             -> network telemetry txncoordinator groupcoordinator coordinator cluster
                       partition logdir controlmarkers config protocol internal/fetch
                       internal/loglevel internal/vfs security security/ quota replication
+                      membership peer reconcile
 inspect            -> cluster partition logdir log idempotence controlmarkers config protocol
                       internal/vfs security
 console            -> protocol internal/loglimit
@@ -35,7 +36,11 @@ telemetry          -> cluster config protocol
 txncoordinator     -> coordinator controlmarkers protocol internal/timerheap
 groupcoordinator   -> coordinator internal/timerheap
 coordinator        -> controlmarkers protocol
-cluster            -> cluster/raftstore security config protocol
+reconcile          -> replication partition logdir cluster config
+membership         -> cluster protocol
+peer               -> security/login cluster config protocol
+cluster            -> cluster/quorum cluster/raftstore security config protocol
+cluster/quorum     -> config protocol internal/loglimit
 cluster/raftstore  ->
 replication        -> partition cluster config protocol
 partition          -> logdir log idempotence controlmarkers config protocol internal/timerheap
@@ -63,9 +68,8 @@ topology/internal/codec ->
 // outside does the same for the directories that are not part of the broker. An entry that ends in
 // a slash stands for all packages below it.
 var outside = map[string]string{
-	"tests":     "protocol topology security/sasl security/tlsconfig tests/",
-	"examples":  "topology",
-	"tests/sim": "server network cluster",
+	"tests":    "protocol topology security/sasl security/tlsconfig tests/",
+	"examples": "topology",
 }
 
 // testImports may be imported by any test file.
@@ -119,9 +123,6 @@ func allowedImports(dir string) (allowed []string, known bool) {
 		return append(slices.Clip(list), path.Dir(dir)), true
 	}
 	top, _, _ := strings.Cut(dir, "/")
-	if _, ok := outside[dir]; ok {
-		top = dir
-	}
 	list, ok := outside[top]
 	return strings.Fields(list), ok
 }

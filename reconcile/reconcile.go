@@ -1,4 +1,4 @@
-package server
+package reconcile
 
 import (
 	"context"
@@ -19,22 +19,23 @@ import (
 
 // Bounds of the exponential backoff after a storage error.
 const (
-	minReconcileBackoff = time.Second
-	maxReconcileBackoff = time.Minute
+	minBackoff = time.Second
+	maxBackoff = time.Minute
 )
 
-// A reconciler applies the cluster metadata to this node. It compares each image with the previous
+// A Reconciler applies the cluster metadata to this node. It compares each image with the previous
 // one, creates, leads and deletes replicas, loads and unloads coordinators, and applies dynamic
-// configs. The first round runs in start, and all others on one goroutine.
+// configs. The first round runs in Start, and all others on one goroutine.
 //
 // Only the reconciler starts and stops replicas and coordinators. The exception is a move between
-// log directories, which is reported to notifyMoved.
-type reconciler struct {
+// log directories, which is reported to NotifyMoved.
+type Reconciler struct {
 	// Immutable.
 	nodeID   int32
-	images   imageSource
+	images   ImageSource
 	replicas *partition.LogDirs
-	hooks    reconcileHooks
+	hooks    Hooks
+	roles    replicaRoles
 	log      *slog.Logger
 
 	// Owned by the goroutine.
@@ -52,40 +53,48 @@ type reconciler struct {
 	wg     sync.WaitGroup
 }
 
-// An imageSource publishes the cluster metadata.
-type imageSource interface {
+// A topicPartition identifies a partition by topic name and index.
+type topicPartition struct {
+	topic string
+	index int32
+}
+
+// An ImageSource publishes the cluster metadata.
+type ImageSource interface {
 	Image() *cluster.Image
 	Changed() <-chan struct{}
 }
 
-// reconcileHooks apply metadata changes to everything except replicas. They are never called
+// Hooks apply metadata changes to everything except replicas. They are never called
 // concurrently.
-type reconcileHooks struct {
-	load          func(topic string, index, epoch int32, p *partition.Partition)
-	unload        func(topic string, index, epoch int32)
-	topicsDeleted func(names []string)
-	setConfig     func(clusterDefault, perBroker map[string]string) *config.Broker
-	topicConfig   func(name string) *config.Topic
-	assign        func([]cluster.Placement) error // records the directories of replicas
+type Hooks struct {
+	Load          func(topic string, index, epoch int32, p *partition.Partition)
+	Unload        func(topic string, index, epoch int32)
+	TopicsDeleted func(names []string)
+	SetConfig     func(clusterDefault, perBroker map[string]string) *config.Broker
+	TopicConfig   func(name string) *config.Topic
+	Assign        func([]cluster.Placement) error // records the directories of replicas
 }
 
-func newReconciler(
-	nodeID int32, images imageSource, replicas *partition.LogDirs, hooks reconcileHooks,
+// New returns a reconciler for a single node. It does nothing until Start.
+func New(
+	nodeID int32, images ImageSource, replicas *partition.LogDirs, hooks Hooks,
 	log *slog.Logger,
-) *reconciler {
-	return &reconciler{
+) *Reconciler {
+	return &Reconciler{
 		nodeID: nodeID, images: images, replicas: replicas, hooks: hooks, log: log,
+		roles:  singleRoles{},
 		failed: map[string]bool{}, changed: make(chan struct{}), wake: make(chan struct{}, 1),
 	}
 }
 
-// start applies the current image and then follows changes until stop is called.
-func (r *reconciler) start() {
+// Start applies the current image and then follows changes until Stop is called.
+func (r *Reconciler) Start() {
 	im := r.images.Image()
 	r.removeStrays(im)
 	if found := r.misplaced(im); len(found) > 0 {
 		r.log.Info("replicas have changed log directories", slog.Int("replicas", len(found)))
-		if err := r.hooks.assign(found); err != nil {
+		if err := r.hooks.Assign(found); err != nil {
 			r.log.Error("cannot record replica directories in the metadata", "error", err)
 		}
 		im = r.images.Image()
@@ -98,13 +107,14 @@ func (r *reconciler) start() {
 	r.wg.Go(func() { r.run(ctx) })
 }
 
-func (r *reconciler) stop() {
+// Stop waits for the current round and starts no other.
+func (r *Reconciler) Stop() {
 	r.cancel()
 	r.wg.Wait()
 }
 
-func (r *reconciler) run(ctx context.Context) {
-	backoff := minReconcileBackoff
+func (r *Reconciler) run(ctx context.Context) {
+	backoff := minBackoff
 	var retry <-chan time.Time
 	for {
 		changed := r.images.Changed()
@@ -113,9 +123,9 @@ func (r *reconciler) run(ctx context.Context) {
 			continue
 		}
 		if len(r.failed) == 0 {
-			retry, backoff = nil, minReconcileBackoff
+			retry, backoff = nil, minBackoff
 		} else if retry == nil {
-			retry, backoff = time.After(backoff), min(2*backoff, maxReconcileBackoff)
+			retry, backoff = time.After(backoff), min(2*backoff, maxBackoff)
 		}
 		select {
 		case <-changed:
@@ -131,7 +141,7 @@ func (r *reconciler) run(ctx context.Context) {
 }
 
 // apply applies the difference between im and the last image.
-func (r *reconciler) apply(im *cluster.Image) {
+func (r *Reconciler) apply(im *cluster.Image) {
 	old := r.image
 	delta, known := im.Since(old)
 	if !known {
@@ -144,7 +154,7 @@ func (r *reconciler) apply(im *cluster.Image) {
 	r.markApplied(im)
 }
 
-func (r *reconciler) markApplied(im *cluster.Image) {
+func (r *Reconciler) markApplied(im *cluster.Image) {
 	r.image = im
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -153,12 +163,17 @@ func (r *reconciler) markApplied(im *cluster.Image) {
 	r.changed = make(chan struct{})
 }
 
-// await blocks until the image with the given index has been applied or ctx is done.
-func (r *reconciler) await(ctx context.Context, index int64) error {
+// Progress returns the index of the applied image, and a channel that is closed when it advances.
+func (r *Reconciler) Progress() (int64, <-chan struct{}) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.applied, r.changed
+}
+
+// Await blocks until the image with the given index has been applied or ctx is done.
+func (r *Reconciler) Await(ctx context.Context, index int64) error {
 	for {
-		r.mu.Lock()
-		done, changed := r.applied, r.changed
-		r.mu.Unlock()
+		done, changed := r.Progress()
 		if done >= index {
 			return nil
 		}
@@ -170,7 +185,7 @@ func (r *reconciler) await(ctx context.Context, index int64) error {
 	}
 }
 
-func (r *reconciler) retryFailed() {
+func (r *Reconciler) retryFailed() {
 	names := slices.Sorted(maps.Keys(r.failed))
 	clear(r.failed)
 	r.applyTopics(r.image, r.image, names)
@@ -186,7 +201,7 @@ func topicNames(im *cluster.Image) []string {
 
 // removeStrays marks as stray the replicas on disk that the metadata does not assign to this node.
 // Their topic may have been deleted or recreated while the node was down.
-func (r *reconciler) removeStrays(im *cluster.Image) {
+func (r *Reconciler) removeStrays(im *cluster.Image) {
 	var strays []*partition.Partition
 	for p := range r.replicas.All() {
 		t := im.Topic(p.Topic())
@@ -202,7 +217,7 @@ func (r *reconciler) removeStrays(im *cluster.Image) {
 	}
 }
 
-func (r *reconciler) markStray(p *partition.Partition) {
+func (r *Reconciler) markStray(p *partition.Partition) {
 	r.log.Warn("replica is not in the metadata, marking it as stray",
 		"topic", p.Topic(), "partition", p.Index())
 	if err := r.replicas.Stray(p); err != nil {
@@ -221,7 +236,7 @@ func allConfigs(im *cluster.Image) []cluster.Resource {
 }
 
 // applyConfigs applies the configs of resources that may have changed.
-func (r *reconciler) applyConfigs(old, im *cluster.Image, changed []cluster.Resource) {
+func (r *Reconciler) applyConfigs(old, im *cluster.Image, changed []cluster.Resource) {
 	broker, topics := false, []string(nil)
 	for _, c := range changed {
 		switch c.Kind {
@@ -232,7 +247,7 @@ func (r *reconciler) applyConfigs(old, im *cluster.Image, changed []cluster.Reso
 		}
 	}
 	if broker && r.brokerChanged(old, im) {
-		cfg := r.hooks.setConfig(im.Config(kmsg.ConfigResourceTypeBroker, ""),
+		cfg := r.hooks.SetConfig(im.Config(kmsg.ConfigResourceTypeBroker, ""),
 			im.Config(kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(r.nodeID))))
 		r.replicas.SetBrokerConfig(cfg)
 		topics = topicNames(im) // topics inherit the broker's defaults
@@ -240,13 +255,13 @@ func (r *reconciler) applyConfigs(old, im *cluster.Image, changed []cluster.Reso
 	slices.Sort(topics)
 	for _, name := range slices.Compact(topics) {
 		if im.Topic(name) != nil {
-			r.replicas.SetConfig(name, r.hooks.topicConfig(name))
+			r.replicas.SetConfig(name, r.hooks.TopicConfig(name))
 		}
 	}
 }
 
 // brokerChanged reports whether this node's dynamic configs differ between two images.
-func (r *reconciler) brokerChanged(old, im *cluster.Image) bool {
+func (r *Reconciler) brokerChanged(old, im *cluster.Image) bool {
 	for _, name := range []string{"", strconv.Itoa(int(r.nodeID))} {
 		var before map[string]string
 		if old != nil {
@@ -259,8 +274,9 @@ func (r *reconciler) brokerChanged(old, im *cluster.Image) bool {
 	return false
 }
 
-// applyTopics reconciles the replicas of the named topics. names must be sorted.
-func (r *reconciler) applyTopics(old, im *cluster.Image, names []string) {
+// applyTopics reconciles the replicas of the named topics. names must be sorted. It skips the
+// partitions that have not changed since old, unless old is im.
+func (r *Reconciler) applyTopics(old, im *cluster.Image, names []string) {
 	var deleted []string
 	var work []replicaWork
 	for _, name := range names {
@@ -278,28 +294,36 @@ func (r *reconciler) applyTopics(old, im *cluster.Image, names []string) {
 			delete(r.failed, name)
 			continue
 		}
-		cfg := r.hooks.topicConfig(name)
+		cfg := r.hooks.TopicConfig(name)
 		for i := range now.Partitions {
-			work = append(work, replicaWork{
-				topic: now, config: cfg, index: int32(i),
-				offline: im.Offline(&now.Partitions[i], r.nodeID),
-			})
+			p := &now.Partitions[i]
+			offline := im.Offline(p, r.nodeID)
+			unchanged := old != im && before != nil && i < len(before.Partitions) &&
+				before.Partitions[i].PartitionEpoch == p.PartitionEpoch &&
+				old.Offline(&before.Partitions[i], r.nodeID) == offline
+			if !unchanged && slices.Contains(p.Replicas, r.nodeID) {
+				work = append(work,
+					replicaWork{topic: now, config: cfg, index: int32(i), offline: offline})
+			}
 		}
 	}
 	if len(deleted) > 0 {
-		r.hooks.topicsDeleted(deleted)
+		r.hooks.TopicsDeleted(deleted)
 	}
 	r.applyReplicas(work)
 }
 
-func (r *reconciler) removeTopic(t *cluster.Topic) {
+func (r *Reconciler) removeTopic(t *cluster.Topic) {
 	for i := range t.Partitions {
 		p := &t.Partitions[i]
 		if !slices.Contains(p.Replicas, r.nodeID) {
 			continue
 		}
 		if t.Internal {
-			r.hooks.unload(t.Name, int32(i), p.LeaderEpoch)
+			r.hooks.Unload(t.Name, int32(i), p.LeaderEpoch)
+		}
+		if replica := r.replicas.Get(t.Name, int32(i)); replica != nil {
+			r.roles.forget(replica)
 		}
 		if err := r.replicas.Delete(t.Name, int32(i)); err != nil {
 			r.log.Error("replica cannot be deleted", "topic", t.Name, "partition", i, "error", err)
@@ -318,8 +342,8 @@ type replicaWork struct {
 }
 
 // applyReplicas reconciles replicas in parallel, because each may wait for its disk. It then loads
-// or unloads their coordinators.
-func (r *reconciler) applyReplicas(work []replicaWork) {
+// or unloads their coordinators. A follower fetches, and so truncates, only after that.
+func (r *Reconciler) applyReplicas(work []replicaWork) {
 	next := make(chan *replicaWork)
 	var workers sync.WaitGroup
 	for range min(len(work), 4*runtime.GOMAXPROCS(0)) {
@@ -346,21 +370,21 @@ func (r *reconciler) applyReplicas(work []replicaWork) {
 			}
 		case w.replica == nil || !w.topic.Internal:
 		case p.Leader == r.nodeID:
-			r.hooks.load(w.topic.Name, w.index, p.LeaderEpoch, w.replica)
+			r.hooks.Load(w.topic.Name, w.index, p.LeaderEpoch, w.replica)
 		default:
-			r.hooks.unload(w.topic.Name, w.index, p.LeaderEpoch)
+			r.hooks.Unload(w.topic.Name, w.index, p.LeaderEpoch)
+		}
+		if w.err == nil && w.replica != nil && p.Leader != r.nodeID {
+			r.roles.follow(w.replica, p)
 		}
 	}
 }
 
-// applyReplica creates a replica if necessary and sets its leadership. It returns nil if this node
-// has no replica of the partition.
-func (r *reconciler) applyReplica(w *replicaWork) (*partition.Partition, error) {
+// applyReplica creates a replica if necessary and sets its leadership. It returns nil if the
+// replica is missing and its directory cannot be used.
+func (r *Reconciler) applyReplica(w *replicaWork) (*partition.Partition, error) {
 	t, index := w.topic, w.index
 	p := &t.Partitions[index]
-	if !slices.Contains(p.Replicas, r.nodeID) {
-		return nil, nil
-	}
 	replica := r.replicas.Get(t.Name, index)
 	// Create also reloads a replica that failed to load on a full disk.
 	if replica == nil || replica.TopicID() != t.ID || replica.Err() != nil && !w.offline {
@@ -374,15 +398,14 @@ func (r *reconciler) applyReplica(w *replicaWork) (*partition.Partition, error) 
 		}
 	}
 	if p.Leader != r.nodeID {
-		replica.Resign(p.LeaderEpoch)
-		return replica, nil
+		return replica, r.roles.resign(replica, p)
 	}
-	return replica, replica.Lead(p.LeaderEpoch, p.Replicas, p.ISR)
+	return replica, r.roles.lead(replica, p)
 }
 
 // misplaced returns the replicas whose log directory differs from the one in the metadata. If an
 // interrupted move left two copies of a partition, it marks the unassigned copy as stray.
-func (r *reconciler) misplaced(im *cluster.Image) (found []cluster.Placement) {
+func (r *Reconciler) misplaced(im *cluster.Image) (found []cluster.Placement) {
 	var elsewhere []*partition.Partition
 	assigned := map[topicPartition]bool{} // has a copy in its assigned directory
 	for p := range r.replicas.All() {
@@ -407,10 +430,10 @@ func (r *reconciler) misplaced(im *cluster.Image) (found []cluster.Placement) {
 	return found
 }
 
-// notifyMoved schedules a moved replica to resume leadership and to reload its coordinator.
-func (r *reconciler) notifyMoved(name topicPartition) {
+// NotifyMoved schedules a moved replica to resume leadership and to reload its coordinator.
+func (r *Reconciler) NotifyMoved(topic string, index int32) {
 	r.mu.Lock()
-	r.moved = append(r.moved, name)
+	r.moved = append(r.moved, topicPartition{topic, index})
 	r.mu.Unlock()
 	select {
 	case r.wake <- struct{}{}:
@@ -418,7 +441,7 @@ func (r *reconciler) notifyMoved(name topicPartition) {
 	}
 }
 
-func (r *reconciler) applyMoves() {
+func (r *Reconciler) applyMoves() {
 	r.mu.Lock()
 	moved := r.moved
 	r.moved = nil
@@ -427,7 +450,7 @@ func (r *reconciler) applyMoves() {
 	for _, name := range moved {
 		t := r.image.Topic(name.topic)
 		if t != nil && t.Internal && int(name.index) < len(t.Partitions) {
-			r.hooks.unload(name.topic, name.index, t.Partitions[name.index].LeaderEpoch)
+			r.hooks.Unload(name.topic, name.index, t.Partitions[name.index].LeaderEpoch)
 		}
 		names = append(names, name.topic)
 	}

@@ -1,4 +1,4 @@
-package server
+package reconcile
 
 import (
 	"context"
@@ -21,6 +21,7 @@ import (
 	"oncelog/internal/vfs"
 	"oncelog/logdir"
 	"oncelog/partition"
+	"oncelog/protocol"
 )
 
 // A reconcileHarness runs a reconciler on a real controller and replicas, and records hook calls.
@@ -29,7 +30,7 @@ type reconcileHarness struct {
 	config   *config.Broker
 	ctrl     *cluster.Controller
 	replicas *partition.LogDirs
-	r        *reconciler
+	r        *Reconciler
 	calls    []string
 	errorLog strings.Builder // read it after close
 }
@@ -64,30 +65,30 @@ func newReconcileHarness(t *testing.T, fsys vfs.FS, raftDir string) *reconcileHa
 	note := func(format string, args ...any) {
 		c.calls = append(c.calls, fmt.Sprintf(format, args...))
 	}
-	c.r = newReconciler(1, c.ctrl, c.replicas, reconcileHooks{
-		load: func(topic string, index, epoch int32, _ *partition.Partition) {
+	c.r = New(1, c.ctrl, c.replicas, Hooks{
+		Load: func(topic string, index, epoch int32, _ *partition.Partition) {
 			note("load %s-%d at %d", topic, index, epoch)
 		},
-		unload: func(topic string, index, epoch int32) {
+		Unload: func(topic string, index, epoch int32) {
 			note("unload %s-%d at %d", topic, index, epoch)
 		},
-		topicsDeleted: func(names []string) { note("deleted %v", names) },
-		setConfig: func(clusterDefault, perBroker map[string]string) *config.Broker {
+		TopicsDeleted: func(names []string) { note("deleted %v", names) },
+		SetConfig: func(clusterDefault, perBroker map[string]string) *config.Broker {
 			note("config %v %v", clusterDefault, perBroker)
 			return c.config.WithDynamic(clusterDefault, perBroker)
 		},
-		topicConfig: func(name string) *config.Topic {
-			return c.config.Topic(c.ctrl.Image().Config(topicResource, name))
+		TopicConfig: func(name string) *config.Topic {
+			return c.config.Topic(c.ctrl.Image().Config(kmsg.ConfigResourceTypeTopic, name))
 		},
-		assign: func([]cluster.Placement) error { return nil },
+		Assign: func([]cluster.Placement) error { return nil },
 	}, logger)
-	c.r.start()
+	c.r.Start()
 	return c
 }
 
 func (c *reconcileHarness) close() {
 	c.t.Helper()
-	c.r.stop()
+	c.r.Stop()
 	if err := c.ctrl.Close(); err != nil {
 		c.t.Error(err)
 	}
@@ -101,7 +102,7 @@ func (c *reconcileHarness) state() string {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), 30*time.Second)
 	defer cancel()
-	if err := c.r.await(ctx, c.ctrl.Image().Index); err != nil {
+	if err := c.r.Await(ctx, c.ctrl.Image().Index); err != nil {
 		c.t.Fatal(err)
 	}
 	var lines []string
@@ -180,8 +181,8 @@ a-0 at 0
 a-1 at 0
 load __consumer_offsets-0 at 0
 load __consumer_offsets-1 at 0`)
-	c.set(brokerResource, "1", "log.retention.ms", "5")
-	c.set(topicResource, "a", "retention.ms", "7")
+	c.set(kmsg.ConfigResourceTypeBroker, "1", "log.retention.ms", "5")
+	c.set(kmsg.ConfigResourceTypeTopic, "a", "retention.ms", "7")
 	c.set(kmsg.ConfigResourceTypeGroupConfig, "g", "consumer.session.timeout.ms", "46000")
 	c.expect(`
 __consumer_offsets-0 at 0
@@ -258,8 +259,15 @@ func (c *reconcileHarness) append(topic string) {
 }
 
 func (c *reconcileHarness) tryAppend(topic string, index int32) error {
-	_, err := c.replicas.Get(topic, index).Append(partition.AppendRequest{
-		Batch: batch(c.t, 1, 10), Acks: -1, ExpectEpoch: -1, Now: time.Now(),
+	spec := protocol.BatchSpec{
+		ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, BaseTimestamp: time.Now().UnixMilli(),
+	}
+	batch, err := protocol.AppendBatch(nil, spec, []protocol.Record{{Key: []byte("k")}})
+	if err != nil {
+		return err
+	}
+	_, err = c.replicas.Get(topic, index).Append(partition.AppendRequest{
+		Batch: batch, Acks: -1, ExpectEpoch: -1, Now: time.Now(),
 	})
 	return err
 }
@@ -315,7 +323,7 @@ func testFailedReplicaIsRetried(t *testing.T) {
 b-0 at 0
 b-1 at 0`)
 	full.Store(false)
-	time.Sleep(maxReconcileBackoff)
+	time.Sleep(maxBackoff)
 	c.expect("a-0 at 0\na-1 at 0\nb-0 at 0\nb-1 at 0")
 }
 
@@ -366,7 +374,7 @@ func TestReplicaLoadsOnceTheDiskHasSpace(t *testing.T) {
 			t.Fatal("the replica loaded on a full disk")
 		}
 		freed.Store(true)
-		time.Sleep(maxReconcileBackoff)
+		time.Sleep(maxBackoff)
 		c.append("a")
 	})
 }

@@ -1,0 +1,100 @@
+package cluster
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// shutdownPatience bounds how long a stopping broker waits for the others to learn that it has
+// handed over.
+const shutdownPatience = time.Second
+
+// Heartbeat handles a BrokerHeartbeat request on a clustered node.
+func (c *Controller) Heartbeat(
+	ctx context.Context, req *kmsg.BrokerHeartbeatRequest,
+) *kmsg.BrokerHeartbeatResponse {
+	decide := func(d *decider) (*kmsg.BrokerHeartbeatResponse, []record) {
+		resp := req.ResponseKind().(*kmsg.BrokerHeartbeatResponse)
+		b := d.im.Broker(req.BrokerID)
+		if b == nil || b.Epoch != req.BrokerEpoch {
+			resp.ErrorCode = kerr.StaleBrokerEpoch.Code
+			return resp, nil
+		}
+		return resp, c.heartbeat(d, b, req, resp)
+	}
+	resp, err := proposeResult(ctx, c, decide)
+	if err != nil {
+		resp = req.ResponseKind().(*kmsg.BrokerHeartbeatResponse)
+		resp.ErrorCode, _ = codeAndMessage(err)
+	}
+	return resp
+}
+
+// heartbeat renews the session of b, and takes at most one step towards the state that b wants.
+func (c *Controller) heartbeat(
+	d *decider, b *Broker, req *kmsg.BrokerHeartbeatRequest, resp *kmsg.BrokerHeartbeatResponse,
+) []record {
+	now, s := time.Now(), c.sessions.of(b)
+	s.lastHeartbeat, s.offset = now, req.CurrentMetadataOffset
+	resp.IsCaughtUp, resp.IsFenced = s.offset >= b.Epoch, b.Fenced
+	gone := c.doubt(b, s, now)
+	usable := slices.DeleteFunc(slices.Clone(b.LogDirs), func(dir [16]byte) bool {
+		return slices.Contains(req.OfflineLogDirs, dir)
+	})
+	switch {
+	case len(usable) > 0 && len(usable) < len(b.LogDirs):
+		records, _ := d.setLogDirs(b.ID, b.Epoch, usable)
+		return records
+	case req.WantShutdown && !b.Fenced && !b.InControlledShutdown:
+		c.options.Logger.Info("a broker hands over its partitions", slog.Int("broker", int(b.ID)))
+		s.shutdownIndex, s.shutdownAt = d.index, now
+		return d.beginShutdown(b.ID)
+	case req.WantShutdown || b.InControlledShutdown:
+		if !b.Fenced && !c.handedOver(d, s, now) {
+			return nil
+		}
+		resp.ShouldShutdown = true
+		fallthrough
+	case req.WantFence:
+		resp.IsFenced = true
+		return d.fence(b.ID)
+	case b.Fenced && resp.IsCaughtUp && !gone:
+		c.options.Logger.Info("unfencing a broker", slog.Int("broker", int(b.ID)))
+		resp.IsFenced = false
+		return d.unfence(b.ID)
+	}
+	return nil
+}
+
+// doubt reports whether a heartbeat may have outlived its sender.
+func (c *Controller) doubt(b *Broker, s *session, now time.Time) bool {
+	switch {
+	case !c.seemsGone(b, now):
+	case s.doubtedAt.IsZero():
+		s.doubtedAt = now
+		return true
+	case now.Sub(s.doubtedAt) < doubtPeriod:
+		return true
+	default:
+		s.trustedUntil = now.Add(trustPeriod)
+	}
+	s.doubtedAt = time.Time{}
+	return false
+}
+
+// handedOver reports whether the active brokers know that the broker of s is shutting down, so that
+// they no longer send clients to it.
+func (c *Controller) handedOver(d *decider, s *session, now time.Time) bool {
+	if s.shutdownAt.IsZero() { // it began under an earlier controller
+		s.shutdownIndex, s.shutdownAt = d.im.Index, now
+	}
+	lags := func(b *Broker) bool {
+		return !b.Fenced && !b.InControlledShutdown && c.sessions.of(b).offset < s.shutdownIndex
+	}
+	return now.Sub(s.shutdownAt) >= shutdownPatience || !slices.ContainsFunc(d.im.Brokers(), lags)
+}

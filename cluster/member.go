@@ -1,0 +1,171 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"oncelog/cluster/quorum"
+	"oncelog/protocol"
+)
+
+const (
+	// memberTrailingLogs lets a voter that was away catch up without a snapshot.
+	memberTrailingLogs = 10240
+	// commitTimeout is how often the leader repeats its commit index. Commits are also announced.
+	commitTimeout = 200 * time.Millisecond
+	// minQuorumTimeout is the lower bound of the configurable timeouts.
+	minQuorumTimeout = 50 * time.Millisecond
+	// checkInterval is how often a follower looks for a failure of its stores.
+	checkInterval = time.Second
+)
+
+// seedKey holds, beside raft's vote, the users and ACLs with which a new cluster starts.
+var seedKey = []byte("seed")
+
+// Seed stores users and ACLs for the first start of a clustered node. They become part of the
+// metadata if this node is the cluster's first leader, so every voter needs the same.
+func Seed(o Options, a Access) error {
+	if err := a.Check(); err != nil {
+		return err
+	}
+	stores, err := o.open()
+	if err != nil {
+		return err
+	}
+	joined, err := raft.HasExistingState(stores.Log, stores.Stable, stores.Snapshots)
+	if err == nil && joined {
+		err = errors.New("the cluster is formed: change its users and ACLs while it runs")
+	} else if err == nil {
+		err = stores.Stable.Set(seedKey, a.Encode())
+	}
+	return errors.Join(err, stores.Close())
+}
+
+// openMember starts this node as one of several voters, and returns the body of the controller's
+// goroutine.
+func (c *Controller) openMember(ctx context.Context) (run func(), err error) {
+	o := &c.options
+	timeout := func(key string) time.Duration {
+		return max(time.Duration(o.Config.Int(key))*time.Millisecond, 2*minQuorumTimeout)
+	}
+	// Raft's errors are mostly about peers that are away, which the member reports once.
+	conf := raftConfig(raftLogger(o.Logger, slog.LevelDebug))
+	// Raft waits between one and two heartbeat timeouts.
+	conf.HeartbeatTimeout = timeout("controller.quorum.fetch.timeout.ms") / 2
+	conf.ElectionTimeout = max(timeout("controller.quorum.election.timeout.ms"),
+		conf.HeartbeatTimeout)
+	conf.LeaderLeaseTimeout, conf.CommitTimeout = conf.HeartbeatTimeout, commitTimeout
+	conf.TrailingLogs, conf.ShutdownOnRemove = memberTrailingLogs, false
+	c.member, err = quorum.Open(quorum.Options{
+		NodeID: o.NodeID, Voters: o.Config.Voters(),
+		ClusterID: func() string { return cmp.Or(o.ClusterID, c.Image().ClusterID) },
+		Raft:      conf, Machine: c.machine,
+		Log: c.stores.Log, Stable: c.stores.Stable, Snapshots: c.stores.Snapshots,
+		Dial: o.Dial, RequestTimeout: timeout("controller.quorum.request.timeout.ms"),
+		Failed: c.fail, Logger: o.Logger,
+	})
+	if err != nil {
+		return nil, errors.Join(err, c.stores.Close())
+	}
+	c.raft = c.member.Raft()
+	return func() { c.runMember(ctx) }, nil
+}
+
+func (c *Controller) fail(err error) {
+	if c.options.Failed != nil {
+		c.options.Failed(err)
+	}
+}
+
+// closeMember stops raft last, because a shutdown can leave a write without a result for ever.
+// Without its connections, raft fails the write when its lease ends.
+func (c *Controller) closeMember() error {
+	if c.stores.Interrupt != nil {
+		c.stores.Interrupt()
+	}
+	c.member.Disconnect()
+	<-c.stopped
+	c.metrics.close()
+	return errors.Join(c.member.Close(), c.stores.Close())
+}
+
+// runMember leads whenever raft makes this node the leader, until ctx is done.
+func (c *Controller) runMember(ctx context.Context) {
+	for c.follow(ctx) {
+		term := c.raft.CurrentTerm()
+		err := c.takeOffice(term)
+		if err == nil {
+			c.options.Logger.Info("this node is the active controller", slog.Uint64("epoch", term))
+			c.publishLeader(c.options.NodeID)
+			err = c.lead(ctx, term)
+		}
+		c.publishLeader(-1)
+		if ctx.Err() == nil && c.member.Leads(term) {
+			c.options.Logger.Warn("this node cannot be the active controller",
+				slog.Any("error", err))
+			c.member.Resign()
+			c.rejectFor(ctx, minElectionBackoff, raft.ErrNotLeader)
+		}
+	}
+}
+
+// follow rejects proposals and tracks the leader. It returns true when this node has been elected,
+// and false when ctx is done.
+func (c *Controller) follow(ctx context.Context) bool {
+	check := time.NewTicker(checkInterval)
+	defer check.Stop()
+	for ctx.Err() == nil {
+		changed := c.member.Changed()
+		c.reportFailure()
+		if err := c.checkImage(); err != nil {
+			c.fail(fmt.Errorf("metadata in %s: %w", c.options.Dir, err))
+		}
+		leader := c.member.Leader()
+		if leader == c.options.NodeID {
+			return true
+		}
+		c.publishLeader(leader)
+		select {
+		case p := <-c.proposals:
+			p.done <- kerr.NotController
+		case <-changed:
+		case <-check.C:
+		case <-ctx.Done():
+		}
+	}
+	return false
+}
+
+// takeOffice blocks until the image includes every committed entry, and formats a new cluster.
+func (c *Controller) takeOffice(term uint64) error {
+	if err := cmp.Or(c.raft.Barrier(0).Error(), c.checkImage()); err != nil {
+		return err
+	}
+	if !c.member.Leads(term) {
+		return raft.ErrLeadershipLost
+	}
+	c.member.Announce(term, c.raft.CommitIndex())
+	c.sessions = sessions{term: term, began: time.Now(), byBroker: map[int32]*session{}}
+	if c.Image().ClusterID != "" {
+		return nil
+	}
+	data, _ := c.stores.Stable.Get(seedKey) // a missing key is an error
+	seed, err := DecodeAccess(data)
+	if err != nil {
+		return err
+	}
+	id := cmp.Or(c.member.ClusterID(), protocol.NewUUID().String())
+	return c.commitBatch(term, []*proposal{newProposal(func(d *decider) []record {
+		return append(d.format(id), seed.records()...)
+	})})
+}
+
+// Member returns this node's part in the quorum, or nil on a single node.
+func (c *Controller) Member() *quorum.Member { return c.member }

@@ -1,0 +1,210 @@
+package quorum
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+const (
+	// campaignStep separates the elections that the voters start in turn.
+	campaignStep = 100 * time.Millisecond
+
+	// A node without a leader says so after firstReport, and then once per reportInterval.
+	firstReport    = 300 * time.Millisecond
+	reportInterval = 30 * time.Second
+
+	changeTimeout = 10 * time.Second // limits the wait to start a change of the configuration
+)
+
+// supervise forms the quorum, admits replaced voters and shortens elections.
+func (m *Member) supervise() {
+	var campaign, report <-chan time.Time
+	var contact time.Time // raft's last contact when campaign was set
+	fresh := true         // no leader has been seen and no election started
+	joined := false       // a leader has been seen
+	for {
+		changed := m.Changed()
+		leader := m.Leader()
+		if leader >= 0 {
+			fresh, joined, report = false, true, nil
+		} else if report == nil {
+			report = time.After(firstReport)
+		}
+		if err := m.refused(); err != nil && !joined {
+			m.fail(err)
+			return
+		}
+		m.bootstrap()
+		m.admit()
+		if m.takeLostLeader() || fresh && m.leaderless() {
+			fresh, contact = false, m.raft.LastContact()
+			campaign = time.After(time.Duration(m.rank(leader)) * campaignStep)
+		}
+		select {
+		case <-changed:
+		case <-campaign:
+			if m.raft.LastContact().Equal(contact) && m.raft.State() == raft.Follower {
+				m.startElection() // this node has neither voted nor heard of a leader since
+			}
+		case <-report:
+			report = time.After(m.reportWaiting(joined))
+		case <-m.ctx.Done():
+			return
+		}
+	}
+}
+
+// refused returns an error if another process is this voter, or if so many voters refuse this node
+// that it cannot be part of a majority.
+func (m *Member) refused() error {
+	var refusals []error
+	for _, id := range m.self.Voters {
+		_, err := m.watched(id)
+		if _, ok := errors.AsType[refusal](err); !ok {
+			continue
+		}
+		refusals = append(refusals, fmt.Errorf("refused by voter %d: %w", id, err))
+		if id == m.self.NodeID {
+			return refusals[len(refusals)-1]
+		}
+	}
+	if n := len(m.self.Voters); n-len(refusals) <= n/2 {
+		return refusals[0]
+	}
+	return nil
+}
+
+// bootstrap writes the first configuration if all voters are present and none has one. Each voter
+// that does so writes the same.
+func (m *Member) bootstrap() {
+	if len(m.members()) > 0 {
+		return
+	}
+	var c raft.Configuration
+	clusterID := ""
+	for _, id := range m.self.Voters {
+		s, err := m.watched(id)
+		if id == m.self.NodeID {
+			s, err = m.status(), nil
+		}
+		clusterID = cmp.Or(clusterID, s.ClusterID)
+		if err != nil || len(s.Members) > 0 || s.ClusterID != "" && s.ClusterID != clusterID {
+			return
+		}
+		c.Servers = append(c.Servers,
+			raft.Server{ID: serverID(id), Address: address(id, s.Directory)})
+	}
+	if m.raft.BootstrapCluster(c).Error() == nil { // it fails if a leader has been faster
+		m.notify()
+	}
+}
+
+// admit makes the leader add a voter that has come back after Forget.
+func (m *Member) admit() {
+	for _, id := range m.self.Voters {
+		_, isMember := m.members()[id]
+		s, err := m.watched(id)
+		if isMember || err != nil || m.raft.State() != raft.Leader {
+			continue
+		}
+		added := m.raft.AddVoter(serverID(id), address(id, s.Directory), 0, changeTimeout)
+		if added.Error() == nil {
+			m.opts.Logger.Info("a voter has joined", slog.Int("voter", int(id)))
+			m.notify()
+		}
+	}
+}
+
+// Forget makes the leader remove a voter that is not running, so that a node with another disk can
+// take its id. It reports whether the voter was a member.
+func (m *Member) Forget(id int32) (wasMember bool, err error) {
+	members := m.members()
+	if _, ok := members[id]; !ok {
+		return false, nil
+	}
+	if m.Peer(id).Reachable {
+		return true, fmt.Errorf("node %d is running: %w", id, ErrNotRemovable)
+	}
+	if m.Reachable() <= (len(members)-1)/2 {
+		return true, fmt.Errorf("too few other voters are running: %w", ErrNotRemovable)
+	}
+	defer m.notify()
+	return true, m.raft.RemoveServer(serverID(id), 0, changeTimeout).Error()
+}
+
+// ErrNotRemovable is wrapped by the reasons for which Forget keeps a voter.
+var ErrNotRemovable = errors.New("the voter cannot be removed")
+
+// leaderless reports whether an election could succeed and no voter knows of a leader.
+func (m *Member) leaderless() bool {
+	for _, id := range m.self.Voters {
+		if s, err := m.watched(id); err == nil && s.Leader >= 0 {
+			return false
+		}
+	}
+	return len(m.members()) > 0 && m.HasMajority()
+}
+
+func (m *Member) takeLostLeader() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	lost := m.lostLeader
+	m.lostLeader = false
+	return lost
+}
+
+// rank returns the number of voters, other than a lost leader, that may campaign before this one.
+func (m *Member) rank(lost int32) (n int) {
+	for _, id := range m.self.Voters {
+		if s, err := m.watched(id); err == nil && id < m.self.NodeID && id != lost &&
+			len(s.Members) > 0 {
+			n++
+		}
+	}
+	return n
+}
+
+// startElection sends raft the message of a leadership transfer, which skips its timers.
+func (m *Member) startElection() {
+	m.transport.deliver(m.ctx, raft.RPC{
+		Command:  &raft.TimeoutNowRequest{RPCHeader: m.header()},
+		RespChan: make(chan raft.RPCResponse, 1),
+	})
+}
+
+// reportWaiting names the voters that are missing, if any, and returns the time until the next
+// report.
+func (m *Member) reportWaiting(joined bool) time.Duration {
+	var missing, reasons []string
+	for _, v := range m.opts.Voters {
+		if _, err := m.watched(v.ID); err != nil && v.ID != m.self.NodeID {
+			missing = append(missing, fmt.Sprintf("%d@%s", v.ID, v.Listener.Address()))
+			reasons = append(reasons, fmt.Sprintf("%d: %v", v.ID, err))
+		}
+	}
+	needs := "a majority"
+	if len(m.members()) == 0 {
+		needs = "all voters, to form the cluster"
+	} else if m.HasMajority() {
+		missing = nil // an election is running
+	}
+	if len(missing) == 0 {
+		return firstReport
+	}
+	attrs := []any{
+		slog.String("voters", strings.Join(missing, ",")), slog.String("needs", needs),
+		slog.String("why", strings.Join(reasons, "; ")),
+	}
+	if !joined && len(m.members()) == 0 {
+		attrs = append(attrs, slog.String("hint",
+			"for a single node, list only itself in controller.quorum.voters"))
+	}
+	m.opts.Logger.Warn("waiting for the other voters", attrs...)
+	return reportInterval
+}

@@ -1,0 +1,11 @@
+// Package reconcile applies the cluster metadata to one node: it brings the replicas, their roles,
+// the coordinators and the dynamic configs in line with each image.
+//
+// # Invariants
+//
+//   - A replica stops leading before its coordinator is unloaded, and it fetches only after that.
+//     So no coordinator appends to a log that may be truncated.
+//   - Images may be skipped. Only the difference between two of them counts.
+//
+// A [Reconciler] is safe for concurrent use. Reconciler.mu is a leaf.
+package reconcile

@@ -1,0 +1,62 @@
+package server
+
+import (
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/membership"
+	"oncelog/network"
+	"oncelog/protocol"
+)
+
+// Envelope (58), version 0.
+//
+// Behavior: handles an admin request that another broker has received (KIP-590), in the name of its
+// client. A tagged field of the response tells that broker which image holds the result. For
+// DescribeQuorum the controller first confirms that it is still the active one.
+//
+// Where we differ: the broker that received the request authorizes and audits it, not the
+// controller.
+
+func (h *controllerHandler) handleEnvelope(
+	r *network.Request, req *kmsg.EnvelopeRequest,
+) network.Pending {
+	inner, err := h.openEnvelope(r, req)
+	if err != nil {
+		return network.Respond(&kmsg.EnvelopeResponse{ErrorCode: errorCode(err)})
+	}
+	return h.apis[inner.Header.Key].handle(inner).Then(func(resp kmsg.Response) kmsg.Response {
+		if resp == nil {
+			return nil
+		}
+		return membership.Answer(inner.Header, resp, h.ctrl.Image().Index)
+	})
+}
+
+func (h *controllerHandler) openEnvelope(
+	r *network.Request, req *kmsg.EnvelopeRequest,
+) (*network.Request, error) {
+	from, header, data, err := membership.Open(req)
+	if err != nil {
+		return nil, err
+	}
+	a := h.apis.lookup(header.Key)
+	if a == nil || !a.has(forwarded) {
+		return nil, kerr.InvalidRequest
+	} else if header.Version < a.min || header.Version > a.max {
+		return nil, kerr.UnsupportedVersion
+	}
+	body, err := protocol.ParseRequest(header, data)
+	if err != nil {
+		return nil, kerr.InvalidRequest
+	}
+	if _, isRead := body.(*kmsg.DescribeQuorumRequest); isRead {
+		err = h.ctrl.Confirm(r.Context())
+	} else if !h.ctrl.Active() {
+		err = kerr.NotController
+	}
+	return r.Forwarded(header, body, network.Session{
+		Principal: from.Principal, Mechanism: from.Mechanism,
+		DelegationToken: from.DelegationToken, IP: from.IP,
+	}), err
+}

@@ -1,0 +1,18 @@
+package server
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/network"
+)
+
+// BrokerHeartbeat (63), versions 0 and 1.
+//
+// Behavior: renews a broker's session, and fences it, unfences it or moves its leaderships away as
+// it asks. v1 reports failed log directories.
+
+func (h *controllerHandler) handleBrokerHeartbeat(
+	r *network.Request, req *kmsg.BrokerHeartbeatRequest,
+) network.Pending {
+	return network.Respond(h.ctrl.Heartbeat(r.Context(), req))
+}

@@ -1,0 +1,17 @@
+package server
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/network"
+)
+
+// AssignReplicasToDirs (73), version 0.
+//
+// Behavior: records the log directories of a broker's replicas (KIP-858).
+
+func (h *controllerHandler) handleAssignReplicasToDirs(
+	r *network.Request, req *kmsg.AssignReplicasToDirsRequest,
+) network.Pending {
+	return network.Respond(h.ctrl.AssignReplicasToDirs(r.Context(), req))
+}

@@ -1,0 +1,371 @@
+package server
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/cluster"
+	"oncelog/internal/vfs"
+)
+
+// A testCluster is a cluster without files or sockets, for a synctest bubble. Node i has the
+// address 127.0.0.i, and its disks outlive its process.
+type testCluster struct {
+	t        *testing.T
+	settings []string
+	nodes    map[int32]*testNode
+
+	mu        sync.Mutex
+	listeners map[string]*memoryListener // by address
+	conns     map[net.Conn][2]int32      // the nodes at both ends; 0 is a client
+	isolated  map[int32]bool
+	watches   map[int32][]net.Conn // by the node that is watched
+}
+
+type testNode struct {
+	*Server  // nil while the node is down
+	id       int32
+	settings []string // in addition to the cluster's
+	fs       *vfs.Mem
+	stores   cluster.Stores
+	log      logBuffer
+}
+
+// A logBuffer collects the log of a node.
+type logBuffer struct {
+	mu    sync.Mutex
+	lines strings.Builder
+}
+
+func (b *logBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.lines.Write(p)
+}
+
+func (b *logBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.lines.String()
+}
+
+// newCluster prepares the nodes 1 to n. It stops them at the end of the test.
+func newCluster(t *testing.T, n int32, settings ...string) *testCluster {
+	c := &testCluster{
+		t: t, nodes: map[int32]*testNode{}, listeners: map[string]*memoryListener{},
+		conns: map[net.Conn][2]int32{}, isolated: map[int32]bool{},
+		watches: map[int32][]net.Conn{},
+	}
+	var voters []string
+	for id := int32(1); id <= n; id++ {
+		voters = append(voters, fmt.Sprintf("%d@127.0.0.%[1]d:9093", id))
+		c.nodes[id] = &testNode{id: id}
+		c.wipe(id)
+	}
+	c.settings = append([]string{
+		"controller.listener.names=CONTROLLER", "process.roles=broker,controller",
+		"controller.quorum.voters=" + strings.Join(voters, ","),
+	}, settings...)
+	t.Cleanup(func() {
+		for id, node := range c.nodes {
+			c.kill(id)
+			if t.Failed() {
+				t.Logf("node %d:\n%s", id, &node.log)
+			}
+		}
+	})
+	return c
+}
+
+// startCluster returns a cluster of three running nodes.
+func startCluster(t *testing.T, settings ...string) *testCluster {
+	c := newCluster(t, 3, settings...)
+	c.start(1, 2, 3)
+	return c
+}
+
+// wipe gives a node that is down empty disks.
+func (c *testCluster) wipe(id int32) {
+	c.nodes[id].fs = vfs.NewMem()
+	c.nodes[id].stores, _ = memoryStores("", nil)
+}
+
+// start starts nodes together, and waits until they serve.
+func (c *testCluster) start(ids ...int32) {
+	c.t.Helper()
+	var results []<-chan error
+	for _, id := range ids {
+		results = append(results, c.launch(id))
+	}
+	for i, result := range results {
+		if err := <-result; err != nil {
+			c.t.Errorf("node %d: %v", ids[i], err)
+		}
+	}
+	if c.t.Failed() {
+		c.t.FailNow()
+	}
+}
+
+// launch begins to start a node, and returns the result of a start that may take a minute.
+func (c *testCluster) launch(id int32) <-chan error {
+	n, result := c.nodes[id], make(chan error, 1)
+	settings := append([]string{
+		fmt.Sprint("node.id=", id),
+		fmt.Sprintf("listeners=PLAINTEXT://127.0.0.%d:9092,CONTROLLER://127.0.0.%[1]d:9093", id),
+	}, c.settings...)
+	s, err := New(Options{
+		Config: testConfig(c.t, "/data", append(settings, n.settings...)...), FS: n.fs,
+		RaftStores: func(string, *slog.Logger) (cluster.Stores, error) { return n.stores, nil },
+		Logger:     slog.New(slog.NewTextHandler(&n.log, nil)),
+		Listen:     c.listen, Dial: c.dialer(id),
+	})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	go func() {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		defer cancel()
+		err := s.Start(ctx)
+		if err == nil {
+			n.Server = s
+		}
+		result <- err
+	}()
+	return result
+}
+
+// stop shuts a node down cleanly.
+func (c *testCluster) stop(id int32) {
+	c.t.Helper()
+	if err := c.nodes[id].Stop(context.Background()); err != nil {
+		c.t.Errorf("stopping node %d: %v", id, err)
+	}
+	c.nodes[id].Server = nil
+}
+
+// kill ends a node at once. What it has written stays, and its ports refuse connections.
+func (c *testCluster) kill(id int32) {
+	n := c.nodes[id]
+	if n.Server == nil {
+		return
+	}
+	disk := n.fs.CrashClone(nil)
+	for _, l := range n.node.listeners {
+		l.Close()
+	}
+	c.isolate(id)
+	ended, cancel := context.WithCancel(context.Background())
+	cancel()
+	n.Stop(ended)
+	n.Server, n.fs = nil, disk
+	c.heal(id)
+}
+
+// isolate cuts a node off from the other nodes. Their dials get no answer.
+func (c *testCluster) isolate(id int32) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.isolated[id] = true
+	for conn, ends := range c.conns {
+		if ends[0] != 0 && ends[0] != ends[1] && (ends[0] == id || ends[1] == id) {
+			conn.Close()
+			delete(c.conns, conn)
+		}
+	}
+}
+
+func (c *testCluster) heal(id int32) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.isolated, id)
+}
+
+// client connects to a node.
+func (c *testCluster) client(id int32) *client {
+	c.t.Helper()
+	conn, err := c.dialer(0)(c.t.Context(), "tcp", fmt.Sprintf("127.0.0.%d:9092", id))
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.t.Cleanup(func() { conn.Close() })
+	return &client{t: c.t, conn: conn}
+}
+
+// image returns the newest image of any running node.
+func (c *testCluster) image() (newest *cluster.Image) {
+	for _, n := range c.nodes {
+		if n.Server != nil && (newest == nil || n.node.image().Index > newest.Index) {
+			newest = n.node.image()
+		}
+	}
+	return newest
+}
+
+// partition returns the newest state of a partition.
+func (c *testCluster) partition(topic string, index int32) *cluster.Partition {
+	return &c.image().Topic(topic).Partitions[index]
+}
+
+// controller returns the id of the active controller, once there is one.
+func (c *testCluster) controller() (id int32) {
+	c.t.Helper()
+	c.await("a controller", func() bool {
+		for _, n := range c.nodes {
+			if n.Server != nil && n.ctrl.Active() {
+				id = n.id
+			}
+		}
+		return id != 0
+	})
+	return id
+}
+
+// await advances the bubble's clock until done holds, and returns how long that took.
+func (c *testCluster) await(what string, done func() bool) time.Duration {
+	c.t.Helper()
+	began := time.Now()
+	for synctest.Wait(); !done(); synctest.Wait() {
+		if time.Since(began) > 2*time.Minute {
+			c.t.Fatalf("gave up waiting for %s", what)
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+	return time.Since(began)
+}
+
+// createTopic creates a topic with one partition per list of replicas, and returns its ID.
+func (c *testCluster) createTopic(name string, replicas [][]int32, configs ...string) [16]byte {
+	c.t.Helper()
+	topic := kmsg.NewCreateTopicsRequestTopic()
+	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, -1, -1
+	for i, ids := range replicas {
+		topic.ReplicaAssignment = append(topic.ReplicaAssignment,
+			kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(i), Replicas: ids})
+	}
+	for _, kv := range configs {
+		key, value, _ := strings.Cut(kv, "=")
+		topic.Configs = append(topic.Configs,
+			kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})
+	}
+	created := do(c.client(replicas[0][0]), &kmsg.CreateTopicsRequest{
+		Version: 7, TimeoutMillis: 10000, Topics: []kmsg.CreateTopicsRequestTopic{topic},
+	}).Topics[0]
+	if created.ErrorCode != 0 {
+		c.t.Fatalf("creating %s: %s", name, creationError(created))
+	}
+	synctest.Wait()
+	return created.TopicID
+}
+
+type memoryListener struct {
+	addr   *net.TCPAddr
+	conns  chan net.Conn
+	closed chan struct{}
+	once   sync.Once
+}
+
+func (c *testCluster) listen(_ context.Context, _, address string) (net.Listener, error) {
+	l := &memoryListener{
+		addr:  net.TCPAddrFromAddrPort(netip.MustParseAddrPort(address)),
+		conns: make(chan net.Conn, 128), closed: make(chan struct{}),
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.listeners[address] = l
+	return l, nil
+}
+
+func (l *memoryListener) Addr() net.Addr { return l.addr }
+
+func (l *memoryListener) Accept() (net.Conn, error) {
+	select {
+	case conn := <-l.conns:
+		return conn, nil
+	case <-l.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+func (l *memoryListener) Close() error {
+	l.once.Do(func() { close(l.closed) })
+	for {
+		select {
+		case conn := <-l.conns:
+			conn.Close()
+		default:
+			return nil
+		}
+	}
+}
+
+// dialer returns the Dial function of a node, or of a client for 0.
+func (c *testCluster) dialer(from int32) func(context.Context, string, string) (net.Conn, error) {
+	return func(ctx context.Context, _, address string) (net.Conn, error) {
+		for {
+			if conn, err := c.connect(from, address); conn != nil || err != nil {
+				return conn, err
+			}
+			select {
+			case <-time.After(100 * time.Millisecond):
+			case <-ctx.Done():
+				return nil, ctx.Err()
+			}
+		}
+	}
+}
+
+// connect returns neither a connection nor an error if the address does not answer.
+func (c *testCluster) connect(from int32, address string) (net.Conn, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	l, to := c.listeners[address], int32(netip.MustParseAddrPort(address).Addr().As4()[3])
+	if l == nil {
+		return nil, syscall.ECONNREFUSED
+	}
+	select {
+	case <-l.closed:
+		return nil, syscall.ECONNREFUSED
+	default:
+	}
+	if from != 0 && from != to && (c.isolated[from] || c.isolated[to]) {
+		return nil, nil
+	}
+	near, far := net.Pipe()
+	l.conns <- far
+	c.conns[far] = [2]int32{from, to}
+	select {
+	case <-l.closed:
+		far.Close()
+	default:
+	}
+	return &watchSniffer{near, c, to}, nil
+}
+
+// A watchSniffer notes the connections on which voters watch each other.
+type watchSniffer struct {
+	net.Conn
+	c  *testCluster
+	to int32
+}
+
+func (w *watchSniffer) Write(b []byte) (int, error) {
+	if bytes.HasSuffix(b, fmt.Appendf(nil, `"to":%d}`, w.to)) {
+		w.c.mu.Lock()
+		w.c.watches[w.to] = append(w.c.watches[w.to], w.Conn)
+		w.c.mu.Unlock()
+	}
+	return w.Conn.Write(b)
+}

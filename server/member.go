@@ -1,0 +1,143 @@
+package server
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"slices"
+	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"oncelog/cluster"
+	"oncelog/internal/loglevel"
+	"oncelog/internal/vfs"
+	"oncelog/membership"
+	"oncelog/network"
+	"oncelog/partition"
+	"oncelog/reconcile"
+	"oncelog/replication"
+)
+
+// A member starts and stops the components that only a clustered node has.
+type member struct {
+	// Set by New.
+	*node
+	fs       vfs.FS
+	registry prometheus.Registerer
+	loggers  *loglevel.Registry
+	network  *network.Service
+	peers    *peers
+	epoch    *atomic.Int64
+	failure  context.Context
+
+	// Set by Start.
+	link       *membership.Link
+	reconciler *reconcile.Reconciler
+	followers  *replication.Followers
+	lifecycle  atomic.Pointer[membership.Lifecycle] // nil until the broker has registered
+}
+
+// connect returns the link from this node's controller to the active one.
+func (m *member) connect(ctrl *cluster.Controller) *membership.Link {
+	m.link = &membership.Link{NodeID: m.nodeID, Controller: ctrl, Send: m.peers.requestVoter}
+	m.barrier = m.link.Barrier
+	return m.link
+}
+
+func (m *member) serveVoters(context.Context) error {
+	m.network.Serve(slices.DeleteFunc(slices.Clone(m.listeners),
+		func(l *network.Listener) bool { return !l.Controller }))
+	return nil
+}
+
+// acceptVoter serves a stream from another voter. A single node has no use for one.
+func (n *node) acceptVoter(ctx context.Context, from *network.Session, conn net.Conn) {
+	if quorum := n.metadata.Load().Member(); quorum != nil {
+		quorum.Accept(ctx, conn, n.guard.AdmitVoter(from))
+		return
+	}
+	n.log.Log(ctx, n.warnings.Level(from.IP.String()), "refused a node",
+		slog.String("from", conn.RemoteAddr().String()),
+		slog.String("reason", "it lists this single node in its controller.quorum.voters"))
+}
+
+// awaitClusterID keeps a new node from formatting its directories until the cluster has taken it.
+func (m *member) awaitClusterID(ctx context.Context) error {
+	stored, err := storedClusterID(m.fs, m.cfg())
+	if err == nil && stored == "" {
+		err = m.link.AwaitClusterID(ctx)
+	}
+	return err
+}
+
+// register blocks until the broker is registered and its image is up to date.
+func (m *member) register(
+	ctx context.Context, r cluster.Registration,
+	replicas *partition.LogDirs, reconciler *reconcile.Reconciler,
+) error {
+	m.reconciler, r.PreviousEpoch = reconciler, replicas.PreviousEpoch()
+	lc, err := membership.Register(ctx, membership.LifecycleOptions{
+		Link: m.link, Registration: r, Epoch: m.epoch,
+		Interval: m.duration("broker.heartbeat.interval.ms"),
+		Applied:  reconciler.Progress, LogDirs: replicas.IDs,
+		Logger: m.loggers.Logger(loglevel.Metadata),
+	})
+	m.lifecycle.Store(lc)
+	m.synced.Store(err == nil)
+	return err
+}
+
+func (m *member) endHeartbeats(context.Context) error {
+	m.lifecycle.Load().Close()
+	return nil
+}
+
+// reportLogDirs tells the controller of a failed log directory.
+func (m *member) reportLogDirs() {
+	if lc := m.lifecycle.Load(); lc != nil { // otherwise the first heartbeat will
+		lc.Wake()
+	}
+}
+
+func (m *member) startReplication(context.Context) error {
+	log := m.loggers.Logger(loglevel.Replicas)
+	m.leaders = replication.NewLeaders(replication.LeaderOptions{
+		NodeID: m.nodeID, BrokerEpoch: m.epoch.Load, Config: m.cfg, Image: m.image,
+		AlterPartition: m.link.AlterPartition, Logger: log, Registerer: m.registry,
+	})
+	m.followers = replication.NewFollowers(replication.FollowerOptions{
+		NodeID: m.nodeID, BrokerEpoch: m.epoch.Load, Config: m.cfg,
+		Connect: m.peers.connect, Logger: log, Registerer: m.registry,
+	})
+	m.reconciler.Replicate(m.leaders, m.followers)
+	return nil
+}
+
+func (m *member) stopReplication(context.Context) error {
+	m.followers.Close()
+	m.leaders.Close()
+	return nil
+}
+
+func (m *member) unfence(ctx context.Context) error {
+	if err := m.lifecycle.Load().Serve(ctx); err != nil {
+		return err
+	}
+	return m.reconciler.Await(ctx, m.image().Index)
+}
+
+// handOver moves this node's leaderships to other nodes. If that fails, the controller does the
+// same once it notices that the node is gone.
+func (m *member) handOver(ctx context.Context) error {
+	if ctx.Err() != nil || m.failure.Err() != nil {
+		return nil
+	}
+	if m.cfg().Bool("controlled.shutdown.enable") {
+		if err := m.lifecycle.Load().Shutdown(ctx); err != nil {
+			m.log.Warn("stopping without a controlled shutdown", slog.Any("reason", err))
+		}
+	}
+	m.link.Controller.Member().Resign()
+	return nil
+}

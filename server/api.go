@@ -34,6 +34,7 @@ const (
 	onController                      // also served on controller listeners, for admin tools
 	forwarded                         // like onController, and accepted in an Envelope
 	betweenNodes                      // only on controller listeners, and from the start
+	greeting                          // precedes other requests, so it is served from the start
 	ifTelemetry                       // advertised only while a subscription requests metrics
 	advertiseV0                       // advertised from version 0, regardless of min
 )
@@ -108,7 +109,7 @@ func (d *dispatcher) Route(s *network.Session, key, version int16) (network.Rout
 	switch {
 	case a == nil || !a.servedOn(s.Listener):
 		return network.Route{}, fmt.Errorf("API key %d is not served", key)
-	case s.Listener.Controller && !d.ready.Load() && !a.has(betweenNodes) && key != apiVersionsKey:
+	case s.Listener.Controller && !d.ready.Load() && !a.has(betweenNodes|greeting):
 		return network.Route{}, errors.New("the node is not ready")
 	case version >= a.min && version <= a.max:
 		return network.Route{MayBlock: a.has(blocks), ZeroCopy: a.has(zeroCopy)}, nil

@@ -110,7 +110,8 @@ func (m *Member) open(
 	if conn, err = m.streams.track(conn); err != nil {
 		return nil, peer, err
 	}
-	disarm := context.AfterFunc(ctx, func() { conn.Close() })
+	socket := conn // a return clears conn, possibly while the function below runs
+	disarm := context.AfterFunc(ctx, func() { socket.Close() })
 	h := hello{handshakeVersion, m.status(), to, directory}
 	if _, err = conn.Write(appendMessage([]byte(protocol.StreamMagic), h)); err == nil {
 		err = readMessage(conn, &peer)

@@ -54,7 +54,7 @@ const (
 )
 
 // A Proposal is a change of the ISR for the controller to decide. It is immutable. A partition has
-// at most one at a time, until Adopt, Withdraw or a newer Assignment.
+// at most one at a time, until Adopt or a newer Assignment.
 type Proposal struct {
 	LeaderEpoch    int32
 	PartitionEpoch int32
@@ -194,8 +194,9 @@ func (l Leader) Shrink(now time.Time, maxLag time.Duration) (proposal *Proposal)
 	return proposal
 }
 
-// Reaffirm proposes the committed ISR in place of the pending proposal old, which may be nil. The
-// replicas that old added stay in the maximal ISR. It returns nil if old is not the pending one.
+// Reaffirm proposes the committed ISR in place of the pending proposal old, which may be nil. It
+// returns nil if old is not the pending one. A delayed copy of old may still be applied, so the
+// replicas that it adds stay in the maximal ISR until the partition epoch rises.
 func (l Leader) Reaffirm(old *Proposal) (proposal *Proposal) {
 	l.update(func(v *view, s *replicaSet) {
 		if s.proposal == old {
@@ -216,19 +217,6 @@ func (l Leader) Adopt(proposal *Proposal, partitionEpoch int32, isr []int32) {
 	l.update(func(_ *view, s *replicaSet) {
 		if s.proposal == proposal {
 			s.commit(partitionEpoch, isr)
-		}
-	})
-}
-
-// Withdraw drops a proposal that the controller has not applied and never will.
-func (l Leader) Withdraw(proposal *Proposal) {
-	l.update(func(_ *view, s *replicaSet) {
-		if s.proposal != proposal {
-			return
-		}
-		s.proposal = nil
-		for i := range s.followers {
-			s.followers[i].proposed = false
 		}
 	})
 }

@@ -22,9 +22,6 @@ type isrChange struct {
 	p        *partition.Partition
 	proposal *partition.Proposal
 	counter  prometheus.Counter // counts the change if it succeeds; may be nil
-	// binding means that the change cannot be withdrawn, usually because an earlier attempt may
-	// still be applied. Only a new partition epoch rules that out.
-	binding bool
 }
 
 // enqueue queues c, unless it has no proposal.
@@ -55,7 +52,7 @@ func (l *Leaders) run(ctx context.Context) {
 	maxLag := time.Duration(l.o.Config().Int("replica.lag.time.max.ms")) * time.Millisecond
 	scan := time.NewTicker(max(maxLag/2, time.Millisecond))
 	defer scan.Stop()
-	for {
+	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
 			return
@@ -165,16 +162,13 @@ func (l *Leaders) settle(c isrChange, result *kmsg.AlterPartitionResponseTopicPa
 			leader.Adopt(c.proposal, result.PartitionEpoch, result.ISR)
 		}
 	case kerr.IneligibleReplica.Code, kerr.OperationNotAttempted.Code:
-		if c.binding {
-			l.enqueue(isrChange{p: c.p, proposal: leader.Reaffirm(c.proposal), binding: true})
-		} else {
-			leader.Withdraw(c.proposal)
-		}
+		// The rejected request may have been a retry whose original is still under way. Returning
+		// to the committed ISR through the controller fences that original.
+		l.enqueue(isrChange{p: c.p, proposal: leader.Reaffirm(c.proposal)})
 	case kerr.UnknownTopicOrPartition.Code, kerr.UnknownTopicID.Code, kerr.FencedLeaderEpoch.Code,
 		kerr.InvalidUpdateVersion.Code, kerr.InvalidRequest.Code, kerr.NewLeaderElected.Code:
 		// The controller has a newer state. The proposal stays pending until the image has it too.
 	default:
-		c.binding = true
 		l.enqueue(c)
 	}
 	return code == 0

@@ -84,7 +84,7 @@ func (l *Leaders) Lead(p *partition.Partition, state *cluster.Partition) error {
 	l.mu.led[p] = struct{}{}
 	l.mu.Unlock()
 	if state.Recovering { // an open log needs no further recovery (KIP-704)
-		l.enqueue(isrChange{p: p, proposal: p.Leader().Reaffirm(nil), binding: true})
+		l.enqueue(isrChange{p: p, proposal: p.Leader().Reaffirm(nil)})
 	}
 	return nil
 }

@@ -32,6 +32,7 @@ func TestFetchEncodesLikeKmsg(t *testing.T) {
 			entry("b", 2, partition.ReadResult{Diverging: diverging}),
 			entry("b", 4, partition.ReadResult{}),
 		}
+		entries[0].Redirect(3)
 		entries[2].Fail(3)
 		entries[2].Unresolved = true
 		entries[3].Fail(6)
@@ -55,6 +56,9 @@ func TestFetchEncodesLikeKmsg(t *testing.T) {
 			}
 			p := kmsg.NewFetchResponseTopicPartition()
 			p.Partition, p.ErrorCode = e.Partition, e.ErrorCode
+			if e.Redirected {
+				p.PreferredReadReplica = 3
+			}
 			p.HighWatermark = e.Result.HW
 			p.LastStableOffset = e.Result.LSO
 			p.LogStartOffset = e.Result.LogStart

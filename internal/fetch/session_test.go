@@ -179,3 +179,25 @@ func TestPrincipalsShareTheFetchSessions(t *testing.T) {
 		}
 	}
 }
+
+// Consumers hold every slot, or every partition that the shards allow.
+func TestFollowersDisplaceConsumersAndNeverTheReverse(t *testing.T) {
+	for _, full := range []struct{ slots, partitions int }{{1, 2}, {10, maxShardPartitions}} {
+		cache, now := NewSessions(full.slots*sessionShards), time.Now()
+		create := func(replica int32, partitions int) *session {
+			req := &kmsg.FetchRequest{Version: 12, ReplicaID: replica}
+			cache.next.Store(0) // always the same shard
+			return cache.create(&Response{Entries: make([]Entry, partitions)}, req, now)
+		}
+		consumer := create(-1, full.partitions)
+		follower := create(2, 1)
+		if follower == nil || cache.get(consumer.id) != nil {
+			t.Fatalf("%+v: the follower did not replace the consumer", full)
+		}
+		now = now.Add(2 * sessionIdle)
+		cache.touch(follower, 1, now)
+		if create(-1, full.partitions) != nil || cache.get(follower.id) == nil {
+			t.Errorf("%+v: a consumer replaced the follower", full)
+		}
+	}
+}

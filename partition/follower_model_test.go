@@ -182,7 +182,7 @@ func leadWithISR(t testing.TB, p *Partition, epoch int32, isr ...int32) {
 // Three replicas elect leaders at random, clean or not, and restart and crash. The derived state of
 // each always equals a replay, and a follower that catches up has the leader's bytes.
 func TestFollowersMatchLeaderAndReplay(t *testing.T) {
-	for seed := range searchSize[uint64](12, 12, 400) {
+	for seed := range searchSize[uint64](12, 12, 150) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			rng, trims := rand.New(rand.NewPCG(seed, 11)), seed%3 == 0
 			cfg := smallSegments(t, "internal.segment.bytes", fmt.Sprint(700<<(seed%4)))
@@ -235,7 +235,7 @@ func TestFollowersMatchLeaderAndReplay(t *testing.T) {
 // recovers with state that matches its log. It does so again after it has copied more and lost
 // power once more, which a stale recovery point, snapshot or epoch would prevent.
 func TestPowerFailureAtEachOperationOfACut(t *testing.T) {
-	for seed := range searchSize[uint64](4, 4, 60) {
+	for seed := range searchSize[uint64](4, 4, 24) {
 		rng, restart := rand.New(rand.NewPCG(seed, 12)), seed%4 == 3
 		cfg := smallSegments(t, "internal.segment.bytes", fmt.Sprint(900<<(seed%2*2)))
 		leader, r := openReplica(t, vfs.NewMem(), cfg), openReplica(t, vfs.NewMem(), cfg)

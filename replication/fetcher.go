@@ -227,6 +227,7 @@ func (f *fetcher) applyResponse() error {
 			}
 		}
 	}
+	clear(f.resp.Topics) // they pin the link's buffer
 	if len(slow) > 0 {
 		applyConcurrently(slow, now)
 	}

@@ -26,7 +26,7 @@ const (
 	// shortPoll is the longest wait that is cheaper than a new connection and session.
 	shortPoll = 10 * time.Millisecond
 	// readAheadBytes lets one read return a small response. Larger ones bypass this buffer.
-	readAheadBytes = 4096
+	readAheadBytes = 32 << 10
 )
 
 // errInterrupted ends a long poll that lacks a newly assigned partition.
@@ -158,15 +158,13 @@ func (l *link) exchange(req kmsg.Request, wait time.Duration) error {
 	if err != nil {
 		return err
 	}
-	// A response exceeds its limit by at most one batch, which was once part of a request.
+	if cap(l.frame) > readAheadBytes && wait > shortPoll && !time.Now().Before(pollEnd) {
+		l.frame = nil // the leader is idle
+	}
+	// A response exceeds its limit by its headers and one batch, which was once part of a request.
 	cfg := l.options.Config()
-	usual := cfg.Int("replica.fetch.response.max.bytes")
-	if int64(cap(l.frame)) > 2*usual {
-		l.frame = nil
-	}
-	frames := protocol.FrameReader{
-		Max: int32(min(usual+2*cfg.Int("socket.request.max.bytes"), math.MaxInt32)), Grow: grow,
-	}
+	limit := cfg.Int("replica.fetch.response.max.bytes") + 2*cfg.Int("socket.request.max.bytes")
+	frames := protocol.FrameReader{Max: int32(min(limit, math.MaxInt32)), Grow: grow}
 	if l.frame, err = frames.Read(l.in, l.frame); err != nil {
 		return err
 	}

@@ -386,6 +386,13 @@ func (r *Reconciler) applyReplica(w *replicaWork) (*partition.Partition, error) 
 	t, index := w.topic, w.index
 	p := &t.Partitions[index]
 	replica := r.replicas.Get(t.Name, index)
+	// A replica that is neither in sync nor eligible has nothing that another leader lacks.
+	if replica != nil && p.Leader >= 0 && !w.offline &&
+		!slices.Contains(p.ISR, r.nodeID) && !slices.Contains(p.ELR, r.nodeID) {
+		if err := r.replicas.DiscardDamaged(replica); err != nil {
+			return nil, err
+		}
+	}
 	// Create also reloads a replica that failed to load on a full disk.
 	if replica == nil || replica.TopicID() != t.ID || replica.Err() != nil && !w.offline {
 		if w.offline {

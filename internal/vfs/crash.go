@@ -1,6 +1,10 @@
 package vfs
 
-import "math/rand/v2"
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+)
 
 // CrashClone returns a copy of the file system as a power loss could leave it now. The outcome is a
 // deterministic function of rng. Everything in the clone is durable and unlocked.
@@ -162,4 +166,40 @@ func (c *crasher) pages(n *node) []byte {
 	// A page that straddles dirtyFrom must keep its durable part.
 	copy(out, n.data[:min(n.dirtyFrom, size, int64(len(n.data)))])
 	return out
+}
+
+// Clone returns a copy of the file system as the next process finds it after SIGKILL. Nothing is
+// lost and nothing is locked, but a later CrashClone may still lose what is unsynced.
+func (m *Mem) Clone() *Mem {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	copies := nodeCopies{nil: nil}
+	clone := NewMem()
+	clone.mu.now, clone.mu.capacity, clone.mu.used = m.mu.now, m.mu.capacity, m.mu.used
+	clone.mu.root = copies.of(m.mu.root)
+	for _, ch := range m.mu.pending {
+		ch.target = copies.of(ch.target)
+		ch.from.dir, ch.to.dir = copies.of(ch.from.dir), copies.of(ch.to.dir)
+		clone.mu.pending = append(clone.mu.pending, ch)
+	}
+	return clone
+}
+
+// nodeCopies maps nodes to their deep copies.
+type nodeCopies map[*node]*node
+
+func (c nodeCopies) of(n *node) *node {
+	if done, ok := c[n]; ok {
+		return done
+	}
+	clone := *n
+	c[n] = &clone
+	clone.data, clone.durable = slices.Clone(n.data), slices.Clone(n.durable)
+	clone.entries, clone.durableEntries = maps.Clone(n.entries), maps.Clone(n.durableEntries)
+	for _, entries := range []map[string]*node{clone.entries, clone.durableEntries} {
+		for name, child := range entries {
+			entries[name] = c.of(child)
+		}
+	}
+	return &clone
 }

@@ -229,3 +229,33 @@ func TestSyncedTreeSurvives(t *testing.T) {
 		}
 	}
 }
+
+// A clone is independent of the original, and a power loss has the same outcomes on both.
+func TestCloneKeepsWritesUnsynced(t *testing.T) {
+	m := NewMem()
+	f := write(t, m, "a", "durable")
+	mustSync(t, f)
+	m.SyncDir("/")
+	f.WriteAt([]byte(" and not"), 7)
+	write(t, m, "b", "new")
+	m.Rename("b", "c")
+	clone := m.Clone()
+	describe := func(m *Mem) (s string) {
+		entries, _ := m.ReadDir("/")
+		for _, e := range entries {
+			s += fmt.Sprintf("%s=%q ", e.Name(), read(t, m, e.Name()))
+		}
+		return s
+	}
+	for seed := range 50 {
+		got, want := describe(clone.CrashClone(seeded(seed))), describe(m.CrashClone(seeded(seed)))
+		if got != want {
+			t.Fatalf("seed %d leaves %s of the clone and %s of the original", seed, got, want)
+		}
+	}
+	f.WriteAt([]byte("changed"), 0)
+	m.Remove("c")
+	if got, want := describe(clone), `a="durable and not" c="new" `; got != want {
+		t.Errorf("the clone has %s, want %s", got, want)
+	}
+}

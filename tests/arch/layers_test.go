@@ -68,8 +68,9 @@ topology/internal/codec ->
 // outside does the same for the directories that are not part of the broker. An entry that ends in
 // a slash stands for all packages below it.
 var outside = map[string]string{
-	"tests":    "protocol topology security/sasl security/tlsconfig tests/",
-	"examples": "topology",
+	"tests":     "protocol topology security/sasl security/tlsconfig tests/",
+	"examples":  "topology",
+	"tests/sim": "server network cluster",
 }
 
 // testImports may be imported by any test file.
@@ -123,6 +124,9 @@ func allowedImports(dir string) (allowed []string, known bool) {
 		return append(slices.Clip(list), path.Dir(dir)), true
 	}
 	top, _, _ := strings.Cut(dir, "/")
+	if _, ok := outside[dir]; ok {
+		top = dir
+	}
 	list, ok := outside[top]
 	return strings.Fields(list), ok
 }

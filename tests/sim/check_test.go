@@ -1,0 +1,224 @@
+package sim
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/controlmarkers"
+	"oncelog/internal/vfs"
+	"oncelog/protocol"
+)
+
+// An entry is a record as it is stored. The checks derive it from the segment files alone.
+type entry struct {
+	offset  int64
+	write   int  // its index in the history
+	visible bool // it is outside a transaction, or a commit marker follows it
+}
+
+// checkLogs compares the disks of the stopped nodes with each other and with the history.
+func (s *sim) checkLogs(ends map[topicPartition]int64, readers []*reader) {
+	logs := map[topicPartition][]entry{}
+	byName := func(a, b topicPartition) int { return cmp.Compare(a.String(), b.String()) }
+	for _, tp := range slices.SortedFunc(maps.Keys(ends), byName) {
+		batches, err := s.agreedLog(tp, ends[tp])
+		if err == nil && !internal(tp) {
+			logs[tp], err = entriesOf(batches)
+			for _, r := range readers {
+				err = cmp.Or(err, r.check(r.read[tp], logs[tp]))
+			}
+		}
+		if err != nil {
+			s.failf("%v: %v", tp, err)
+			return
+		}
+	}
+	visible, err := s.history.checkWrites(logs)
+	if err == nil {
+		err = s.history.checkTransactions(visible)
+	}
+	if err != nil {
+		s.failf("%v", err)
+	}
+}
+
+func internal(tp topicPartition) bool { return strings.HasPrefix(tp.topic, "__") }
+
+// agreedLog returns the batches below the high watermark, which must be the same on all replicas.
+// Replicas compact independently, so a compacted log is compared by the headers that remain.
+func (s *sim) agreedLog(tp topicPartition, end int64) (agreed []protocol.Batch, err error) {
+	compacted := s.compact && internal(tp)
+	seen := map[int64]protocol.Batch{}
+	replicas := 0
+	for _, n := range s.nodes {
+		batches, found := readLog(n.process.Load().disk, tp)
+		if !found {
+			continue
+		}
+		replicas++
+		batches = slices.DeleteFunc(batches, func(b protocol.Batch) bool {
+			return b.Header().BaseOffset >= end
+		})
+		next, epoch := int64(0), int32(0)
+		for _, b := range batches {
+			h := b.Header()
+			if h.BaseOffset < next || h.BaseOffset > next && !compacted || h.LeaderEpoch < epoch {
+				return nil, fmt.Errorf("node %d has %s at offset %d, epoch %d",
+					n.id, describeBatch(b), next, epoch)
+			}
+			next, epoch = h.LastOffset()+1, h.LeaderEpoch
+			other := seen[h.BaseOffset]
+			if other != nil && !bytes.Equal(b, other) &&
+				(!compacted || describeBatch(b) != describeBatch(other)) {
+				return nil, fmt.Errorf("node %d has %s, another replica has %s",
+					n.id, describeBatch(b), describeBatch(other))
+			}
+			seen[h.BaseOffset] = b
+		}
+		if next != end {
+			return nil, fmt.Errorf("node %d ends at %d, the high watermark is %d", n.id, next, end)
+		}
+		agreed = batches
+	}
+	if replicas != s.replicas() && end > 0 { // an empty replica may have no directory yet
+		return nil, fmt.Errorf("there are %d replicas", replicas)
+	}
+	return agreed, nil
+}
+
+func readLog(disk *vfs.Mem, tp topicPartition) (batches []protocol.Batch, found bool) {
+	dir := path.Join(dataDir, tp.String())
+	files, err := disk.ReadDir(dir)
+	for _, f := range files {
+		if path.Ext(f.Name()) == ".log" {
+			data, _ := vfs.ReadFile(disk, path.Join(dir, f.Name()), 1<<30)
+			batches = append(batches, splitBatches(data)...)
+		}
+	}
+	return batches, err == nil
+}
+
+func entriesOf(batches []protocol.Batch) (entries []entry, err error) {
+	open := map[int64][]int{} // indexes into entries, by producer id
+	for _, b := range batches {
+		h := b.Header()
+		if h.Control() {
+			marker, _, err := controlmarkers.Decode(b)
+			if err != nil {
+				return nil, err
+			}
+			for _, i := range open[h.ProducerID] {
+				entries[i].visible = marker.Commit
+			}
+			delete(open, h.ProducerID)
+			continue
+		}
+		p, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{},
+			&kmsg.FetchResponseTopicPartition{RecordBatches: b}, kgo.DefaultDecompressor(), nil)
+		if p.Err != nil {
+			return nil, p.Err
+		}
+		for _, r := range p.Records {
+			if h.Transactional() {
+				open[h.ProducerID] = append(open[h.ProducerID], len(entries))
+			}
+			entries = append(entries, entry{r.Offset, writeOf(r), !h.Transactional()})
+		}
+	}
+	if len(open) > 0 {
+		return nil, fmt.Errorf("producers %v have no marker", slices.Sorted(maps.Keys(open)))
+	}
+	return entries, nil
+}
+
+func writeOf(r *kgo.Record) int {
+	index, _ := strconv.Atoi(string(r.Value))
+	return index
+}
+
+// check returns an error unless the reader has read exactly what its isolation level shows.
+func (r *reader) check(read []*kgo.Record, log []entry) error {
+	read = slices.DeleteFunc(read, func(r *kgo.Record) bool { return r.Attrs.IsControl() })
+	for _, e := range log {
+		here := len(read) > 0 && read[0].Offset == e.offset
+		switch want := e.visible || !r.committedOnly; {
+		case here && !want:
+			return fmt.Errorf("%s has read the aborted offset %d", r.name, e.offset)
+		case here && writeOf(read[0]) != e.write:
+			return fmt.Errorf("%s has read record %s at offset %d, the log has record %d",
+				r.name, read[0].Value, e.offset, e.write)
+		case here:
+			read = read[1:]
+		case want:
+			return fmt.Errorf("%s has not read offset %d in its turn", r.name, e.offset)
+		}
+	}
+	if len(read) > 0 {
+		return fmt.Errorf("%s has read offset %d, which is not in the log", r.name, read[0].Offset)
+	}
+	return nil
+}
+
+// checkWrites checks that each record is stored at most once and in its producer's order, and each
+// acknowledged one at its offset. It returns which records are visible.
+func (h *history) checkWrites(logs map[topicPartition][]entry) (visible []bool, err error) {
+	visible = make([]bool, len(h.writes))
+	offsets := slices.Repeat([]int64{-1}, len(h.writes))
+	for tp, log := range logs {
+		last := map[string]int{}
+		for _, e := range log {
+			w := h.writes[e.write]
+			if w.to != tp || offsets[e.write] >= 0 || e.write < last[w.producer] {
+				return nil, fmt.Errorf("%v: record %d of %s at %d is doubled or out of order",
+					tp, e.write, w.producer, e.offset)
+			}
+			offsets[e.write], visible[e.write], last[w.producer] = e.offset, e.visible, e.write
+		}
+	}
+	for i, w := range h.writes {
+		if w.offset >= 0 && w.offset != offsets[i] {
+			return nil, fmt.Errorf("%v: record %d of %s was acknowledged at offset %d and is at %d",
+				w.to, i, w.producer, w.offset, offsets[i])
+		}
+	}
+	return visible, nil
+}
+
+// checkTransactions checks that the records and the offset of each transaction are visible
+// together or not at all, in accordance with what its producer was told.
+func (h *history) checkTransactions(visible []bool) error {
+	shown, hidden := map[*txn][]topicPartition{}, map[*txn][]topicPartition{}
+	for i, w := range h.writes {
+		if visible[i] {
+			shown[w.txn] = append(shown[w.txn], w.to)
+		} else {
+			hidden[w.txn] = append(hidden[w.txn], w.to)
+		}
+	}
+	offsets := map[string]int64{}
+	for _, t := range h.txns {
+		switch {
+		case shown[t] != nil && hidden[t] != nil:
+			return fmt.Errorf("%v is torn: visible in %v, not in %v", t, shown[t], hidden[t])
+		case t.outcome == committed && hidden[t] != nil:
+			return fmt.Errorf("%v has committed but is not visible in %v", t, hidden[t])
+		case t.outcome == aborted && shown[t] != nil:
+			return fmt.Errorf("%v has not committed but is visible in %v", t, shown[t])
+		case t.offsets && shown[t] != nil:
+			offsets[t.id] = t.number
+		}
+		if want := cmp.Or(offsets[t.id], -1); t.fetched != notFetched && t.fetched != want {
+			return fmt.Errorf("the group's offset after %v is %d, want %d", t, t.fetched, want)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,57 @@
+// Package sim runs whole clusters in one process, on a simulated network, simulated disks and the
+// clock of a synctest bubble. One seed decides the cluster, the workloads and the faults. The
+// nodes are ordinary servers: the simulator supplies only what server.Options accepts.
+//
+//	go test ./tests/sim          three seeds
+//	tests/sim/run [FROM TO]      seeds 1 to 1,000 on all cores, with exact replay
+//	tests/sim/run --trace SEED   the faults, the nodes' logs and every Kafka request of a seed
+//	tests/sim/run --mutants      shows that each bug in mutants/ is found within 100 seeds
+//
+// # A run
+//
+// Three to five nodes form a cluster with three replicas and min.insync.replicas=2. For 20
+// simulated seconds, faults overlap while franz-go clients work: an idempotent producer, two
+// transactional producers that also create topics and commit offsets, a group that commits and
+// fetches offsets, and a consumer at each isolation level. Then the cluster must recover.
+//
+// # Faults
+//
+//   - Network: partitions in one or both directions, delays, resets that lose a request or its
+//     response, and requests that arrive again on a new connection. As in TCP, a connection keeps
+//     its order, and data that a partition holds back arrives when it heals.
+//   - Process: pauses, clean restarts and kills. After a kill, written data stays and dials are
+//     refused. Many faults strike during a critical request, or between two disk operations.
+//   - Machine: power loss, which loses unsynced writes and leaves connections silent; full and slow
+//     disks; replacement by an empty node after UnregisterBroker.
+//
+// Without flush.messages=1, only one node loses data until the ISRs are whole again. With it, any
+// node may lose power at any time. Raft's stores are in memory and sync every write. All nodes
+// share one clock, and use neither TLS nor SASL.
+//
+// # Checks
+//
+//   - Every acknowledged record is at its offset. No record is doubled or out of order.
+//   - The segment files of all replicas are equal below the high watermark.
+//   - Each consumer has read exactly the records that its isolation level shows, in order.
+//   - A transaction's records and offsets are visible together or not at all, in accordance with
+//     what its producer was told.
+//   - An acknowledged group offset is never answered with an older one.
+//   - Clients get only retriable and abortable errors.
+//   - After the last fault, every client makes progress, the ISRs become whole, and the last stable
+//     offsets reach the high watermarks.
+//   - No server panics, fails without a full disk, or leaves a goroutine behind.
+//
+// As in Kafka, a late InitProducerId may fence its own producer, and a late OffsetCommit may
+// replace a newer offset. The checks allow these only if such a request has arrived.
+//
+// # Replay
+//
+// The Go runtime orders goroutines, selects, timers and maps at random, even in a bubble.
+// runtime.patch draws those choices from the seed, and the run script applies it as a build
+// overlay. A seed then repeats every byte on the network, which the script verifies by a hash of
+// the trace. Any change to the code gives a seed another history.
+//
+// The patch also lets time pass while a goroutine waits for a mutex, and makes each Lock a point
+// at which a goroutine may yield or pause. Without it, syncs take no time, a pause affects only the
+// network, and a seed does not replay. Check the patch with each new Go release.
+package sim

@@ -1,0 +1,292 @@
+package sim
+
+import (
+	"context"
+	"encoding/binary"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Hosts are numbered. A node's host is its id.
+const (
+	operatorHost = 100 // the checks and UnregisterBroker; no fault is aimed at it
+	clientHost   = 101 // the first of the workloads' hosts
+
+	brokerPort     = 9092
+	controllerPort = 9093
+
+	keepAlive = 15 * time.Second // package net's default
+)
+
+func hostAddr(host, port int) *net.TCPAddr {
+	return &net.TCPAddr{IP: net.IPv4(127, 0, 1, byte(host)), Port: port}
+}
+
+// A route is one direction of a connection.
+type route struct {
+	from, to int
+	dialer   int // from or to
+	port     int // the one that was dialed
+}
+
+func (r route) reverse() route        { return route{r.to, r.from, r.dialer, r.port} }
+func (r route) touches(host int) bool { return r.from == host || r.to == host }
+
+// A rule disturbs the matching routes until a time.
+type rule struct {
+	matches func(route) bool
+	until   time.Time
+
+	stall     bool          // data arrives after until, as TCP retransmits it
+	delay     time.Duration // the most that is added to the latency
+	cut       float64       // the probability that a write resets its connection
+	duplicate float64       // the probability that a request is delivered again
+}
+
+// A fabric is the network between all hosts.
+type fabric struct {
+	latency time.Duration
+	ctx     context.Context // ends the duplicates
+	late    sync.WaitGroup  // the duplicates
+
+	mu      sync.Mutex // also guards all stacks and conns
+	rng     *rand.Rand
+	stacks  map[int]*stack // the latest of each host
+	rules   []rule
+	lastID  int
+	packets []packet
+}
+
+// A stack holds the sockets of one process.
+type stack struct {
+	net  *fabric
+	host int
+
+	listeners map[int]*listener
+	conns     []*conn
+	exited    bool
+	silent    bool // the host has no power
+}
+
+// boot returns the stack of a new process. If the host had lost power, its peers learn that their
+// connections are gone at their next retransmission, write or keep-alive probe.
+func (f *fabric) boot(host int) *stack {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if old := f.stacks[host]; old != nil {
+		for _, c := range old.conns {
+			if c.rebooted = c.lost; c.lost && len(c.inbox) > 0 {
+				c.peer.resetLocked(f.arrivalLocked(c.route).Add(upTo(f.rng, time.Second)))
+			} else if c.lost {
+				c.peer.resetLocked(time.Now().Add(upTo(f.rng, keepAlive)))
+			}
+		}
+	}
+	f.stacks[host] = &stack{net: f, host: host, listeners: map[int]*listener{}}
+	return f.stacks[host]
+}
+
+// exit closes the sockets, as the kernel does for a process that ends.
+func (s *stack) exit() {
+	s.net.mu.Lock()
+	defer s.net.mu.Unlock()
+	s.exitLocked()
+}
+
+func (s *stack) exitLocked() {
+	s.exited = true
+	for _, port := range []int{brokerPort, controllerPort} {
+		if l := s.listeners[port]; l != nil {
+			l.closeLocked()
+		}
+	}
+	for _, c := range s.conns {
+		c.closeLocked()
+	}
+}
+
+// powerOff closes the sockets without telling their peers.
+func (s *stack) powerOff() {
+	s.net.mu.Lock()
+	defer s.net.mu.Unlock()
+	s.silent = true
+	for _, c := range s.conns {
+		c.lost, c.closed, c.inbox = !c.closed, true, nil
+		c.signal()
+	}
+	s.exitLocked()
+}
+
+func (s *stack) listen(_ context.Context, _, address string) (net.Listener, error) {
+	addr, err := netip.ParseAddrPort(address)
+	if err != nil {
+		return nil, err
+	}
+	s.net.mu.Lock()
+	defer s.net.mu.Unlock()
+	if s.exited {
+		return nil, opError("listen", net.ErrClosed)
+	}
+	l := &listener{s, net.TCPAddrFromAddrPort(addr), make(chan *conn, 1024), make(chan struct{})}
+	s.listeners[l.addr.Port] = l
+	return l, nil
+}
+
+func (s *stack) dial(ctx context.Context, _, address string) (net.Conn, error) {
+	addr, err := netip.ParseAddrPort(address)
+	if err != nil {
+		return nil, err
+	}
+	r := route{s.host, int(addr.Addr().As4()[3]), s.host, int(addr.Port())}
+	for {
+		if !sleep(ctx, time.Until(s.net.handshake(r))) {
+			return nil, opError("dial", ctx.Err())
+		}
+		if c, err := s.tryConnect(r); err != nil {
+			return nil, err
+		} else if c != nil {
+			return c, nil
+		}
+		sleep(ctx, time.Second)
+	}
+}
+
+// handshake returns when a dial that starts now is answered.
+func (f *fabric) handshake(r route) time.Time {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	there, back := f.arrivalLocked(r), f.arrivalLocked(r.reverse())
+	return slices.MaxFunc([]time.Time{there, back}, time.Time.Compare).Add(f.latency)
+}
+
+// tryConnect returns nil and no error if the other host is silent.
+func (s *stack) tryConnect(r route) (*conn, error) {
+	f := s.net
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	target := f.stacks[r.to]
+	if s.exited {
+		return nil, opError("dial", net.ErrClosed)
+	} else if target == nil || target.silent {
+		return nil, nil
+	}
+	l := target.listeners[r.port]
+	if l == nil || len(l.backlog) == cap(l.backlog) {
+		return nil, opError("dial", syscall.ECONNREFUSED)
+	}
+	f.lastID++
+	end := func(s *stack, r route, local, remote *net.TCPAddr) *conn {
+		c := &conn{
+			net: f, id: f.lastID, route: r, local: local, remote: remote,
+			wake: make(chan struct{}, 1), timer: time.NewTimer(time.Hour),
+		}
+		c.timer.Stop()
+		s.conns = append(s.conns, c)
+		return c
+	}
+	local := hostAddr(s.host, 10000+f.lastID)
+	client, server := end(s, r, local, l.addr), end(target, r.reverse(), l.addr, local)
+	client.peer, server.peer = server, client
+	l.backlog <- server
+	return client, nil
+}
+
+func (f *fabric) add(r rule) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.rules = append(slices.DeleteFunc(f.rules, func(r rule) bool { return passed(r.until) }), r)
+}
+
+// arrivalLocked returns when data that is sent now arrives.
+func (f *fabric) arrivalLocked(r route) time.Time {
+	at, delay := time.Now(), f.latency+upTo(f.rng, f.latency)
+	for _, rule := range f.rules {
+		if !passed(rule.until) && rule.matches(r) {
+			if rule.stall && rule.until.After(at) {
+				at = rule.until
+			}
+			delay += upTo(f.rng, rule.delay)
+		}
+	}
+	return at.Add(delay)
+}
+
+// transmitLocked sends the data of one write, subject to the rules.
+func (f *fabric) transmitLocked(c *conn, data []byte) {
+	due := c.sendLocked(data)
+	f.packets = append(f.packets, packet{time.Now(), due, c.id, c.route, data})
+	request := c.route.from == c.route.dialer
+	if request && c.greeting == nil && data[0] == raftMagic && c.route.port == controllerPort {
+		c.greeting = data
+		return
+	}
+	for _, rule := range f.rules {
+		if passed(rule.until) || !rule.matches(c.route) {
+			continue
+		}
+		if f.rng.Float64() < rule.cut {
+			// The data is lost, or it arrives and the response is lost.
+			c.resetLocked(due)
+			c.peer.resetLocked(due.Add(time.Duration(f.rng.IntN(2)) * f.latency))
+		}
+		if request && f.rng.Float64() < rule.duplicate && (c.greeting != nil || repeatable(data)) {
+			f.duplicateLocked(c.route, c.greeting, data)
+		}
+	}
+}
+
+// raftMagic is the first byte of a raft connection. No Kafka frame starts with it.
+const raftMagic = 0xff
+
+// repeatable reports whether data is one request that may be delivered at any later time. That
+// excludes UnregisterBroker, forwarded or not: it would remove the node's replacement.
+func repeatable(data []byte) bool {
+	if len(data) < 8 || int(binary.BigEndian.Uint32(data)) != len(data)-4 {
+		return false
+	}
+	key := kmsg.Key(binary.BigEndian.Uint16(data[4:]))
+	return key != kmsg.Envelope && key != kmsg.UnregisterBroker
+}
+
+// duplicateLocked delivers a request again on a new connection, soon or seconds later.
+func (f *fabric) duplicateLocked(r route, greeting, request []byte) {
+	after := upTo(f.rng, pick(f.rng, 10*time.Millisecond, 300*time.Millisecond, 3*time.Second))
+	ghost := &stack{net: f, host: r.from}
+	f.late.Go(func() {
+		pauseWith(nil)
+		ctx, cancel := context.WithTimeout(f.ctx, after+time.Second)
+		defer cancel()
+		sleep(ctx, after)
+		c, err := ghost.dial(ctx, "tcp", hostAddr(r.to, r.port).String())
+		if err != nil {
+			return
+		}
+		defer c.Close()
+		c.SetReadDeadline(time.Now().Add(time.Second))
+		for _, data := range [][]byte{greeting, request} {
+			if data != nil {
+				c.Write(data)
+				c.Read(make([]byte, 512))
+			}
+		}
+	})
+}
+
+// reset resets the connections of a host.
+func (f *fabric) reset(host int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, c := range f.stacks[host].conns {
+		if !c.closed && !c.route.touches(operatorHost) {
+			c.resetLocked(time.Now())
+			c.peer.resetLocked(f.arrivalLocked(c.route))
+		}
+	}
+}

@@ -1,0 +1,12 @@
+//go:build simruntime
+
+package sim
+
+import "runtime"
+
+const patched = true
+
+var (
+	seedRuntime = runtime.SimSeed
+	pauseWith   = runtime.SimPause
+)

@@ -1,0 +1,253 @@
+package sim
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/cryptotest"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/network"
+)
+
+var (
+	seedFlag  = flag.Uint64("seed", 0, "run only this seed")
+	nodesFlag = flag.Int("nodes", 1, "the number of nodes, instead of the seed's choice")
+	traceFlag = flag.String("trace", "", "write the trace to this file")
+)
+
+const (
+	faultTime = 20 * time.Second // for which new faults begin
+	patience  = 20 * time.Second // for anything that must happen in a cluster without faults
+)
+
+func TestSeeds(t *testing.T) {
+	seeds := []uint64{1, 2, 3}
+	if *seedFlag != 0 {
+		seeds = []uint64{*seedFlag}
+	}
+	for _, seed := range seeds {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { simulate(t, seed) })
+	}
+}
+
+// A sim is one run.
+type sim struct {
+	// Set before the first node starts.
+	t        *testing.T
+	seed     uint64
+	size     int
+	flush    bool // flush.messages=1
+	compact  bool // segments roll often, so the internal topics are compacted
+	settings []string
+	trace    trace
+	net      *fabric
+	operator *stack
+	nodes    []*node
+
+	ctx      context.Context // ends the clients; canceled early by a violation
+	cancel   context.CancelFunc
+	machines sync.WaitGroup
+	over     atomic.Bool // nodes stay down
+	trap     atomic.Pointer[trap]
+	history  history
+}
+
+func simulate(t *testing.T, seed uint64) {
+	s := &sim{seed: seed, history: history{inits: map[string]int{}}}
+	if patched {
+		runtime.GOMAXPROCS(1)
+		debug.SetGCPercent(-1)
+		cryptotest.SetGlobalRandom(t, seed)
+		seedRuntime(seed)
+	}
+	// If a goroutine is left, synctest.Test panics with its stack.
+	defer func() {
+		seedRuntime(0)
+		s.finish(t)
+	}()
+	synctest.Test(t, func(t *testing.T) {
+		s.t = t
+		s.run()
+	})
+}
+
+func (s *sim) finish(t *testing.T) {
+	if patched {
+		fmt.Printf("seed %d trace %x\n", s.seed, s.trace.hash(s.net.packets))
+	}
+	if t.Failed() {
+		t.Logf("for the trace with the nodes' logs: tests/sim/run --trace %d", s.seed)
+	}
+	if *traceFlag != "" {
+		f, err := os.Create(*traceFlag)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer f.Close()
+		w := bufio.NewWriter(f)
+		defer w.Flush()
+		s.trace.print(w, s.net.packets)
+	}
+}
+
+func (s *sim) run() {
+	rng := s.stream(0)
+	s.trace.start = time.Now()
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.net = &fabric{
+		latency: pick(rng, 100*time.Microsecond, time.Millisecond, 4*time.Millisecond),
+		ctx:     s.ctx, rng: s.stream(1), stacks: map[int]*stack{},
+	}
+	s.operator = s.net.boot(operatorHost)
+	s.configure(rng)
+	for id := 1; id <= s.size; id++ {
+		s.nodes = append(s.nodes, s.newNode(id))
+	}
+	w := &workloads{sim: s}
+	var ends map[topicPartition]int64
+	if s.eventually("the cluster forms", s.whole) && w.start(rng) {
+		(&nemesis{sim: s, rng: s.stream(2)}).run(faultTime)
+		s.trace.notef("the faults have ended")
+		ends = w.settle()
+	}
+	s.cancel()
+	w.running.Wait()
+	s.shutDown()
+	if !s.t.Failed() {
+		s.checkLogs(ends, w.readers)
+	}
+}
+
+// configure chooses the cluster. Timeouts are short, so that a run has many failovers.
+func (s *sim) configure(rng *rand.Rand) {
+	s.size = cmp.Or(*nodesFlag, pick(rng, 3, 3, 3, 3, 4, 5))
+	s.flush, s.compact = oneIn(rng, 3) || s.size == 1, oneIn(rng, 3)
+	set := func(key string, value any) {
+		s.settings = append(s.settings, fmt.Sprintf("%s=%v", key, value))
+	}
+	for _, prefix := range []string{"offsets.topic", "transaction.state.log"} {
+		set(prefix+".num.partitions", 2)
+		set(prefix+".replication.factor", s.replicas())
+	}
+	set("min.insync.replicas", min(2, s.size))
+	set("transaction.state.log.min.isr", min(2, s.size))
+	set("auto.create.topics.enable", false)
+	set("queued.max.request.bytes", 1<<28)
+	set("broker.heartbeat.interval.ms", 500)
+	set("broker.session.timeout.ms", 2000)
+	set("replica.lag.time.max.ms", pick(rng, 1500, 4000))
+	set("replica.fetch.backoff.ms", pick(rng, 100, 1000))
+	set("replica.fetch.max.bytes", pick(rng, 200, 1<<20, 1<<20))
+	set("replica.socket.timeout.ms", 3000)
+	set("replica.high.watermark.checkpoint.interval.ms", pick(rng, 1000, 5000))
+	set("log.flush.offset.checkpoint.interval.ms", pick(rng, 3000, 60000))
+	set("request.timeout.ms", 3000)
+	set("offsets.commit.timeout.ms", 2000)
+	set("leader.imbalance.check.interval.seconds", pick(rng, 3, 300))
+	set("transaction.abort.timed.out.transaction.cleanup.interval.ms", 1000)
+	if s.flush {
+		set("log.flush.interval.messages", 1)
+	}
+	if s.compact {
+		set("log.roll.ms", 3000)
+		set("log.cleaner.backoff.ms", 2000)
+		set("log.cleaner.dedupe.buffer.size", 1<<21)
+	}
+	s.trace.notef("%d nodes, latency %v, %v", s.size, s.net.latency, s.settings)
+}
+
+func (s *sim) replicas() int { return min(3, s.size) }
+
+// shutDown stops all nodes at once and waits for every process that has run.
+func (s *sim) shutDown() {
+	s.trace.notef("the run ends")
+	s.over.Store(true)
+	stopped := make(chan struct{})
+	go func() {
+		s.machines.Wait()
+		s.net.late.Wait()
+		close(stopped)
+	}()
+	for _, n := range s.nodes {
+		if p, how := n.process.Load(), (ending{downtime: func() {}}); p.serving.Load() {
+			p.terminate(how)
+		} else {
+			p.end(how)
+		}
+	}
+	select {
+	case <-stopped:
+		// A goroutine that only waits for a timer is not a leak.
+		time.Sleep(time.Minute)
+	case <-time.After(stopTimeout + patience):
+		s.failf("a server does not stop")
+	}
+}
+
+// observe sees each request that a node handles.
+func (s *sim) observe(p *process, r *network.Request) {
+	if t := s.trap.Load(); t != nil && t.key == kmsg.Key(r.Header.Key) {
+		select {
+		case t.sprung <- p.node:
+		default:
+		}
+	}
+	s.history.observe(r.Body)
+}
+
+// failf reports a violation and ends the run.
+func (s *sim) failf(format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	s.trace.notef("VIOLATION: %s", text)
+	s.t.Errorf("seed %d at %.3f s: %s", s.seed, time.Since(s.trace.start).Seconds(), text)
+	s.cancel()
+}
+
+// eventually reports a violation unless check succeeds within patience.
+func (s *sim) eventually(what string, check func() error) bool {
+	for deadline := time.Now().Add(patience); s.ctx.Err() == nil; {
+		err := check()
+		if err == nil {
+			return true
+		}
+		if sleep(s.ctx, 250*time.Millisecond) && passed(deadline) {
+			s.failf("not within %v: %s: %v", patience, what, err)
+		}
+	}
+	return false
+}
+
+// stream returns one of the seed's independent random sequences.
+func (s *sim) stream(n uint64) *rand.Rand { return rand.New(rand.NewPCG(s.seed, n)) }
+
+func pick[T any](rng *rand.Rand, from ...T) T { return from[rng.IntN(len(from))] }
+
+func oneIn(rng *rand.Rand, n int) bool { return rng.IntN(n) == 0 }
+
+func upTo(rng *rand.Rand, d time.Duration) time.Duration {
+	return time.Duration(rng.Int64N(int64(d) + 1))
+}
+
+// sleep reports whether d has passed before ctx is done.
+func sleep(ctx context.Context, d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}

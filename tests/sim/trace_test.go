@@ -1,0 +1,177 @@
+package sim
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"log/slog"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/protocol"
+)
+
+// A trace records a run. It is recorded alike whether or not it is printed, because printing
+// during the run would change the schedule.
+type trace struct {
+	start time.Time
+
+	mu     sync.Mutex
+	events []event
+}
+
+type event struct {
+	at   time.Time
+	text string
+}
+
+// A packet is the data of one write to a connection.
+type packet struct {
+	sent, due time.Time
+	conn      int
+	route     route
+	data      []byte
+}
+
+func (t *trace) notef(format string, args ...any) {
+	e := event{time.Now(), fmt.Sprintf(format, args...)}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.events = append(t.events, e)
+}
+
+// logger returns the logger of a process. Its lines count until the process ends.
+func (t *trace) logger(p *process) *slog.Logger {
+	return slog.New(slog.NewTextHandler(logWriter{p}, nil))
+}
+
+type logWriter struct{ p *process }
+
+func (w logWriter) Write(line []byte) (int, error) {
+	n := w.p.node
+	_, text, _ := bytes.Cut(bytes.TrimSpace(line), []byte(" ")) // without the time
+	if bytes.Contains(text, []byte("panic")) {
+		n.sim.failf("node %d: %s", n.id, text)
+	} else if !w.p.ended.Load() {
+		n.sim.trace.notef("node %d: %s", n.id, text)
+	}
+	return len(line), nil
+}
+
+// hash returns a digest of all events and all bytes on the network, with their times.
+func (t *trace) hash(packets []packet) []byte {
+	h := sha256.New()
+	for _, e := range t.events {
+		h.Write(binary.AppendVarint(nil, e.at.UnixNano()))
+		io.WriteString(h, e.text)
+	}
+	for _, p := range packets {
+		h.Write(binary.AppendVarint(nil, p.due.UnixNano()))
+		h.Write(p.data)
+	}
+	return h.Sum(nil)[:8]
+}
+
+// print writes the events and the Kafka requests and responses in the order of time.
+func (t *trace) print(w io.Writer, packets []packet) {
+	events := append(slices.Clone(t.events), t.decode(packets)...)
+	slices.SortStableFunc(events, func(a, b event) int { return a.at.Compare(b.at) })
+	for _, e := range events {
+		fmt.Fprintf(w, "%.6f %s\n", e.at.Sub(t.start).Seconds(), e.text)
+	}
+}
+
+func (t *trace) decode(packets []packet) (events []event) {
+	type stream struct {
+		conn    int
+		request bool
+	}
+	type call struct {
+		conn          int
+		correlationID int32
+	}
+	unread, raft := map[stream][]byte{}, map[int]bool{}
+	asked := map[call]kmsg.Request{}
+	for _, p := range packets {
+		s := stream{p.conn, p.route.from == p.route.dialer}
+		b := append(unread[s], p.data...)
+		if raft[p.conn] = raft[p.conn] || b[0] == raftMagic; raft[p.conn] {
+			continue
+		}
+		for len(b) >= 8 && len(b)-4 >= int(binary.BigEndian.Uint32(b)) {
+			frame := b[4 : 4+binary.BigEndian.Uint32(b)]
+			b = b[4+len(frame):]
+			var message any
+			first := int32(binary.BigEndian.Uint32(frame))
+			if s.request {
+				h, body, _ := protocol.ParseRequestHeader(frame)
+				req, _ := protocol.ParseRequest(h, body)
+				asked[call{p.conn, h.CorrelationID}], message = req, req
+			} else if req := asked[call{p.conn, first}]; req != nil {
+				resp := req.ResponseKind()
+				resp.ReadFrom(frame[len(protocol.AppendResponseHeader(nil, 0, resp)):])
+				message = resp
+			}
+			events = append(events, event{p.sent, fmt.Sprintf("wire %d>%d #%d due %.4f %s %s",
+				p.route.from, p.route.to, p.conn, p.due.Sub(t.start).Seconds(),
+				strings.TrimPrefix(fmt.Sprintf("%T", message), "*kmsg."),
+				brief(reflect.ValueOf(message)))})
+		}
+		unread[s] = b
+	}
+	return events
+}
+
+// brief formats a message without its zero fields.
+func brief(v reflect.Value) string {
+	var parts []string
+	switch v = reflect.Indirect(v); v.Kind() {
+	case reflect.Invalid:
+		return "nil"
+	case reflect.Struct:
+		for field, value := range v.Fields() {
+			if field.IsExported() && !value.IsZero() {
+				parts = append(parts, field.Name+":"+brief(value))
+			}
+		}
+		return "{" + strings.Join(parts, " ") + "}"
+	case reflect.Array:
+		return fmt.Sprintf("%.3x", v.Interface())
+	case reflect.Slice:
+		if data, ok := v.Interface().([]byte); ok {
+			for _, b := range splitBatches(data) {
+				parts = append(parts, describeBatch(b))
+			}
+			return fmt.Sprintf("%dB%v", len(data), parts)
+		}
+		for i := range v.Len() {
+			parts = append(parts, brief(v.Index(i)))
+		}
+		return fmt.Sprint(parts)
+	}
+	return fmt.Sprint(v.Interface())
+}
+
+func describeBatch(b protocol.Batch) string {
+	h := b.Header()
+	return fmt.Sprintf("(%d-%d epoch %d producer %d/%d sequence %d)", h.BaseOffset, h.LastOffset(),
+		h.LeaderEpoch, h.ProducerID, h.ProducerEpoch, h.BaseSequence)
+}
+
+// splitBatches returns the complete batches at the start of data.
+func splitBatches(data []byte) (batches []protocol.Batch) {
+	for {
+		b, rest, err := protocol.SplitBatch(data)
+		if err != nil {
+			return batches
+		}
+		batches, data = append(batches, b), rest
+	}
+}

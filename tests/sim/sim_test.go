@@ -24,7 +24,7 @@ import (
 
 var (
 	seedFlag  = flag.Uint64("seed", 0, "run only this seed")
-	nodesFlag = flag.Int("nodes", 1, "the number of nodes, instead of the seed's choice")
+	nodesFlag = flag.Int("nodes", 0, "the number of nodes, instead of the seed's choice")
 	traceFlag = flag.String("trace", "", "write the trace to this file")
 )
 
@@ -145,6 +145,7 @@ func (s *sim) configure(rng *rand.Rand) {
 	set("min.insync.replicas", min(2, s.size))
 	set("transaction.state.log.min.isr", min(2, s.size))
 	set("auto.create.topics.enable", false)
+	set("replica.selector.class", "org.apache.kafka.common.replica.RackAwareReplicaSelector")
 	set("queued.max.request.bytes", 1<<28)
 	set("broker.heartbeat.interval.ms", 500)
 	set("broker.session.timeout.ms", 2000)

@@ -74,7 +74,8 @@ func TestDamagedReplicaIsCopiedAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.start(2)
-		if p := c.partition("t", 0); p.Leader != -1 || c.nodes[2].replicas.Get("t", 0).Err() == nil {
+		p := c.partition("t", 0)
+		if p.Leader != -1 || c.nodes[2].replicas.Get("t", 0).Err() == nil {
 			t.Fatalf("the damaged replica is online, or the partition has a leader: %+v", p)
 		}
 		c.start(1)

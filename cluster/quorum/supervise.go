@@ -162,8 +162,9 @@ func (m *Member) takeLostLeader() bool {
 // rank returns the number of voters, other than a lost leader, that may campaign before this one.
 func (m *Member) rank(lost int32) (n int) {
 	for _, id := range m.self.Voters {
-		if s, err := m.watched(id); err == nil && id < m.self.NodeID && id != lost &&
-			len(s.Members) > 0 {
+		s, err := m.watched(id)
+		canCampaign := len(s.Members) > 0 || lost >= 0 // a leader has sent the configuration
+		if err == nil && canCampaign && id < m.self.NodeID && id != lost {
 			n++
 		}
 	}

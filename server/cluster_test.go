@@ -1,7 +1,9 @@
 package server
 
 import (
+	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/cluster"
 )
 
 var allReplicas = [][]int32{{1, 2, 3}, {2, 3, 1}, {3, 1, 2}}
@@ -213,6 +217,7 @@ func TestEmptiedNodeIsRefusedUntilItIsReplaced(t *testing.T) {
 			t.Errorf("unregistering a running node: code %d", code)
 		}
 		c.kill(3)
+		c.await("fencing", func() bool { return c.image().Broker(3).Fenced })
 		c.wipe(3)
 		const line = "node 3 has lost the disk with which it joined"
 		expectRefusal(t, c.launch(3), line)
@@ -332,5 +337,48 @@ func TestInternalTopicsGetAReplicaOnANodeThatIsAway(t *testing.T) {
 		if p := c.partition(offsetsTopic, 0); len(p.Replicas) != 3 || len(p.ISR) != 2 {
 			t.Errorf("%+v", p)
 		}
+	})
+}
+
+func TestSeededUsersStartTheCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		user, err := cluster.NewScramUser("alice", "secret")
+		if err != nil {
+			t.Fatal(err)
+		}
+		seed := func(id int32) error {
+			return cluster.Seed(cluster.Options{
+				Stores: func(string, *slog.Logger) (cluster.Stores, error) {
+					return c.nodes[id].stores, nil
+				},
+			}, cluster.Access{Users: []*cluster.ScramUser{user}})
+		}
+		if err := errors.Join(seed(1), seed(2), seed(3)); err != nil {
+			t.Fatal(err)
+		}
+		c.start(1, 2, 3)
+		if c.stop(1); c.image().ScramUser("alice") == nil || seed(1) == nil {
+			t.Error("users must be seeded before the first start, and only then")
+		}
+	})
+}
+
+// The leader fails right after it has added a voter, of which only that voter has heard.
+func TestVoterThatIsUnknownToAPeerCanBeElected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t)
+		leader := c.controller()
+		stale, added := others(leader)[0], others(leader)[1]
+		c.kill(added)
+		c.await("fencing", func() bool { return c.image().Broker(added).Fenced })
+		do(c.client(leader), &kmsg.UnregisterBrokerRequest{BrokerID: added})
+		c.wipe(added)
+		synctest.Wait()
+		c.isolate(stale)
+		c.start(added)
+		c.kill(leader)
+		c.heal(stale)
+		c.client(added).createTopic("t", 1)
 	})
 }

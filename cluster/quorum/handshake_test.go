@@ -1,0 +1,69 @@
+package quorum
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"oncelog/protocol"
+)
+
+func testStatus(id int32) status {
+	return status{
+		identity:    identity{id, protocol.UUID{byte(id)}, []int32{1, 2, 3}},
+		Incarnation: protocol.UUID{0, byte(id)}, ClusterID: "c",
+		Members: map[int32]protocol.UUID{1: {1}, 2: {2}, 3: {3}},
+	}
+}
+
+// Node 2 calls node 1.
+func TestJudge(t *testing.T) {
+	emptied := func(h *hello) { h.From.Directory = protocol.UUID{9} }
+	for _, c := range []struct {
+		change  func(*hello)
+		running bool
+		want    string
+	}{
+		{func(*hello) {}, true, ""},
+		{func(h *hello) { h.From.ClusterID = "" }, false, ""},
+		{func(h *hello) { h.From = testStatus(1) }, true, ""},
+		{func(h *hello) { h.Version++ }, false, "version 2"},
+		{func(h *hello) { h.From.ClusterID = "d" }, false, "to cluster d, and node 1 to cluster c"},
+		{func(h *hello) { h.To = 3 }, false, "node 1 answers at the address of voter 3"},
+		{func(h *hello) { h.From.NodeID = 4 }, false, "not among the voters"},
+		{func(h *hello) { h.From.Voters = []int32{1, 2} }, false, "different voters"},
+		{func(h *hello) { h.From.NodeID = 1 }, false, "node id 1 is used"},
+		{emptied, true, "node id 2 is used"},
+		{emptied, false, "node 2 has lost the disk"},
+		{func(h *hello) { h.Directory = protocol.UUID{9} }, false, "node 1 has another disk"},
+		{func(h *hello) { emptied(h); h.Directory = protocol.UUID{1} }, false, ""},
+	} {
+		own, h := testStatus(1), hello{Version: handshakeVersion, From: testStatus(2), To: 1}
+		c.change(&h)
+		got := own.judge(&h, c.running)
+		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%+v: %q, want %q", h, got, c.want)
+		}
+	}
+}
+
+// Whatever a caller sends, an accepted one is a voter, and the answer can be read back.
+func FuzzHello(f *testing.F) {
+	f.Add(appendMessage(nil, hello{handshakeVersion, testStatus(2), 1, protocol.UUID{1}}))
+	f.Add(appendMessage(nil, hello{Version: handshakeVersion, From: testStatus(7)}))
+	f.Add([]byte("\xff\xff{"))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		var h hello
+		if readMessage(bytes.NewReader(data), &h) != nil {
+			return
+		}
+		own := testStatus(1)
+		own.Refusal = own.judge(&h, false)
+		if _, isVoter := own.Members[h.From.NodeID]; own.Refusal == "" && !isVoter {
+			t.Errorf("accepted %+v", h)
+		}
+		if err := readMessage(bytes.NewReader(appendMessage(nil, own)), new(status)); err != nil {
+			t.Error(err)
+		}
+	})
+}

@@ -1,0 +1,71 @@
+package raftstore
+
+import (
+	"bytes"
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+)
+
+func openMember(dir string) (*Store, error) {
+	return OpenMember(dir, slog.New(slog.DiscardHandler), hclog.NewNullLogger())
+}
+
+func reopenMember(t *testing.T, s *Store, dir string) *Store {
+	t.Helper()
+	noError(t, s.Close())
+	s, err := openMember(dir)
+	noError(t, err)
+	return s
+}
+
+// A voter may vote before it has any entry, and must not vote again in that term.
+func TestMemberKeepsItsTermWithoutEntries(t *testing.T) {
+	dir := t.TempDir()
+	s, err := openMember(dir)
+	noError(t, err)
+	noError(t, s.SetUint64([]byte(keyTerm), 5))
+	if onDisk(t, s, keyTerm) == nil {
+		t.Error("the term is not on disk")
+	}
+	s = reopenMember(t, s, dir)
+	defer s.Close()
+	if term, _ := s.GetUint64([]byte(keyTerm)); term != 5 {
+		t.Errorf("term %d, want 5", term)
+	}
+}
+
+func TestSnapshotFromTheLeaderRestartsTheLog(t *testing.T) {
+	dir := t.TempDir()
+	s, err := openMember(dir)
+	noError(t, err)
+	noError(t, s.SetUint64([]byte(keyTerm), 5))
+	noError(t, s.StoreLogs(entries(1, 3)))
+	voters := raft.Configuration{Servers: []raft.Server{
+		{ID: "1", Address: "1/first"}, {ID: "2", Address: "2/second"},
+	}}
+	_, transport := raft.NewInmemTransport("")
+	sink, err := s.Snapshots().Create(raft.SnapshotVersionMax, 50, 3, voters, 7, transport)
+	noError(t, err)
+	noError(t, sink.Close())
+
+	s = reopenMember(t, s, dir) // the log ends before the snapshot
+	noError(t, s.StoreLogs(entries(51, 52)))
+	s = reopenMember(t, s, dir)
+	if s.first != 51 || s.last != 52 {
+		t.Errorf("entries %d to %d, want 51 to 52", s.first, s.last)
+	}
+	noError(t, s.Close())
+
+	meta := filepath.Join(dir, snapshotsDir, sink.ID(), snapshotMetaFile)
+	damaged := bytes.Replace(fileContent(t, meta), []byte("second"), []byte("secone"), 1)
+	noError(t, os.WriteFile(meta, damaged, 0o644))
+	if _, err := openMember(dir); !errors.As(err, new(*DamageError)) {
+		t.Errorf("a snapshot with a damaged voter: %v", err)
+	}
+}

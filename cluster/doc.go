@@ -31,6 +31,12 @@
 // singlevoter.go. While the disk is full, changes fail with a retriable error and reads continue.
 // The node recovers by itself once space is available.
 //
+// # Several voters
+//
+// Package quorum forms the quorum and elects. A node rejects proposals with NOT_CONTROLLER unless
+// it is the active controller. That one also tracks the brokers' sessions in memory (sessions.go),
+// and hands over to another voter if it cannot write.
+//
 // # On disk
 //
 // Package raftstore stores and verifies raft's log and snapshots. This package defines their

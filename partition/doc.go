@@ -10,8 +10,8 @@
 // they use a view of four offsets that each completed change publishes. Syncs run concurrently with
 // appends.
 //
-// The lock order is Partition.syncMu, Partition.mu, the view. LogDir.mu is a leaf. AwaitHW and
-// AwaitDurable block without holding a lock.
+// The lock order is Partition.syncMu, Partition.mu, the view. LogDir.mu is a leaf. Waits hold no
+// lock. The view also guards what a [Leader] knows of its followers.
 //
 // # Invariants
 //

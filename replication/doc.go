@@ -2,6 +2,13 @@
 // partitions that other nodes lead. [Leaders] maintains the in-sync replicas of those that this
 // node leads. The reconciler tells both what the cluster metadata assigns.
 //
+// # In-sync replicas
+//
+// A [partition.Leader] proposes to add a follower when its fetch has reached the high watermark,
+// and to remove one that has lagged for replica.lag.time.max.ms. Leaders sends proposals in batches
+// and adopts each answer before the image has it. A proposal ends only when the partition epoch
+// rises. Until then, the high watermark waits for the members of both the old and the new ISR.
+//
 // # Fetchers
 //
 // A fetcher is one goroutine with one connection to a leader. It sends Fetch in an incremental

@@ -31,6 +31,7 @@ type testCluster struct {
 	listeners map[string]*memoryListener // by address
 	conns     map[net.Conn][2]int32      // the nodes at both ends; 0 is a client
 	isolated  map[int32]bool
+	stalled   map[int32]bool       // nodes that cannot reach client listeners
 	watches   map[int32][]net.Conn // by the node that is watched
 }
 
@@ -66,7 +67,7 @@ func newCluster(t *testing.T, n int32, settings ...string) *testCluster {
 	c := &testCluster{
 		t: t, nodes: map[int32]*testNode{}, listeners: map[string]*memoryListener{},
 		conns: map[net.Conn][2]int32{}, isolated: map[int32]bool{},
-		watches: map[int32][]net.Conn{},
+		watches: map[int32][]net.Conn{}, stalled: map[int32]bool{},
 	}
 	var voters []string
 	for id := int32(1); id <= n; id++ {
@@ -187,10 +188,24 @@ func (c *testCluster) isolate(id int32) {
 	}
 }
 
+// stall stops a node's fetches from its leaders, while its heartbeats continue.
+func (c *testCluster) stall(id int32) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stalled[id] = true
+	for conn, ends := range c.conns {
+		if ends[0] == id {
+			conn.Close()
+		}
+	}
+}
+
+// heal undoes isolate and stall.
 func (c *testCluster) heal(id int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.isolated, id)
+	delete(c.stalled, id)
 }
 
 // client connects to a node.
@@ -341,6 +356,9 @@ func (c *testCluster) connect(from int32, address string) (net.Conn, error) {
 	default:
 	}
 	if from != 0 && from != to && (c.isolated[from] || c.isolated[to]) {
+		return nil, nil
+	}
+	if c.stalled[from] && l.addr.Port == 9092 {
 		return nil, nil
 	}
 	near, far := net.Pipe()

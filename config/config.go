@@ -72,6 +72,7 @@ type Def struct {
 
 	check      rule
 	authorizer bool // DescribeConfigs treats the key as unknown
+	clustered  bool // the key has an effect only in a cluster
 }
 
 // table is a set of definitions with an index by name.

@@ -256,6 +256,10 @@ func TestUnsupportedFeaturesAreRejected(t *testing.T) {
 		{[]string{"process.roles=broker,controller"}, ""},
 		{[]string{"controller.quorum.voters=1@h:1,2@h:2", "node.id=1"}, "controller listener"},
 		{[]string{"controller.quorum.voters=7@h:1,7@h:2"}, "twice"},
+		{[]string{"controller.quorum.voters=7@h:1,8@H:1"}, "7 and 8 have the same address"},
+		{[]string{"controller.quorum.voters=7@h:1,8@0.0.0.0:1"}, "connect to voter 8 at 0.0.0.0:1"},
+		{[]string{"controller.quorum.voters=7@h:1,8@:1"}, "connect to voter 8"},
+		{[]string{"controller.quorum.voters=7@h:0,8@h:1"}, "connect to voter 7"},
 		{[]string{"controller.quorum.voters=7@h:1,8@h:2", "process.roles=broker"}, ""},
 		{[]string{
 			"controller.quorum.voters=1@h:1,2@h:2", "node.id=1", "controller.listener.names=C",

@@ -56,13 +56,15 @@ func (b *Broker) protocolOf(listener string) string {
 }
 
 // hasEffect reports whether a defined key, with or without a prefix, affects this broker. A key for
-// TLS, SASL or ACLs does so only where that feature is on.
+// TLS, SASL or ACLs does so only where that feature is on, and a clustered key only in a cluster.
 func (b *Broker) hasEffect(key string) bool {
 	d := brokerKeys().find(baseKey(key))
 	var reaches func(Listener) bool
 	switch name := d.Name; {
 	case d.Use != Used:
 		return key == providersKey // for static settings
+	case d.clustered:
+		return key == name && b.Clustered()
 	case d.authorizer:
 		return key == name && b.AuthorizerEnabled()
 	case strings.HasPrefix(name, "ssl."):
@@ -81,10 +83,11 @@ func (b *Broker) hasEffect(key string) bool {
 	})
 }
 
-// conditional reports whether the key's effect depends on a security feature being on.
+// conditional reports whether the key's effect depends on security or clustering being on.
 func (d *Def) conditional() bool {
 	family, _, _ := strings.Cut(d.Name, ".")
-	return d.authorizer || slices.Contains([]string{"ssl", "sasl", "java", "delegation"}, family)
+	return d.authorizer || d.clustered ||
+		slices.Contains([]string{"ssl", "sasl", "java", "delegation"}, family)
 }
 
 func (l Listener) secure() bool { return l.Protocol != plaintext }

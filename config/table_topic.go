@@ -19,7 +19,7 @@ var topicTable = []Def{
 	{Name: "file.delete.delay.ms", Type: Long, Default: "60000", check: atLeast(0), Broker: "log.segment.delete.delay.ms", Use: Used, Doc: "How long the files of a deleted segment stay on disk."},
 	{Name: "min.cleanable.dirty.ratio", Type: Double, Default: "0.5", check: between(0, 1), Broker: "log.cleaner.min.cleanable.ratio", Use: Used, Doc: "Fraction of the log that must be dirty before it is cleaned."},
 	{Name: "cleanup.policy", Type: List, Default: "delete", check: listOf("compact", "delete"), Broker: "log.cleanup.policy", Use: Used, Doc: "What happens to old segments: delete, compact, or both."},
-	{Name: "unclean.leader.election.enable", Type: Boolean, Default: "false", Broker: "unclean.leader.election.enable", Doc: "Allow a replica that is not in sync to become leader, at the risk of losing records."},
+	{Name: "unclean.leader.election.enable", Type: Boolean, Default: "false", Broker: "unclean.leader.election.enable", Use: Used, Doc: "Allow a replica that is not in sync to become leader, at the risk of losing records."},
 	{Name: "min.insync.replicas", Type: Int, Default: "1", check: atLeast(1), Broker: "min.insync.replicas", Use: Used, Doc: "Minimum number of in-sync replicas that a write with acks=all needs."},
 	{Name: "compression.type", Type: String, Default: "producer", check: oneOf("uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"), Broker: "compression.type", Use: Used, Doc: "Compression codec of stored batches; producer keeps the producer's codec."},
 	{Name: "compression.gzip.level", Type: Int, Default: "-1", check: gzipLevel, Broker: "compression.gzip.level", Use: Used, Doc: "Level at which the broker compresses with gzip, if compression.type is gzip."},

@@ -2,7 +2,10 @@ package config
 
 import (
 	"cmp"
+	"fmt"
+	"net"
 	"slices"
+	"strings"
 )
 
 // A Voter is an entry of controller.quorum.voters.
@@ -38,10 +41,10 @@ func (b *Broker) checkVoters() error {
 	const key = "controller.quorum.voters"
 	voters := b.Voters()
 	for i, v := range voters {
-		if i > 0 && v.ID == voters[i-1].ID {
+		if reason := v.flaw(voters[:i]); reason != "" {
 			return &Error{
-				Key: key, Value: b.String(key),
-				Reason: "a node id appears twice", Allowed: "one entry per node",
+				Key: key, Value: b.String(key), Reason: reason,
+				Allowed: "one id@host:port per node, with the address of its controller listener",
 			}
 		}
 		if v.ID == b.NodeID() && !hasListener(b.ControllerListeners(), v.Listener.Name) {
@@ -53,4 +56,21 @@ func (b *Broker) checkVoters() error {
 		}
 	}
 	return nil
+}
+
+// flaw returns why v cannot be in a list with the other voters, or "".
+func (v Voter) flaw(others []Voter) string {
+	l := v.Listener
+	if l.Host == "" || net.ParseIP(l.Host).IsUnspecified() || l.Port == 0 {
+		return fmt.Sprintf("no node can connect to voter %d at %s", v.ID, l.Address())
+	}
+	for _, other := range others {
+		switch {
+		case other.ID == v.ID:
+			return fmt.Sprintf("node id %d appears twice", v.ID)
+		case strings.EqualFold(other.Listener.Address(), l.Address()):
+			return fmt.Sprintf("voters %d and %d have the same address", other.ID, v.ID)
+		}
+	}
+	return ""
 }

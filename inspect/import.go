@@ -118,6 +118,10 @@ func Import(ctx context.Context, fsys vfs.FS, o ImportOptions) (Imported, error)
 	if o.Tell == nil {
 		o.Tell = func(string) {}
 	}
+	if o.Config.Clustered() {
+		return Imported{}, rejectf("this node is part of a cluster: import into a single node, " +
+			"and copy the topics from there with a client")
+	}
 	m := &importer{fsys: fsys, o: o, nodeID: int32(o.Config.Int("node.id"))}
 	for _, dir := range o.Config.LogDirs() {
 		abs, err := filepath.Abs(dir)

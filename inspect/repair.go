@@ -54,6 +54,9 @@ func Repair(ctx context.Context, fsys vfs.FS, o RepairOptions) error {
 	m := &importer{fsys: fsys, o: ImportOptions{Config: o.Config}, dirs: o.Config.LogDirs()}
 	r := &repairer{o: o, importer: m}
 	nodeID := int32(o.Config.Int("node.id"))
+	if o.Config.Clustered() {
+		return clusteredError(nodeID)
+	}
 	for _, dir := range o.Config.LogDirs() {
 		c := &checker{
 			fsys: fsys, dir: dir, nodeID: -1,
@@ -96,6 +99,12 @@ func Repair(ctx context.Context, fsys vfs.FS, o RepairOptions) error {
 	return err
 }
 
+// clusteredError refuses to repair a voter, whose rebuilt log would contradict the others' logs.
+func clusteredError(nodeID int32) error {
+	return fmt.Errorf("this node is part of a cluster, which has the metadata: run "+
+		`"broker cluster replace %d", and start the node with empty directories`, nodeID)
+}
+
 // needed reports whether the metadata is damaged or lost.
 func (r *repairer) needed() (bool, error) {
 	has, err := cluster.HasMetadata(r.o.MetadataDir)
@@ -134,6 +143,9 @@ func (r *repairer) plan(nodeID int32) error {
 	im, complete, err := cluster.Salvage(r.o.MetadataDir)
 	if err != nil {
 		return err
+	}
+	if len(im.Brokers()) > 1 { // the caller has passed the directory without the node's settings
+		return clusteredError(nodeID)
 	}
 	r.salvaged, r.topics = im, map[string]*cluster.AdoptedTopic{}
 	for t := range im.Topics() {

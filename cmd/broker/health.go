@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -30,7 +31,7 @@ var healthCommand = command{
 	details: `The exit code is 0 if the broker is ready. Without a URL, pass the same file,
 environment and flags as to serve. The command requests /readyz from
 http.listener. If the HTTP port is unknown or may belong to another broker, it
-probes the Kafka listener instead.`,
+probes the Kafka listener instead. For a whole cluster, use "PROGRAM cluster".`,
 	setup: func(p *process, fs *flag.FlagSet) func([]string) int {
 		var f serveFlags
 		f.define(p, fs)
@@ -118,12 +119,12 @@ func (p *process) findProbe(f configFlags) (probe, error) {
 		return nil, errors.New("no fixed port is configured: pass the URL from the ready line")
 	case !hasHTTP || cfg.IsGiven("listeners") || f.file != "":
 		// Another broker on this host may hold the default HTTP port.
-		return probeKafka(listener), nil
+		return probeKafka(cfg), nil
 	}
 	return func(ctx context.Context) (string, error) {
 		status, err := overHTTP(ctx)
 		if err != nil && !errors.Is(err, errNotReady) {
-			return probeKafka(listener)(ctx)
+			return probeKafka(cfg)(ctx)
 		}
 		return status, err
 	}, nil
@@ -184,7 +185,8 @@ func probeHTTP(address string, client *http.Client) probe {
 
 // probeKafka returns a probe that sends ApiVersions or begins a TLS handshake. A response implies
 // readiness, because the broker serves no connection earlier.
-func probeKafka(l config.Listener) probe {
+func probeKafka(cfg *config.Broker) probe {
+	l := cfg.Listeners()[0]
 	address := dialable(l.Address())
 	return func(ctx context.Context) (string, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
@@ -198,12 +200,29 @@ func probeKafka(l config.Listener) probe {
 			client := protocol.NewClient(conn, setup.ProbeID)
 			defer client.Close()
 			_, err = client.Request(ctx, kmsg.NewPtrApiVersionsRequest())
+			if err == nil && cfg.Clustered() && !l.UsesSASL() {
+				err = checkUnfenced(ctx, client, cfg.NodeID())
+			}
+		}
+		if ctx.Err() != nil && cfg.Clustered() {
+			err = errors.New("no answer; its log says if it is waiting for the other voters")
 		}
 		if err != nil {
 			return "", fmt.Errorf("%s: %w", address, err)
 		}
 		return "ready", nil
 	}
+}
+
+// checkUnfenced fails unless a node lists itself among the brokers.
+func checkUnfenced(ctx context.Context, node kmsg.Requestor, id int32) error {
+	req := kmsg.MetadataRequest{Version: 4, Topics: []kmsg.MetadataRequestTopic{}}
+	resp, err := req.RequestWith(ctx, node)
+	if err == nil && !slices.ContainsFunc(resp.Brokers,
+		func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == id }) {
+		err = errors.New("this node is fenced")
+	}
+	return err
 }
 
 // awaitCertificate closes conn once the broker has shown an unexpired certificate. To go on without

@@ -18,8 +18,8 @@ var importCommand = command{
 	name:    "import",
 	usage:   "[flags] DIR...",
 	summary: "import partitions that Apache Kafka wrote",
-	details: `The broker must be stopped; its settings are read as for serve. DIR is a Kafka
-log directory or the directory of one partition, including a -stray one.
+	details: `The broker must be a stopped single node; its settings are read as for serve.
+DIR is a Kafka log directory or that of one partition, including a -stray one.
 Partitions that are already in one of log.dirs stay in place; the others go to
 the first of log.dirs.
 

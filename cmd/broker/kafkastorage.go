@@ -42,7 +42,7 @@ func setupStorageFormat(p *process, fs *flag.FlagSet) func([]string) int {
 			scram = append(scram, arg)
 			return nil
 		})
-	fs.Bool("standalone", false, "ignored: a node is its own controller")
+	fs.Bool("standalone", false, "ignored: controller.quorum.voters names the controllers")
 	fs.Bool("no-initial-controllers", false, "ignored")
 	fs.String("initial-controllers", "", "the `LIST` is ignored")
 	fs.String("release-version", "", "ignored: the `VERSION` is always the latest")

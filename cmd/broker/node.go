@@ -84,6 +84,9 @@ func (n *node) startConsole(ctx context.Context) error {
 		AnyPort:      !n.cfg.IsGiven("http.listener"),
 		FailureDelay: time.Duration(delayMillis) * time.Millisecond,
 	}
+	if n.cfg.Clustered() {
+		o.NodeID, o.RequestAt = n.cfg.NodeID(), n.server.RequestAt
+	}
 	o.Version, _ = buildVersion()
 	secured := n.server.HTTPSecurity()
 	o.TLS, o.Authenticate, o.Authorize = secured.TLS, secured.Authenticate, secured.Authorize

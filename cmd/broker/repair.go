@@ -19,7 +19,9 @@ and group offsets are not modified, and the damaged files are kept.
 
 If metadata entries are lost, it turns retention off for every topic, so that a
 lost setting deletes no records, and prints each topic's last known settings.
-It then also expires delegation tokens and, with ACLs, admits only super.users.`,
+It then also expires delegation tokens and, with ACLs, admits only super.users.
+
+For a node of a cluster, use "PROGRAM cluster replace" instead.`,
 	setup: setupRepair,
 }
 

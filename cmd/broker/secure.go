@@ -23,7 +23,8 @@ start, the broker requires TLS and a login on every port, whatever its other
 settings say. Only health checks need no login.
 
 Pass the same FILE and settings as to serve. The broker may be running. A second
-run keeps the authority, the passwords and the earlier flags.
+run keeps the authority, the passwords and the earlier flags. It does not work
+on a node of a cluster.
 
 Examples:
     PROGRAM secure

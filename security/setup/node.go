@@ -2,6 +2,7 @@ package setup
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -57,6 +58,9 @@ func Load(o config.LoadOptions, change *Change) (*Node, error) {
 	n := &Node{fsys: vfs.OS}
 	o.Override = func(base *config.Broker) (map[string]string, string, error) {
 		err := n.find(base)
+		if err == nil {
+			err = n.checkSingle(base, change)
+		}
 		if err == nil && change != nil {
 			n.Policy, err = change.apply(n.Policy, base)
 		}
@@ -69,6 +73,30 @@ func Load(o config.LoadOptions, change *Change) (*Node, error) {
 	var err error
 	n.Config, n.Report, err = config.Load(o)
 	return n, err
+}
+
+var errClustered = errors.New(`"broker secure" locks only a single node: ` +
+	`see "Secure a cluster" in operations.md`)
+
+// checkSingle keeps locks away from clustered nodes, which could not log in at each other.
+func (n *Node) checkSingle(base *config.Broker, change *Change) error {
+	switch {
+	case base.Clustered() && n.saved:
+		return fmt.Errorf("%s is the lock of a single node, but controller.quorum.voters lists "+
+			"several: list only this node, or remove the lock", n.Dir)
+	case change == nil || n.saved:
+		return nil
+	case base.Clustered():
+		return errClustered
+	case n.Running():
+		return nil // its metadata cannot be read
+	}
+	// The caller may have passed only the directory. Unreadable metadata is the start's concern.
+	dir := filepath.Join(cmp.Or(base.String("metadata.log.dir"), n.logDir), "raft")
+	if im, _ := (Stopped{MetadataDir: dir}).image(); im != nil && len(im.Brokers()) > 1 {
+		return errClustered
+	}
+	return nil
 }
 
 // find looks for the lock in every data directory, so that their order does not matter.

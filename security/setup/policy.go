@@ -45,6 +45,10 @@ type Change struct {
 
 // NotLocked is the error for a command that needs a lock.
 func (n *Node) NotLocked() error {
+	if n.Config.Clustered() {
+		return errors.New(`a cluster has no lock: see "Secure a cluster" in operations.md, and ` +
+			`manage users with --bootstrap-server and an admin's --command-config`)
+	}
 	return fmt.Errorf(`%s is not locked: run "broker secure", or pass the broker's --config or `+
 		`--set log.dirs=DIR`, n.DataDir())
 }

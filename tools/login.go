@@ -84,6 +84,8 @@ func (c *client) open(ctx context.Context, socket net.Conn, address string) (*co
 		return nil, err
 	case opened.apis != nil:
 		return nil, networkError{fmt.Errorf("login at %s: %w", address, err)}
+	case ctx.Err() != nil:
+		err = fmt.Errorf("%w (it may be starting, or waiting for its voters)", ctx.Err())
 	case c.login.tls == nil && c.login.sasl == nil:
 		err = fmt.Errorf("%w (a locked broker needs --command-config)", err)
 	}

@@ -83,9 +83,8 @@ func (s *survey) diagnose() *Status {
 	if s.quorumErr == nil {
 		status.Controller = s.quorum.LeaderID
 	} else {
-		status.Problems = append(status.Problems, "there is no controller, so leaders cannot "+
-			"change and this view may be old: a majority of the nodes must run and reach "+
-			"each other")
+		status.Problems = append(status.Problems,
+			"there is no controller, which takes a majority of the nodes; this view may be old")
 	}
 	nodes := s.nodes()
 	for _, p := range sortedPartitions(s.partitions) {

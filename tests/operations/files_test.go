@@ -1,0 +1,174 @@
+package operations
+
+import (
+	"crypto/x509/pkix"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"oncelog/security/tlsconfig"
+)
+
+// Three processes run with the environment of compose.yaml and the image's defaults. Each address
+// in a container, and each published port, becomes a free address of this machine.
+func TestComposeFileFormsACluster(t *testing.T) {
+	var file struct {
+		Services map[string]struct {
+			Environment map[string]string
+			Ports       []string
+			DependsOn   any `yaml:"depends_on"`
+		}
+	}
+	must(t, yaml.Unmarshal([]byte(readFile(t, "../../compose.yaml")), &file))
+	defaults, err := filepath.Abs("../../packaging/image/defaults.properties")
+	must(t, err)
+	var groups [][]string
+	for name, service := range file.Services {
+		if service.DependsOn != nil {
+			t.Errorf("%s waits for another node, which cannot be healthy without it", name)
+		}
+		groups = append(groups, []string{name + ":9092"}, []string{name + ":9093"})
+		for _, mapping := range service.Ports {
+			parts := strings.Split(mapping, ":") // address, published port, container's port
+			groups = append(groups, []string{"localhost:" + parts[1], name + ":" + parts[2]})
+		}
+	}
+	addresses := loopback(t, groups...)
+	for name, service := range file.Services {
+		env := []string{"ONCELOG_DEFAULTS=" + defaults, "KAFKA_HTTP_LISTENER=" + name + ":9644"}
+		for key, value := range service.Environment {
+			env = append(env, key+"="+strings.ReplaceAll(value, "0.0.0.0", name))
+		}
+		p := launch(t, strings.Fields(addresses.Replace(strings.Join(env, " "))))
+		defer func() {
+			log := readFile(t, p.log)
+			if strings.Contains(log, "level=ERROR") || strings.Contains(log, "without effect") {
+				t.Error(log)
+			}
+		}()
+	}
+	host := connect(t, addresses.Replace("localhost:9192"))
+	host.awaitHealthy()
+	host.run("cluster", 0, addresses.Replace(`(?s)localhost:9192.*localhost:9292.*localhost:9392`))
+	host.produce() // the topic is created on first use
+	inside := connect(t, addresses.Replace("oncelog-2:9092"))
+	inside.await("kafka-topics --describe --topic orders", 0, `min.insync.replicas=2`,
+		`Isr: \d,\d,\d`)
+	inside.run("cluster", 0, addresses.Replace(`oncelog-3:9092`))
+	inside.lines = host.lines
+	inside.wantAll()
+	(&operator{t: t}).await(addresses.Replace("health localhost:9344"), 0)
+}
+
+func TestAlertsUseExportedMetricsAndAreDocumented(t *testing.T) {
+	var file struct {
+		Groups []struct {
+			Rules []struct {
+				Alert, Expr string
+				Annotations struct{ Description string }
+			}
+		}
+	}
+	must(t, yaml.Unmarshal([]byte(readFile(t, "../../packaging/alerts.yaml")), &file))
+	c, o := startCluster(t)
+	o.run("kafka-consumer-groups --reset-offsets --topic orders --to-earliest --execute "+
+		"--group g", 0)
+	var metrics string
+	for _, n := range c.Nodes {
+		metrics += get(t, n.URL()+"/metrics")
+	}
+	manual := readFile(t, "../../docs/operations.md")
+	for _, rule := range file.Groups[0].Rules {
+		for _, name := range regexp.MustCompile(`oncelog_\w+`).FindAllString(rule.Expr, -1) {
+			if !strings.Contains(metrics, "\n# TYPE "+name+" ") {
+				t.Errorf("%s: no node exports %s", rule.Alert, name)
+			}
+		}
+		if rule.Annotations.Description == "" || !strings.Contains(manual, "`"+rule.Alert+"`") {
+			t.Errorf("%s is not described", rule.Alert)
+		}
+	}
+}
+
+// documented returns the lines of the properties blocks in a section of the manual.
+func documented(t *testing.T, heading string) (blocks [][]string) {
+	_, section, _ := strings.Cut(readFile(t, "../../docs/operations.md"), "\n## "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	for _, m := range regexp.MustCompile("(?s)```properties\n(.*?)\n```").
+		FindAllStringSubmatch(section, -1) {
+		blocks = append(blocks, strings.Split(m[1], "\n"))
+	}
+	return blocks
+}
+
+// The nodes run with the manual's own settings, on this machine's addresses.
+func TestSecuredClusterOfTheManual(t *testing.T) {
+	base, secure := documented(t, "Form a cluster")[0], documented(t, "Secure a cluster")
+	for name, lines := range map[string][]string{
+		"certificates": slices.Concat(base, secure[0]),
+		"passwords":    slices.Concat(base, secure[0], secure[1]),
+	} {
+		t.Run(name, func(t *testing.T) { runSecured(t, lines) })
+	}
+}
+
+func runSecured(t *testing.T, lines []string) {
+	dir := t.TempDir()
+	write := func(name string, parts ...[]byte) {
+		must(t, os.WriteFile(filepath.Join(dir, name), slices.Concat(parts...), 0o600))
+	}
+	ca, err := tlsconfig.NewAuthority("nodes", 24*365*time.Hour)
+	must(t, err)
+	id, err := ca.Issue(pkix.Name{CommonName: "oncelog"}, []string{"127.0.0.1"}, 24*365*time.Hour)
+	must(t, err)
+	write("ca.pem", ca.CertPEM())
+	write("node.pem", id.KeyPEM(), id.CertPEM())
+	for _, user := range []string{"admin", "alice"} {
+		write(user, fmt.Appendf(nil, "security.protocol=SASL_SSL\nsasl.mechanism=SCRAM-SHA-512\n"+
+			"sasl.username=%s\nsasl.password=secret\nssl.ca.location=%s/ca.pem\n", user, dir))
+	}
+	var groups [][]string
+	for i := range 9 {
+		groups = append(groups, []string{fmt.Sprintf("kafka-%d:%d", i/3+1, 9092+i%3)})
+	}
+	addresses := loopback(t, groups...)
+	var nodes []*process
+	for _, node := range []string{"1", "2", "3"} {
+		text := strings.NewReplacer(
+			"node.id=1", "node.id="+node, "://kafka-1:", "://kafka-"+node+":",
+			"://:", "://kafka-"+node+":", "/etc/oncelog", dir, "/var/lib/oncelog", t.TempDir(),
+		).Replace(strings.Join(lines, "\n"))
+		write(node, []byte(addresses.Replace(text)))
+		file := filepath.Join(dir, node)
+		(&operator{t: t}).run("kafka-storage format -t 7Hq2vXkTQ1eYb0sLr3mWdg -c "+file+
+			" --add-scram SCRAM-SHA-512=[name=admin,password=secret]", 0)
+		nodes = append(nodes, launch(t, []string{"KAFKA_LOG_DIRS="}, file))
+	}
+	login := func(user, address string) *operator {
+		o := connect(t, addresses.Replace(address))
+		o.args = append(o.args, "--command-config", filepath.Join(dir, user))
+		return o
+	}
+	for _, p := range nodes {
+		p.awaitLine("msg=ready")
+	}
+	admin := login("admin", "kafka-1:9092")
+	admin.awaitHealthy()
+	admin.run(createOrders, 0)
+	_, err = admin.try("user add alice --password-stdin", "secret\n", 0)
+	must(t, err)
+	admin.run("allow alice read,write orders", 0)
+	alice := login("alice", "kafka-3:9092")
+	alice.await("kafka-topics --list", 0, "orders")
+	alice.produce()
+	alice.wantAll()
+	alice.run("cluster", 1, "needs the right to describe the cluster")
+	admin.awaitHealthy()
+}

@@ -1,0 +1,162 @@
+package operations
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"oncelog/tests/brokertest"
+)
+
+const patience = time.Minute
+
+func TestMain(m *testing.M) { os.Exit(brokertest.Main(m.Run)) }
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func readFile(t *testing.T, name string) string {
+	t.Helper()
+	data, err := os.ReadFile(name)
+	must(t, err)
+	return string(data)
+}
+
+// eventually repeats try until it returns nil.
+func eventually(t *testing.T, try func() error) {
+	t.Helper()
+	poll := time.NewTicker(50 * time.Millisecond)
+	defer poll.Stop()
+	for deadline := time.Now().Add(patience); ; <-poll.C {
+		err := try()
+		if err == nil {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatal(err)
+		}
+	}
+}
+
+// An operator runs commands, each with the same further arguments.
+type operator struct {
+	t     *testing.T
+	args  []string
+	lines []string // what produce has written
+}
+
+func connect(t *testing.T, addrs ...string) *operator {
+	return &operator{t: t, args: []string{"--bootstrap-server", strings.Join(addrs, ",")}}
+}
+
+// on returns an operator who passes a node's server.properties.
+func on(t *testing.T, n *brokertest.Node) *operator {
+	file := filepath.Join(filepath.Dir(n.Dir()), "server.properties")
+	return &operator{t: t, args: []string{"--config", file}}
+}
+
+// try returns the output of a command, and an error unless it has the exit code and a match for
+// each pattern.
+func (o *operator) try(line, input string, code int, patterns ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(o.t.Context(), patience)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, brokertest.Binary(o.t),
+		slices.Concat(strings.Fields(line), o.args)...)
+	cmd.Dir, cmd.Stdin = o.t.TempDir(), strings.NewReader(input)
+	cmd.Env = append(os.Environ(), "GORACE=atexit_sleep_ms=0")
+	data, _ := cmd.CombinedOutput()
+	out := string(data)
+	if got := cmd.ProcessState.ExitCode(); got != code {
+		return out, fmt.Errorf("%s: exit code %d, want %d\n%s", line, got, code, out)
+	}
+	for _, pattern := range patterns {
+		if !regexp.MustCompile(pattern).MatchString(out) {
+			return out, fmt.Errorf("%s: no match for %q in\n%s", line, pattern, out)
+		}
+	}
+	return out, nil
+}
+
+func (o *operator) run(line string, code int, patterns ...string) string {
+	o.t.Helper()
+	out, err := o.try(line, "", code, patterns...)
+	must(o.t, err)
+	return out
+}
+
+// await repeats a command until it has the exit code and output.
+func (o *operator) await(line string, code int, patterns ...string) (out string) {
+	o.t.Helper()
+	eventually(o.t, func() (err error) {
+		out, err = o.try(line, "", code, patterns...)
+		return err
+	})
+	return out
+}
+
+func (o *operator) awaitHealthy() { o.t.Helper(); o.await("cluster", 0, "is healthy: 3 nodes") }
+
+// produce writes 30 new records, spread over the partitions of the topic orders.
+func (o *operator) produce() {
+	o.t.Helper()
+	var input strings.Builder
+	for range 30 {
+		line := fmt.Sprint("record-", len(o.lines))
+		o.lines = append(o.lines, line)
+		fmt.Fprintf(&input, "%s\t%[1]s\n", line)
+	}
+	_, err := o.try("kafka-console-producer --topic orders --reader-property parse.key=true",
+		input.String(), 0)
+	must(o.t, err)
+}
+
+// wantAll checks that the topic has each of the produced records once.
+func (o *operator) wantAll() {
+	o.t.Helper()
+	out := o.run(fmt.Sprint("kafka-console-consumer --topic orders --from-beginning ",
+		"--timeout-ms 20000 --max-messages ", len(o.lines)), 0)
+	got := regexp.MustCompile(`record-\d+`).FindAllString(out, -1)
+	if slices.Sort(got); !slices.Equal(got, slices.Sorted(slices.Values(o.lines))) {
+		o.t.Fatalf("want %d records, got\n%s", len(o.lines), out)
+	}
+}
+
+const createOrders = "kafka-topics --create --topic orders --partitions 3"
+
+var settings = []string{
+	"default.replication.factor=3", "min.insync.replicas=2", "offsets.topic.num.partitions=3",
+	"transaction.state.log.num.partitions=3", "group.initial.rebalance.delay.ms=0",
+}
+
+// startCluster returns a healthy cluster whose topic orders has records.
+func startCluster(t *testing.T) (*brokertest.Cluster, *operator) {
+	c := brokertest.StartCluster(t, 3, settings...)
+	o := connect(t, c.Addrs()...)
+	o.awaitHealthy()
+	o.run(createOrders, 0)
+	o.produce()
+	return c, o
+}
+
+func get(t *testing.T, url string) string {
+	t.Helper()
+	resp, err := http.Get(url)
+	must(t, err)
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	must(t, err)
+	return string(body)
+}

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -26,6 +27,7 @@ type testCluster struct {
 	t        *testing.T
 	settings []string
 	nodes    map[int32]*testNode
+	latency  atomic.Int64 // nanoseconds that each write of a dialer takes
 
 	mu        sync.Mutex
 	listeners map[string]*memoryListener // by address
@@ -385,5 +387,6 @@ func (w *watchSniffer) Write(b []byte) (int, error) {
 		w.c.watches[w.to] = append(w.c.watches[w.to], w.Conn)
 		w.c.mu.Unlock()
 	}
+	time.Sleep(time.Duration(w.c.latency.Load()))
 	return w.Conn.Write(b)
 }

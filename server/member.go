@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"oncelog/cluster"
+	"oncelog/coordinator"
 	"oncelog/internal/loglevel"
 	"oncelog/internal/vfs"
 	"oncelog/membership"
@@ -41,7 +42,7 @@ type member struct {
 // connect returns the link from this node's controller to the active one.
 func (m *member) connect(ctrl *cluster.Controller) *membership.Link {
 	m.link = &membership.Link{NodeID: m.nodeID, Controller: ctrl, Send: m.peers.requestVoter}
-	m.barrier = m.link.Barrier
+	m.barrier = coordinator.ShareBarrier(m.link.Barrier)
 	return m.link
 }
 

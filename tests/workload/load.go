@@ -45,7 +45,7 @@ type Options struct {
 	Timeout        time.Duration
 	SessionTimeout time.Duration
 	Pause          time.Duration // between the transactions or batches of a writer
-	// Strict makes it a violation if a broker gives a writer an error that is not retriable.
+	// Strict makes it a violation if a broker gives a producer an error that is not retriable.
 	Strict bool
 }
 
@@ -64,7 +64,7 @@ type Load struct {
 	transactions map[string]*transaction        // by writer and number
 	acked        []string                       // values of the plain topic, in order
 	seen         map[string]map[position]string // values the reader saw, by topic
-	steps        map[string]int                 // successful steps, by kind of client
+	steps        map[string]int                 // by client; for the reader by partition
 	faults       []string
 }
 
@@ -79,11 +79,14 @@ func New(ctx context.Context, o Options) *Load {
 	l := &Load{
 		Options: o, ctx: ctx, in: o.Prefix + "in", out: o.Prefix + "out", plain: o.Prefix + "plain",
 		transactions: map[string]*transaction{},
-		steps:        map[string]int{"plain": 0, "copiers": 0, "reader": 0},
+		steps:        map[string]int{"plain": 0, "copiers": 0},
 	}
 	l.seen = map[string]map[position]string{l.in: {}, l.out: {}}
 	for i := range writers {
 		l.steps[fmt.Sprint(o.Prefix, "writer-", i)] = 0
+	}
+	for p := range Partitions {
+		l.steps[fmt.Sprint(l.in, "-", p)], l.steps[fmt.Sprint(l.out, "-", p)] = 0, 0
 	}
 	l.writing, l.endWriting = context.WithCancel(ctx)
 	l.copying, l.endCopying = context.WithCancel(ctx)
@@ -146,7 +149,7 @@ func (l *Load) step(client string) {
 	l.steps[client]++
 }
 
-// succeeded reports whether err is nil, and records it if a writer should not have seen it.
+// succeeded reports whether err is nil, and records it if a producer should not have seen it.
 func (l *Load) succeeded(name string, err error) bool {
 	if code, ok := errors.AsType[*kerr.Error](err); ok && l.Strict && !code.Retriable &&
 		code != kerr.ConcurrentTransactions {
@@ -283,18 +286,23 @@ func (l *Load) copySession(id string, random *rand.Rand) {
 		panic(err)
 	}
 	defer s.Close()
+	// Abort the predecessor's transaction now, because its pending offsets block the group.
+	if _, _, err := s.Client().ProducerID(l.copying); !l.succeeded(id, err) {
+		Wait(l.copying, 20*time.Millisecond)
+		return
+	}
 	for l.copying.Err() == nil {
 		rs := s.PollRecords(l.copying, 1+random.IntN(400)).Records()
 		if len(rs) == 0 {
 			continue
 		}
-		if !l.copyOne(s, rs, random.IntN(6) != 0) {
+		if !l.copyOne(s, id, rs, random.IntN(6) != 0) {
 			return
 		}
 	}
 }
 
-func (l *Load) copyOne(s *kgo.GroupTransactSession, rs []*kgo.Record, commit bool) bool {
+func (l *Load) copyOne(s *kgo.GroupTransactSession, id string, rs []*kgo.Record, commit bool) bool {
 	ctx, cancel := context.WithTimeout(l.ctx, l.Timeout)
 	defer cancel()
 	if s.Begin() != nil {
@@ -305,8 +313,8 @@ func (l *Load) copyOne(s *kgo.GroupTransactSession, rs []*kgo.Record, commit boo
 		s.Produce(ctx, &kgo.Record{Topic: l.out, Partition: r.Partition, Value: r.Value,
 			Key: fmt.Append(nil, r.Offset)}, written.Promise())
 	}
-	ok, err := s.End(ctx, kgo.TransactionEndTry(written.Err() == nil && commit))
-	if err != nil {
+	ok, err := s.End(ctx, kgo.TransactionEndTry(l.succeeded(id, written.Err()) && commit))
+	if !l.succeeded(id, err) {
 		return false
 	}
 	if ok {
@@ -322,7 +330,13 @@ func (l *Load) followCommitted() {
 	defer cl.Close()
 	last := map[string]map[int32]int64{l.in: {}, l.out: {}}
 	for l.copying.Err() == nil {
-		cl.PollFetches(l.copying).EachRecord(func(r *kgo.Record) {
+		fetches := cl.PollFetches(l.copying)
+		fetches.EachError(func(_ string, _ int32, err error) {
+			if _, ok := errors.AsType[*kgo.ErrDataLoss](err); ok {
+				l.fault("reader: %v", err)
+			}
+		})
+		fetches.EachRecord(func(r *kgo.Record) {
 			if before, ok := last[r.Topic][r.Partition]; ok && r.Offset <= before {
 				l.fault("%s-%d: the reader got offset %d after %d",
 					r.Topic, r.Partition, r.Offset, before)
@@ -330,7 +344,7 @@ func (l *Load) followCommitted() {
 			last[r.Topic][r.Partition] = r.Offset
 			l.mu.Lock()
 			l.seen[r.Topic][position{r.Partition, r.Offset}] = string(r.Value)
-			l.steps["reader"]++
+			l.steps[fmt.Sprint(r.Topic, "-", r.Partition)]++
 			l.mu.Unlock()
 		})
 	}

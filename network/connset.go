@@ -67,7 +67,8 @@ func (cs *connSet) start(c *conn) error {
 	listener := c.session.Listener.Name
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	c.uncounted = listener == cs.limits.Protected && c.session.Listener.authenticates()
+	c.uncounted = c.session.Listener.Uncounted ||
+		listener == cs.limits.Protected && c.session.Listener.authenticates()
 	for {
 		if cs.draining || c.ctx.Err() != nil {
 			return errStopping
@@ -117,7 +118,7 @@ func (cs *connSet) awaitRoomLocked(c *conn, rival func(*conn) bool) {
 func (cs *connSet) settle(c *conn) error {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	for c.uncounted {
+	for c.uncounted && !c.session.Listener.Uncounted {
 		switch {
 		case cs.draining || c.ctx.Err() != nil:
 			return errStopping
@@ -141,7 +142,7 @@ func (cs *connSet) makeRoomLocked(listener string) bool {
 	}
 	var idlest *conn
 	for c := range cs.open {
-		if c.session.Listener.Name != listener && c.ctx.Err() == nil &&
+		if c.session.Listener.Name != listener && !c.uncounted && c.ctx.Err() == nil &&
 			(idlest == nil || c.lastActive.Load() < idlest.lastActive.Load()) {
 			idlest = c
 		}

@@ -54,8 +54,8 @@ func Respond(resp kmsg.Response) Pending { return Pending{response: resp} }
 // context is canceled.
 func Await(wait func(context.Context) kmsg.Response) Pending { return Pending{wait: wait} }
 
-// LongPoll is like [Await], but frees the request's memory first. wait must not use the request's
-// body, and should return when [Request.Draining] is closed.
+// LongPoll is like [Await], but frees the request's memory first. wait must not use the byte
+// slices of the request, and should return when [Request.Draining] is closed.
 func LongPoll(wait func(context.Context) kmsg.Response) Pending {
 	return Pending{wait: wait, freeFrame: true}
 }

@@ -19,6 +19,7 @@ type Listener struct {
 	Name       string
 	Protocol   string         // security protocol, such as PLAINTEXT
 	Controller bool           // listed in controller.listener.names
+	Uncounted  bool           // its connections are outside Limits.MaxConnections
 	Sockets    []net.Listener // at least one
 	TLS        TLS            // nil means plaintext
 	SASL       *SASL          // nil means no login

@@ -102,7 +102,12 @@ func (h *produceHandler) handleProduce(
 		p.finish()
 		return p.respond()
 	}
-	return network.Await(func(ctx context.Context) kmsg.Response {
+	await := network.Await
+	if h.leaders != nil {
+		// The fetches that end the wait need request memory too.
+		await = network.LongPoll
+	}
+	return await(func(ctx context.Context) kmsg.Response {
 		p.awaitAcknowledged(ctx)
 		p.finish()
 		return &p.resp

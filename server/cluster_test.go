@@ -382,3 +382,31 @@ func TestVoterThatIsUnknownToAPeerCanBeElected(t *testing.T) {
 		c.client(added).createTopic("t", 1)
 	})
 }
+
+func TestClientsCannotCrowdOutTheQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, "max.connections=2")
+		former := c.controller()
+		for _, id := range []int32{1, 1, 2, 2, 3, 3} {
+			do(c.client(id), &kmsg.MetadataRequest{Version: 12})
+		}
+		c.kill(former)
+		c.start(former)
+	})
+}
+
+// Requests that wait for a stuck follower would otherwise keep the other's fetches from being read.
+func TestWaitingProduceHoldsNoRequestMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t)
+		c.createTopic("t", allReplicas[:1])
+		c.isolate(3)
+		c.client(1).send(produceRequest(9, "t", 0, -1, batch(t, 1, 500_000)))
+		synctest.Wait()
+		leader := c.nodes[1]
+		held, o := leader.network.Stats().RequestBytes, leader.replicas.Get("t", 0).Offsets()
+		if o.End != 1 || o.HW != 0 || held > 100_000 {
+			t.Errorf("%d bytes are held at %+v", held, o)
+		}
+	})
+}

@@ -51,6 +51,7 @@ func (s *Server) openListener(
 	for _, name := range controllers {
 		l.Controller = l.Controller || strings.EqualFold(name, c.Name)
 	}
+	l.Uncounted = l.Controller && s.member != nil // clients must not crowd out the quorum
 	s.node.log.Debug("listening", slog.String("listener", c.Name),
 		slog.String("address", socket.Addr().String()))
 	return l, nil

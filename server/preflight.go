@@ -90,11 +90,11 @@ func lostMetadataAdvice(cfg *config.Broker) string {
 // storedClusterID returns the cluster ID of the log directories, or "" if none is formatted. It
 // fails if they belong to another node.
 func storedClusterID(fsys vfs.FS, cfg *config.Broker) (string, error) {
+	nodeID := int32(cfg.Int("node.id")) // 0 if it is not set, unlike cfg.NodeID
 	for _, dir := range cfg.LogDirs() {
 		p, err := logdir.ReadProperties(fsys, dir)
-		if err == nil && p.NodeID != cfg.NodeID() {
-			return "", fmt.Errorf("%s belongs to node %d, but node.id is %d",
-				dir, p.NodeID, cfg.NodeID())
+		if err == nil && p.NodeID != nodeID {
+			return "", fmt.Errorf("%s belongs to node %d, but node.id is %d", dir, p.NodeID, nodeID)
 		} else if err == nil { // opening the directory reports an error
 			return p.ClusterID, nil
 		}

@@ -147,3 +147,13 @@ func TestOneVoterMakesASingleNode(t *testing.T) {
 	o.run("cluster", 0, "is healthy: 1 node, 1 topic, 3 partitions")
 	o.run("cluster replace 1", 1, "node 1 is running")
 }
+
+func TestSingleNodeWithoutAnIDRestarts(t *testing.T) {
+	env := []string{"KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:0", "KAFKA_LOG_DIRS=" + t.TempDir()}
+	for range 2 {
+		p := launch(t, env, "--config", os.DevNull)
+		p.awaitLine("node=0")
+		must(t, p.Process.Signal(syscall.SIGTERM))
+		must(t, p.Wait())
+	}
+}

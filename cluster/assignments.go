@@ -93,7 +93,7 @@ func (d *decider) alterAssignment(rt *reassignedTopic, rp *reassignedPartition) 
 	}
 	if !slices.Equal(rp.Replicas, t.Partitions[rp.Partition].Replicas) {
 		return reject(kerr.InvalidReplicaAssignment,
-			"Replicas cannot be moved: brokers do not replicate.")
+			"Replicas cannot be moved between brokers.")
 	}
 	return nil
 }

@@ -36,10 +36,22 @@ func (b *Broker) Voters() []Voter {
 	return voters
 }
 
+const controllerMechanismKey = "sasl.mechanism.controller.protocol"
+
 // checkVoters rejects a clustered node that its peers could not reach.
 func (b *Broker) checkVoters() error {
 	const key = "controller.quorum.voters"
+	if !b.IsSet("node.id") {
+		return &Error{Key: "node.id", Reason: "it must be set to this node's id in " + key}
+	}
 	voters := b.Voters()
+	if mechanism := b.String(controllerMechanismKey); voters[0].Listener.UsesSASL() &&
+		mechanism != "PLAIN" && mechanism != "OAUTHBEARER" {
+		return &Error{
+			Key: controllerMechanismKey, Value: mechanism,
+			Reason: "voters log in before they have metadata", Allowed: "PLAIN or OAUTHBEARER",
+		}
+	}
 	for i, v := range voters {
 		if reason := v.flaw(voters[:i]); reason != "" {
 			return &Error{

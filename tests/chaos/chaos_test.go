@@ -130,13 +130,14 @@ func newRun(t *testing.T) *run {
 }
 
 func (r *run) awaitRecovery() {
-	took := r.awaitProgress(progressLimit)
-	r.t.Logf("%s: progress after %v", clock(), took)
+	took, last := r.awaitProgress(progressLimit)
+	r.t.Logf("%s: progress after %v, last of %v", clock(), took, last)
 	r.slowest = max(r.slowest, took)
 }
 
-// awaitProgress fails the test unless all clients make progress within the limit.
-func (r *run) awaitProgress(limit time.Duration) (took time.Duration) {
+// awaitProgress fails the test unless all clients make progress within the limit. It returns how
+// long that took, and for whom.
+func (r *run) awaitProgress(limit time.Duration) (took time.Duration, last []string) {
 	start := time.Now()
 	var probes []func() []string
 	for _, l := range r.loads {
@@ -148,11 +149,12 @@ func (r *run) awaitProgress(limit time.Duration) (took time.Duration) {
 			stalled = append(stalled, probe()...)
 		}
 		if len(stalled) > 0 {
+			last = stalled
 			return fmt.Errorf("no progress of %v", stalled)
 		}
 		return nil
 	})
-	return time.Since(start).Round(time.Millisecond)
+	return time.Since(start).Round(time.Millisecond), last
 }
 
 func (r *run) keepLogs() {

@@ -234,6 +234,8 @@ func (c *cleaner) clean(ctx context.Context, p *Partition, d dirtyRange, now tim
 	end, err := c.compact(ctx, p, d, now)
 	if err == nil {
 		p.cleaning.markCleaned(end)
+	} else if p.log.Truncations() != d.truncations && p.log.Failed() == nil {
+		err = errStopped
 	}
 	c.mu.Lock()
 	delete(c.mu.running, p)

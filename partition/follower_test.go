@@ -194,6 +194,33 @@ func TestCutOnAFullDisk(t *testing.T) {
 	r.checkDerived(t, true, "cut")
 }
 
+// A cut may shorten the transaction index that a consumer of the follower is searching.
+func TestReadDuringACut(t *testing.T) {
+	cfg := smallSegments(t)
+	leader, r := openReplica(t, vfs.NewMem(), cfg), openReplica(t, vfs.NewMem(), cfg)
+	for i := range int32(12) {
+		leadWithISR(t, leader.Partition, 1, []int32{1, 2}[:1+min(i, 1)]...) // commits the first
+		mustAppend(t, leader.Partition, spec{pid: 2, txn: true, seq: i})
+		endTxn(t, leader.Partition, 2, 0, false)
+	}
+	r.catchUp(t, leader.Partition)
+	f := follow(t, r.Partition, 2)
+	var cut atomic.Bool
+	r.faults.set(func(op vfs.Op) error {
+		if op.Kind == vfs.OpRead && strings.HasSuffix(op.Name, ".txnindex") && !cut.Swap(true) {
+			r.faults.mu.Unlock() // the cut needs the disk too
+			defer r.faults.mu.Lock()
+			must(t, f.Truncate(2, start))
+		}
+		return nil
+	})
+	req := ReadRequest{Isolation: ReadCommitted, CurrentLeaderEpoch: 2, AnyReplica: true}
+	_, res, err := read(t, r.Partition, req)
+	if err != nil || len(res.Aborted) != 1 || !cut.Load() {
+		t.Errorf("aborted %v, cut %v: %v", res.Aborted, cut.Load(), err)
+	}
+}
+
 func openTwoDirs(t *testing.T, fsys vfs.FS, epoch int64) *LogDirs {
 	t.Helper()
 	d, err := OpenLogDirs(Options{

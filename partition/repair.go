@@ -2,6 +2,7 @@ package partition
 
 import (
 	"errors"
+	"io"
 	"time"
 
 	"oncelog/controlmarkers"
@@ -32,12 +33,13 @@ func (p *Partition) repairIndexes() {
 	}
 }
 
-// collectAborted is like txnIndex.collect, but rebuilds unreadable index files.
+// collectAborted is like txnIndex.collect, but rebuilds unreadable index files. It also retries if
+// a truncation shortened a file during the search.
 func (p *Partition) collectAborted(
 	dst []controlmarkers.Aborted, from, to int64,
 ) ([]controlmarkers.Aborted, error) {
 	found, err := p.txns.collect(dst, from, to)
-	if !errors.Is(err, controlmarkers.ErrIndex) {
+	if !errors.Is(err, controlmarkers.ErrIndex) && !errors.Is(err, io.EOF) {
 		return found, err
 	}
 	p.mu.Lock()

@@ -147,10 +147,14 @@ func (d *decider) unregister(brokerID int32) ([]record, error) {
 		return nil, reject(kerr.BrokerIDNotRegistered, "Broker ID %d is not currently registered",
 			brokerID)
 	case brokerID == d.nodeID, d.clustered && !b.Fenced:
-		return nil, reject(kerr.InvalidRequest, "Broker ID %d is running", brokerID)
+		return nil, errRunning(brokerID)
 	case d.clustered:
 		lost = lostAll
 	}
 	records := d.electorWith(brokerID, nil).adapt(brokerID, lost)
 	return append(records, removeBrokerRecord{brokerID, b.Epoch}), nil
+}
+
+func errRunning(brokerID int32) error {
+	return reject(kerr.InvalidRequest, "Broker ID %d is running", brokerID)
 }

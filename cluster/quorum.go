@@ -58,7 +58,8 @@ func (c *Controller) forgetVoter(ctx context.Context, id int32) (wasVoter bool, 
 		return false, err
 	}
 	if b := c.Image().Broker(id); b != nil && !b.Fenced {
-		return false, nil // unregister rejects it
+		// If it were fenced before the next step, the broker would be removed but not the voter.
+		return false, errRunning(id)
 	}
 	wasVoter, err = c.member.Forget(id)
 	if errors.Is(err, quorum.ErrNotRemovable) {

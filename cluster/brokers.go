@@ -40,7 +40,7 @@ type Registration struct {
 	Rack        *string
 	LogDirs     [][16]byte // directory ids
 
-	// PreviousEpoch is the broker epoch at the last stop, or at most 0 if that stop was unclean.
+	// PreviousEpoch is that of the last process, or at most 0 if records may have been lost since.
 	PreviousEpoch int64
 }
 

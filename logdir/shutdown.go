@@ -38,3 +38,31 @@ func TakeShutdownMarker(fsys vfs.FS, dir string) (brokerEpoch int64, clean bool,
 	}
 	return marker.BrokerEpoch, true, fsys.SyncDir(dir)
 }
+
+type bootMarker struct {
+	BootID      string `json:"bootId"`
+	BrokerEpoch int64  `json:"brokerEpoch"`
+}
+
+// WriteBootMarker records that the directory has every record that was written at the broker epoch,
+// for as long as the machine runs: the end of a process loses no writes. An epoch that is not
+// positive withdraws that.
+func WriteBootMarker(fsys vfs.FS, dir string, brokerEpoch int64) error {
+	name := filepath.Join(dir, BootFile)
+	if brokerEpoch <= 0 {
+		return fsys.RemoveAll(name)
+	}
+	data, _ := json.Marshal(bootMarker{vfs.BootID(fsys), brokerEpoch})
+	return vfs.ReplaceFile(fsys, name, data)
+}
+
+// ReadBootMarker returns the epoch of a marker that was written since the machine started, or -1.
+func ReadBootMarker(fsys vfs.FS, dir string) (brokerEpoch int64) {
+	var m bootMarker
+	data, err := vfs.ReadFile(fsys, filepath.Join(dir, BootFile), maxMetadataBytes)
+	if err != nil || json.Unmarshal(data, &m) != nil || m.BootID == "" ||
+		m.BootID != vfs.BootID(fsys) {
+		return -1
+	}
+	return m.BrokerEpoch
+}

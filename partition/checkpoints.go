@@ -156,13 +156,15 @@ func (s *LogDir) markRemoved(initial checkpointOffsets) {
 }
 
 // checkLosses compares the loaded replicas with their checkpoints. A node that lacks records must
-// not stay in sync on the strength of its clean shutdown.
-func (s *LogDir) checkLosses(initial checkpointOffsets) {
+// not stay in sync on the strength of its clean shutdown, or of a machine that kept running.
+func (s *LogDir) checkLosses(initial checkpointOffsets, tailsCut int) {
 	shorter := false
-	s.intactEpoch = s.previousEpoch
+	if s.intactEpoch = s.previousEpoch; !s.clean && tailsCut == 0 {
+		s.intactEpoch = logdir.ReadBootMarker(s.env.fsys, s.dir)
+	}
 	for k, point := range initial.recovery {
 		switch p := s.Get(k.Topic, k.Index); {
-		case point == 0:
+		case point == 0, p != nil && p.retryLoad:
 		case p == nil || p.log == nil:
 			s.intactEpoch = -1
 		case p.log.End() < point:
@@ -171,6 +173,16 @@ func (s *LogDir) checkLosses(initial checkpointOffsets) {
 	}
 	if shorter { // the old recovery point would vouch for the next appends
 		s.env.recoveryCheckpoint.do()
+	}
+	if s.brokerConfig().Clustered() {
+		s.markBoot(s.intactEpoch)
+	}
+}
+
+// markBoot writes the boot marker. Without it, a killed node only counts as one that lost records.
+func (s *LogDir) markBoot(brokerEpoch int64) {
+	if err := logdir.WriteBootMarker(s.env.fsys, s.dir, brokerEpoch); err != nil {
+		s.env.logger.Warn("cannot write the boot marker", "dir", s.dir, "err", err)
 	}
 }
 

@@ -136,9 +136,9 @@ func (s *LogDir) load(o Options, now time.Time) error {
 		s.loadPartition(e, topicConfig(e.Topic), initial, now)
 		e.task.advance(e.task.remaining)
 	})
-	loading.count(s)
+	tailsCut := loading.count(s).TailsCut
 	s.markRemoved(initial)
-	s.checkLosses(initial)
+	s.checkLosses(initial, tailsCut)
 	s.manifests = nil // free the memory
 	for _, dir := range leftovers {
 		s.removeLater(filepath.Join(s.dir, dir), o.Config.Int("log.segment.delete.delay.ms"))

@@ -215,8 +215,15 @@ func (d *LogDirs) usable() iter.Seq[*LogDir] {
 // ClusterID returns the cluster ID that the directories share.
 func (d *LogDirs) ClusterID() string { return d.opened[0].ClusterID() }
 
-// PreviousEpoch returns the broker epoch at the last shutdown, or -1 unless that was clean in every
-// directory and no replica has lost records since.
+// Registered records the broker epoch of this process, for PreviousEpoch after a kill.
+func (d *LogDirs) Registered(brokerEpoch int64) {
+	for dir := range d.usable() {
+		dir.markBoot(brokerEpoch)
+	}
+}
+
+// PreviousEpoch returns the broker epoch of the last process, or -1 if a replica may have lost
+// records since. Writes survive a clean shutdown, and a kill if the machine keeps running.
 func (d *LogDirs) PreviousEpoch() int64 {
 	epoch := d.opened[0].intactEpoch
 	for _, dir := range d.dirs {

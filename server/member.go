@@ -84,6 +84,9 @@ func (m *member) register(
 		Applied:  reconciler.Progress, LogDirs: replicas.IDs,
 		Logger: m.loggers.Logger(loglevel.Metadata),
 	})
+	if err == nil {
+		replicas.Registered(m.epoch.Load())
+	}
 	m.lifecycle.Store(lc)
 	m.synced.Store(err == nil)
 	return err

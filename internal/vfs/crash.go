@@ -28,6 +28,7 @@ func (m *Mem) CrashClone(rng *rand.Rand) *Mem {
 	c.apply(m.mu.pending)
 
 	clone := NewMem()
+	clone.boots = m.boots + 1
 	clone.mu.now = m.mu.now
 	clone.mu.capacity = m.mu.capacity
 	clone.mu.root = c.copy(m.mu.root)
@@ -175,6 +176,7 @@ func (m *Mem) Clone() *Mem {
 	defer m.mu.RUnlock()
 	copies := nodeCopies{nil: nil}
 	clone := NewMem()
+	clone.boots = m.boots
 	clone.mu.now, clone.mu.capacity, clone.mu.used = m.mu.now, m.mu.capacity, m.mu.used
 	clone.mu.root = copies.of(m.mu.root)
 	for _, ch := range m.mu.pending {

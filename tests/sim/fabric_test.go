@@ -22,7 +22,8 @@ const (
 	brokerPort     = 9092
 	controllerPort = 9093
 
-	keepAlive = 15 * time.Second // package net's default
+	keepAlive  = 15 * time.Second // package net's default
+	maxPackets = 150_000          // several times what a run needs
 )
 
 func hostAddr(host, port int) *net.TCPAddr {
@@ -54,6 +55,7 @@ type rule struct {
 type fabric struct {
 	latency time.Duration
 	ctx     context.Context // ends the duplicates
+	flooded func(route)     // called after maxPackets
 	late    sync.WaitGroup  // the duplicates
 
 	mu      sync.Mutex // also guards all stacks and conns
@@ -222,6 +224,9 @@ func (f *fabric) arrivalLocked(r route) time.Time {
 func (f *fabric) transmitLocked(c *conn, data []byte) {
 	due := c.sendLocked(data)
 	f.packets = append(f.packets, packet{time.Now(), due, c.id, c.route, data})
+	if len(f.packets) == maxPackets {
+		go f.flooded(c.route)
+	}
 	request := c.route.from == c.route.dialer
 	if request && c.greeting == nil && data[0] == raftMagic && c.route.port == controllerPort {
 		c.greeting = data

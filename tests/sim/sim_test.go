@@ -110,6 +110,7 @@ func (s *sim) run() {
 	s.net = &fabric{
 		latency: pick(rng, 100*time.Microsecond, time.Millisecond, 4*time.Millisecond),
 		ctx:     s.ctx, rng: s.stream(1), stacks: map[int]*stack{},
+		flooded: func(r route) { s.failf("a loop floods the network, last on %+v", r) },
 	}
 	s.operator = s.net.boot(operatorHost)
 	s.configure(rng)

@@ -87,6 +87,7 @@ type unreplicatedTxn struct {
 // verification is a check with the transaction coordinator whose batch is not yet appended.
 type verification struct {
 	guard          Guard
+	lowestEpoch    int16 // for which the guard is valid
 	lowestSequence int32
 	epoch          int16
 	tv2            bool // an implicit add, so the transaction is new
@@ -158,8 +159,12 @@ func (t *Table) checkGuard(h *protocol.BatchHeader, c Check, p *producer) error 
 	if p != nil && p.txnFirst != none && p.epoch == h.ProducerEpoch {
 		return nil
 	}
-	if v := t.verifications[h.ProducerID]; v != nil && c.Guard != 0 && v.guard == c.Guard {
+	if v := t.verifications[h.ProducerID]; v != nil && c.Guard != 0 && v.guard == c.Guard &&
+		h.ProducerEpoch >= v.lowestEpoch {
 		return nil
+	}
+	if c.Guard != 0 && p != nil && h.ProducerEpoch < p.epoch {
+		return nil // it was fenced during the verification, which Check reports
 	}
 	return fmt.Errorf("batch of producer %d is not part of an ongoing transaction: %w",
 		h.ProducerID, ErrTransaction)
@@ -254,7 +259,7 @@ func (t *Table) Verify(
 	}
 	switch {
 	case epoch > v.epoch:
-		v.epoch, v.lowestSequence = epoch, firstSequence
+		v.epoch, v.lowestSequence, v.tv2 = epoch, firstSequence, tv2
 	case epoch == v.epoch:
 		v.lowestSequence = min(v.lowestSequence, firstSequence)
 	}
@@ -293,7 +298,12 @@ func (t *Table) ApplyMarker(
 	p.lastTimestamp, p.appended = h.MaxTimestamp, nowMillis
 	// Under transaction version 2 a marker has the epoch of the next transaction, whose first
 	// append may already be waiting for its coordinator (KAFKA-19690).
-	if v := t.verifications[h.ProducerID]; v != nil && (!v.tv2 || v.epoch != h.ProducerEpoch) {
+	// A marker of an earlier epoch may be a late retry. It voids the guard only up to that epoch.
+	switch v := t.verifications[h.ProducerID]; {
+	case v == nil || v.tv2 && v.epoch == h.ProducerEpoch:
+	case v.epoch > h.ProducerEpoch:
+		v.lowestEpoch = h.ProducerEpoch + 1
+	default:
 		delete(t.verifications, h.ProducerID)
 	}
 	if p.txnFirst == none {

@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -151,14 +152,20 @@ func (m *Member) serveWatch(ctx context.Context, conn *stream) {
 	})
 	tick := time.NewTicker(statusInterval)
 	defer tick.Stop()
+	var sent []byte
 	for {
+		// Most changes concern other watches, and are no news to this one.
 		changed := m.Changed()
-		if _, err := conn.Write(appendMessage(nil, m.status())); err != nil {
-			return
+		if message := appendMessage(nil, m.status()); !bytes.Equal(message, sent) {
+			if _, err := conn.Write(message); err != nil {
+				return
+			}
+			sent = message
 		}
 		select {
 		case <-changed:
 		case <-tick.C:
+			sent = nil
 		case <-conn.closed:
 			return
 		case <-ctx.Done():

@@ -99,10 +99,15 @@ func (t *trace) decode(packets []packet) (events []event) {
 	}
 	unread, raft := map[stream][]byte{}, map[int]bool{}
 	asked := map[call]kmsg.Request{}
+	note := func(p packet, text string) {
+		events = append(events, event{p.sent, fmt.Sprintf("wire %d>%d #%d due %.4f %s",
+			p.route.from, p.route.to, p.conn, p.due.Sub(t.start).Seconds(), text)})
+	}
 	for _, p := range packets {
 		s := stream{p.conn, p.route.from == p.route.dialer}
 		b := append(unread[s], p.data...)
 		if raft[p.conn] = raft[p.conn] || b[0] == raftMagic; raft[p.conn] {
+			note(p, fmt.Sprintf("stream %.100q", p.data))
 			continue
 		}
 		for len(b) >= 8 && len(b)-4 >= int(binary.BigEndian.Uint32(b)) {
@@ -119,10 +124,8 @@ func (t *trace) decode(packets []packet) (events []event) {
 				resp.ReadFrom(frame[len(protocol.AppendResponseHeader(nil, 0, resp)):])
 				message = resp
 			}
-			events = append(events, event{p.sent, fmt.Sprintf("wire %d>%d #%d due %.4f %s %s",
-				p.route.from, p.route.to, p.conn, p.due.Sub(t.start).Seconds(),
-				strings.TrimPrefix(fmt.Sprintf("%T", message), "*kmsg."),
-				brief(reflect.ValueOf(message)))})
+			name := strings.TrimPrefix(fmt.Sprintf("%T ", message), "*kmsg.")
+			note(p, name+brief(reflect.ValueOf(message)))
 		}
 		unread[s] = b
 	}

@@ -28,7 +28,7 @@ type transactor struct {
 }
 
 func (x *transactor) run() {
-	for x.pace(500*time.Millisecond) && x.connect() {
+	for x.pace(800*time.Millisecond) && x.connect() {
 		if !x.transact(x.finish) || x.oldProtocol {
 			x.disconnect()
 		}
@@ -118,7 +118,7 @@ func (x *transactor) chooseTopics() []string {
 	var n int
 	h.locked(func() { n = len(h.topics) })
 	name := fmt.Sprint("t", n)
-	if n < maxTopics && oneIn(x.rng, 15) && x.createTopic(name, 1+x.rng.IntN(x.size)) == nil {
+	if n < maxTopics && oneIn(x.rng, 12) && x.createTopic(name, 1+x.rng.IntN(x.size)) == nil {
 		for _, r := range x.readers {
 			r.client.AddConsumeTopics(name)
 		}

@@ -132,7 +132,7 @@ func (w *worker) produce() {
 	cl := w.newClient()
 	defer cl.Close()
 	w.initProducer(cl)
-	for w.pace(200 * time.Millisecond) {
+	for w.pace(400 * time.Millisecond) {
 		began := time.Now()
 		to := topicPartition{firstTopic, w.rng.Int32N(partitions)}
 		for range 1 + w.rng.IntN(3) {
@@ -171,7 +171,7 @@ func (w *worker) commitOffsets() {
 	cl := w.newClient(kgo.MaxVersions(kversion.V4_0_0())) // names topics, not their ids
 	defer cl.Close()
 	acknowledged, since := int64(-1), 0
-	for offset := int64(0); w.pace(400 * time.Millisecond); offset++ {
+	for offset := int64(0); w.pace(800 * time.Millisecond); offset++ {
 		began, handled := time.Now(), 0
 		w.history.locked(func() { handled = len(w.history.commits) })
 		if oneIn(w.rng, 2) {
@@ -252,7 +252,7 @@ func (w *workloads) newReader(level kgo.IsolationLevel) *reader {
 
 func (r *reader) run() {
 	defer r.client.Close()
-	for sleep(r.ctx, upTo(r.rng, 300*time.Millisecond)) {
+	for sleep(r.ctx, upTo(r.rng, 600*time.Millisecond)) {
 		fetches := r.client.PollFetches(r.ctx)
 		fetches.EachError(func(topic string, partition int32, err error) {
 			if _, lost := errors.AsType[*kgo.ErrDataLoss](err); lost {

@@ -4,6 +4,7 @@
 #   ONLY      a regular expression for step names, empty for all
 #   GIVEN     name=address of external brokers; if empty, the suite starts its own
 #   BROKER    the binary under test
+#   NODES     the number of nodes of each broker
 #   CACHE     the directory for downloads and builds
 #   OUT       the directory for the logs of this run
 # A suite sets up with need, build and broker, and reports results with step, record or collect.
@@ -12,7 +13,8 @@ set -uo pipefail
 DIR=$SUITES/$SUITE
 RUN=$(date +%s)-$$ # makes names unique, so that a suite can run twice against one broker
 JAVA_FLAGS="-XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Djava.awt.headless=true"
-declare -A ADDRESS=() PORT=() PID=() SETTINGS=()
+declare -A ADDRESS=() PORT=() PID=() SETTINGS=() LOGGED=()
+REPLICAS=$((NODES < 3 ? NODES : 3))
 missing=0
 : >"$OUT/steps"; : >"$OUT/processes"
 
@@ -77,23 +79,63 @@ free_port() {
 
 # broker NAME [KEY=VALUE]...: starts an empty broker with these settings, unless GIVEN names one.
 # Sets ADDRESS[NAME], and also BOOTSTRAP if NAME is main. Settings with spaces go into the file
-# OUT/NAME.properties.
+# OUT/NAME.properties. In a cluster, NAME is the first node.
 broker() {
-  local name=$1 kv; shift
+  local name=$1 kv node; shift
   for kv in $GIVEN; do [ "${kv%%=*}" = "$name" ] && ADDRESS[$name]=${kv#*=}; done
   if [ -z "${ADDRESS[$name]:-}" ]; then
     [ -z "$GIVEN" ] || {
       say "no broker given as $name: its steps are skipped; it would be started with $*"; return 1
     }
-    PORT[$name]=${PORT[$name]:-$(free_port)} SETTINGS[$name]="$*" \
-      ADDRESS[$name]=127.0.0.1:${PORT[$name]}
-    broker_up "$name" || {
-      tail -5 "$OUT/broker-$name.log" >&2
-      die "the broker does not start, see $OUT/broker-$name.log"
-    }
+    for node in $(nodes "$name"); do
+      PORT[$node]=${PORT[$node]:-$(free_port)} SETTINGS[$node]="$* ${SETTINGS[$node]:-}" \
+        ADDRESS[$node]=127.0.0.1:${PORT[$node]}
+    done
+    [ "$NODES" = 1 ] || cluster_settings "$name"
+    for node in $(nodes "$name"); do broker_launch "$node"; done
+    for node in $(nodes "$name"); do
+      broker_ready "$node" || {
+        tail -5 "$OUT/broker-$node.log" >&2
+        die "the broker does not start, see $OUT/broker-$node.log"
+      }
+    done
   fi
   [ "$name" != main ] || BOOTSTRAP=${ADDRESS[main]}
 }
+
+# nodes NAME: prints the names of the broker's nodes: NAME, NAME-2, NAME-3 and so on. A suite may
+# put a node's own settings into SETTINGS before it calls broker.
+nodes() { echo "$1"; seq -f "$1-%g" 2 "$NODES"; }
+
+# cluster_settings NAME: makes the broker's nodes the voters of one cluster. Ids count up from the
+# suite's node.id. Each node has the suite's listeners, on its own ports.
+cluster_settings() {
+  local id=1 listeners=PLAINTEXT://127.0.0.1:${PORT[$1]} voters= node kv own controller
+  for kv in ${SETTINGS[$1]}; do
+    case $kv in node.id=*) id=${kv#*=};; listeners=*) listeners=${kv#*=};; esac
+  done
+  for node in $(nodes "$1"); do
+    own= controller=127.0.0.1:$(free_port)
+    for kv in ${listeners//,/ }; do
+      case $node:$kv in
+        "$1":*) own+=$kv,;;
+        *:"${PORT[$1]}") own+=${kv%:*}:${PORT[$node]},;;
+        *) own+=${kv%:*}:$(free_port),;;
+      esac
+    done
+    SETTINGS[$node]+=" node.id=$id listeners=${own}CONTROLLER://$controller"
+    voters+=,$((id++))@$controller
+    [ "$node" = "$1" ] || [ ! -e "$OUT/$1.properties" ] || cp "$OUT/"{"$1","$node"}.properties
+  done
+  for node in $(nodes "$1"); do
+    SETTINGS[$node]="process.roles=broker,controller controller.listener.names=CONTROLLER
+      listener.security.protocol.map=$PROTOCOLS controller.quorum.voters=${voters#,}
+      super.users=User:ANONYMOUS min.insync.replicas=$((REPLICAS - 1))
+      $(echo {default,offsets.topic,transaction.state.log}.replication.factor=$REPLICAS)
+      ${SETTINGS[$node]}"
+  done
+}
+PROTOCOLS=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT
 
 AUTHORIZER=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
 OPEN_AUTHORIZER="$AUTHORIZER allow.everyone.if.no.acl.found=true"
@@ -111,21 +153,27 @@ broker_with_sasl() {
     sasl.enabled.mechanisms=PLAIN $OPEN_AUTHORIZER super.users=User:ANONYMOUS "$@"
 }
 
-# broker_up NAME: starts or restarts the broker and waits until it is ready.
-broker_up() {
-  local name=$1 log=$OUT/broker-$1.log kv from i
+# broker_up NAME: restarts the node and waits until it is ready.
+broker_up() { broker_launch "$1"; broker_ready "$1"; }
+
+broker_launch() {
+  local name=$1 log=$OUT/broker-$1.log kv
   local set=(--config /dev/null --set node.id=1) # with a file, all defaults are Kafka's
   [ ! -e "$OUT/$name.properties" ] || set[1]=$OUT/$name.properties
   for kv in ${SETTINGS[$name]}; do set+=(--set "$kv"); done
-  touch "$log"; from=$(wc -l <"$log")
+  touch "$log"; LOGGED[$name]=$(wc -l <"$log")
   # Unset the suite's KAFKA_* variables, which the broker would read as settings.
   setsid env $(printf -- '-u %s ' "${!KAFKA_@}" BROKER_UNSET) "$BROKER" \
     --set "listeners=PLAINTEXT://127.0.0.1:${PORT[$name]}" --set "log.dirs=$OUT/data-$name" \
     --set http.listener= "${set[@]}" >>"$log" 2>&1 </dev/null &
   PID[$name]=$!; echo "${PID[$name]}" >>"$OUT/processes"
+}
+
+broker_ready() {
+  local i
   for i in $(seq 300); do
-    tail -n "+$((from + 1))" "$log" | grep -q 'msg=ready' && return
-    kill -0 "${PID[$name]}" 2>/dev/null || return 1
+    tail -n "+$((LOGGED[$1] + 1))" "$OUT/broker-$1.log" | grep 'msg=ready' >/dev/null && return
+    kill -0 "${PID[$1]}" 2>/dev/null || return 1
     sleep 0.1
   done
   return 1
@@ -137,8 +185,9 @@ broker_kill() { kill -KILL "${PID[$1]}"; wait "${PID[$1]}" 2>/dev/null; }
 # brokers_down stops the suite's brokers. A non-zero exit status or a logged error fails the suite.
 brokers_down() {
   local name rc errors
+  for name in "${!PID[@]}"; do kill -TERM "${PID[$name]}" 2>/dev/null; done
   for name in "${!PID[@]}"; do
-    kill -TERM "${PID[$name]}" 2>/dev/null; wait "${PID[$name]}" 2>/dev/null; rc=$?
+    wait "${PID[$name]}" 2>/dev/null; rc=$?
     errors=$(grep -c 'level=ERROR' "$OUT/broker-$name.log")
     [ "$rc" = 0 ] && [ "$errors" = 0 ] ||
       record FAIL "broker_$name" \

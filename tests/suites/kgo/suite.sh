@@ -11,7 +11,7 @@ Client_ProduceLargeMessages|TxnEtl|ShareGroup|ShareGroupETL|ShareGroupAckOnClose
 ShareGroupOffsetsAdmin|SCRAMAuth|SCRAMAuthBadCredentials|OAuthAuth'
 . "$DIR/build.sh"
 broker main num.partitions=4
-KGO_SEEDS=$BOOTSTRAP KGO_TEST_RF=1 KGO_TEST_RECORDS=${KGO_TEST_RECORDS:-50000} \
+KGO_SEEDS=$BOOTSTRAP KGO_TEST_RF=$REPLICAS KGO_TEST_RECORDS=${KGO_TEST_RECORDS:-50000} \
   KGO_LOG_LEVEL=${KGO_LOG_LEVEL:-none} \
   "$BUILD/kgo.test" -test.v -test.timeout 550s -test.run "${ONLY:-^Test(${tests//$'\n'/|})\$}" \
   >"$OUT/kgo.log" 2>&1

@@ -4,6 +4,7 @@
 # Kafka with the same settings.
 need go openssl
 [ -z "$GIVEN" ] || { say "starts its own broker; APACHE=1 selects Apache Kafka"; exit 3; }
+[ "$NODES" = 1 ] || { say "runs on a single node only"; exit 3; }
 kafka_jars
 . "$SUITES/java-tools/checks.sh"
 . "$DIR/broker.sh"

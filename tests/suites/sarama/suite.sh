@@ -6,9 +6,9 @@ compile_sarama() {
   go mod init suite
   go get -t "github.com/IBM/sarama@$1"
   cp -r "$(go list -m -f '{{.Dir}}' github.com/IBM/sarama)" src; chmod -R u+w src; cd src
-  # Read addresses from the environment, use one replica, and create the test topics only once.
-  local brokers='[]string{os.Getenv("SUITE_BROKER")}'
-  sed -i -e 's/ReplicationFactor: *3,/ReplicationFactor: 1,/' \
+  # Read addresses from the environment, cap the replicas, and create the test topics only once.
+  local brokers='strings.Fields(os.Getenv("SUITE_BROKERS"))'
+  sed -i -e 's/ReplicationFactor: *3,/ReplicationFactor: suiteReplicas,/' \
     -e 's/:= prepareTestTopics(/:= suitePrepare(/' \
     -e 's/^\(\t\tenv.KafkaBrokerAddrs = \)append(env.KafkaBrokerAddrs, .*/\1'"$brokers/" \
     functional_test.go
@@ -25,7 +25,10 @@ package sarama
 import (
 	"context"
 	"os"
+	"strings"
 )
+
+var suiteReplicas = int16(min(3, len(strings.Fields(os.Getenv("SUITE_BROKERS")))))
 
 func suitePrepare(ctx context.Context, env *testEnvironment) error {
 	if os.Getenv("SUITE_PREPARE") == "" {
@@ -40,16 +43,24 @@ GO
 }
 build sarama compile_sarama v1.61.1 v2.5.0
 
-# toxiproxy forwards the advertised address to the real one. The tests expect five proxies, four of
-# which are unused.
-proxied=$(free_port) api=$(free_port)
-if [ -n "$GIVEN" ]; then proxied=0; fi
-broker main num.partitions=4 "advertised.listeners=PLAINTEXT://127.0.0.1:$proxied"
-upstream=$BOOTSTRAP
-[ -n "$GIVEN" ] || BOOTSTRAP=127.0.0.1:$proxied
-for i in 1 2 3 4 5; do
-  echo "{\"name\":\"kafka$i\",\"listen\":\"127.0.0.1:$([ $i = 1 ] && echo "$proxied" ||
-    echo 0)\",\"upstream\":\"$upstream\",\"enabled\":true}"
+# toxiproxy forwards each node's advertised address to the real one. The tests expect five proxies;
+# the others are unused. An external cluster is given as a list of addresses, in the order of ids.
+api=$(free_port) proxies=() seeds=() upstreams=()
+for node in $(nodes main); do
+  [ -z "$GIVEN" ] || break
+  proxies+=("127.0.0.1:$(free_port)")
+  SETTINGS[$node]=advertised.listeners=PLAINTEXT://${proxies[-1]}
+done
+broker main num.partitions=4
+if [ -n "$GIVEN" ]; then
+  IFS=, read -ra seeds <<<"$BOOTSTRAP"
+else
+  seeds=("${proxies[@]}")
+  for node in $(nodes main); do upstreams+=("${ADDRESS[$node]}"); done
+fi
+for i in 0 1 2 3 4; do
+  printf '{"name":"kafka%d","listen":"%s","upstream":"%s","enabled":true}\n' \
+    $((i + 1)) "${proxies[i]:-127.0.0.1:0}" "${upstreams[i]:-${seeds[0]}}"
 done | paste -sd, | sed 's/.*/[&]/' >"$OUT/toxiproxy.json"
 spawn "$OUT/toxiproxy.log" "$BUILD/toxiproxy" -host 127.0.0.1 -port "$api" \
   -config "$OUT/toxiproxy.json"
@@ -57,10 +68,10 @@ for i in $(seq 100); do
   ! curl -s -o /dev/null "http://127.0.0.1:$api/version" || break; sleep 0.1
 done
 
-# Stub docker. Requests for logs succeed, and attempts to stop the only broker fail.
+# Stub docker. Requests for logs succeed, and attempts to stop a broker fail.
 mkdir "$OUT/bin"; printf '#!/bin/sh\n[ "$2" = logs ]\n' >"$OUT/bin/docker"
 chmod +x "$OUT/bin/docker"
-export PATH=$OUT/bin:$PATH TOXIPROXY_ADDR=http://127.0.0.1:$api SUITE_BROKER=$BOOTSTRAP \
+export PATH=$OUT/bin:$PATH TOXIPROXY_ADDR=http://127.0.0.1:$api SUITE_BROKERS=${seeds[*]} \
   KAFKA_VERSION=${KAFKA_VERSION:-4.2.0}
 cd "$BUILD/src"
 SUITE_PREPARE=1 timeout 200 "$BUILD/sarama.test" -test.run '^$' >"$OUT/prepare.log" 2>&1 ||

@@ -23,6 +23,16 @@ func isUnexpected(err error) bool {
 	return ok && !slices.ContainsFunc(transientErrors, matches)
 }
 
+// levelOf returns the log level for a rejected marker. In a cluster, a coordinator is routinely
+// fenced by its successor's markers before its own metadata shows that it is deposed.
+func (s *Sender) levelOf(cause error) slog.Level {
+	if s.opts.Barrier != nil && (errors.Is(cause, kerr.TransactionCoordinatorFenced) ||
+		errors.Is(cause, kerr.InvalidProducerEpoch)) {
+		return slog.LevelWarn
+	}
+	return slog.LevelError
+}
+
 // scheduleRetry parks the given partitions of b until their next attempt. cause is nil if they have
 // no leader.
 func (s *Sender) scheduleRetry(b markerBatch, partitions Partitions, cause error) {
@@ -32,7 +42,7 @@ func (s *Sender) scheduleRetry(b markerBatch, partitions Partitions, cause error
 	if isUnexpected(cause) {
 		b.delay = maxRetryBackoff
 		if previous < maxRetryBackoff { // log only once
-			s.logger.Error("transaction marker was rejected; retrying",
+			s.logger.Log(s.ctx, s.levelOf(cause), "transaction marker was rejected; retrying",
 				slog.String("transactionalId", b.markers.TransactionalID),
 				slog.Int64("producerId", b.markers.Producer.ID),
 				slog.Int("producerEpoch", int(b.markers.Producer.Epoch)),

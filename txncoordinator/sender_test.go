@@ -175,13 +175,14 @@ type senderHarness struct {
 	*harness
 	*fakeBrokers
 	sender *Sender
+	logged strings.Builder
 }
 
 func newSenderHarness(t *testing.T) *senderHarness {
 	s := &senderHarness{fakeBrokers: newFakeBrokers()}
 	s.sender = NewSender(SenderOptions{
 		NodeID: 1, Leader: s.leader, Local: s.local, Remote: s.remote, Changed: s.changes,
-		Logger:      slog.New(slog.DiscardHandler),
+		Logger:      slog.New(slog.NewTextHandler(&s.logged, nil)),
 		Barrier:     func(context.Context) error { return s.barrier() },
 		BrokerEpoch: func() int64 { return 7 },
 		LeaderEpoch: func(string, int32) int32 { return 0 },
@@ -338,6 +339,9 @@ func TestRejectedMarkerStaysPending(t *testing.T) {
 			s.fail(nil, "t-0")
 			<-time.After(maxRetryBackoff)
 			s.expect(id, "CompleteCommit []", "t-0@1")
+		}
+		if log := s.logged.String(); strings.Count(log, "level=WARN") != 2 {
+			t.Errorf("want one warning for each transaction:\n%s", log)
 		}
 	})
 }

@@ -31,7 +31,7 @@ var (
 func TestMain(m *testing.M) { os.Exit(brokertest.Main(m.Run)) }
 
 const (
-	maxFault      = 6 * time.Second
+	maxFault      = 8 * time.Second
 	progressLimit = 10 * time.Second
 )
 

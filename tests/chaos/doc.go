@@ -9,7 +9,7 @@
 // # Faults
 //
 // Every listener is behind a proxy on loopback, which refuses connections while its node is dead.
-// Each round applies one fault for up to six seconds, twice the brokers' session timeout:
+// Each round applies one fault for up to eight seconds; the brokers' sessions last three:
 //
 //	kill      SIGKILL for one node
 //	stop      SIGTERM for one node

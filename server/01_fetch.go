@@ -345,7 +345,7 @@ func (f *fetchOp) longPoll(ctx context.Context) {
 		}
 		defer f.watch(w, (*partition.Partition).Unwatch)
 	}
-	timer := time.NewTimer(time.Until(f.params.deadline))
+	timer := f.PollTimer(time.Until(f.params.deadline))
 	defer timer.Stop()
 	for {
 		changed, superseded := f.Refresh()

@@ -3,6 +3,7 @@ package server
 import (
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -200,5 +201,30 @@ func TestDeleteRecordsWaitsForLiveReplicas(t *testing.T) {
 		equal(t, "a stuck replica", deleteRecords(2), "7 -1 2")
 		c.kill(3)
 		equal(t, "a dead replica", deleteRecords(-1), "0 3 3")
+	})
+}
+
+// The bubble's clock advances only when every goroutine waits, so a lost wake-up shows as a delay.
+// The small responses leave partitions with records unread.
+func TestConcurrentAppendsNeverWaitForAPoll(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, "replica.fetch.response.max.bytes=200")
+		c.createTopic("t", slices.Repeat(allReplicas[:1], 8))
+		time.Sleep(time.Second)
+		var producers sync.WaitGroup
+		for i := range 6 {
+			producer := c.client(1)
+			producers.Go(func() {
+				for n := range 100 {
+					began := time.Now()
+					producer.produce("t", int32(i*n%8), batch(t, 1, 100))
+					if took := time.Since(began); took > 0 {
+						t.Errorf("an append took %v", took)
+					}
+					time.Sleep(time.Duration(n%5) * time.Millisecond)
+				}
+			})
+		}
+		producers.Wait()
 	})
 }

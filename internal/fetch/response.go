@@ -2,6 +2,7 @@ package fetch
 
 import (
 	"log/slog"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -73,6 +74,8 @@ type Response struct {
 	due     bool     // see Overdue
 	full    bool     // not incremental: every entry is sent
 	head    []byte   // the encoded response without its records
+
+	pollTimer *time.Timer // see PollTimer
 }
 
 // ReleaseRecords unpins the segment files of all results.

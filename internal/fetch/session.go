@@ -168,7 +168,9 @@ func (resp *Response) UpdateSession() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	latest := s.epoch == resp.epoch
-	s.open = s.open && !latest
+	if latest && s.privileged {
+		s.open, s.pollTimer = false, resp.pollTimer
+	}
 	for i := range resp.Entries {
 		e := &resp.Entries[i]
 		p := e.cached

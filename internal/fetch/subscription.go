@@ -26,6 +26,8 @@ type subscription struct {
 	timer   *time.Timer // calls newsDue
 	armed   bool
 	armedAt int32 // the session epoch when the timer was set
+
+	pollTimer *time.Timer // for the next long poll; nil while a response has it
 }
 
 // Changed implements partition.Subscriber.
@@ -82,7 +84,7 @@ func (s *session) begin(resp *Response) {
 	if s.open {
 		s.wake.Notify()
 	}
-	resp.due = s.due
+	resp.due, resp.pollTimer, s.pollTimer = s.due, s.pollTimer, nil
 	s.open, s.urgent, s.due = true, false, false
 }
 
@@ -102,6 +104,17 @@ func (resp *Response) Subscription() partition.Waiter {
 		return nil
 	}
 	return resp.session.wake
+}
+
+// PollTimer returns a timer that fires after d. The caller must stop it before UpdateSession, which
+// keeps it for a follower's next request.
+func (resp *Response) PollTimer(d time.Duration) *time.Timer {
+	if resp.pollTimer == nil {
+		resp.pollTimer = time.NewTimer(d)
+	} else {
+		resp.pollTimer.Reset(d)
+	}
+	return resp.pollTimer
 }
 
 // Refresh reports whether the entries must be read again. If so, it has added entries for the

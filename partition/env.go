@@ -13,19 +13,20 @@ import (
 
 // env holds the resources that the partitions of one log directory share.
 type env struct {
-	dir            *LogDir
-	fsys           vfs.FS
-	logger         *slog.Logger
-	nodeID         int32
-	openedAt       time.Time // when the directory was opened; the append time of replayed batches
-	fileCache      *log.FileCache
-	scheduler      scheduler
-	createPool     workerPool // creates the files of new partitions
-	syncPool       workerPool // runs background syncs
-	dirSync        dirSync
-	onStorageError func()   // may be nil
-	cleaner        *cleaner // nil if log.cleaner.enable is false
-	flusher        *recoveryPointFlusher
+	dir              *LogDir
+	fsys             vfs.FS
+	logger           *slog.Logger
+	nodeID           int32
+	openedAt         time.Time // when the directory was opened; the append time of replayed batches
+	fileCache        *log.FileCache
+	scheduler        scheduler
+	createPool       workerPool // creates the files of new partitions
+	syncPool         workerPool // runs background syncs
+	dirSync          dirSync
+	onStorageError   func()                          // may be nil
+	onReplicaFailure func(topic string, index int32) // may be nil
+	cleaner          *cleaner                        // nil if log.cleaner.enable is false
+	flusher          *recoveryPointFlusher
 	// skipVerification lets a batch start a transaction without a guard. It is the inverse of
 	// transaction.partition.verification.enable.
 	skipVerification atomic.Bool

@@ -58,8 +58,10 @@ type Options struct {
 	// DirectoryFailed is called with the IDs of the remaining directories when one fails.
 	// OpenLogDirs only.
 	DirectoryFailed func(remaining [][16]byte)
-	Logger          *slog.Logger          // nil logs nothing
-	Registerer      prometheus.Registerer // nil for no metrics
+	// ReplicaFailed, if not nil, is called when a replica goes offline. It must not block.
+	ReplicaFailed func(topic string, index int32)
+	Logger        *slog.Logger          // nil logs nothing
+	Registerer    prometheus.Registerer // nil for no metrics
 	// Progress, if not nil, is called while partitions are loaded, one call at a time. The unit is
 	// an estimate of work, so only the ratio has a meaning. total grows until every log directory
 	// has been listed.

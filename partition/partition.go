@@ -181,6 +181,9 @@ func (p *Partition) fail(cause error, attrs ...any) error {
 	if p.view.close(err) {
 		p.logger().With("err", cause).Error("partition is offline", attrs...)
 		p.env.reportError(cause)
+		if p.env.onReplicaFailure != nil {
+			p.env.onReplicaFailure(p.topic, p.index)
+		}
 	}
 	return p.Err()
 }

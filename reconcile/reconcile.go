@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"maps"
-	"runtime"
 	"slices"
 	"strconv"
 	"sync"
@@ -27,8 +26,8 @@ const (
 // one, creates, leads and deletes replicas, loads and unloads coordinators, and applies dynamic
 // configs. The first round runs in Start, and all others on one goroutine.
 //
-// Only the reconciler starts and stops replicas and coordinators. The exception is a move between
-// log directories, which is reported to NotifyMoved.
+// Only the reconciler starts and stops replicas and coordinators. The exceptions are a move
+// between log directories and a failure, which are reported to Revisit.
 type Reconciler struct {
 	// Immutable.
 	nodeID   int32
@@ -45,9 +44,9 @@ type Reconciler struct {
 	mu      sync.Mutex
 	applied int64            // index of image
 	changed chan struct{}    // closed and replaced when applied advances
-	moved   []topicPartition // moved replicas that are not reconciled yet
+	stale   []topicPartition // replicas to revisit
 
-	wake chan struct{} // capacity 1; signals that moved is not empty
+	wake chan struct{} // capacity 1; signals that stale is not empty
 
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -133,7 +132,7 @@ func (r *Reconciler) run(ctx context.Context) {
 			retry = nil
 			r.retryFailed()
 		case <-r.wake:
-			r.applyMoves()
+			r.revisit()
 		case <-ctx.Done():
 			return
 		}
@@ -331,85 +330,6 @@ func (r *Reconciler) removeTopic(t *cluster.Topic) {
 	}
 }
 
-// replicaWork is the input and the result of reconciling one partition.
-type replicaWork struct {
-	topic   *cluster.Topic
-	config  *config.Topic
-	index   int32
-	offline bool // its log directory cannot be used
-	replica *partition.Partition
-	err     error
-}
-
-// applyReplicas reconciles replicas in parallel, because each may wait for its disk. It then loads
-// or unloads their coordinators. A follower fetches, and so truncates, only after that.
-func (r *Reconciler) applyReplicas(work []replicaWork) {
-	next := make(chan *replicaWork)
-	var workers sync.WaitGroup
-	for range min(len(work), 4*runtime.GOMAXPROCS(0)) {
-		workers.Go(func() {
-			for w := range next {
-				w.replica, w.err = r.applyReplica(w)
-			}
-		})
-	}
-	for i := range work {
-		next <- &work[i]
-	}
-	close(next)
-	workers.Wait()
-	for i := range work {
-		w := &work[i]
-		p := &w.topic.Partitions[w.index]
-		switch {
-		case w.err != nil:
-			r.failed[w.topic.Name] = true
-			if w.replica == nil || w.replica.Err() == nil { // an offline replica has logged why
-				r.log.Error("cannot bring replica online",
-					"topic", w.topic.Name, "partition", w.index, "error", w.err)
-			}
-		case w.replica == nil || !w.topic.Internal:
-		case p.Leader == r.nodeID:
-			r.hooks.Load(w.topic.Name, w.index, p.LeaderEpoch, w.replica)
-		default:
-			r.hooks.Unload(w.topic.Name, w.index, p.LeaderEpoch)
-		}
-		if w.err == nil && w.replica != nil && p.Leader != r.nodeID {
-			r.roles.follow(w.replica, p)
-		}
-	}
-}
-
-// applyReplica creates a replica if necessary and sets its leadership. It returns nil if the
-// replica is missing and its directory cannot be used.
-func (r *Reconciler) applyReplica(w *replicaWork) (*partition.Partition, error) {
-	t, index := w.topic, w.index
-	p := &t.Partitions[index]
-	replica := r.replicas.Get(t.Name, index)
-	// A replica that is neither in sync nor eligible has nothing that another leader lacks.
-	if replica != nil && p.Leader >= 0 && !w.offline &&
-		!slices.Contains(p.ISR, r.nodeID) && !slices.Contains(p.ELR, r.nodeID) {
-		if err := r.replicas.DiscardDamaged(replica); err != nil {
-			return nil, err
-		}
-	}
-	// Create also reloads a replica that failed to load on a full disk.
-	if replica == nil || replica.TopicID() != t.ID || replica.Err() != nil && !w.offline {
-		if w.offline {
-			return nil, nil
-		}
-		var err error
-		if replica, err = r.replicas.Create(p.Directory(r.nodeID), t.Name, t.ID, index, w.config,
-			time.Now()); err != nil {
-			return nil, err
-		}
-	}
-	if p.Leader != r.nodeID {
-		return replica, r.roles.resign(replica, p)
-	}
-	return replica, r.roles.lead(replica, p)
-}
-
 // misplaced returns the replicas whose log directory differs from the one in the metadata. If an
 // interrupted move left two copies of a partition, it marks the unassigned copy as stray.
 func (r *Reconciler) misplaced(im *cluster.Image) (found []cluster.Placement) {
@@ -437,10 +357,10 @@ func (r *Reconciler) misplaced(im *cluster.Image) (found []cluster.Placement) {
 	return found
 }
 
-// NotifyMoved schedules a moved replica to resume leadership and to reload its coordinator.
-func (r *Reconciler) NotifyMoved(topic string, index int32) {
+// Revisit schedules a replica that has moved or failed to be reconciled again. It does not block.
+func (r *Reconciler) Revisit(topic string, index int32) {
 	r.mu.Lock()
-	r.moved = append(r.moved, topicPartition{topic, index})
+	r.stale = append(r.stale, topicPartition{topic, index})
 	r.mu.Unlock()
 	select {
 	case r.wake <- struct{}{}:
@@ -448,13 +368,13 @@ func (r *Reconciler) NotifyMoved(topic string, index int32) {
 	}
 }
 
-func (r *Reconciler) applyMoves() {
+func (r *Reconciler) revisit() {
 	r.mu.Lock()
-	moved := r.moved
-	r.moved = nil
+	stale := r.stale
+	r.stale = nil
 	r.mu.Unlock()
 	var names []string
-	for _, name := range moved {
+	for _, name := range stale {
 		t := r.image.Topic(name.topic)
 		if t != nil && t.Internal && int(name.index) < len(t.Partitions) {
 			r.hooks.Unload(name.topic, name.index, t.Partitions[name.index].LeaderEpoch)

@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
+	"oncelog/internal/vfs"
 )
 
 var allReplicas = [][]int32{{1, 2, 3}, {2, 3, 1}, {3, 1, 2}}
@@ -409,4 +412,36 @@ func TestWaitingProduceHoldsNoRequestMemory(t *testing.T) {
 			t.Errorf("%d bytes are held at %+v", held, o)
 		}
 	})
+}
+
+// One file fails while the rest of its disk works.
+func TestFailedReplicaLeavesTheISRUntilARestart(t *testing.T) {
+	for _, id := range []int32{1, 2} { // the leader, then a follower
+		synctest.Test(t, func(t *testing.T) {
+			var failing atomic.Bool
+			c := newCluster(t, 3)
+			c.nodes[id].inject = func(op vfs.Op) error {
+				if failing.Load() && strings.Contains(op.Name, "/t-0/") {
+					return syscall.EIO
+				}
+				return nil
+			}
+			c.start(1, 2, 3)
+			c.createTopic("t", allReplicas)
+			time.Sleep(time.Second)
+			c.client(1).produceAtOnce(-1, 0)
+			failing.Store(true)
+			c.client(1).timedProduce(1)
+			time.Sleep(100 * time.Millisecond)
+			p := c.partition("t", 0)
+			if len(p.ISR) != 2 || slices.Contains(p.ISR, id) || len(c.partition("t", 1).ISR) != 3 {
+				t.Fatalf("after node %d has failed: %+v", id, p)
+			}
+			c.client(p.Leader).produceAtOnce(-1, 0)
+			failing.Store(false)
+			c.kill(id)
+			c.start(id)
+			c.awaitFullISR("t")
+		})
+	}
 }

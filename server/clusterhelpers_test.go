@@ -42,6 +42,7 @@ type testNode struct {
 	id       int32
 	settings []string // in addition to the cluster's
 	fs       *vfs.Mem
+	inject   func(vfs.Op) error // if not nil, fails operations on fs
 	stores   cluster.Stores
 	log      logBuffer
 }
@@ -129,8 +130,12 @@ func (c *testCluster) launch(id int32) <-chan error {
 		fmt.Sprint("node.id=", id),
 		fmt.Sprintf("listeners=PLAINTEXT://127.0.0.%d:9092,CONTROLLER://127.0.0.%[1]d:9093", id),
 	}, c.settings...)
+	var disk vfs.FS = n.fs
+	if n.inject != nil {
+		disk = vfs.Inject(disk, n.inject)
+	}
 	s, err := New(Options{
-		Config: testConfig(c.t, "/data", append(settings, n.settings...)...), FS: n.fs,
+		Config: testConfig(c.t, "/data", append(settings, n.settings...)...), FS: disk,
 		RaftStores: func(string, *slog.Logger) (cluster.Stores, error) { return n.stores, nil },
 		Logger:     slog.New(slog.NewTextHandler(&n.log, nil)),
 		Listen:     c.listen, Dial: c.dialer(id),

@@ -104,6 +104,13 @@ func (m *member) reportLogDirs() {
 	}
 }
 
+// replicaFailed lets another replica take over. m is nil on a single node, which has no other.
+func (m *member) replicaFailed(topic string, index int32) {
+	if m != nil && m.lifecycle.Load() != nil { // otherwise the first round will see it
+		m.reconciler.Revisit(topic, index)
+	}
+}
+
 func (m *member) startReplication(context.Context) error {
 	log := m.loggers.Logger(loglevel.Replicas)
 	m.leaders = replication.NewLeaders(replication.LeaderOptions{

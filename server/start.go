@@ -138,6 +138,7 @@ func (s *Server) openReplicas(context.Context) error {
 		Progress:    s.opts.Progress,
 
 		DirectoryFailed: s.directoryFailed,
+		ReplicaFailed:   s.member.replicaFailed,
 	}, s.opts.Config.LogDirs(), time.Now())
 	id := s.opts.Config.String("cluster.id")
 	if err == nil && id != "" && id != s.replicas.ClusterID() {

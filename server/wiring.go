@@ -81,7 +81,7 @@ func (s *Server) startReconciler(ctx context.Context) error {
 	s.reconciler.Start()
 	s.mover = &replicaMover{
 		ctx: s.ctx, replicas: s.replicas, log: s.node.log,
-		assign: s.assignDirectories, moved: s.reconciler.NotifyMoved,
+		assign: s.assignDirectories, moved: s.reconciler.Revisit,
 	}
 	if err := s.producerIDs.fill(ctx); err != nil {
 		// Stop skips a step that failed to start.

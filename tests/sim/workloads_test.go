@@ -108,9 +108,14 @@ func (w *worker) tolerate(what any, err error) {
 		return
 	}
 	w.trace.notef("%s: %v: %v", w.name, what, err)
-	if code, ok := errors.AsType[*kerr.Error](err); ok && !code.Retriable && !slices.Contains(
-		[]error{kerr.TransactionAbortable, kerr.OperationNotAttempted}, error(code)) {
-		w.failf("%s: %v has a fatal error: %v", w.name, what, err)
+	code, _ := errors.AsType[*kerr.Error](err)
+	switch code {
+	case nil, kerr.TransactionAbortable, kerr.OperationNotAttempted:
+	case kerr.ConcurrentTransactions: // all clients retry it, but kerr does not mark it
+	default:
+		if !code.Retriable {
+			w.failf("%s: %v has a fatal error: %v", w.name, what, err)
+		}
 	}
 }
 

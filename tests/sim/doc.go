@@ -39,7 +39,7 @@
 //   - Clients get only retriable and abortable errors.
 //   - After the last fault, every client makes progress, the ISRs become whole, and the last stable
 //     offsets reach the high watermarks.
-//   - No server panics, fails without a full disk, or leaves a goroutine behind.
+//   - No server panics, fails without a full disk, floods the network, or leaves a goroutine.
 //
 // As in Kafka, a late InitProducerId may fence its own producer, and a late OffsetCommit may
 // replace a newer offset. The checks allow these only if such a request has arrived.

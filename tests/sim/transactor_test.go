@@ -146,7 +146,12 @@ func (x *transactor) write(t *txn, topics []string) (err error) {
 		})
 	}
 	for range n {
-		err = cmp.Or(err, <-results)
+		select {
+		case result := <-results:
+			err = cmp.Or(err, result)
+		case <-x.ctx.Done(): // only Close fails a record that is in flight
+			return x.ctx.Err()
+		}
 	}
 	return err
 }

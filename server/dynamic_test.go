@@ -58,6 +58,7 @@ var dynamicSettings = []dynamicSetting{
 	{"log.retention.bytes", "3", topicField("RetentionBytes"), "3"},
 	{"log.retention.ms", "4", topicField("RetentionMs"), "4"},
 	{"log.roll.jitter.ms", "5", topicField("SegmentJitterMs"), "5"},
+	{"unclean.leader.election.enable", "true", topicField("UncleanLeaderElection"), "true"},
 	{"log.roll.ms", "6", topicField("SegmentMs"), "6"},
 	{"log.segment.bytes", "2000000", topicField("SegmentBytes"), "2000000"},
 	{"log.segment.delete.delay.ms", "8", topicField("FileDeleteDelayMs"), "8"},

@@ -11,7 +11,7 @@ import (
 // resendInterval is the longest pause between two attempts to reach a follower.
 const resendInterval = 200 * time.Millisecond
 
-// transport is raft's network transport with two repairs.
+// transport is raft's network transport with three repairs.
 type transport struct {
 	*raft.NetworkTransport
 	m        *Member
@@ -19,6 +19,10 @@ type transport struct {
 }
 
 func (t *transport) Consumer() <-chan raft.RPC { return t.incoming }
+
+// SetHeartbeatHandler declines raft's fast path, on which a heartbeat races with an election. It
+// can leave a candidate that knows a dead leader, and so refuses every vote.
+func (t *transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
 // pump passes incoming messages to raft.
 //

@@ -241,7 +241,7 @@ func (t *Table) Verify(
 		}
 	}
 	v := t.verifications[producerID]
-	if v == nil {
+	if v == nil || epoch < v.lowestEpoch { // a marker has voided its guard for this epoch
 		if t.verifications == nil {
 			t.verifications = map[int64]*verification{}
 		}

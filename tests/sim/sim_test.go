@@ -67,8 +67,9 @@ type sim struct {
 
 func simulate(t *testing.T, seed uint64) {
 	s := &sim{seed: seed, history: history{inits: map[string]int{}}}
+	// With more processors, the nodes would tune the scheduler by sleeping in real time.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	if patched {
-		runtime.GOMAXPROCS(1)
 		debug.SetGCPercent(-1)
 		cryptotest.SetGlobalRandom(t, seed)
 		seedRuntime(seed)

@@ -181,7 +181,8 @@ func (p *Partition) fail(cause error, attrs ...any) error {
 	if p.view.close(err) {
 		p.logger().With("err", cause).Error("partition is offline", attrs...)
 		p.env.reportError(cause)
-		if p.env.onReplicaFailure != nil {
+		// Create returns the outcome of a retried load. A report would make its caller spin.
+		if p.env.onReplicaFailure != nil && !p.retryLoad {
 			p.env.onReplicaFailure(p.topic, p.index)
 		}
 	}

@@ -26,6 +26,8 @@ import (
 
 // A reconcileHarness runs a reconciler on a real controller and replicas, and records hook calls.
 type reconcileHarness struct {
+	reports atomic.Int32 // calls of ReplicaFailed
+
 	t        *testing.T
 	config   *config.Broker
 	ctrl     *cluster.Controller
@@ -49,7 +51,8 @@ func newReconcileHarness(t *testing.T, fsys vfs.FS, raftDir string) *reconcileHa
 	}
 	c.config = cfg
 	if c.replicas, err = partition.OpenLogDirs(partition.Options{FS: fsys, NodeID: 1, Config: cfg,
-		Logger: logger}, []string{"/data"}, time.Now()); err != nil {
+		Logger: logger, ReplicaFailed: func(string, int32) { c.reports.Add(1) },
+	}, []string{"/data"}, time.Now()); err != nil {
 		t.Fatal(err)
 	}
 	if c.ctrl, err = cluster.Open(cluster.Options{
@@ -372,6 +375,9 @@ func TestReplicaLoadsOnceTheDiskHasSpace(t *testing.T) {
 		c.state()
 		if c.replicas.Get("a", 0).Err() == nil {
 			t.Fatal("the replica loaded on a full disk")
+		}
+		if c.reports.Load() > 0 {
+			t.Error("a failed load is reported, which would retry it without a backoff")
 		}
 		freed.Store(true)
 		time.Sleep(maxBackoff)

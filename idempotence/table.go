@@ -163,8 +163,8 @@ func (t *Table) checkGuard(h *protocol.BatchHeader, c Check, p *producer) error 
 		h.ProducerEpoch >= v.lowestEpoch {
 		return nil
 	}
-	if c.Guard != 0 && p != nil && h.ProducerEpoch < p.epoch {
-		return nil // it was fenced during the verification, which Check reports
+	if p != nil && h.ProducerEpoch < p.epoch {
+		return nil // it was fenced after Verify, which Check reports
 	}
 	return fmt.Errorf("batch of producer %d is not part of an ongoing transaction: %w",
 		h.ProducerID, ErrTransaction)

@@ -1,6 +1,9 @@
 package server
 
 import (
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/network"
@@ -12,13 +15,25 @@ import (
 //   - The leader returns the end offset of an epoch: the first offset of the next epoch, or the log
 //     end for the current one. An unknown epoch gets epoch -1 and offset -1.
 //   - If the requested epoch has no records, the result is for an earlier epoch.
+//   - In a cluster, a later epoch than the leader's gets UNKNOWN_LEADER_EPOCH unless the controller
+//     confirms the leader. Kafka's deposed leader makes the consumer reset its position.
 //
 // Version notes: v3 adds the replica ID, which is ignored. v4 is flexible.
 
 func (h *replicaHandler) handleOffsetForLeaderEpoch(
-	_ *network.Request, req *kmsg.OffsetForLeaderEpochRequest,
+	r *network.Request, req *kmsg.OffsetForLeaderEpochRequest,
 ) network.Pending {
 	resp := req.ResponseKind().(*kmsg.OffsetForLeaderEpochResponse)
+	catchUp := sync.OnceValue(func() bool {
+		return r.WillBlock() == nil && h.catchUp(r.Context()) == nil
+	})
+	outdated := func(topic string, index, epoch int32) bool {
+		if !catchUp() {
+			return true
+		}
+		_, latest := h.leaderOf(topic, index)
+		return latest != epoch
+	}
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		rt := kmsg.NewOffsetForLeaderEpochResponseTopic()
@@ -32,6 +47,9 @@ func (h *replicaHandler) handleOffsetForLeaderEpoch(
 			} else if end, err := replica.EndOffsetForEpoch(p.CurrentLeaderEpoch,
 				p.LeaderEpoch); err != nil {
 				result.ErrorCode = h.codeOf(err, "topic", t.Topic, "partition", p.Partition)
+			} else if epoch := replica.Offsets().LeaderEpoch; h.barrier != nil &&
+				p.LeaderEpoch > epoch && outdated(t.Topic, p.Partition, epoch) {
+				result.ErrorCode = kerr.UnknownLeaderEpoch.Code
 			} else {
 				result.LeaderEpoch, result.EndOffset = end.Epoch, end.EndOffset
 			}

@@ -42,6 +42,7 @@ func (m *Member) supervise() {
 		}
 		m.bootstrap()
 		m.admit()
+		m.forgetStaleLeader()
 		if m.takeLostLeader() || fresh && m.leaderless() {
 			fresh, contact = false, m.raft.LastContact()
 			campaign = time.After(time.Duration(m.rank(leader)) * campaignStep)
@@ -140,6 +141,19 @@ func (m *Member) Forget(id int32) (wasMember bool, err error) {
 
 // ErrNotRemovable is wrapped by the reasons for which Forget keeps a voter.
 var ErrNotRemovable = errors.New("the voter cannot be removed")
+
+// forgetStaleLeader makes a candidate forget a leader that no longer says that it leads. After
+// startElection, raft notes the winner of the same term but stays a candidate, and a candidate has
+// no timer for its leader. If that one fails, it would refuse every vote for ever.
+func (m *Member) forgetStaleLeader() {
+	leader := m.Leader()
+	if leader < 0 || m.raft.State() != raft.Candidate {
+		return
+	}
+	if s, err := m.watched(leader); err != nil || s.Leader != leader {
+		m.startElection() // to a candidate, this only clears the leader
+	}
+}
 
 // leaderless reports whether an election could succeed and no voter knows of a leader.
 func (m *Member) leaderless() bool {

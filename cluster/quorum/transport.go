@@ -20,8 +20,8 @@ type transport struct {
 
 func (t *transport) Consumer() <-chan raft.RPC { return t.incoming }
 
-// SetHeartbeatHandler declines raft's fast path, on which a heartbeat races with an election. It
-// can leave a candidate that knows a dead leader, and so refuses every vote.
+// SetHeartbeatHandler declines raft's fast path, on which a heartbeat changes the term and the
+// leader while an election does.
 func (t *transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
 // pump passes incoming messages to raft.

@@ -76,25 +76,3 @@ func IsCluster(c raft.Configuration) bool {
 		return ok
 	})
 }
-
-// guardedStable cuts the member off if a term or vote cannot be stored. Raft would panic. It goes
-// on in memory instead, where no peer can hear it.
-type guardedStable struct {
-	raft.StableStore
-	failed func(error)
-}
-
-func (g guardedStable) Set(key, value []byte) error {
-	return g.check(g.StableStore.Set(key, value))
-}
-
-func (g guardedStable) SetUint64(key []byte, value uint64) error {
-	return g.check(g.StableStore.SetUint64(key, value))
-}
-
-func (g guardedStable) check(err error) error {
-	if err != nil {
-		g.failed(fmt.Errorf("storing a vote: %w", err))
-	}
-	return nil
-}

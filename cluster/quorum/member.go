@@ -120,7 +120,8 @@ func (m *Member) openRaft() (err error) {
 		}),
 	}
 	o.Raft.LocalID = serverID(o.NodeID)
-	m.raft, err = raft.NewRaft(o.Raft, o.Machine, o.Log, guardedStable{o.Stable, m.fail},
+	log := &guardedLog{LogStore: o.Log, closing: m.ctx.Done()}
+	m.raft, err = raft.NewRaft(o.Raft, o.Machine, log, guardedStable{o.Stable, m.fail},
 		o.Snapshots, m.transport)
 	close(m.started)
 	if err != nil {

@@ -1,0 +1,104 @@
+package quorum
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+
+	"oncelog/config"
+	"oncelog/protocol"
+)
+
+// openAlone returns voter 1 of three in term 1. The test speaks for the others, which are gone.
+func openAlone(t *testing.T, log raft.LogStore) *Member {
+	t.Helper()
+	conf := raft.DefaultConfig()
+	conf.Logger = hclog.NewNullLogger()
+	m, err := Open(Options{
+		NodeID: 1, Voters: []config.Voter{{ID: 1}, {ID: 2}, {ID: 3}},
+		ClusterID: func() string { return "" }, Raft: conf, Machine: &raft.MockFSM{},
+		Log: log, Stable: raft.NewInmemStore(), Snapshots: raft.NewInmemSnapshotStore(),
+		Dial: func(context.Context, int32) (net.Conn, error) {
+			return nil, syscall.ECONNREFUSED
+		},
+		RequestTimeout: time.Second, Failed: func(err error) { t.Error(err) },
+		Logger: slog.New(slog.DiscardHandler),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { m.Close() })
+	var c raft.Configuration
+	for i, directory := range []protocol.UUID{m.Directory(), {2}, {3}} {
+		id := int32(i + 1)
+		c.Servers = append(c.Servers,
+			raft.Server{ID: serverID(id), Address: address(id, directory)})
+	}
+	if err := m.raft.BootstrapCluster(c).Error(); err != nil {
+		t.Fatal(err)
+	}
+	synctest.Wait()
+	return m
+}
+
+// appendFrom3 delivers entries that follow the first one, from voter 3 as the leader of term.
+func (m *Member) appendFrom3(term uint64, entries ...*raft.Log) (accepted bool) {
+	req := &raft.AppendEntriesRequest{
+		RPCHeader: m.header(), Term: term, PrevLogEntry: 1, PrevLogTerm: 1, Entries: entries,
+	}
+	req.ID, req.Addr = []byte(serverID(3)), []byte(address(3, protocol.UUID{3}))
+	answer := make(chan raft.RPCResponse, 1)
+	m.transport.deliver(m.ctx, raft.RPC{Command: req, RespChan: answer})
+	return (<-answer).Response.(*raft.AppendEntriesResponse).Success
+}
+
+func TestCandidateForgetsAWinnerThatHasFailed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := openAlone(t, raft.NewInmemStore())
+		m.startElection()
+		synctest.Wait()
+		if !m.appendFrom3(m.raft.CurrentTerm()) {
+			t.Fatal("the winner is rejected")
+		}
+		time.Sleep(time.Minute)
+		if leader := m.Leader(); leader >= 0 {
+			t.Errorf("a %v still follows %d", m.raft.State(), leader)
+		}
+	})
+}
+
+type fullLog struct {
+	raft.LogStore
+	full atomic.Bool
+}
+
+func (l *fullLog) StoreLogs(logs []*raft.Log) error {
+	if l.full.Load() {
+		return syscall.ENOSPC
+	}
+	return l.LogStore.StoreLogs(logs)
+}
+
+func TestFollowerRecoversFromAFullDiskAfterATruncation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := &fullLog{LogStore: raft.NewInmemStore()}
+		m := openAlone(t, log)
+		m.appendFrom3(2, &raft.Log{Index: 2, Term: 2})
+		log.full.Store(true)
+		time.AfterFunc(100*time.Millisecond, func() { log.full.Store(false) })
+		replacement := &raft.Log{Index: 2, Term: 3}
+		m.appendFrom3(3, replacement)
+		time.Sleep(200 * time.Millisecond)
+		if !m.appendFrom3(3, replacement, &raft.Log{Index: 3, Term: 3}) {
+			t.Error("entries are rejected although the disk has space")
+		}
+	})
+}

@@ -1,0 +1,67 @@
+package quorum
+
+import (
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// guardedStable cuts the member off if a term or vote cannot be stored. Raft would panic. It goes
+// on in memory instead, where no peer can hear it.
+type guardedStable struct {
+	raft.StableStore
+	failed func(error)
+}
+
+func (g guardedStable) Set(key, value []byte) error {
+	return g.check(g.StableStore.Set(key, value))
+}
+
+func (g guardedStable) SetUint64(key []byte, value uint64) error {
+	return g.check(g.StableStore.SetUint64(key, value))
+}
+
+func (g guardedStable) check(err error) error {
+	if err != nil {
+		g.failed(fmt.Errorf("storing a vote: %w", err))
+	}
+	return nil
+}
+
+const storeRetryInterval = 200 * time.Millisecond
+
+// guardedLog repeats the append that follows a truncation until it succeeds, as on a full disk.
+// After a failure, raft would go on with its old last index and reject every further entry.
+type guardedLog struct {
+	raft.LogStore
+	closing <-chan struct{}
+	cut     atomic.Uint64 // the first index of a truncation that no append has followed, or 0
+}
+
+func (g *guardedLog) DeleteRange(lo, hi uint64) error {
+	last, err := g.LastIndex()
+	if err == nil {
+		err = g.LogStore.DeleteRange(lo, hi)
+	}
+	if err == nil && hi >= last {
+		g.cut.Store(lo)
+	}
+	return err
+}
+
+func (g *guardedLog) StoreLogs(logs []*raft.Log) error {
+	cut := g.cut.Swap(0)
+	for {
+		err := g.LogStore.StoreLogs(logs)
+		if err == nil || logs[0].Index != cut {
+			return err
+		}
+		select {
+		case <-time.After(storeRetryInterval):
+		case <-g.closing:
+			return err
+		}
+	}
+}

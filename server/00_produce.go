@@ -40,6 +40,9 @@ import (
 //     transaction.
 //   - A payload that the Java client cannot decompress. Kafka usually returns UNKNOWN_SERVER_ERROR.
 //     If the framing is the cause, our message explains the fix.
+//
+// In a cluster, only a leader that the controller confirms returns OUT_OF_ORDER_SEQUENCE_NUMBER or
+// INVALID_TXN_STATE.
 
 type produceHandler struct {
 	*node
@@ -94,6 +97,9 @@ func (h *produceHandler) handleProduce(
 	p.syncInline = req.Acks != 0 && len(p.entries) == 1 && r.CanSyncInline()
 	for i := range p.entries {
 		p.append(&p.entries[i])
+	}
+	if h.barrier != nil {
+		p.confirmRejections()
 	}
 	if len(p.entries) > 0 && (p.entries[0].appended.Flush > 0 || p.entries[0].appended.SyncedHere) {
 		r.NoteBlocked(p.entries[0].appended.SyncedHere)
@@ -337,6 +343,25 @@ func (p *produceOp) append(e *produceEntry) {
 		t := p.h.metrics.topic(e.topic)
 		t.bytesIn.Add(int64(len(e.batch)))
 		t.recordsIn.Add(int64(e.header.NumRecords))
+	}
+}
+
+// confirmRejections keeps the errors that end a producer only if this node still leads. A deposed
+// leader lacks the batches and markers that its successor has appended.
+func (p *produceOp) confirmRejections() {
+	var leads func(topic string, index, epoch int32) bool
+	for i := range p.entries {
+		e := &p.entries[i]
+		if e.replica == nil || !errors.Is(e.err, kerr.OutOfOrderSequenceNumber) &&
+			!errors.Is(e.err, kerr.InvalidTxnState) {
+			continue
+		}
+		if leads == nil {
+			leads = p.h.leadershipCheck(p.request)
+		}
+		if !leads(e.topic, e.replica.Index(), e.appended.LeaderEpoch) {
+			e.err, e.appended.LogStart = kerr.NotLeaderForPartition, -1
+		}
 	}
 }
 

@@ -1,8 +1,6 @@
 package server
 
 import (
-	"sync"
-
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -24,16 +22,7 @@ func (h *replicaHandler) handleOffsetForLeaderEpoch(
 	r *network.Request, req *kmsg.OffsetForLeaderEpochRequest,
 ) network.Pending {
 	resp := req.ResponseKind().(*kmsg.OffsetForLeaderEpochResponse)
-	catchUp := sync.OnceValue(func() bool {
-		return r.WillBlock() == nil && h.catchUp(r.Context()) == nil
-	})
-	outdated := func(topic string, index, epoch int32) bool {
-		if !catchUp() {
-			return true
-		}
-		_, latest := h.leaderOf(topic, index)
-		return latest != epoch
-	}
+	leads := h.leadershipCheck(r)
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		rt := kmsg.NewOffsetForLeaderEpochResponseTopic()
@@ -48,7 +37,7 @@ func (h *replicaHandler) handleOffsetForLeaderEpoch(
 				p.LeaderEpoch); err != nil {
 				result.ErrorCode = h.codeOf(err, "topic", t.Topic, "partition", p.Partition)
 			} else if epoch := replica.Offsets().LeaderEpoch; h.barrier != nil &&
-				p.LeaderEpoch > epoch && outdated(t.Topic, p.Partition, epoch) {
+				p.LeaderEpoch > epoch && !leads(t.Topic, p.Partition, epoch) {
 				result.ErrorCode = kerr.UnknownLeaderEpoch.Code
 			} else {
 				result.LeaderEpoch, result.EndOffset = end.Epoch, end.EndOffset

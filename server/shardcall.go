@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -77,6 +78,21 @@ func (n *node) imageWith(r *network.Request, complete func(*cluster.Image) bool)
 		_ = n.catchUp(r.Context()) // clients retry the errors for unknown topics
 	}
 	return n.image()
+}
+
+// leadershipCheck returns the check that this node leads a partition at epoch, as of one read
+// barrier. The first call waits for that barrier.
+func (n *node) leadershipCheck(r *network.Request) func(topic string, index, epoch int32) bool {
+	caughtUp := sync.OnceValue(func() bool {
+		return r.WillBlock() == nil && n.catchUp(r.Context()) == nil
+	})
+	return func(topic string, index, epoch int32) bool {
+		if !caughtUp() {
+			return false
+		}
+		leader, latest := n.leaderOf(topic, index)
+		return leader == n.nodeID && latest == epoch
+	}
 }
 
 // confirmer returns the check that this node still leads a coordinator's partition at epoch, as of

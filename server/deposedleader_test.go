@@ -1,0 +1,59 @@
+package server
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/protocol"
+)
+
+// A consumer that has read a later epoch resets its position if it is told that there is none.
+func TestOnlyAConfirmedLeaderDeniesALaterEpoch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t)
+		id := others(c.controller())[0]
+		c.createTopic("t", allReplicas)
+		req := &kmsg.OffsetForLeaderEpochRequest{Version: 4, ReplicaID: -1}
+		req.Topics = []kmsg.OffsetForLeaderEpochRequestTopic{{
+			Topic: "t", Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{
+				{Partition: id - 1, CurrentLeaderEpoch: -1, LeaderEpoch: 1},
+			},
+		}}
+		synctest.Wait()
+		p := do(c.client(id), req).Topics[0].Partitions[0]
+		if p.ErrorCode != 0 || p.EndOffset >= 0 {
+			t.Errorf("the leader answers %+v", p)
+		}
+		c.isolate(id)
+		p = do(c.client(id), req).Topics[0].Partitions[0]
+		if p.ErrorCode != kerr.UnknownLeaderEpoch.Code {
+			t.Errorf("an isolated leader answers %+v", p)
+		}
+	})
+}
+
+// A producer that has written to the successor cannot recover from a sequence error.
+func TestOnlyAConfirmedLeaderRejectsASequence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t)
+		id := others(c.controller())[0]
+		c.createTopic("t", allReplicas)
+		synctest.Wait()
+		produce := func(sequence int32) error {
+			b := batchOf(t, protocol.BatchSpec{ProducerID: 7, BaseSequence: sequence}, 1, 1)
+			resp := do(c.client(id), produceRequest(11, "t", id-1, -1, b))
+			return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
+		}
+		if first, gap := produce(0), produce(5); first != nil ||
+			gap != kerr.OutOfOrderSequenceNumber {
+			t.Errorf("the leader answers %v, then %v", first, gap)
+		}
+		c.isolate(id)
+		if err := produce(5); err != kerr.NotLeaderForPartition {
+			t.Errorf("an isolated leader answers %v", err)
+		}
+	})
+}

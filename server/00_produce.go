@@ -58,6 +58,7 @@ type produceEntry struct {
 	batch    protocol.Batch
 	header   protocol.BatchHeader
 	guard    partition.Guard
+	epoch    int32    // the leader epoch in which guard is valid, or -1
 	at       [2]int32 // topic and partition position in the response
 	appended partition.Appended
 	written  bool // the append succeeded, even if a later wait failed
@@ -159,7 +160,7 @@ func (p *produceOp) prepare() error {
 			out := kmsg.NewProduceResponseTopicPartition()
 			out.Partition, out.BaseOffset = in.Partition, -1
 			topic.Partitions = append(topic.Partitions, out)
-			e := produceEntry{at: [2]int32{int32(at), int32(len(topic.Partitions) - 1)}}
+			e := produceEntry{epoch: -1, at: [2]int32{int32(at), int32(len(topic.Partitions) - 1)}}
 			if err := p.resolve(&e, t, in); err != nil {
 				p.fail(&e, err, -1)
 			} else {
@@ -279,9 +280,11 @@ func (p *produceOp) verify(ctx context.Context) error {
 			continue
 		}
 		var needed bool
+		epoch := e.replica.Offsets().LeaderEpoch
 		e.guard, needed, e.err = e.replica.Verify(e.header.ProducerID, e.header.ProducerEpoch,
 			e.header.BaseSequence, op == txnAdd, p.request.Received)
 		if e.err == nil && needed {
+			e.epoch = epoch // a truncation between two terms voids the guard
 			check.partitions = append(check.partitions, topicPartition{e.topic, e.replica.Index()})
 			unverified = append(unverified, e)
 		}
@@ -334,7 +337,7 @@ func (p *produceOp) append(e *produceEntry) {
 		Origin:      partition.OriginClient,
 		Acks:        p.req.Acks,
 		Guard:       e.guard,
-		ExpectEpoch: -1,
+		ExpectEpoch: e.epoch,
 		SyncHere:    p.syncInline,
 		Now:         p.request.Received,
 	})

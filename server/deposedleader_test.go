@@ -1,8 +1,10 @@
 package server
 
 import (
+	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -54,6 +56,29 @@ func TestOnlyAConfirmedLeaderRejectsASequence(t *testing.T) {
 		c.isolate(id)
 		if err := produce(5); err != kerr.NotLeaderForPartition {
 			t.Errorf("an isolated leader answers %v", err)
+		}
+	})
+}
+
+// The leader loses its role and regains it while the coordinator adds the partition.
+func TestVerificationEndsWithItsLeaderEpoch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startTxnCluster(t, 1)
+		p, rest := c.init(), others(c.partition(transactionsTopic, 0).Leader)
+		id, slow := rest[0], rest[1]
+		c.stall(slow)
+		time.AfterFunc(100*time.Millisecond, func() {
+			replica := c.nodes[id].replicas.Get("t", id-1)
+			err := errors.Join(replica.Follow(1), replica.Lead(2, []int32{id}, []int32{id}))
+			if err != nil {
+				t.Error(err)
+			}
+			c.heal(slow)
+		})
+		leader := txnClient{c.client(id)}
+		resp := do(leader.client, leader.txnProduce(12, routedID, p, id-1, 0))
+		if code := resp.Topics[0].Partitions[0].ErrorCode; code != kerr.NotLeaderForPartition.Code {
+			t.Errorf("error %d", code)
 		}
 	})
 }

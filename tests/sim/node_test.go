@@ -215,7 +215,8 @@ func (p *process) beforeDiskOp(op vfs.Op) error {
 	case vfs.OpSync, vfs.OpSyncDir:
 		p.awaitDisk()
 	case vfs.OpWrite, vfs.OpMkdir:
-		if p.node.full.active() {
+		// The boot marker is overwritten in place, which takes no space.
+		if p.node.full.active() && op.Name != dataDir+"/.boot" {
 			p.hadFull.Store(true)
 			return &vfs.Partial{N: rand.IntN(max(op.Len, 1)), Err: syscall.ENOSPC}
 		}

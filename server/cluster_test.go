@@ -40,6 +40,7 @@ func (c *testCluster) awaitFullISR(topic string) {
 
 func (c *testCluster) expectLog(id int32, text string) {
 	c.t.Helper()
+	synctest.Wait()
 	if !strings.Contains(c.nodes[id].log.String(), text) {
 		c.t.Errorf("node %d has not logged %q", id, text)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"runtime"
 	"slices"
 	"strconv"
 	"sync/atomic"
@@ -105,6 +106,16 @@ func mustProduce(t *testing.T, ctx context.Context, cl *kgo.Client, rs ...*kgo.R
 	t.Helper()
 	if err := cl.ProduceSync(ctx, rs...).FirstErr(); err != nil {
 		t.Fatalf("produce: %v", err)
+	}
+	// franz-go sends a topic's first records before it stores the topic's partitions. Until then,
+	// EndTransaction sees no records and silently aborts.
+	for _, r := range rs {
+		for ctx.Err() == nil {
+			if leader, _, _ := cl.PartitionLeader(r.Topic, r.Partition); leader >= 0 {
+				break
+			}
+			runtime.Gosched()
+		}
 	}
 }
 

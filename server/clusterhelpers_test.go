@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -67,6 +68,12 @@ func (b *logBuffer) String() string {
 
 // newCluster prepares the nodes 1 to n. It stops them at the end of the test.
 func newCluster(t *testing.T, n int32, settings ...string) *testCluster {
+	if raceEnabled {
+		// The timers of a bubble share one context of the race detector, which crashes if two
+		// processors use it at once.
+		procs := runtime.GOMAXPROCS(1)
+		t.Cleanup(func() { runtime.GOMAXPROCS(procs) })
+	}
 	c := &testCluster{
 		t: t, nodes: map[int32]*testNode{}, listeners: map[string]*memoryListener{},
 		conns: map[net.Conn][2]int32{}, isolated: map[int32]bool{},

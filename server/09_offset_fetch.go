@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -39,12 +38,7 @@ func (h *groupHandler) handleOffsetFetch(
 	fetches := make([]offsetFetch, len(groups))
 	all := make(map[string]int) // first entry that selects all offsets of a group
 	ready := true
-	var once sync.Once
-	var barrierErr error
-	barrier := func(ctx context.Context) error {
-		once.Do(func() { barrierErr = h.catchUp(ctx) })
-		return barrierErr
-	}
+	leadership := &confirmer{node: h.node}
 	for i := range groups {
 		f := &fetches[i]
 		f.group, f.first = groups[i].Group, i
@@ -55,7 +49,7 @@ func (h *groupHandler) handleOffsetFetch(
 			}
 			all[f.group] = i
 		}
-		h.fetchOffsets(f, req, groups[i], barrier)
+		h.fetchOffsets(f, req, groups[i], leadership)
 		ready = ready && f.ready()
 	}
 	finish := func(ctx context.Context) kmsg.Response {
@@ -107,7 +101,7 @@ func groupOfOffsetFetch(req *kmsg.OffsetFetchRequest) kmsg.OffsetFetchRequestGro
 
 func (h *groupHandler) fetchOffsets(
 	f *offsetFetch, req *kmsg.OffsetFetchRequest, g kmsg.OffsetFetchRequestGroup,
-	barrier func(context.Context) error,
+	leadership *confirmer,
 ) {
 	if req.Version >= 10 {
 		f.rejected = resolveTopicIDs(h.image(), &g)
@@ -120,7 +114,7 @@ func (h *groupHandler) fetchOffsets(
 	stable := req.Version >= 7 && req.RequireStable
 	f.call = groupcoordinator.SubmitOffsetFetch(shard, &g, stable)
 	if h.barrier != nil {
-		f.confirm = h.confirmer(offsetsTopic, shard.Partition, shard.Epoch, barrier)
+		f.confirm = leadership.later(offsetsTopic, shard.Partition, shard.Epoch)
 		f.final = func(_ *kmsg.OffsetFetchResponseGroup, err error) bool { return err == nil }
 	}
 }

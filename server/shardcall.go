@@ -80,34 +80,35 @@ func (n *node) imageWith(r *network.Request, complete func(*cluster.Image) bool)
 	return n.image()
 }
 
-// leadershipCheck returns the check that this node leads a partition at epoch, as of one read
-// barrier. The first call waits for that barrier.
-func (n *node) leadershipCheck(r *network.Request) func(topic string, index, epoch int32) bool {
-	caughtUp := sync.OnceValue(func() bool {
-		return r.WillBlock() == nil && n.catchUp(r.Context()) == nil
-	})
-	return func(topic string, index, epoch int32) bool {
-		if !caughtUp() {
-			return false
-		}
-		leader, latest := n.leaderOf(topic, index)
-		return leader == n.nodeID && latest == epoch
-	}
+// A confirmer checks this node's leaderships for one request, as of a single read barrier. A paused
+// or isolated node would otherwise answer from state that its successor has changed.
+type confirmer struct {
+	node *node
+	once sync.Once
+	err  error // of the barrier
 }
 
-// confirmer returns the check that this node still leads a coordinator's partition at epoch, as of
-// a read barrier. A paused or isolated node answers from state that its successor has changed.
-func (n *node) confirmer(
-	topic string, index, epoch int32, barrier func(context.Context) error,
-) func(context.Context) error {
-	return func(ctx context.Context) error {
-		if err := barrier(ctx); err != nil {
-			return err
-		}
-		if leader, now := n.leaderOf(topic, index); leader != n.nodeID || now != epoch {
-			return kerr.NotCoordinator
-		}
-		return nil
+// check returns nil if this node leads a partition at epoch. The first call waits for the barrier.
+func (c *confirmer) check(ctx context.Context, topic string, index, epoch int32) error {
+	if c.once.Do(func() { c.err = c.node.catchUp(ctx) }); c.err != nil {
+		return c.err
+	}
+	if leader, latest := c.node.leaderOf(topic, index); leader != c.node.nodeID || latest != epoch {
+		return kerr.NotCoordinator
+	}
+	return nil
+}
+
+// later returns check for a shardCall.
+func (c *confirmer) later(topic string, index, epoch int32) func(context.Context) error {
+	return func(ctx context.Context) error { return c.check(ctx, topic, index, epoch) }
+}
+
+// leadershipCheck returns a confirmer's check for a handler that blocks r's connection.
+func (n *node) leadershipCheck(r *network.Request) func(topic string, index, epoch int32) bool {
+	c := &confirmer{node: n}
+	return func(topic string, index, epoch int32) bool {
+		return r.WillBlock() == nil && c.check(r.Context(), topic, index, epoch) == nil
 	}
 }
 

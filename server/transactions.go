@@ -39,7 +39,7 @@ func submitTxn[Key, Arg, T any](
 	}
 	c := shardCall[T]{call: op(shard, arg)}
 	if n.barrier != nil {
-		c.confirm = n.confirmer(transactionsTopic, shard.Partition, shard.Epoch, n.catchUp)
+		c.confirm = (&confirmer{node: n}).later(transactionsTopic, shard.Partition, shard.Epoch)
 		c.final = txncoordinator.IsRejection[T]
 	}
 	return c

@@ -11,6 +11,9 @@ import (
 // its topics. Kafka skips it.
 const markerStampTag = 100
 
+// topicIDTag is the tagged field of [PutTopicID].
+const topicIDTag = 101
+
 const markerStampLen = 24
 
 // A MarkerStamp identifies a WriteTxnMarkers request from another node's transaction coordinator.
@@ -37,7 +40,7 @@ func (s MarkerStamp) Put(req *kmsg.WriteTxnMarkersRequest) {
 
 // MarkerStampOf returns the stamp of req, and reports whether it has one.
 func MarkerStampOf(req *kmsg.WriteTxnMarkersRequest) (MarkerStamp, bool) {
-	b := stampBytes(&req.UnknownTags)
+	b := tagBytes(&req.UnknownTags, markerStampTag)
 	if len(b) < markerStampLen {
 		return MarkerStamp{}, false
 	}
@@ -65,7 +68,7 @@ type MarkerEpochs []byte
 
 // MarkerEpochsOf returns the epochs of t. They are empty unless the request is stamped.
 func MarkerEpochsOf(t *kmsg.WriteTxnMarkersRequestMarkerTopic) MarkerEpochs {
-	return stampBytes(&t.UnknownTags)
+	return tagBytes(&t.UnknownTags, markerStampTag)
 }
 
 // At returns the epoch for the topic's i'th partition, or -1 for any.
@@ -76,9 +79,21 @@ func (e MarkerEpochs) At(i int) int32 {
 	return int32(binary.BigEndian.Uint32(e[4*i:]))
 }
 
-func stampBytes(tags *kmsg.Tags) (value []byte) {
+// PutTopicID adds an id to the tags of a topic that a request between nodes has only a name for, as
+// in WriteTxnMarkers and AddPartitionsToTxn. The two nodes may know different topics by that name.
+func PutTopicID(tags *kmsg.Tags, id [16]byte) { tags.Set(topicIDTag, id[:]) }
+
+// TopicIDOf returns the id that PutTopicID has added, and reports whether there is one.
+func TopicIDOf(tags *kmsg.Tags) (id [16]byte, ok bool) {
+	if b := tagBytes(tags, topicIDTag); len(b) == len(id) {
+		return [16]byte(b), true
+	}
+	return id, false
+}
+
+func tagBytes(tags *kmsg.Tags, want uint32) (value []byte) {
 	tags.Each(func(tag uint32, b []byte) {
-		if tag == markerStampTag {
+		if tag == want {
 			value = b
 		}
 	})

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -10,6 +11,7 @@ import (
 	"oncelog/cluster"
 	"oncelog/controlmarkers"
 	"oncelog/network"
+	"oncelog/protocol"
 	"oncelog/txncoordinator"
 )
 
@@ -27,8 +29,9 @@ import (
 // multiple transactions (KIP-890). Their adds imply transaction version 2, and a failed
 // verification is TRANSACTION_ABORTABLE.
 //
-// Where we differ: an add briefly waits for a completing transaction. Kafka returns
-// CONCURRENT_TRANSACTIONS.
+// Where we differ
+//   - An add briefly waits for a completing transaction. Kafka returns CONCURRENT_TRANSACTIONS.
+//   - Another node's request has topic IDs. A topic with a different ID is unknown.
 
 func (h *txnHandler) handleAddPartitionsToTxn(
 	r *network.Request, req *kmsg.AddPartitionsToTxnRequest,
@@ -71,33 +74,36 @@ func (ts txnTopics) results(code func(topic string, partition int32) int16) []tx
 	return results
 }
 
-// checkTxnPartition returns the code that rejects a partition, or 0 if it can be added.
-func checkTxnPartition(im *cluster.Image, client bool, topic string, partition int32) int16 {
-	t := im.Topic(topic)
-	switch {
-	case client && cluster.IsInternal(topic):
-		return kerr.TopicAuthorizationFailed.Code
-	case !hasPartition(t, partition):
-		return kerr.UnknownTopicOrPartition.Code
+// txnTopicIn returns the topic that an entry means, or nil if im lacks it.
+func txnTopicIn(
+	im *cluster.Image, entry *kmsg.AddPartitionsToTxnRequestTransactionTopic,
+) *cluster.Topic {
+	t := im.Topic(entry.Topic)
+	if id, ok := protocol.TopicIDOf(&entry.UnknownTags); ok && t != nil && t.ID != id {
+		return nil
 	}
-	return 0
+	return t
 }
 
 // rejections returns the results for a transaction with an invalid partition, or nil if all
 // partitions are valid.
 func (ts txnTopics) rejections(im *cluster.Image, client bool) []txnTopicResult {
-	if !slices.ContainsFunc(ts, func(t kmsg.AddPartitionsToTxnRequestTransactionTopic) bool {
-		return slices.ContainsFunc(t.Partitions, func(p int32) bool {
-			return checkTxnPartition(im, client, t.Topic, p) != 0
-		})
-	}) {
+	codes := make(map[topicPartition]int16)
+	for i := range ts {
+		name, t := ts[i].Topic, txnTopicIn(im, &ts[i])
+		for _, p := range ts[i].Partitions {
+			if client && cluster.IsInternal(name) {
+				codes[topicPartition{name, p}] = kerr.TopicAuthorizationFailed.Code
+			} else if !hasPartition(t, p) {
+				codes[topicPartition{name, p}] = kerr.UnknownTopicOrPartition.Code
+			}
+		}
+	}
+	if len(codes) == 0 {
 		return nil
 	}
 	return ts.distinctResults(func(topic string, partition int32) int16 {
-		if code := checkTxnPartition(im, client, topic, partition); code != 0 {
-			return code
-		}
-		return kerr.OperationNotAttempted.Code
+		return cmp.Or(codes[topicPartition{topic, partition}], kerr.OperationNotAttempted.Code)
 	})
 }
 

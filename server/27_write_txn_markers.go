@@ -36,7 +36,8 @@ import (
 // Where we differ
 //   - A client's marker that would exceed max.producer.ids is POLICY_VIOLATION.
 //   - Another node's request has a protocol.MarkerStamp, which shortens the wait. If the request is
-//     late, its partitions get NOT_LEADER_OR_FOLLOWER.
+//     late, its partitions get NOT_LEADER_OR_FOLLOWER. It also has topic IDs, and a replica with a
+//     different ID is unknown.
 
 // A markerWriter writes transaction markers, both for WriteTxnMarkers and for this node's
 // txncoordinator.Sender.
@@ -111,12 +112,16 @@ func (mw *markerWriter) writeMarkers(
 		seen := make(map[topicPartition]bool)
 		for _, t := range m.Topics {
 			epochs := protocol.MarkerEpochsOf(&t)
+			id, ok := protocol.TopicIDOf(&t.UnknownTags)
+			if !ok {
+				id = mw.topicID(t.Topic)
+			}
 			for j, p := range t.Partitions {
 				if seen[topicPartition{t.Topic, p}] {
 					continue
 				}
 				seen[topicPartition{t.Topic, p}] = true
-				w := mw.writeMarker(m, t.Topic, p, epochs.At(j), origin, now)
+				w := mw.writeMarker(m, t.Topic, id, p, epochs.At(j), origin, now)
 				waits = waits || w.pending()
 				writes = append(writes, w)
 			}
@@ -189,13 +194,13 @@ func markersResponse(
 // writeMarker appends one marker at leaderEpoch, or at any epoch if that is -1. If the result is
 // pending, the caller must pass it to awaitMarker.
 func (mw *markerWriter) writeMarker(
-	m *kmsg.WriteTxnMarkersRequestMarker, topic string, index, leaderEpoch int32,
+	m *kmsg.WriteTxnMarkersRequestMarker, topic string, id [16]byte, index, leaderEpoch int32,
 	origin partition.Origin, now time.Time,
 ) markerWrite {
 	w := markerWrite{producerID: m.ProducerID, topic: topic, index: index}
 	p := mw.replicas.Get(topic, index)
 	switch {
-	case p == nil:
+	case p == nil, p.TopicID() != id && p.Err() == nil: // an offline replica may lack its ID
 		w.code = kerr.UnknownTopicOrPartition.Code
 		return w
 	case m.ProducerID < 0 || m.ProducerEpoch < 0 || m.TransactionVersion < 0:

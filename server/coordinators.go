@@ -171,6 +171,7 @@ func newTxnHost(
 			_, epoch := n.leaderOf(topic, index)
 			return epoch
 		},
+		TopicID: n.topicID,
 	}
 	if n.barrier != nil {
 		options.Barrier = n.catchUp

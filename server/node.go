@@ -98,6 +98,14 @@ func (n *node) leaderOf(topic string, index int32) (leader, epoch int32) {
 	return t.Partitions[index].Leader, t.Partitions[index].LeaderEpoch
 }
 
+// topicID returns the id of a topic, or zero if it is unknown.
+func (n *node) topicID(topic string) (id [16]byte) {
+	if t := n.image().Topic(topic); t != nil {
+		id = t.ID
+	}
+	return id
+}
+
 // endpoint returns the address of b on the listener that received r. The host is "" if b has no
 // such listener. If this node advertises no host, it is the local address of the client's
 // connection.

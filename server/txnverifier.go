@@ -173,9 +173,11 @@ func (v *txnVerifier) callRemoteOnce(
 	t.ProducerEpoch = c.producerEpoch
 	t.VerifyOnly = c.op != txnAdd
 	for _, topic := range set {
-		t.Topics = append(t.Topics, kmsg.AddPartitionsToTxnRequestTransactionTopic{
+		entry := kmsg.AddPartitionsToTxnRequestTransactionTopic{
 			Topic: topic.Name, Partitions: topic.Partitions,
-		})
+		}
+		protocol.PutTopicID(&entry.UnknownTags, v.topicID(topic.Name))
+		t.Topics = append(t.Topics, entry)
 	}
 	req.Transactions = append(req.Transactions, t)
 	got, err := v.peers.request(ctx, broker, req)

@@ -49,6 +49,13 @@
 //   - At a new leader epoch: the request names the leader epoch of each partition.
 //   - By a repeated request to the same leader: the leader's [Gate] has seen a later generation.
 //
+// # Recreated topics
+//
+// Records and markers name a topic, and a lagging node may still know a deleted topic by that name.
+// A marker written there would leave the transaction open in the new topic. So a leader sends the
+// topic's id when it adds or verifies a partition, and the coordinator accepts only the id in its
+// own metadata. From then on it knows that topic or a later one, and its markers carry the id.
+//
 // # Differences from Kafka
 //
 // Kafka responds to EndTxn when the Prepare record is committed, and rejects requests with

@@ -123,7 +123,7 @@ func (s *Sender) request(l lane, batches []markerBatch) (*kmsg.WriteTxnMarkersRe
 	return nil, cmp.Or(ctx.Err(), err)
 }
 
-// stamp adds what the receiver needs to recognize req if it arrives late.
+// stamp adds what the receiver needs to recognize a late request, or one for another topic.
 func (s *Sender) stamp(l lane, req *kmsg.WriteTxnMarkersRequest) {
 	stamp := protocol.MarkerStamp{
 		Node: s.opts.NodeID, BrokerEpoch: s.opts.BrokerEpoch(), Wait: l.wait(),
@@ -135,6 +135,7 @@ func (s *Sender) stamp(l lane, req *kmsg.WriteTxnMarkersRequest) {
 	for _, m := range req.Markers {
 		for i := range m.Topics {
 			protocol.PutMarkerEpochs(&m.Topics[i], s.opts.LeaderEpoch)
+			protocol.PutTopicID(&m.Topics[i].UnknownTags, s.opts.TopicID(m.Topics[i].Topic))
 		}
 	}
 }

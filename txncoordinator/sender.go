@@ -36,9 +36,10 @@ type SenderOptions struct {
 	// nil if Leader never lags.
 	Barrier func(context.Context) error
 	// BrokerEpoch returns this node's broker epoch, and LeaderEpoch that of a partition's leader.
-	// If they are set, requests to other brokers carry a [protocol.MarkerStamp].
+	// If they and TopicID are set, requests to other brokers carry a [protocol.MarkerStamp].
 	BrokerEpoch func() int64
 	LeaderEpoch func(topic string, partition int32) int32
+	TopicID     func(topic string) [16]byte
 	// Local writes markers to this broker's partitions. It returns either the response or a
 	// function that blocks for it. That function returns nil if its context is done first.
 	Local func(req *kmsg.WriteTxnMarkersRequest) (

@@ -186,6 +186,7 @@ func newSenderHarness(t *testing.T) *senderHarness {
 		Barrier:     func(context.Context) error { return s.barrier() },
 		BrokerEpoch: func() int64 { return 7 },
 		LeaderEpoch: func(string, int32) int32 { return 0 },
+		TopicID:     func(string) [16]byte { return [16]byte{1} },
 	})
 	h := &harness{
 		t: t, settings: Settings{

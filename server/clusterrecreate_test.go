@@ -1,0 +1,194 @@
+package server
+
+import (
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/txncoordinator"
+)
+
+// A slowLog is a voter's raft log whose writes can be held up.
+type slowLog struct {
+	raft.LogStore
+	held atomic.Pointer[chan struct{}]
+}
+
+func (l *slowLog) StoreLogs(entries []*raft.Log) error {
+	if held := l.held.Load(); held != nil {
+		<-*held
+	}
+	return l.LogStore.StoreLogs(entries)
+}
+
+// A laggingCluster has nodes whose images can fall behind while they serve clients and replicate.
+type laggingCluster struct {
+	routingClient
+	logs        map[int32]*slowLog
+	coordinator int32   // of routedID
+	rest        []int32 // the other nodes
+}
+
+func startLaggingCluster(t *testing.T, n int32) *laggingCluster {
+	c := &laggingCluster{logs: map[int32]*slowLog{}}
+	c.testCluster = newCluster(t, n)
+	var ids []int32
+	for id := int32(1); id <= n; id++ {
+		c.logs[id] = &slowLog{LogStore: c.nodes[id].stores.Log}
+		c.nodes[id].stores.Log, ids = c.logs[id], append(ids, id)
+	}
+	c.start(ids...)
+	c.client(1).findCoordinator()
+	synctest.Wait()
+	c.coordinator = c.partition(transactionsTopic, 0).Leader
+	for _, id := range ids {
+		if id != c.coordinator {
+			c.rest = append(c.rest, id)
+		}
+	}
+	return c
+}
+
+// lag freezes a node's image until catchUp is called or the test ends.
+func (c *laggingCluster) lag(id int32) (catchUp func()) {
+	for c.controller() == id {
+		c.nodes[id].ctrl.Member().Resign()
+	}
+	synctest.Wait()
+	held := make(chan struct{})
+	c.logs[id].held.Store(&held)
+	catchUp = sync.OnceFunc(func() { close(held) })
+	c.t.Cleanup(catchUp)
+	return catchUp
+}
+
+// recreate replaces the topic t by one with other replicas.
+func (c *laggingCluster) recreate(replicas ...[]int32) {
+	admin := c.client(c.guide.node.nodeID)
+	deleted := do(admin, &kmsg.DeleteTopicsRequest{
+		Version: 5, TimeoutMillis: 10000, TopicNames: []string{"t"},
+	}).Topics[0]
+	topic := kmsg.CreateTopicsRequestTopic{Topic: "t", NumPartitions: -1, ReplicationFactor: -1}
+	for i, ids := range replicas {
+		topic.ReplicaAssignment = append(topic.ReplicaAssignment,
+			kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(i), Replicas: ids})
+	}
+	created := do(admin, &kmsg.CreateTopicsRequest{
+		Version: 7, TimeoutMillis: 10000, Topics: []kmsg.CreateTopicsRequestTopic{topic},
+	}).Topics[0]
+	if deleted.ErrorCode != 0 || created.ErrorCode != 0 {
+		c.t.Fatalf("deleting t: code %d, creating it: %d", deleted.ErrorCode, created.ErrorCode)
+	}
+}
+
+// write adds a record for t-index to p's transaction. implicit selects transaction version 2.
+func (c *laggingCluster) write(p txncoordinator.Producer, index int32, implicit bool) {
+	version := int16(12)
+	if !implicit {
+		version = 11
+		retry(c.routingClient, transactionsTopic, 0, &kmsg.AddPartitionsToTxnRequest{
+			Version: 3, TransactionalID: routedID, ProducerID: p.ID, ProducerEpoch: p.Epoch,
+			Topics: []kmsg.AddPartitionsToTxnRequestTopic{{Topic: "t", Partitions: []int32{index}}},
+		}, func(r *kmsg.AddPartitionsToTxnResponse) int16 {
+			return r.Topics[0].Partitions[0].ErrorCode
+		})
+	}
+	req := txnClient{&client{t: c.t}}.txnProduce(version, routedID, p, index, 0)
+	retry(c.routingClient, "t", index, req,
+		func(r *kmsg.ProduceResponse) int16 { return r.Topics[0].Partitions[0].ErrorCode })
+}
+
+func (c *laggingCluster) end(p txncoordinator.Producer, implicit bool) {
+	version := int16(4)
+	if implicit {
+		version = 5
+	}
+	retry(c.routingClient, transactionsTopic, 0, endRequest(version, routedID, p, true),
+		func(r *kmsg.EndTxnResponse) int16 { return r.ErrorCode })
+}
+
+// expectCommitted waits for the transaction to complete, and checks each partition of t.
+func (c *laggingCluster) expectCommitted() {
+	c.t.Helper()
+	c.await("a complete transaction", func() bool {
+		resp := retry(c.routingClient, transactionsTopic, 0,
+			&kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{routedID}},
+			func(r *kmsg.DescribeTransactionsResponse) int16 {
+				return r.TransactionStates[0].ErrorCode
+			})
+		return resp.TransactionStates[0].State == "CompleteCommit"
+	})
+	for i, p := range c.image().Topic("t").Partitions {
+		equal(c.t, fmt.Sprint("t-", i), c.history(p.Leader, int32(i)), "rc")
+		if o := c.nodes[p.Leader].replicas.Get("t", int32(i)).Offsets(); o.LSO != o.End {
+			c.t.Errorf("t-%d is stable up to %d of %d", i, o.LSO, o.End)
+		}
+	}
+}
+
+// A transaction writes to a topic before and after it is recreated. Meanwhile the image of one node
+// lags. That node coordinates or not, and has each role in the old topic.
+func TestTransactionSpansRecreatedTopic(t *testing.T) {
+	for run := range 16 {
+		implicit, coordinates, leads, alone := run&1 != 0, run&2 != 0, run&4 != 0, run&8 != 0
+		name := fmt.Sprintf("v2=%t,coordinates=%t,leads=%t,alone=%t",
+			implicit, coordinates, leads, alone)
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := startLaggingCluster(t, 3)
+				lagging := c.rest[0]
+				if coordinates {
+					lagging = c.coordinator
+				}
+				a, b := others(lagging)[0], others(lagging)[1]
+				old := []int32{a, b, lagging}
+				if leads {
+					old = []int32{lagging, a, b}
+				}
+				if alone {
+					old = old[:1]
+				}
+				c.guide = c.nodes[a].Server
+				c.createTopic("t", [][]int32{old, old, old})
+				p := c.init()
+				c.write(p, 0, implicit)
+				c.write(p, 2, implicit)
+				time.AfterFunc(3*time.Second, c.lag(lagging))
+				c.recreate([]int32{a, b}, []int32{b, a})
+				c.write(p, 0, implicit)
+				c.write(p, 1, implicit)
+				c.end(p, implicit)
+				c.expectCommitted()
+			})
+		})
+	}
+}
+
+// The coordinator's image names a leader that has been replaced. That leader's own image is older
+// still, and has it lead a deleted topic of the same name at the same epoch.
+func TestDeletedTopicTakesNoMarkerOfItsSuccessor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startLaggingCluster(t, 5)
+		stale, next := c.rest[0], c.rest[1]
+		c.guide = c.nodes[next].Server
+		c.createTopic("t", [][]int32{{stale}})
+		p := c.init()
+		staleCatchUp := c.lag(stale)
+		c.recreate([]int32{stale, next})
+		catchUp := c.lag(c.coordinator)
+		c.isolate(stale)
+		c.await("another leader", func() bool { return c.partition("t", 0).Leader == next })
+		c.heal(stale)
+		c.write(p, 0, true)
+		c.end(p, true)
+		catchUp()
+		staleCatchUp()
+		c.expectCommitted()
+	})
+}

@@ -43,6 +43,10 @@ type Options struct {
 	RequestAt func(ctx context.Context, broker int32, req kmsg.Request) (kmsg.Response, error)
 	NodeID    int32 // of this broker; needed with RequestAt
 
+	// Pending, if not nil, returns why the broker has not started yet, or nil once it has. Until
+	// then only the probes are served, and Request, Gatherer and the logins are not used.
+	Pending func() error
+
 	AnyPort bool   // fall back to a free port if Address is in use
 	Version string // shown on the front page
 
@@ -63,6 +67,7 @@ type Console struct {
 	anyPort  bool
 	version  string
 	request  Request
+	pending  func() error
 	nodeID   int32 // -1 on a single node
 	log      *slog.Logger
 	tls      *tls.Config
@@ -78,6 +83,7 @@ func New(o Options) *Console {
 		anyPort: o.AnyPort,
 		version: o.Version,
 		request: o.Request,
+		pending: o.Pending,
 		nodeID:  -1,
 		log:     o.Logger,
 		tls:     o.TLS,
@@ -86,13 +92,16 @@ func New(o Options) *Console {
 	if c.log == nil {
 		c.log = slog.Default()
 	}
+	if c.pending == nil {
+		c.pending = func() error { return nil }
+	}
 	own := prometheus.NewRegistry()
 	lag := newLagCollector(o.Request, c.log)
 	if o.RequestAt != nil {
 		c.nodeID, lag.peers = o.NodeID, &peers{self: o.NodeID, request: o.RequestAt}
 	}
 	own.MustRegister(lag)
-	gate := newGate(o, own, c.log)
+	gate := newGate(o, c.pending, own, c.log)
 	c.server = &http.Server{
 		Handler:        gate.protect(c.routes(prometheus.Gatherers{o.Gatherer, own})),
 		ConnContext:    withCertificateRule,
@@ -188,6 +197,9 @@ func (c *Console) ready(w http.ResponseWriter, r *http.Request) {
 }
 
 func (c *Console) checkReady(ctx context.Context) error {
+	if err := c.pending(); err != nil {
+		return err
+	}
 	req := kmsg.NewPtrDescribeClusterRequest()
 	resp, err := roundTrip[*kmsg.DescribeClusterResponse](ctx, c.request, req)
 	switch {

@@ -8,6 +8,9 @@
 //	GET /readyz           200 if the broker is unfenced and has a controller, else 503 and why
 //	GET /v1/status/ready  the same as /readyz
 //
+// A clustered node opens the port before it waits for the other voters. Until it has started, every
+// path but /healthz gets 503 and the reason.
+//
 // In a cluster each node exports the lag of the groups that it coordinates, so every group appears
 // once. It reads end offsets and batches from the partitions' leaders.
 //

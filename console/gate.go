@@ -24,6 +24,7 @@ const (
 
 // gate authenticates requests.
 type gate struct {
+	pending      func() error
 	authenticate func(ctx context.Context, user, password string) (bool, error)
 	authorize    func(user string, state *tls.ConnectionState, source netip.Addr) bool
 	delay        time.Duration
@@ -35,10 +36,13 @@ type gate struct {
 	logins map[string]int // in progress, by source
 }
 
-func newGate(o Options, registry prometheus.Registerer, log *slog.Logger) *gate {
+func newGate(
+	o Options, pending func() error, registry prometheus.Registerer, log *slog.Logger,
+) *gate {
 	g := &gate{
 		authenticate: o.Authenticate, authorize: o.Authorize, delay: o.FailureDelay, log: log,
-		logins: map[string]int{}, logLimiter: loglimit.Limiter{Window: time.Minute},
+		pending: pending, logins: map[string]int{},
+		logLimiter: loglimit.Limiter{Window: time.Minute},
 		failures: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "oncelog_http_failed_logins_total",
 			Help: "HTTP requests refused for a wrong password, a missing client certificate or " +
@@ -76,9 +80,11 @@ func (g *gate) decide(r *http.Request) (status int, reason string) {
 	host, _, _ := net.SplitHostPort(r.RemoteAddr)
 	source := loglimit.Source(host)
 	user, password, given := r.BasicAuth()
-	switch {
+	switch pending := g.pending(); {
 	case isProbe(r):
 		return http.StatusOK, ""
+	case pending != nil: // the users and ACLs may be outdated
+		return http.StatusServiceUnavailable, "not ready: " + pending.Error()
 	case lacksCertificate(r):
 		status, reason = http.StatusForbidden, "a client certificate is required"
 	case g.authenticate == nil:

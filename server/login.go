@@ -47,7 +47,7 @@ func (s *Server) closeLogins(context.Context) error {
 }
 
 // HTTPSecurity returns the checks of the HTTP port, which admit those who may describe the cluster.
-// It must be called after Start.
+// It must be called after Start, or from Options.Joining.
 func (s *Server) HTTPSecurity() login.HTTP {
 	return s.logins.HTTP(func(client *network.Session) bool {
 		r := &network.Request{Session: client}

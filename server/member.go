@@ -2,6 +2,8 @@ package server
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"slices"
@@ -31,6 +33,8 @@ type member struct {
 	peers    *peers
 	epoch    *atomic.Int64
 	failure  context.Context
+	ready    *atomic.Bool
+	joining  func(context.Context, func() error) error // may be nil
 
 	// Set by Start.
 	link       *membership.Link
@@ -63,13 +67,28 @@ func (n *node) acceptVoter(ctx context.Context, from *network.Session, conn net.
 		slog.String("reason", "it lists this single node in its controller.quorum.voters"))
 }
 
-// awaitClusterID keeps a new node from formatting its directories until the cluster has taken it.
-func (m *member) awaitClusterID(ctx context.Context) error {
+// join keeps a new node from formatting its directories until the cluster has taken it.
+func (m *member) join(ctx context.Context) error {
 	stored, err := storedClusterID(m.fs, m.cfg())
+	if err == nil && m.joining != nil {
+		err = m.joining(ctx, m.pending)
+	}
 	if err == nil && stored == "" {
 		err = m.link.AwaitClusterID(ctx)
 	}
 	return err
+}
+
+// pending returns why the node does not serve clients yet, or nil.
+func (m *member) pending() error {
+	if m.ready.Load() {
+		return nil
+	}
+	quorum := m.link.Controller.Member()
+	if up, all := quorum.Reachable(), len(quorum.Voters()); up < all && quorum.Leader() < 0 {
+		return fmt.Errorf("waiting for the other voters, with %d of %d reachable", up, all)
+	}
+	return errors.New("starting")
 }
 
 // register blocks until the broker is registered and its image is up to date.

@@ -41,6 +41,9 @@ type Options struct {
 	Progress func(done, total int64)
 	// Observe, if not nil, sees each request before it is handled. It is called concurrently.
 	Observe func(*network.Request)
+	// Joining, if not nil, is called by Start before a clustered node waits for the other voters.
+	// pending returns why the node does not serve clients yet, or nil once it does.
+	Joining func(ctx context.Context, pending func() error) error
 }
 
 // A Server is one broker. It starts, connects and stops the broker's components. Start and Stop may
@@ -138,7 +141,8 @@ func New(o Options) (*Server, error) {
 	if o.Config.Clustered() {
 		s.member = &member{
 			node: n, fs: o.FS, registry: o.Registry, loggers: loggers, network: s.network,
-			peers: s.peers, epoch: &s.brokerEpoch, failure: s.failure,
+			peers: s.peers, epoch: &s.brokerEpoch, failure: s.failure, ready: &s.ready,
+			joining: o.Joining,
 		}
 	}
 	return s, nil

@@ -61,7 +61,7 @@ func (s *Server) clusterSteps() []step {
 		{"metadata", s.openMetadata, s.closeMetadata},
 		{"security", s.secureListeners, s.closeLogins},
 		{"controller listeners", m.serveVoters, s.awaitResponses},
-		{"joining the cluster", m.awaitClusterID, nil},
+		{"joining the cluster", m.join, nil},
 		{"replicas", s.openReplicas, s.closeReplicas},
 		{"responses", nil, s.awaitResponses},
 		{"coordinators", s.openCoordinators, s.closeCoordinators},

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 
 	"oncelog/security/login"
@@ -23,8 +24,13 @@ func (n *node) prepareLock(o *server.Options) error {
 }
 
 func (n *node) startServer(ctx context.Context) error {
-	if err := n.server.Start(ctx); err != nil || n.lock.Policy == nil {
-		return err
+	if err := n.server.Start(ctx); err != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
+		defer cancel()
+		return errors.Join(err, n.stopConsole(ctx))
+	}
+	if n.lock.Policy == nil {
+		return nil
 	}
 	if err := n.lock.Started(n.server.Addrs()); err != nil {
 		n.log.Warn("cannot record the addresses for local commands", "error", err)
@@ -36,7 +42,7 @@ func (n *node) stopServer(ctx context.Context) error {
 	if n.census != nil {
 		defer n.census.Flush()
 	}
-	return n.server.Stop(ctx)
+	return errors.Join(n.stopConsole(ctx), n.server.Stop(ctx))
 }
 
 // successor returns the settings and sockets for a restart in place. It checks what it can while

@@ -44,7 +44,7 @@ type node struct {
 	log      *slog.Logger
 	registry *prometheus.Registry
 	server   *server.Server
-	console  *console.Console // nil if http.listener is empty
+	console  *console.Console // nil unless it is open
 
 	background sync.WaitGroup
 	cancel     context.CancelFunc // cancels the background checks
@@ -64,6 +64,9 @@ func newNode(
 		Config: cfg, Logger: logger, Registry: n.registry, Progress: progress,
 		Listen: sockets.Listen,
 	}
+	if cfg.String("http.listener") != "" {
+		o.Joining = n.openConsole // a node that waits for its voters must pass a liveness probe
+	}
 	err := n.prepareLock(&o)
 	if err == nil {
 		n.server, err = server.New(o)
@@ -74,13 +77,22 @@ func newNode(
 	return n, nil
 }
 
+// startConsole opens the console, unless the server's start has.
 func (n *node) startConsole(ctx context.Context) error {
+	if n.console != nil {
+		return nil
+	}
+	return n.openConsole(ctx, nil)
+}
+
+func (n *node) openConsole(ctx context.Context, pending func() error) error {
 	delayMillis := n.cfg.Int("connection.failed.authentication.delay.ms")
 	o := console.Options{
 		Address:      n.cfg.String("http.listener"),
 		Request:      n.server.Request,
 		Gatherer:     n.registry,
 		Logger:       n.log,
+		Pending:      pending,
 		AnyPort:      !n.cfg.IsGiven("http.listener"),
 		FailureDelay: time.Duration(delayMillis) * time.Millisecond,
 	}
@@ -90,11 +102,22 @@ func (n *node) startConsole(ctx context.Context) error {
 	o.Version, _ = buildVersion()
 	secured := n.server.HTTPSecurity()
 	o.TLS, o.Authenticate, o.Authorize = secured.TLS, secured.Authenticate, secured.Authorize
-	n.console = console.New(o)
-	return n.console.Start(ctx)
+	c := console.New(o)
+	err := c.Start(ctx)
+	if err == nil {
+		n.console = c
+	}
+	return err
 }
 
-func (n *node) stopConsole(ctx context.Context) error { return n.console.Stop(ctx) }
+// stopConsole does nothing unless the console is open.
+func (n *node) stopConsole(ctx context.Context) error {
+	c := n.console
+	if n.console = nil; c == nil {
+		return nil
+	}
+	return c.Stop(ctx)
+}
 
 // components returns the components in start order. They stop in reverse order.
 func (n *node) components() []component {

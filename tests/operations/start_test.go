@@ -2,6 +2,8 @@ package operations
 
 import (
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -128,6 +130,45 @@ func TestLoneVoterWaitsUntilItIsStopped(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Two of three voters cannot form a cluster. They are alive, and ready once the third has started.
+func TestWaitingVoterIsAliveButNotReady(t *testing.T) {
+	r := placeholders(t)
+	start := func(id string) (url string) {
+		address := brokertest.FreeAddr(t)
+		own := strings.NewReplacer("NODE_ID=1", "NODE_ID="+id, "://{voter1}", "://{voter"+id+"}",
+			"{inside}", brokertest.FreeAddr(t), "{outside}", brokertest.FreeAddr(t))
+		env := strings.Fields(r.Replace(own.Replace(firstOfThree)))
+		launch(t, append(env, "KAFKA_HTTP_LISTENER="+address))
+		return "http://" + address
+	}
+	await := func(url, want string) {
+		t.Helper()
+		eventually(t, func() error {
+			resp, err := http.Get(url)
+			if err != nil {
+				return err
+			}
+			defer resp.Body.Close()
+			body, err := io.ReadAll(resp.Body)
+			got := fmt.Sprint(resp.StatusCode, " ", string(body))
+			if !strings.HasPrefix(got, want) {
+				return fmt.Errorf("%s: %s", url, got)
+			}
+			return err
+		})
+	}
+	url := start("1")
+	start("2")
+	const waiting = "503 not ready: waiting for the other voters, with 2 of 3 reachable"
+	for _, path := range []string{"/readyz", "/v1/status/ready", "/metrics", "/"} {
+		await(url+path, waiting)
+	}
+	await(url+"/healthz", "200 ok")
+	start("3")
+	await(url+"/readyz", "200 ready")
+	await(url+"/metrics", "200 # HELP")
 }
 
 // The README's advice for running one node of such a file, also after it has waited in vain.

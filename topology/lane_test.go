@@ -19,7 +19,8 @@ import (
 // lane log.
 //
 //	stage [depth=N] [records=N] [attempts=N] [outside] [dead-letters]
-//	open [empty]       claim and restore, with an empty table if asked
+//	open [empty] [aborted]
+//	                   claim and restore, with an empty table or a silently aborted claim if asked
 //	send               append the words below to the input
 //	remove offset=N    remove an input record, as compaction does
 //	process batch=N [fail]
@@ -76,7 +77,7 @@ func (s *script) run() (err error) {
 		if s.d.HasArg("empty") {
 			s.table.Reset()
 		}
-		s.attempts = map[int64]*lane.Attempt{}
+		s.attempts, f.aborts = map[int64]*lane.Attempt{}, s.d.HasArg("aborted")
 		if s.session, err = lane.Open(s.t.Context(), s.stage, 0, &s.table, f); err == nil {
 			s.printf("restored %d records, at batch %d",
 				s.session.Restored, s.session.Progress().ID)

@@ -29,6 +29,7 @@ type fakeTransport struct {
 	// Set before a worker starts.
 	latency time.Duration // of a commit
 	onClaim func() error
+	aborts  bool // a claim is aborted without an error
 
 	mu         sync.Mutex // guards the fields below
 	input, log []lane.Record
@@ -74,6 +75,9 @@ func (f *fakeTransport) Claim(context.Context) (lane.Claim, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	offset := f.appendLog([]byte(lane.ClaimKey), []byte("test"))
+	if f.aborts {
+		f.log = f.log[:len(f.log)-1]
+	}
 	return lane.Claim{Offset: offset, LogID: "L", InputID: "I"}, nil
 }
 
@@ -93,6 +97,9 @@ func chunkOf(records []lane.Record, from, end int64, limit int) lane.Chunk {
 func (f *fakeTransport) ReadLog(_ context.Context, from int64) (lane.Chunk, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if from >= f.logEnd {
+		return lane.Chunk{}, errors.New("the read would block")
+	}
 	return chunkOf(f.log, from, f.logEnd, 10_000), nil
 }
 

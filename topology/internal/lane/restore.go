@@ -62,6 +62,11 @@ func Open(
 // errStale reports that a table does not match its log.
 var errStale = errors.New("table does not match its log")
 
+// errClaimAborted reports a claim that was aborted although its commit succeeded. franz-go can send
+// a new client's records before it has stored their partitions, and then takes the transaction for
+// an empty one. Later transactions are safe, because they include the lane log, which it knows.
+var errClaimAborted = errors.New("the client aborted the claim")
+
 // restore folds the log up to the session's claim. Only the lane's owner writes to the partition,
 // and a committed read cannot pass an open transaction. So reading one's own claim proves that
 // nothing is missing.
@@ -78,6 +83,9 @@ func (s *Session) restore(ctx context.Context, tr Transport) (err error) {
 		s.Restored += len(chunk.Records)
 		next = chunk.Next
 		position, size = s.table.State()
+		if next > s.claim.Offset && position.Next <= s.claim.Offset {
+			return errClaimAborted
+		}
 	}
 	if position.Next > s.claim.Offset+1 {
 		return ErrFenced

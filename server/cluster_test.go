@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -54,20 +55,47 @@ func expectRefusal(t *testing.T, result <-chan error, text string) {
 	}
 }
 
-// Voters that write the first configuration at the same instant may split the vote, which costs an
-// election timeout. That is rare, so the fastest of three clusters counts.
+// A slowLog takes a while to append.
+type slowLog struct {
+	raft.LogStore
+	delay time.Duration
+}
+
+func (l slowLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
+
+func (l slowLog) StoreLogs(entries []*raft.Log) error {
+	time.Sleep(l.delay)
+	return l.LogStore.StoreLogs(entries)
+}
+
+// While one voter syncs the first configuration, the others must not become candidates too.
 func TestClusterFormsWithoutWaitingForTimeouts(t *testing.T) {
-	var took [3]time.Duration
-	for i := range took {
+	for _, delay := range []time.Duration{0, 5 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
-			began := time.Now()
-			startCluster(t)
-			took[i] = time.Since(began)
+			c, began := newCluster(t, 3), time.Now()
+			for _, n := range c.nodes {
+				n.stores.Log = slowLog{n.stores.Log, delay}
+			}
+			c.start(1, 2, 3)
+			took, term := time.Since(began), c.nodes[1].ctrl.Quorum().LeaderEpoch
+			if took > 500*time.Millisecond || term != 2 {
+				t.Errorf("with appends of %v, forming took %v and %d elections",
+					delay, took, term-1)
+			}
 		})
 	}
-	if slices.Min(took[:]) > 500*time.Millisecond || slices.Max(took[:]) > 3*time.Second {
-		t.Errorf("forming took %v", took)
-	}
+}
+
+func TestClusterFormsAlthoughItsFirstVoterIsSlow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		c.nodes[1].stores.Log = slowLog{c.nodes[1].stores.Log, time.Second}
+		first, second, third := c.launch(1), c.launch(2), c.launch(3)
+		if err := errors.Join(<-first, <-second, <-third); err != nil {
+			t.Fatal(err)
+		}
+		c.expectLog(2, "this node is the active controller")
+	})
 }
 
 func TestNodesAgreeOnTheirCluster(t *testing.T) {

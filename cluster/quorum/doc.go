@@ -8,8 +8,9 @@
 // the messages that are meant for its directory. So a node whose disk was emptied can neither vote
 // nor acknowledge under its old name. It joins as a new voter after [Member.Forget].
 //
-// The first configuration needs the directory ids of all voters, so all must be running for it.
-// Network addresses come from the settings and may change.
+// The first configuration needs the directory ids of all voters, so all must be running for it. The
+// voter with the lowest id writes it; if that fails, the next one does. Network addresses come from
+// the settings and may change.
 //
 // # On the wire
 //

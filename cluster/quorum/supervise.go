@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,7 +13,7 @@ import (
 )
 
 const (
-	// campaignStep separates the elections that the voters start in turn.
+	// campaignStep separates the turns in which the voters form the quorum or start an election.
 	campaignStep = 100 * time.Millisecond
 
 	// A node without a leader says so after firstReport, and then once per reportInterval.
@@ -24,8 +25,8 @@ const (
 
 // supervise forms the quorum, admits replaced voters and shortens elections.
 func (m *Member) supervise() {
-	var campaign, report <-chan time.Time
-	var contact time.Time // raft's last contact when campaign was set
+	var form, campaign, report <-chan time.Time
+	var contact time.Time // raft's last contact when the leader was lost
 	fresh := true         // no leader has been seen and no election started
 	joined := false       // a leader has been seen
 	for {
@@ -40,15 +41,26 @@ func (m *Member) supervise() {
 			m.fail(err)
 			return
 		}
-		m.bootstrap()
+		// Whoever writes the first configuration campaigns at once, so the voters take turns.
+		if _, ok := m.firstConfiguration(); !ok {
+			form = nil
+		} else if form == nil {
+			turn := slices.Index(m.self.Voters, m.self.NodeID)
+			form = time.After(time.Duration(turn) * campaignStep)
+		}
 		m.admit()
 		m.forgetStaleLeader()
-		if m.takeLostLeader() || fresh && m.leaderless() {
-			fresh, contact = false, m.raft.LastContact()
-			campaign = time.After(time.Duration(m.rank(leader)) * campaignStep)
+		lost := m.takeLostLeader()
+		if lost {
+			contact = m.raft.LastContact()
+		}
+		if lost || fresh && m.leaderless() {
+			fresh, campaign = false, time.After(time.Duration(m.rank(leader))*campaignStep)
 		}
 		select {
 		case <-changed:
+		case <-form:
+			m.bootstrap()
 		case <-campaign:
 			if m.raft.LastContact().Equal(contact) && m.raft.State() == raft.Follower {
 				m.startElection() // this node has neither voted nor heard of a leader since
@@ -81,13 +93,9 @@ func (m *Member) refused() error {
 	return nil
 }
 
-// bootstrap writes the first configuration if all voters are present and none has one. Each voter
-// that does so writes the same.
-func (m *Member) bootstrap() {
-	if len(m.members()) > 0 {
-		return
-	}
-	var c raft.Configuration
+// firstConfiguration returns the configuration of a new quorum, which is the same on each voter. ok
+// is true if all voters are present and none has a configuration.
+func (m *Member) firstConfiguration() (c raft.Configuration, ok bool) {
 	clusterID := ""
 	for _, id := range m.self.Voters {
 		s, err := m.watched(id)
@@ -96,12 +104,17 @@ func (m *Member) bootstrap() {
 		}
 		clusterID = cmp.Or(clusterID, s.ClusterID)
 		if err != nil || len(s.Members) > 0 || s.ClusterID != "" && s.ClusterID != clusterID {
-			return
+			return c, false
 		}
 		c.Servers = append(c.Servers,
 			raft.Server{ID: serverID(id), Address: address(id, s.Directory)})
 	}
-	if m.raft.BootstrapCluster(c).Error() == nil { // it fails if a leader has been faster
+	return c, true
+}
+
+// bootstrap writes the first configuration, unless another voter has been faster.
+func (m *Member) bootstrap() {
+	if c, ok := m.firstConfiguration(); ok && m.raft.BootstrapCluster(c).Error() == nil {
 		m.notify()
 	}
 }

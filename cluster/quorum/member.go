@@ -47,7 +47,8 @@ type Member struct {
 	raft        *raft.Raft
 	transport   *transport
 	streams     *streams
-	commits     map[int32]chan commit // by follower; capacity 1, a newer commit replaces the old
+	commits     map[int32]chan commit   // by follower; capacity 1, a new commit replaces the old
+	confirming  map[int32]chan struct{} // by follower; semaphore of maxConfirmations
 	started     chan struct{}
 	warnings    loglimit.Limiter
 	ctx         context.Context
@@ -73,7 +74,8 @@ func Open(o Options) (*Member, error) {
 	}
 	m := &Member{
 		opts: o, self: self, incarnation: protocol.NewUUID(),
-		commits: map[int32]chan commit{}, started: make(chan struct{}),
+		commits: map[int32]chan commit{}, confirming: map[int32]chan struct{}{},
+		started:  make(chan struct{}),
 		warnings: loglimit.Limiter{Window: time.Minute},
 		watches:  map[int32]*watch{}, progress: map[int32]Progress{}, changed: make(chan struct{}),
 	}
@@ -82,6 +84,7 @@ func Open(o Options) (*Member, error) {
 		m.watches[id] = &watch{err: errNotDialed, wake: make(chan struct{}, 1)}
 		if id != o.NodeID {
 			m.commits[id] = make(chan commit, 1)
+			m.confirming[id] = make(chan struct{}, maxConfirmations)
 		}
 	}
 	if err := m.openRaft(); err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"runtime"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -20,16 +21,22 @@ import (
 // openAlone returns voter 1 of three in term 1. The test speaks for the others, which are gone.
 func openAlone(t *testing.T, log raft.LogStore) *Member {
 	t.Helper()
+	return openWith(t, log, func(context.Context, int32) (net.Conn, error) {
+		return nil, syscall.ECONNREFUSED
+	})
+}
+
+func openWith(
+	t *testing.T, log raft.LogStore, dial func(context.Context, int32) (net.Conn, error),
+) *Member {
+	t.Helper()
 	conf := raft.DefaultConfig()
 	conf.Logger = hclog.NewNullLogger()
 	m, err := Open(Options{
 		NodeID: 1, Voters: []config.Voter{{ID: 1}, {ID: 2}, {ID: 3}},
 		ClusterID: func() string { return "" }, Raft: conf, Machine: &raft.MockFSM{},
 		Log: log, Stable: raft.NewInmemStore(), Snapshots: raft.NewInmemSnapshotStore(),
-		Dial: func(context.Context, int32) (net.Conn, error) {
-			return nil, syscall.ECONNREFUSED
-		},
-		RequestTimeout: time.Second, Failed: func(err error) { t.Error(err) },
+		Dial: dial, RequestTimeout: time.Second, Failed: func(err error) { t.Error(err) },
 		Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
@@ -71,6 +78,36 @@ func TestCandidateForgetsAWinnerThatHasFailed(t *testing.T) {
 		time.Sleep(time.Minute)
 		if leader := m.Leader(); leader >= 0 {
 			t.Errorf("a %v still follows %d", m.raft.State(), leader)
+		}
+	})
+}
+
+// A paused process accepts connections and never answers.
+func TestConfirmationsDoNotPileUpAtASilentVoter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var dials atomic.Int32
+		silent := func(ctx context.Context, id int32) (net.Conn, error) {
+			if id == 3 {
+				dials.Add(1)
+			}
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		m := openWith(t, raft.NewInmemStore(), silent)
+		before, goroutines := dials.Load(), runtime.NumGoroutine()
+		for range 200 {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+			if m.Confirm(ctx, 1) == nil {
+				t.Fatal("confirmed without a majority")
+			}
+			cancel()
+		}
+		synctest.Wait()
+		if n := dials.Load() - before; n != maxConfirmations {
+			t.Errorf("%d connections to the silent voter", n)
+		}
+		if n := runtime.NumGoroutine() - goroutines; n > 50 {
+			t.Errorf("%d more goroutines", n)
 		}
 	})
 }

@@ -180,9 +180,15 @@ func (m *Member) announce(to int32) {
 	}
 }
 
+// maxConfirmations limits the unanswered messages of Confirm to one follower. Each takes a
+// connection, and a majority answers without the follower that is silent.
+const maxConfirmations = 4
+
 // Confirm returns nil if a majority still follows this node in term, in answer to messages that
 // are sent after the call. No other leader can have committed an entry before the call then.
 func (m *Member) Confirm(ctx context.Context, term uint64) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	members := m.members()
 	answers := make(chan bool, len(members))
 	for id := range members {
@@ -191,8 +197,13 @@ func (m *Member) Confirm(ctx context.Context, term uint64) error {
 			continue
 		}
 		m.spawn(func() {
-			resp, err := m.sendEmpty(id, commit{term: term})
-			answers <- err == nil && resp.Success
+			select {
+			case m.confirming[id] <- struct{}{}:
+				resp, err := m.sendEmpty(id, commit{term: term})
+				<-m.confirming[id]
+				answers <- err == nil && resp.Success
+			case <-ctx.Done():
+			}
 		})
 	}
 	missing := len(members)/2 + 1

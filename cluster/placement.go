@@ -121,13 +121,12 @@ func (d *decider) newPartition(replicas []int32) (p Partition, ok bool) {
 // id determines the first broker. Only active brokers become leaders. The followers rotate with
 // each round, so that all other brokers share the partitions of a lost leader.
 func (d *decider) placeRoundRobin(id [16]byte, first, n, factor int) ([]Partition, error) {
-	alive := make([]int32, 0, len(d.im.brokers))
-	fenced := make([]int32, 0, len(d.im.brokers))
+	var alive, fenced []*Broker
 	for _, b := range d.im.brokers {
 		if b.active() {
-			alive = append(alive, b.ID)
+			alive = append(alive, b)
 		} else {
-			fenced = append(fenced, b.ID)
+			fenced = append(fenced, b)
 		}
 	}
 	if len(alive) == 0 {
@@ -144,18 +143,71 @@ func (d *decider) placeRoundRobin(id [16]byte, first, n, factor int) ([]Partitio
 	}
 	start := int(binary.BigEndian.Uint32(id[:]) & 0xffff)
 	partitions := make([]Partition, n)
-	replicas := make([]int32, 0, factor)
+	order := make([]*Broker, 0, len(d.im.brokers))
+	replicas := make([]int32, factor)
+	racks := newRackSpreader(d.im.brokers)
 	for i := range partitions {
 		turn := start + first + i
-		replicas = append(replicas[:0], alive[turn%len(alive)])
-		for j := range min(factor, len(alive)) - 1 {
+		order = append(order[:0], alive[turn%len(alive)])
+		for j := range len(alive) - 1 {
 			distance := 1 + (turn/len(alive)+j)%(len(alive)-1)
-			replicas = append(replicas, alive[(turn+distance)%len(alive)])
+			order = append(order, alive[(turn+distance)%len(alive)])
 		}
-		for j := range factor - len(replicas) {
-			replicas = append(replicas, fenced[(turn+j)%len(fenced)])
+		for j := range fenced {
+			order = append(order, fenced[(turn+j)%len(fenced)])
+		}
+		if racks != nil {
+			racks.spread(order, factor)
+		}
+		for j := range replicas {
+			replicas[j] = order[j].ID
 		}
 		partitions[i], _ = d.newPartition(replicas)
 	}
 	return partitions, nil
+}
+
+// rack returns the broker's rack. As in Kafka, the brokers without one form a rack together.
+func (b *Broker) rack() string {
+	if b.Rack == nil {
+		return ""
+	}
+	return *b.Rack
+}
+
+// A rackSpreader chooses the followers of the partitions of one placement. Its priorities are those
+// of Kafka's StripedReplicaPlacer: distinct racks come before active brokers.
+type rackSpreader struct {
+	follows map[int32]int // number of partitions, by broker
+}
+
+// newRackSpreader returns nil if all brokers are in one rack.
+func newRackSpreader(brokers []*Broker) *rackSpreader {
+	elsewhere := func(b *Broker) bool { return b.rack() != brokers[0].rack() }
+	if !slices.ContainsFunc(brokers, elsewhere) {
+		return nil
+	}
+	return &rackSpreader{follows: map[int32]int{}}
+}
+
+// spread reorders brokers so that the first factor of them are the replicas of a partition. The
+// leader must be first, and the active brokers must precede the others. Each follower comes from
+// the first of the racks with the fewest replicas, and is its broker that follows the least.
+func (s *rackSpreader) spread(brokers []*Broker, factor int) {
+	used := map[string]int{brokers[0].rack(): 1} // replicas by rack
+	for i := 1; i < factor; i++ {
+		rest, best := brokers[i:], 0
+		for j, b := range rest {
+			rival := rest[best]
+			if used[b.rack()] < used[rival.rack()] || b.rack() == rival.rack() &&
+				b.active() == rival.active() && s.follows[b.ID] < s.follows[rival.ID] {
+				best = j
+			}
+		}
+		chosen := rest[best]
+		copy(rest[1:], rest[:best])
+		rest[0] = chosen
+		used[chosen.rack()]++
+		s.follows[chosen.ID]++
+	}
 }

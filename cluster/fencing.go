@@ -39,16 +39,6 @@ func (d *decider) changeBroker(b *Broker, c brokerChangeRecord) []record {
 	return e.adapt(b.ID, lostNothing)
 }
 
-// leadsAny reports whether the broker leads a partition.
-func (im *Image) leadsAny(id int32) bool {
-	for t := range im.Topics() {
-		if t.any(func(p *Partition) bool { return p.Leader == id }) {
-			return true
-		}
-	}
-	return false
-}
-
 // rejoin returns the changes of partitions when the fenced broker b of a cluster replaces its
 // earlier registration, if there is one.
 func (d *decider) rejoin(b *Broker, previousEpoch int64) []record {

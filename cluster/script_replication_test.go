@@ -24,9 +24,6 @@ func (s *script) replication(td *datadriven.TestData) (records []record, ok bool
 		return s.d.unfence(int32(id)), true
 	case "shutdown":
 		return s.d.beginShutdown(int32(id)), true
-	case "leads":
-		fmt.Fprintln(&s.out, s.im.leadsAny(int32(id)))
-		return nil, true
 	case "balance":
 		return s.d.balanceLeaders(), true
 	case "unclean":

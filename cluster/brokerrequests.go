@@ -69,25 +69,46 @@ func parseRegistration(req *kmsg.BrokerRegistrationRequest) (Registration, error
 	return r, nil
 }
 
-// checkRegistration rejects a broker that is no voter, has a running namesake, or lacks a feature
-// that the cluster uses.
+// checkRegistration rejects a broker that is no voter of this cluster, has a running namesake, or
+// fails checkCapabilities.
 func (c *Controller) checkRegistration(im *Image, req *kmsg.BrokerRegistrationRequest) error {
 	running := c.member.Peer(req.BrokerID).Incarnation
 	switch {
 	case req.ClusterID != im.ClusterID:
 		return kerr.InconsistentClusterID
-	case !slices.Contains(c.member.Voters(), req.BrokerID),
-		len(req.LogDirs) == 0 && req.Version >= 2:
+	case !slices.Contains(c.member.Voters(), req.BrokerID):
 		return kerr.InvalidRegistration
 	case !running.IsZero() && running != req.IncarnationID:
 		return kerr.DuplicateBrokerRegistration
 	}
-	for name, level := range im.features {
-		supports := func(f kmsg.BrokerRegistrationRequestFeature) bool {
-			return f.Name == name &&
-				f.MinSupportedVersion <= level && level <= f.MaxSupportedVersion
+	return im.checkCapabilities(req)
+}
+
+// checkCapabilities rejects a broker that lacks a feature which the cluster uses, or log
+// directories of its own.
+func (im *Image) checkCapabilities(req *kmsg.BrokerRegistrationRequest) error {
+	if len(req.LogDirs) == 0 && req.Version >= 2 {
+		return kerr.InvalidRegistration
+	}
+	taken := map[[16]byte]bool{}
+	for _, b := range im.brokers {
+		for _, dir := range b.LogDirs {
+			taken[dir] = b.ID != req.BrokerID
 		}
-		if !slices.ContainsFunc(req.Features, supports) {
+	}
+	for _, dir := range req.LogDirs {
+		if taken[dir] {
+			return kerr.InvalidRegistration
+		}
+		taken[dir] = true
+	}
+	for name, level := range im.features {
+		i := slices.IndexFunc(req.Features,
+			func(f kmsg.BrokerRegistrationRequestFeature) bool { return f.Name == name })
+		if i < 0 {
+			return kerr.InvalidRegistration
+		}
+		if f := req.Features[i]; level < f.MinSupportedVersion || level > f.MaxSupportedVersion {
 			return kerr.UnsupportedVersion
 		}
 	}

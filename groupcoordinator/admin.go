@@ -100,7 +100,7 @@ func (m *Machine) DeleteGroup(to coordinator.Token, id string) coordinator.Outpu
 		row.ErrorCode = err.Code
 		return to.Reply(row)
 	}
-	records := m.groups[id].offsetTombstones(func(string) bool { return true })
+	records := m.groups[id].offsetTombstones(func(string) bool { return true }, [16]byte{})
 	m.metrics.deleted(len(records))
 	return appendInBatches(append(records, groupTombstone(id)), to, row)
 }

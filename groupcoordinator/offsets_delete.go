@@ -2,6 +2,7 @@ package groupcoordinator
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -70,27 +71,30 @@ func (g *group) hasOffset(tp topicPartition) bool {
 }
 
 // offsetTombstones returns tombstones for the committed and pending offsets of the wanted topics.
-func (g *group) offsetTombstones(wanted func(topic string) bool) []coordinator.KeyValue {
-	all := map[topicPartition]struct{}{}
+// It spares a partition that has an offset for the topic ID keep, unless that is zero.
+func (g *group) offsetTombstones(
+	wanted func(topic string) bool, keep [16]byte,
+) []coordinator.KeyValue {
+	found := map[topicPartition]bool{} // true if it is spared
+	note := func(tp topicPartition, id [16]byte) {
+		found[tp] = found[tp] || id == keep && keep != [16]byte{}
+	}
 	for topic, partitions := range g.offsets {
 		if wanted(topic) {
-			for p := range partitions {
-				all[topicPartition{topic, p}] = struct{}{}
+			for p, c := range partitions {
+				note(topicPartition{topic, p}, c.topicID)
 			}
 		}
 	}
 	for _, offsets := range g.pending {
-		for tp := range offsets {
+		for tp, c := range offsets {
 			if wanted(tp.topic) {
-				all[tp] = struct{}{}
+				note(tp, c.topicID)
 			}
 		}
 	}
-	tps := make([]topicPartition, 0, len(all))
-	for tp := range all {
-		tps = append(tps, tp)
-	}
-	slices.SortFunc(tps, compareTopicPartitions)
+	maps.DeleteFunc(found, func(_ topicPartition, spared bool) bool { return spared })
+	tps := slices.SortedFunc(maps.Keys(found), compareTopicPartitions)
 	records := make([]coordinator.KeyValue, len(tps))
 	for i, tp := range tps {
 		records[i] = offsetTombstone(g.id, tp.topic, tp.partition)
@@ -98,12 +102,15 @@ func (g *group) offsetTombstones(wanted func(topic string) bool) []coordinator.K
 	return records
 }
 
-// DeleteTopic deletes the offsets of a deleted topic from every group, and replies with nil.
-func (m *Machine) DeleteTopic(to coordinator.Token, topic string) coordinator.Output {
+// ForgetTopic deletes the offsets of a deleted topic from every group, and replies with nil. If the
+// topic has been recreated, successor is the new topic's ID, and offsets for that one stay.
+func (m *Machine) ForgetTopic(
+	to coordinator.Token, topic string, successor [16]byte,
+) coordinator.Output {
 	isDeleted := func(t string) bool { return t == topic }
 	var records []coordinator.KeyValue
 	for _, id := range m.groupIDs() {
-		records = append(records, m.groups[id].offsetTombstones(isDeleted)...)
+		records = append(records, m.groups[id].offsetTombstones(isDeleted, successor)...)
 	}
 	m.metrics.deleted(len(records))
 	return appendInBatches(records, to, nil)

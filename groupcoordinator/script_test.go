@@ -127,7 +127,7 @@ func (h *harness) command(name string, a args) {
 	case "delete-group":
 		do(h.m.DeleteGroup(to, group))
 	case "delete-topic":
-		do(h.m.DeleteTopic(to, a["topic"]))
+		do(h.m.ForgetTopic(to, a["topic"], [16]byte{}))
 	case "describe":
 		do(h.m.DescribeGroup(to, group, int16(a.number("v", 6))))
 	case "list":

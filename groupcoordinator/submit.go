@@ -115,10 +115,13 @@ func SubmitDeleteGroup(s *Shard, id string) coordinator.Call[*kmsg.DeleteGroupsR
 	return coordinator.Submit[*kmsg.DeleteGroupsResponseGroup](s, op)
 }
 
-// SubmitDeleteTopic queues [Machine.DeleteTopic] on s.
-func SubmitDeleteTopic(s *Shard, topic string) coordinator.Call[struct{}] {
+// SubmitForgetTopic queues [Machine.ForgetTopic] on s. idOf returns the current ID of a topic, or
+// zero. It is called on the shard, so it knows the topic of every earlier commit.
+func SubmitForgetTopic(
+	s *Shard, topic string, idOf func(topic string) [16]byte,
+) coordinator.Call[struct{}] {
 	op := func(m *Machine, _ time.Time, to coordinator.Token) coordinator.Output {
-		return m.DeleteTopic(to, topic)
+		return m.ForgetTopic(to, topic, idOf(topic))
 	}
 	return coordinator.Submit[struct{}](s, op)
 }

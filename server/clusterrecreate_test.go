@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/vfs"
 	"oncelog/txncoordinator"
 )
 
@@ -190,5 +192,41 @@ func TestDeletedTopicTakesNoMarkerOfItsSuccessor(t *testing.T) {
 		catchUp()
 		staleCatchUp()
 		c.expectCommitted()
+	})
+}
+
+// The group coordinator's disk is slow to delete the old topic. Meanwhile a transaction commits an
+// offset for the new one.
+func TestOffsetOfRecreatedTopicSurvives(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &laggingCluster{routingClient: routingClient{testCluster: newCluster(t, 3)}}
+		var slow atomic.Int32
+		resume := make(chan struct{})
+		for id, n := range c.nodes {
+			n.inject = func(op vfs.Op) error {
+				if slow.Load() == id && strings.Contains(op.Name, "/t-") {
+					<-resume
+				}
+				return nil
+			}
+		}
+		c.start(1, 2, 3)
+		c.createTopic("t", allReplicas)
+		c.client(1).findCoordinator()
+		synctest.Wait()
+		coordinator := c.partition(offsetsTopic, 0).Leader
+		rest := others(coordinator)
+		c.guide = c.nodes[rest[0]].Server
+		p := c.init()
+		slow.Store(coordinator)
+		func() {
+			defer close(resume)
+			c.recreate(rest, rest, rest)
+			c.commit(&p, 7, true)
+		}()
+		synctest.Wait()
+		if got := c.stableOffset(); got != 7 {
+			t.Errorf("offset %d", got)
+		}
 	})
 }

@@ -104,7 +104,7 @@ func (s *Server) topicsDeleted(names []string) {
 	shards, _ := s.coordinators.groups.Shards()
 	for _, shard := range shards {
 		for _, name := range names {
-			groupcoordinator.SubmitDeleteTopic(shard, name)
+			groupcoordinator.SubmitForgetTopic(shard, name, s.node.topicID)
 		}
 	}
 }

@@ -150,6 +150,35 @@ func (m *member) stopReplication(context.Context) error {
 	return nil
 }
 
+// awaitBrokers blocks until enough brokers are registered for the missing topics of create.topics.
+// The node stays fenced meanwhile, because it serves no clients before they exist.
+func (m *member) awaitBrokers(ctx context.Context) error {
+	for logged := false; ; logged = true {
+		changed := m.link.Controller.Changed()
+		im, cfg, needed := m.image(), m.cfg(), 0
+		for _, t := range cfg.InitialTopics() {
+			if im.Topic(t.Name) != nil {
+				continue
+			} else if t.Replicas < 0 {
+				needed = max(needed, int(cfg.Int("default.replication.factor")))
+			}
+			needed = max(needed, int(t.Replicas))
+		}
+		if needed <= len(im.Brokers()) || needed > len(cfg.Voters()) { // the latter cannot succeed
+			return nil
+		}
+		if !logged {
+			m.log.Info("waiting for more brokers to register, for the topics of create.topics",
+				slog.Int("registered", len(im.Brokers())), slog.Int("needed", needed))
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
 func (m *member) unfence(ctx context.Context) error {
 	if err := m.lifecycle.Load().Serve(ctx); err != nil {
 		return err

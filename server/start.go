@@ -69,6 +69,7 @@ func (s *Server) clusterSteps() []step {
 		{"replication", m.startReplication, m.stopReplication},
 		{"partitions", s.startReconciler, s.stopReconciler},
 		{"handlers", s.wireHandlers, nil},
+		{"brokers for create.topics", m.awaitBrokers, nil},
 		{"unfencing", m.unfence, nil},
 		{"create.topics", s.createInitialTopics, nil},
 		{"connections", s.serve, s.stopServing},

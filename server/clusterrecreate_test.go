@@ -57,11 +57,22 @@ func startLaggingCluster(t *testing.T, n int32) *laggingCluster {
 	return c
 }
 
-// lag freezes a node's image until catchUp is called or the test ends.
+// lag freezes a node's image until catchUp is called or the test ends. The guide becomes the
+// controller first.
 func (c *laggingCluster) lag(id int32) (catchUp func()) {
-	for c.controller() == id {
-		c.nodes[id].ctrl.Member().Resign()
-	}
+	c.await("the guide to be the controller", func() bool {
+		active := c.nodes[c.controller()]
+		if active.Server == c.guide {
+			return true
+		}
+		r := active.ctrl.Member().Raft()
+		for _, s := range r.GetConfiguration().Configuration().Servers {
+			if string(s.ID) == fmt.Sprint(c.guide.node.nodeID) {
+				r.LeadershipTransferToServer(s.ID, s.Address).Error() // a failure is repeated
+			}
+		}
+		return false
+	})
 	synctest.Wait()
 	held := make(chan struct{})
 	c.logs[id].held.Store(&held)

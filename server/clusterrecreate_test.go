@@ -16,13 +16,13 @@ import (
 	"oncelog/txncoordinator"
 )
 
-// A slowLog is a voter's raft log whose writes can be held up.
-type slowLog struct {
+// A heldLog is a voter's raft log whose writes can be held up.
+type heldLog struct {
 	raft.LogStore
 	held atomic.Pointer[chan struct{}]
 }
 
-func (l *slowLog) StoreLogs(entries []*raft.Log) error {
+func (l *heldLog) StoreLogs(entries []*raft.Log) error {
 	if held := l.held.Load(); held != nil {
 		<-*held
 	}
@@ -32,17 +32,17 @@ func (l *slowLog) StoreLogs(entries []*raft.Log) error {
 // A laggingCluster has nodes whose images can fall behind while they serve clients and replicate.
 type laggingCluster struct {
 	routingClient
-	logs        map[int32]*slowLog
+	logs        map[int32]*heldLog
 	coordinator int32   // of routedID
 	rest        []int32 // the other nodes
 }
 
 func startLaggingCluster(t *testing.T, n int32) *laggingCluster {
-	c := &laggingCluster{logs: map[int32]*slowLog{}}
+	c := &laggingCluster{logs: map[int32]*heldLog{}}
 	c.testCluster = newCluster(t, n)
 	var ids []int32
 	for id := int32(1); id <= n; id++ {
-		c.logs[id] = &slowLog{LogStore: c.nodes[id].stores.Log}
+		c.logs[id] = &heldLog{LogStore: c.nodes[id].stores.Log}
 		c.nodes[id].stores.Log, ids = c.logs[id], append(ids, id)
 	}
 	c.start(ids...)

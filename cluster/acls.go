@@ -29,43 +29,43 @@ func addACL(a security.ACL) aclRecord { return aclRecord{aclID(a), a} }
 // aclID derives the id of an ACL from its fields, so that every node and every entry version agree
 // on it.
 func aclID(a security.ACL) [16]byte {
-	w := writer{b: make([]byte, 0, 128)}
+	w := newWriter(128)
 	w.acl(a)
-	sum := sha256.Sum256(w.b)
+	sum := sha256.Sum256(w.Buf)
 	return [16]byte(sum[:])
 }
 
 func (r aclRecord) encode(w *writer) {
 	w.plain(keyACL, func() {
-		w.id(r.id)
+		w.ID(r.id)
 		w.acl(r.acl)
 	})
 }
 
-func (r removeACLRecord) encode(w *writer) { w.plain(keyRemoveACL, func() { w.id(r.id) }) }
+func (r removeACLRecord) encode(w *writer) { w.plain(keyRemoveACL, func() { w.ID(r.id) }) }
 
 func (w *writer) acl(a security.ACL) {
-	w.byte(byte(a.Resource.Type))
-	w.string(a.Resource.Name)
-	w.byte(byte(a.Pattern))
-	w.string(a.Principal)
-	w.string(a.Host)
-	w.byte(byte(a.Operation))
-	w.byte(byte(a.Permission))
+	w.Byte(byte(a.Resource.Type))
+	w.Text(a.Resource.Name)
+	w.Byte(byte(a.Pattern))
+	w.Text(a.Principal)
+	w.Text(a.Host)
+	w.Byte(byte(a.Operation))
+	w.Byte(byte(a.Permission))
 }
 
 // acl reads an ACL. text reads a string in the encoding of the entry's version.
 func (r *reader) acl(text func() string) security.ACL {
 	a := security.ACL{
-		Resource:   security.Resource{Type: kmsg.ACLResourceType(r.byte()), Name: text()},
-		Pattern:    kmsg.ACLResourcePatternType(r.byte()),
+		Resource:   security.Resource{Type: kmsg.ACLResourceType(r.Byte()), Name: text()},
+		Pattern:    kmsg.ACLResourcePatternType(r.Byte()),
 		Principal:  text(),
 		Host:       text(),
-		Operation:  kmsg.ACLOperation(r.byte()),
-		Permission: kmsg.ACLPermissionType(r.byte()),
+		Operation:  kmsg.ACLOperation(r.Byte()),
+		Permission: kmsg.ACLPermissionType(r.Byte()),
 	}
 	if !a.Defined() {
-		r.fail("ACL has an unknown value: written by a newer broker")
+		r.Fail("ACL has an unknown value: written by a newer broker")
 	}
 	return a
 }

@@ -2,7 +2,10 @@ package cluster
 
 import (
 	"encoding/binary"
+	"fmt"
 	"slices"
+
+	"oncelog/internal/flex"
 )
 
 // entryVersion is the version of the frame around the records of one raft entry or snapshot.
@@ -14,19 +17,19 @@ const frameVersion = 1
 // encodeEntry encodes the data of a raft entry: a batch of records and the term in which they were
 // decided.
 func encodeEntry(term uint64, records []record) []byte {
-	w := writer{b: make([]byte, 0, 64+48*len(records))}
+	w := newWriter(64 + 48*len(records))
 	for _, rec := range records {
-		rec.encode(&w)
+		rec.encode(w)
 	}
 	header := binary.AppendUvarint([]byte{entryVersion}, term)
-	return append(binary.AppendUvarint(header, uint64(w.records)), w.b...)
+	return append(binary.AppendUvarint(header, uint64(w.records)), w.Buf...)
 }
 
 // decodeEntry reverses encodeEntry. It also reads entries of version 1.
 func decodeEntry(data []byte) (term uint64, records []record, err error) {
-	r := &reader{src: data}
-	version := r.byte()
-	term = r.uvarint()
+	r := &reader{flex.Reader{Src: data}}
+	version := r.Byte()
+	term = r.Uvarint()
 	switch version {
 	case legacyEntryVersion:
 		records = legacyReader{r}.records()
@@ -35,25 +38,25 @@ func decodeEntry(data []byte) (term uint64, records []record, err error) {
 	default:
 		r.failNewer("entry version", version)
 	}
-	if len(r.src) > 0 {
-		r.fail("bytes after the last record")
+	if len(r.Src) > 0 {
+		r.Fail("bytes after the last record")
 	}
-	if r.err != nil {
-		return 0, nil, r.err
+	if r.Err != nil {
+		return 0, nil, fmt.Errorf("%w: %w", errCorrupt, r.Err)
 	}
 	return term, records, nil
 }
 
 func (r *reader) records() (records []record) {
 	var run partitionsRecord // consecutive partitions that are not in records yet
-	for n := r.bounded(r.uvarint(), 5); n > 0 && r.err == nil; n-- {
-		r.sized(func() {
+	for n := r.Bounded(r.Uvarint(), 5); n > 0 && r.Err == nil; n-- {
+		r.Sized(func() {
 			key := r.header()
 			if key != keyPartition {
 				records, run = append(run.appendTo(records), r.payload(key)), partitionsRecord{}
 				return
 			}
-			index, topicID, p := r.int32(), r.id(), r.partition()
+			index, topicID, p := r.Int32(), r.ID(), r.partition()
 			if topicID != run.topicID || int(index) != int(run.first)+len(run.partitions) {
 				records = run.appendTo(records)
 				run = partitionsRecord{topicID: topicID, first: index}
@@ -81,7 +84,7 @@ func (p partitionsRecord) appendTo(records []record) []record {
 
 // header reads the header of a record and checks that this release reads its version.
 func (r *reader) header() recordKey {
-	frame, key, version := r.uvarint(), recordKey(r.uvarint()), r.uvarint()
+	frame, key, version := r.Uvarint(), recordKey(r.Uvarint()), r.Uvarint()
 	oldest, newest := key.versions()
 	switch {
 	case frame != frameVersion:

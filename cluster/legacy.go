@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/flex"
 )
 
 // Entries and snapshots of version 1 are read, but never written. Only single nodes wrote them.
@@ -27,12 +29,12 @@ func (legacyRecord) encode(*writer) { panic("a record of entry version 1 cannot 
 type legacyReader struct{ *reader }
 
 func (r legacyReader) records() (records []record) {
-	for n := r.count(3); n > 0 && r.err == nil; n-- {
-		kind, version := r.byte(), r.byte()
+	for n := r.Count(3); n > 0 && r.Err == nil; n-- {
+		kind, version := r.Byte(), r.Byte()
 		if version > 0 {
 			r.failNewer("record kind and version", [2]byte{kind, version})
 		}
-		r.sized(func() { records = append(records, r.payload(kind)) })
+		r.Sized(func() { records = append(records, r.payload(kind)) })
 	}
 	return records
 }
@@ -40,45 +42,45 @@ func (r legacyReader) records() (records []record) {
 func (r legacyReader) payload(kind byte) record {
 	switch kind {
 	case 1:
-		return clusterRecord{r.string()}
+		return clusterRecord{r.Text()}
 	case 2:
-		return featureRecord{r.string(), r.int16()}
+		return featureRecord{r.Text(), r.Int16()}
 	case 3:
 		return legacyRegister(r.broker())
 	case 4:
-		return topicRecord{r.string(), r.id(), readList(r.count(6), r.partition)}
+		return topicRecord{r.Text(), r.ID(), flex.ReadList(r.Count(6), r.partition)}
 	case 5:
-		return partitionsRecord{r.id(), r.int32(), readList(r.count(6), r.partition)}
+		return partitionsRecord{r.ID(), r.Int32(), flex.ReadList(r.Count(6), r.partition)}
 	case 6:
-		return removeTopicRecord{r.id()}
+		return removeTopicRecord{r.ID()}
 	case 7:
-		return configRecord{kmsg.ConfigResourceType(r.byte()), r.string(), r.string(), r.optional()}
+		return configRecord{kmsg.ConfigResourceType(r.Byte()), r.Text(), r.Text(), r.Optional()}
 	case 8:
-		return producerIDsRecord{r.int32(), r.int64(), r.int64()}
+		return producerIDsRecord{r.Int32(), r.Int64(), r.Int64()}
 	case 9:
 		return r.quota()
 	case 10:
 		return r.credential()
 	case 11:
-		return legacyUnregister(r.int32())
+		return legacyUnregister(r.Int32())
 	case 12:
-		return legacyAssign(r.id(), r.int32(), r.int32(), r.id())
+		return legacyAssign(r.ID(), r.Int32(), r.Int32(), r.ID())
 	case 13:
-		return legacySetLogDirs(r.int32(), r.ids())
+		return legacySetLogDirs(r.Int32(), r.IDs())
 	case 14:
-		rec := addACL(r.acl(r.string))
-		if !r.bool() {
+		rec := addACL(r.acl(r.Text))
+		if !r.Bool() {
 			return removeACLRecord{rec.id}
 		}
 		return rec
 	case 15:
 		return tokenRecord{DelegationToken{
-			ID: r.string(), Owner: r.string(), Requester: r.string(),
-			Renewers:    readList(r.count(1), r.string),
-			IssueMillis: r.int64(), ExpiryMillis: r.int64(), MaxMillis: r.int64(),
+			ID: r.Text(), Owner: r.Text(), Requester: r.Text(),
+			Renewers:    flex.ReadList(r.Count(1), r.Text),
+			IssueMillis: r.Int64(), ExpiryMillis: r.Int64(), MaxMillis: r.Int64(),
 		}}
 	case 16:
-		return removeTokenRecord{r.string()}
+		return removeTokenRecord{r.Text()}
 	}
 	r.failNewer("record kind", kind)
 	return nil
@@ -86,27 +88,27 @@ func (r legacyReader) payload(kind byte) record {
 
 // varint reads an integer that must fit the given number of bits.
 func (r legacyReader) varint(bits int) int64 {
-	v, n := binary.Varint(r.src)
+	v, n := binary.Varint(r.Src)
 	if n <= 0 || v<<(64-bits)>>(64-bits) != v {
-		r.fail("bad varint")
+		r.Fail("bad varint")
 		return 0
 	}
-	r.src = r.src[n:]
+	r.Src = r.Src[n:]
 	return v
 }
 
-func (r legacyReader) int16() int16       { return int16(r.varint(16)) }
-func (r legacyReader) int32() int32       { return int32(r.varint(32)) }
-func (r legacyReader) int64() int64       { return r.varint(64) }
-func (r legacyReader) count(size int) int { return r.bounded(r.uvarint(), size) }
-func (r legacyReader) string() string     { return string(r.bytes(r.uvarint())) }
-func (r legacyReader) int32s() []int32    { return readList(r.count(1), r.int32) }
-func (r legacyReader) ids() [][16]byte    { return readList(r.count(16), r.id) }
+func (r legacyReader) Int16() int16       { return int16(r.varint(16)) }
+func (r legacyReader) Int32() int32       { return int32(r.varint(32)) }
+func (r legacyReader) Int64() int64       { return r.varint(64) }
+func (r legacyReader) Count(size int) int { return r.Bounded(r.Uvarint(), size) }
+func (r legacyReader) Text() string       { return string(r.Bytes(r.Uvarint())) }
+func (r legacyReader) Int32s() []int32    { return flex.ReadList(r.Count(1), r.Int32) }
+func (r legacyReader) IDs() [][16]byte    { return flex.ReadList(r.Count(16), r.ID) }
 
 func (r legacyReader) partition() Partition {
 	p := Partition{
-		Leader: r.int32(), LeaderEpoch: r.int32(), PartitionEpoch: r.int32(),
-		Replicas: r.int32s(), ISR: r.int32s(), Directories: r.ids(),
+		Leader: r.Int32(), LeaderEpoch: r.Int32(), PartitionEpoch: r.Int32(),
+		Replicas: r.Int32s(), ISR: r.Int32s(), Directories: r.IDs(),
 	}
 	p.swapLegacyISR()
 	return p
@@ -114,28 +116,28 @@ func (r legacyReader) partition() Partition {
 
 func (r legacyReader) broker() Broker {
 	return Broker{
-		ID: r.int32(), Epoch: r.int64(), Incarnation: r.id(),
-		Endpoints: readList(r.count(4), func() Endpoint {
-			return Endpoint{r.string(), r.string(), r.int32(), r.string()}
+		ID: r.Int32(), Epoch: r.Int64(), Incarnation: r.ID(),
+		Endpoints: flex.ReadList(r.Count(4), func() Endpoint {
+			return Endpoint{r.Text(), r.Text(), r.Int32(), r.Text()}
 		}),
-		Rack: r.optional(), Fenced: r.bool(), LogDirs: r.ids(),
+		Rack: r.Optional(), Fenced: r.Bool(), LogDirs: r.IDs(),
 	}
 }
 
 func (r legacyReader) quota() quotaRecord {
-	part := func() QuotaPart { return QuotaPart{r.string(), r.optional()} }
-	q := quotaRecord{entity: readList(r.count(2), part), key: r.string()}
-	if r.bool() {
-		q.value = new(math.Float64frombits(r.fixed(8)))
+	part := func() QuotaPart { return QuotaPart{r.Text(), r.Optional()} }
+	q := quotaRecord{entity: flex.ReadList(r.Count(2), part), key: r.Text()}
+	if r.Bool() {
+		q.value = new(math.Float64frombits(r.Fixed(8)))
 	}
 	return q
 }
 
 func (r legacyReader) credential() credentialRecord {
-	c := credentialRecord{user: r.string(), mechanism: int8(r.byte())}
-	if r.bool() {
+	c := credentialRecord{user: r.Text(), mechanism: int8(r.Byte())}
+	if r.Bool() {
 		c.credential = &ScramCredential{
-			[]byte(r.string()), []byte(r.string()), []byte(r.string()), r.int32(),
+			[]byte(r.Text()), []byte(r.Text()), []byte(r.Text()), r.Int32(),
 		}
 	}
 	return c

@@ -15,6 +15,8 @@ import (
 	iradix "github.com/hashicorp/go-immutable-radix"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/flex"
 )
 
 // Quota entity types.
@@ -59,26 +61,27 @@ type quotaRecord struct {
 
 func (q quotaRecord) encode(w *writer) {
 	w.plain(keyQuota, func() {
-		w.count(len(q.entity))
+		w.Count(len(q.entity))
 		for _, p := range q.entity {
-			w.string(p.Type)
-			w.optional(p.Name)
-			w.tags()
+			w.Text(p.Type)
+			w.Optional(p.Name)
+			w.Tags()
 		}
-		w.string(q.key)
-		w.int64(int64(math.Float64bits(*cmp.Or(q.value, new(0.0)))))
-		w.bool(q.value == nil)
+		w.Text(q.key)
+		w.Int64(int64(math.Float64bits(*cmp.Or(q.value, new(0.0)))))
+		w.Bool(q.value == nil)
 	})
 }
 
 func (r *reader) quota() quotaRecord {
 	part := func() QuotaPart {
-		p := QuotaPart{r.string(), r.optional()}
+		p := QuotaPart{r.Text(), r.Optional()}
 		r.tags(nil)
 		return p
 	}
-	q := quotaRecord{readList(r.count(3), part), r.string(), new(math.Float64frombits(r.fixed(8)))}
-	if r.bool() {
+	entity := flex.ReadList(r.Count(3), part)
+	q := quotaRecord{entity, r.Text(), new(math.Float64frombits(r.Fixed(8)))}
+	if r.Bool() {
 		q.value = nil
 	}
 	return q
@@ -87,12 +90,12 @@ func (r *reader) quota() quotaRecord {
 // quotaKey returns the key of an entity in the image's tree.
 func quotaKey(entity []QuotaPart) []byte {
 	var w writer
-	w.count(len(entity))
+	w.Count(len(entity))
 	for _, p := range entity {
-		w.string(p.Type)
-		w.optional(p.Name)
+		w.Text(p.Type)
+		w.Optional(p.Name)
 	}
-	return w.b
+	return w.Buf
 }
 
 func (e *edit) replayQuota(rec quotaRecord) {

@@ -66,37 +66,37 @@ func (r *reader) payload(key recordKey) (rec record) {
 	case keyPartitionChange:
 		return r.partitionChange()
 	case keyRemoveBroker:
-		rec = removeBrokerRecord{r.int32(), r.int64()}
+		rec = removeBrokerRecord{r.Int32(), r.Int64()}
 	case keyTopic:
-		rec = topicRecord{name: r.string(), id: r.id()}
+		rec = topicRecord{name: r.Text(), id: r.ID()}
 	case keyConfig:
-		rec = configRecord{kmsg.ConfigResourceType(r.byte()), r.string(), r.string(), r.optional()}
+		rec = configRecord{kmsg.ConfigResourceType(r.Byte()), r.Text(), r.Text(), r.Optional()}
 	case keyRemoveTopic:
-		rec = removeTopicRecord{r.id()}
+		rec = removeTopicRecord{r.ID()}
 	case keyToken:
 		rec = r.token()
 	case keyCredential:
 		rec = r.credential()
 	case keyFeature:
-		rec = featureRecord{r.string(), r.int16()}
+		rec = featureRecord{r.Text(), r.Int16()}
 	case keyQuota:
 		rec = r.quota()
 	case keyProducerIDs:
-		rec = producerIDsRecord{r.int32(), r.int64(), r.int64()}
+		rec = producerIDsRecord{r.Int32(), r.Int64(), r.Int64()}
 	case keyACL:
-		rec = aclRecord{r.id(), r.acl(r.string)}
+		rec = aclRecord{r.ID(), r.acl(r.Text)}
 	case keyRemoveACL:
-		rec = removeACLRecord{r.id()}
+		rec = removeACLRecord{r.ID()}
 	case keyRemoveCredential:
-		rec = credentialRecord{r.string(), int8(r.byte()), nil}
+		rec = credentialRecord{r.Text(), int8(r.Byte()), nil}
 	case keyRemoveToken:
-		rec = removeTokenRecord{r.string()}
+		rec = removeTokenRecord{r.Text()}
 	case keyClearELR:
-		rec = clearELRRecord{r.string()}
+		rec = clearELRRecord{r.Text()}
 	case keyCluster:
-		rec = clusterRecord{r.string()}
+		rec = clusterRecord{r.Text()}
 	case keyRestart:
-		rec = restartRecord{r.int32()}
+		rec = restartRecord{r.Int32()}
 	default:
 		r.failNewer("record type", key)
 	}
@@ -108,7 +108,7 @@ func (r *reader) payload(key recordKey) (rec record) {
 func (w *writer) plain(key recordKey, fields func()) {
 	w.record(key, 0, func() {
 		fields()
-		w.tags()
+		w.Tags()
 	})
 }
 
@@ -149,38 +149,38 @@ type (
 	}
 )
 
-func (c clusterRecord) encode(w *writer) { w.plain(keyCluster, func() { w.string(c.clusterID) }) }
+func (c clusterRecord) encode(w *writer) { w.plain(keyCluster, func() { w.Text(c.clusterID) }) }
 
 func (f featureRecord) encode(w *writer) {
 	w.plain(keyFeature, func() {
-		w.string(f.name)
-		w.int16(f.level)
+		w.Text(f.name)
+		w.Int16(f.level)
 	})
 }
 
 func (t topicRecord) encode(w *writer) {
 	w.plain(keyTopic, func() {
-		w.string(t.name)
-		w.id(t.id)
+		w.Text(t.name)
+		w.ID(t.id)
 	})
 	partitionsRecord{t.id, 0, t.partitions}.encode(w)
 }
 
-func (t removeTopicRecord) encode(w *writer) { w.plain(keyRemoveTopic, func() { w.id(t.topicID) }) }
+func (t removeTopicRecord) encode(w *writer) { w.plain(keyRemoveTopic, func() { w.ID(t.topicID) }) }
 
 func (c configRecord) encode(w *writer) {
 	w.plain(keyConfig, func() {
-		w.byte(byte(c.resource))
-		w.string(c.name)
-		w.string(c.key)
-		w.optional(c.value)
+		w.Byte(byte(c.resource))
+		w.Text(c.name)
+		w.Text(c.key)
+		w.Optional(c.value)
 	})
 }
 
 func (p producerIDsRecord) encode(w *writer) {
 	w.plain(keyProducerIDs, func() {
-		w.int32(p.brokerID)
-		w.int64(p.brokerEpoch)
-		w.int64(p.next)
+		w.Int32(p.brokerID)
+		w.Int64(p.brokerEpoch)
+		w.Int64(p.next)
 	})
 }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"oncelog/internal/flex"
 )
 
 type (
@@ -44,49 +46,49 @@ var securityProtocols = []string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL
 func (r brokerRecord) encode(w *writer) {
 	b := &r.broker
 	w.record(keyBroker, brokerVersion, func() {
-		w.int32(b.ID)
-		w.bool(false) // migrating from ZooKeeper
-		w.id(b.Incarnation)
-		w.int64(b.Epoch)
-		w.count(len(b.Endpoints))
+		w.Int32(b.ID)
+		w.Bool(false) // migrating from ZooKeeper
+		w.ID(b.Incarnation)
+		w.Int64(b.Epoch)
+		w.Count(len(b.Endpoints))
 		for _, e := range b.Endpoints {
-			w.string(e.Name)
-			w.string(e.Host)
-			w.int16(int16(e.Port))
-			w.int16(int16(slices.Index(securityProtocols, e.Protocol)))
-			w.tags()
+			w.Text(e.Name)
+			w.Text(e.Host)
+			w.Int16(int16(e.Port))
+			w.Int16(int16(slices.Index(securityProtocols, e.Protocol)))
+			w.Tags()
 		}
-		w.count(len(r.features))
+		w.Count(len(r.features))
 		for _, f := range r.features {
-			w.string(f.Name)
-			w.int16(f.Min)
-			w.int16(f.Max)
-			w.tags()
+			w.Text(f.Name)
+			w.Int16(f.Min)
+			w.Int16(f.Max)
+			w.Tags()
 		}
-		w.optional(b.Rack)
-		w.bool(b.Fenced)
-		w.bool(b.InControlledShutdown)
-		w.tags()
-		w.tag(0, len(b.LogDirs) > 0, func() { w.ids(b.LogDirs) })
+		w.Optional(b.Rack)
+		w.Bool(b.Fenced)
+		w.Bool(b.InControlledShutdown)
+		w.Tags()
+		w.Tag(0, len(b.LogDirs) > 0, func() { w.IDs(b.LogDirs) })
 	})
 }
 
 func (r *reader) broker() (rec brokerRecord) {
 	b := &rec.broker
-	if b.ID = r.int32(); r.bool() {
-		r.fail("broker migrates from ZooKeeper")
+	if b.ID = r.Int32(); r.Bool() {
+		r.Fail("broker migrates from ZooKeeper")
 	}
-	b.Incarnation, b.Epoch = r.id(), r.int64()
-	b.Endpoints = readList(r.count(7), r.endpoint)
-	rec.features = readList(r.count(6), func() Feature {
-		f := Feature{r.string(), r.int16(), r.int16()}
+	b.Incarnation, b.Epoch = r.ID(), r.Int64()
+	b.Endpoints = flex.ReadList(r.Count(7), r.endpoint)
+	rec.features = flex.ReadList(r.Count(6), func() Feature {
+		f := Feature{r.Text(), r.Int16(), r.Int16()}
 		r.tags(nil)
 		return f
 	})
-	b.Rack, b.Fenced, b.InControlledShutdown = r.optional(), r.bool(), r.bool()
+	b.Rack, b.Fenced, b.InControlledShutdown = r.Optional(), r.Bool(), r.Bool()
 	r.tags(func(tag uint64) bool {
 		if tag == 0 {
-			b.LogDirs = r.ids()
+			b.LogDirs = r.IDs()
 		}
 		return tag == 0
 	})
@@ -94,8 +96,8 @@ func (r *reader) broker() (rec brokerRecord) {
 }
 
 func (r *reader) endpoint() Endpoint {
-	e := Endpoint{Name: r.string(), Host: r.string(), Port: int32(r.fixed(2))}
-	switch id := int(r.int16()); {
+	e := Endpoint{Name: r.Text(), Host: r.Text(), Port: int32(r.Fixed(2))}
+	switch id := int(r.Int16()); {
 	case id >= len(securityProtocols):
 		r.failNewer("security protocol", id)
 	case id >= 0:
@@ -115,25 +117,25 @@ func (c brokerChangeRecord) encode(w *writer) {
 		version = 1
 	}
 	w.record(keyBrokerChange, version, func() {
-		w.int32(c.id)
-		w.int64(c.epoch)
-		w.tags()
-		w.tag(0, c.fenced != 0, func() { w.byte(byte(c.fenced)) })
-		w.tag(1, c.shutdown, func() { w.bool(true) })
-		w.tag(2, len(c.logDirs) > 0, func() { w.ids(c.logDirs) })
+		w.Int32(c.id)
+		w.Int64(c.epoch)
+		w.Tags()
+		w.Tag(0, c.fenced != 0, func() { w.Byte(byte(c.fenced)) })
+		w.Tag(1, c.shutdown, func() { w.Bool(true) })
+		w.Tag(2, len(c.logDirs) > 0, func() { w.IDs(c.logDirs) })
 	})
 }
 
 func (r *reader) brokerChange() brokerChangeRecord {
-	c := brokerChangeRecord{id: r.int32(), epoch: r.int64()}
+	c := brokerChangeRecord{id: r.Int32(), epoch: r.Int64()}
 	r.tags(func(tag uint64) bool {
 		switch tag {
 		case 0:
-			c.fenced = int8(r.byte())
+			c.fenced = int8(r.Byte())
 		case 1:
-			c.shutdown = r.bool()
+			c.shutdown = r.Bool()
 		case 2:
-			c.logDirs = r.ids()
+			c.logDirs = r.IDs()
 		}
 		return tag <= 2
 	})
@@ -142,12 +144,12 @@ func (r *reader) brokerChange() brokerChangeRecord {
 
 func (r removeBrokerRecord) encode(w *writer) {
 	w.plain(keyRemoveBroker, func() {
-		w.int32(r.id)
-		w.int64(r.epoch)
+		w.Int32(r.id)
+		w.Int64(r.epoch)
 	})
 }
 
-func (r restartRecord) encode(w *writer) { w.plain(keyRestart, func() { w.int32(r.id) }) }
+func (r restartRecord) encode(w *writer) { w.plain(keyRestart, func() { w.Int32(r.id) }) }
 
 // apply returns a copy of b with the change.
 func (c brokerChangeRecord) apply(b Broker) *Broker {

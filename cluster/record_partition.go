@@ -54,20 +54,20 @@ func (r partitionsRecord) encode(w *writer) {
 	for i := range r.partitions {
 		p := &r.partitions[i]
 		w.record(keyPartition, partitionVersion, func() {
-			w.int32(r.first + int32(i))
-			w.id(r.topicID)
-			w.int32s(p.Replicas)
-			w.int32s(p.ISR)
-			w.int32s(p.Removing)
-			w.int32s(p.Adding)
-			w.int32(p.Leader)
-			w.int32(p.LeaderEpoch)
-			w.int32(p.PartitionEpoch)
-			w.ids(p.Directories)
-			w.tags()
-			w.tag(0, p.Recovering, func() { w.bool(true) })
-			w.tag(1, len(p.ELR) > 0, func() { w.int32s(p.ELR) })
-			w.tag(2, len(p.LastKnownELR) > 0, func() { w.int32s(p.LastKnownELR) })
+			w.Int32(r.first + int32(i))
+			w.ID(r.topicID)
+			w.Int32s(p.Replicas)
+			w.Int32s(p.ISR)
+			w.Int32s(p.Removing)
+			w.Int32s(p.Adding)
+			w.Int32(p.Leader)
+			w.Int32(p.LeaderEpoch)
+			w.Int32(p.PartitionEpoch)
+			w.IDs(p.Directories)
+			w.Tags()
+			w.Tag(0, p.Recovering, func() { w.Bool(true) })
+			w.Tag(1, len(p.ELR) > 0, func() { w.Int32s(p.ELR) })
+			w.Tag(2, len(p.LastKnownELR) > 0, func() { w.Int32s(p.LastKnownELR) })
 		})
 	}
 }
@@ -75,17 +75,17 @@ func (r partitionsRecord) encode(w *writer) {
 // partition reads the fields after the index and the topic id.
 func (r *reader) partition() Partition {
 	p := Partition{
-		Replicas: r.int32s(), ISR: r.int32s(), Removing: r.int32s(), Adding: r.int32s(),
-		Leader: r.int32(), LeaderEpoch: r.int32(), PartitionEpoch: r.int32(), Directories: r.ids(),
+		Replicas: r.Int32s(), ISR: r.Int32s(), Removing: r.Int32s(), Adding: r.Int32s(),
+		Leader: r.Int32(), LeaderEpoch: r.Int32(), PartitionEpoch: r.Int32(), Directories: r.IDs(),
 	}
 	r.tags(func(tag uint64) bool {
 		switch tag {
 		case 0:
-			p.Recovering = r.bool()
+			p.Recovering = r.Bool()
 		case 1:
-			p.ELR = r.int32s()
+			p.ELR = r.Int32s()
 		case 2:
-			p.LastKnownELR = r.int32s()
+			p.LastKnownELR = r.Int32s()
 		}
 		return tag <= 2
 	})
@@ -93,54 +93,54 @@ func (r *reader) partition() Partition {
 }
 
 func (c partitionChangeRecord) encode(w *writer) {
-	list := func(tag int, ids []int32) { w.tag(tag, ids != nil, func() { w.int32s(ids) }) }
+	list := func(tag int, ids []int32) { w.Tag(tag, ids != nil, func() { w.Int32s(ids) }) }
 	w.record(keyPartitionChange, partitionVersion, func() {
-		w.int32(c.index)
-		w.id(c.topicID)
-		w.tags()
+		w.Int32(c.index)
+		w.ID(c.topicID)
+		w.Tags()
 		list(0, c.isr)
-		w.tag(1, c.leader != sameLeader, func() { w.int32(c.leader) })
+		w.Tag(1, c.leader != sameLeader, func() { w.Int32(c.leader) })
 		list(2, c.replicas)
 		list(3, c.removing)
 		list(4, c.adding)
-		w.tag(5, c.recovery != sameRecovery, func() { w.byte(byte(c.recovery)) })
+		w.Tag(5, c.recovery != sameRecovery, func() { w.Byte(byte(c.recovery)) })
 		list(6, c.elr)
 		list(7, c.lastKnownELR)
-		w.tag(8, c.directories != nil, func() { w.ids(c.directories) })
+		w.Tag(8, c.directories != nil, func() { w.IDs(c.directories) })
 	})
 }
 
 func (r *reader) partitionChange() partitionChangeRecord {
 	c := partitionChangeRecord{
-		index: r.int32(), topicID: r.id(), leader: sameLeader, recovery: sameRecovery,
+		index: r.Int32(), topicID: r.ID(), leader: sameLeader, recovery: sameRecovery,
 	}
 	r.tags(func(tag uint64) bool {
 		switch tag {
 		case 0:
-			c.isr = notNil(r.int32s())
+			c.isr = notNil(r.Int32s())
 		case 1:
-			c.leader = r.int32()
+			c.leader = r.Int32()
 		case 2:
-			c.replicas = notNil(r.int32s())
+			c.replicas = notNil(r.Int32s())
 		case 3:
-			c.removing = notNil(r.int32s())
+			c.removing = notNil(r.Int32s())
 		case 4:
-			c.adding = notNil(r.int32s())
+			c.adding = notNil(r.Int32s())
 		case 5:
-			c.recovery = int8(r.byte())
+			c.recovery = int8(r.Byte())
 		case 6:
-			c.elr = notNil(r.int32s())
+			c.elr = notNil(r.Int32s())
 		case 7:
-			c.lastKnownELR = notNil(r.int32s())
+			c.lastKnownELR = notNil(r.Int32s())
 		case 8:
-			c.directories = notNil(r.ids())
+			c.directories = notNil(r.IDs())
 		}
 		return tag <= 8
 	})
 	return c
 }
 
-func (c clearELRRecord) encode(w *writer) { w.plain(keyClearELR, func() { w.string(c.topic) }) }
+func (c clearELRRecord) encode(w *writer) { w.plain(keyClearELR, func() { w.Text(c.topic) }) }
 
 func notNil[T any](list []T) []T {
 	if list == nil {

@@ -66,21 +66,21 @@ func (c credentialRecord) encode(w *writer) {
 		key = keyRemoveCredential
 	}
 	w.plain(key, func() {
-		w.string(c.user)
-		w.byte(byte(c.mechanism))
+		w.Text(c.user)
+		w.Byte(byte(c.mechanism))
 		if c.credential != nil {
-			w.string(string(c.credential.Salt))
-			w.string(string(c.credential.StoredKey))
-			w.string(string(c.credential.ServerKey))
-			w.int32(c.credential.Iterations)
+			w.Text(string(c.credential.Salt))
+			w.Text(string(c.credential.StoredKey))
+			w.Text(string(c.credential.ServerKey))
+			w.Int32(c.credential.Iterations)
 		}
 	})
 }
 
 func (r *reader) credential() credentialRecord {
-	return credentialRecord{r.string(), int8(r.byte()), &ScramCredential{
-		Salt: []byte(r.string()), StoredKey: []byte(r.string()), ServerKey: []byte(r.string()),
-		Iterations: r.int32(),
+	return credentialRecord{r.Text(), int8(r.Byte()), &ScramCredential{
+		Salt: []byte(r.Text()), StoredKey: []byte(r.Text()), ServerKey: []byte(r.Text()),
+		Iterations: r.Int32(),
 	}}
 }
 

@@ -4,6 +4,8 @@ import (
 	"iter"
 	"math"
 	"time"
+
+	"oncelog/internal/flex"
 )
 
 // A DelegationToken lets its holder log in as its owner (KIP-48). It is immutable. Its password is
@@ -62,24 +64,24 @@ type (
 func (r tokenRecord) encode(w *writer) {
 	t := &r.token
 	w.plain(keyToken, func() {
-		w.string(t.Owner)
-		w.string(t.Requester)
-		w.count(len(t.Renewers))
+		w.Text(t.Owner)
+		w.Text(t.Requester)
+		w.Count(len(t.Renewers))
 		for _, renewer := range t.Renewers {
-			w.string(renewer)
+			w.Text(renewer)
 		}
-		w.int64(t.IssueMillis)
-		w.int64(t.MaxMillis)
-		w.int64(t.ExpiryMillis)
-		w.string(t.ID)
+		w.Int64(t.IssueMillis)
+		w.Int64(t.MaxMillis)
+		w.Int64(t.ExpiryMillis)
+		w.Text(t.ID)
 	})
 }
 
-func (r removeTokenRecord) encode(w *writer) { w.plain(keyRemoveToken, func() { w.string(r.id) }) }
+func (r removeTokenRecord) encode(w *writer) { w.plain(keyRemoveToken, func() { w.Text(r.id) }) }
 
 func (r *reader) token() tokenRecord {
 	return tokenRecord{DelegationToken{
-		Owner: r.string(), Requester: r.string(), Renewers: readList(r.count(1), r.string),
-		IssueMillis: r.int64(), MaxMillis: r.int64(), ExpiryMillis: r.int64(), ID: r.string(),
+		Owner: r.Text(), Requester: r.Text(), Renewers: flex.ReadList(r.Count(1), r.Text),
+		IssueMillis: r.Int64(), MaxMillis: r.Int64(), ExpiryMillis: r.Int64(), ID: r.Text(),
 	}}
 }

@@ -39,7 +39,7 @@ coordinator        -> controlmarkers protocol
 reconcile          -> replication partition logdir cluster config
 membership         -> cluster protocol
 peer               -> security/login cluster config protocol
-cluster            -> cluster/quorum cluster/raftstore security config protocol
+cluster            -> cluster/quorum cluster/raftstore security config protocol internal/flex
 cluster/quorum     -> config protocol internal/loglimit
 cluster/raftstore  ->
 replication        -> partition cluster config protocol
@@ -52,6 +52,7 @@ controlmarkers     -> protocol
 config             -> internal/spelling
 protocol           ->
 internal/fetch     -> network partition protocol
+internal/flex      ->
 internal/loglevel  ->
 internal/loglimit  ->
 internal/spelling  ->

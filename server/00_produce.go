@@ -14,6 +14,7 @@ import (
 	"oncelog/network"
 	"oncelog/partition"
 	"oncelog/protocol"
+	"oncelog/server/internal/handler"
 )
 
 // Produce (0), versions 3 to 13. ApiVersions advertises version 0 too, because librdkafka does not
@@ -45,7 +46,7 @@ import (
 // INVALID_TXN_STATE.
 
 type produceHandler struct {
-	*node
+	*handler.Node
 	replicas *partition.LogDirs
 	verifier *txnVerifier
 	metrics  *metrics
@@ -65,7 +66,7 @@ type produceEntry struct {
 	err      error
 }
 
-// A produceTxnOp is the state of one Produce request.
+// A produceOp is the state of one Produce request.
 type produceOp struct {
 	h       *produceHandler
 	request *network.Request
@@ -99,7 +100,7 @@ func (h *produceHandler) handleProduce(
 	for i := range p.entries {
 		p.append(&p.entries[i])
 	}
-	if h.barrier != nil {
+	if h.Barrier != nil {
 		p.confirmRejections()
 	}
 	if len(p.entries) > 0 && (p.entries[0].appended.Flush > 0 || p.entries[0].appended.SyncedHere) {
@@ -110,7 +111,7 @@ func (h *produceHandler) handleProduce(
 		return p.respond()
 	}
 	await := network.Await
-	if h.leaders != nil {
+	if h.Leaders != nil {
 		// The fetches that end the wait need request memory too.
 		await = network.LongPoll
 	}
@@ -222,7 +223,7 @@ func (p *produceOp) resolve(
 func corruptBatch(err error) error {
 	text := strings.TrimPrefix(err.Error(), protocol.ErrCorrupt.Error()+": ")
 	if strings.HasPrefix(text, "Record size") || strings.HasPrefix(text, "Invalid magic") {
-		return &messageError{kerr.CorruptMessage, text}
+		return handler.WithMessage(kerr.CorruptMessage, "%s", text)
 	}
 	return kerr.CorruptMessage
 }
@@ -236,18 +237,18 @@ func (p *produceOp) replica(
 		if replica := h.replicas.Get(t.Topic, index); replica != nil {
 			return replica, nil
 		}
-		return nil, h.noReplicaError(t.Topic, index)
+		return nil, h.NoReplicaError(t.Topic, index)
 	}
 	if replica := h.replicas.GetByID(t.TopicID, index); replica != nil {
 		e.topic = replica.Topic()
 		return replica, nil
 	}
-	known := h.image().TopicByID(t.TopicID)
+	known := h.Image().TopicByID(t.TopicID)
 	if known == nil {
 		return nil, kerr.UnknownTopicID
 	}
 	e.topic = known.Name
-	return nil, h.noReplicaError(known.Name, index)
+	return nil, h.NoReplicaError(known.Name, index)
 }
 
 // verify calls the coordinator for the partitions that a transaction writes to for the first time.
@@ -267,7 +268,7 @@ func (p *produceOp) verify(ctx context.Context) error {
 		}
 		if e.header.ProducerID != first.header.ProducerID ||
 			e.header.ProducerEpoch != first.header.ProducerEpoch {
-			return withMessage(kerr.InvalidProducerIDMapping,
+			return handler.WithMessage(kerr.InvalidProducerIDMapping,
 				"Transactional records contained more than one producer ID")
 		}
 	}
@@ -360,7 +361,7 @@ func (p *produceOp) confirmRejections() {
 			continue
 		}
 		if leads == nil {
-			leads = p.h.leadershipCheck(p.request)
+			leads = p.h.LeadershipCheck(p.request)
 		}
 		if !leads(e.topic, e.replica.Index(), e.appended.LeaderEpoch) {
 			e.err, e.appended.LogStart = kerr.NotLeaderForPartition, -1
@@ -434,11 +435,11 @@ func (p *produceOp) result(e *produceEntry) *kmsg.ProduceResponseTopicPartition 
 func (p *produceOp) fail(e *produceEntry, err error, logStart int64) {
 	p.failed = true
 	out := p.result(e)
-	out.ErrorCode = p.h.codeOf(err, "topic", e.topic, "partition", out.Partition)
+	out.ErrorCode = p.h.CodeOf(err, "topic", e.topic, "partition", out.Partition)
 	out.LogStartOffset = logStart
 	p.h.metrics.produceError(out.ErrorCode)
-	if m, ok := errors.AsType[*messageError](err); ok {
-		out.ErrorMessage = &m.message
+	if m, ok := errors.AsType[*handler.MessageError](err); ok {
+		out.ErrorMessage = &m.Message
 	}
 	if framing, ok := errors.AsType[protocol.FramingError](err); ok {
 		out.ErrorMessage = new(framing.Error())
@@ -458,9 +459,9 @@ func (p *produceOp) fail(e *produceEntry, err error, logStart int64) {
 
 // addLeaderHint adds the partition's current leader to the response (KIP-951).
 func (p *produceOp) addLeaderHint(e *produceEntry, out *kmsg.ProduceResponseTopicPartition) {
-	leader, epoch := p.h.leaderOf(e.topic, out.Partition)
+	leader, epoch := p.h.LeaderOf(e.topic, out.Partition)
 	out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = leader, epoch
-	host, port, rack, ok := p.h.leaderEndpoint(p.request, leader)
+	host, port, rack, ok := p.h.LeaderEndpoint(p.request, leader)
 	if !ok || slices.ContainsFunc(p.resp.Brokers, func(b kmsg.ProduceResponseBroker) bool {
 		return b.NodeID == leader
 	}) {
@@ -474,15 +475,15 @@ func (p *produceOp) addLeaderHint(e *produceEntry, out *kmsg.ProduceResponseTopi
 // rejectAll sets the same error for every partition.
 func (p *produceOp) rejectAll(err error) {
 	p.failed = true
-	code := p.h.codeOf(err)
+	code := p.h.CodeOf(err)
 	p.h.metrics.produceError(code)
 	for i := range p.resp.Topics {
 		t := &p.resp.Topics[i]
 		for j := range t.Partitions {
 			out := kmsg.NewProduceResponseTopicPartition()
 			out.Partition, out.ErrorCode, out.BaseOffset = t.Partitions[j].Partition, code, -1
-			if m, ok := errors.AsType[*messageError](err); ok {
-				out.ErrorMessage = &m.message
+			if m, ok := errors.AsType[*handler.MessageError](err); ok {
+				out.ErrorMessage = &m.Message
 			}
 			t.Partitions[j] = out
 		}

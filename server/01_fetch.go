@@ -15,6 +15,7 @@ import (
 	"oncelog/partition"
 	"oncelog/quota"
 	"oncelog/security/access"
+	"oncelog/server/internal/handler"
 )
 
 // Fetch (1), versions 4 to 18.
@@ -48,7 +49,7 @@ const (
 )
 
 type fetchHandler struct {
-	*node
+	*handler.Node
 	replicas *partition.LogDirs
 	sessions *fetch.Sessions
 	metrics  *metrics
@@ -89,11 +90,11 @@ var fetchPool = sync.Pool{New: func() any { return new(fetchOp) }}
 
 func (h *fetchHandler) handleFetch(r *network.Request, req *kmsg.FetchRequest) network.Pending {
 	f := fetchPool.Get().(*fetchOp)
-	f.h, f.request, f.Log = h, r, h.log
+	f.h, f.request, f.Log = h, r, h.Log
 	f.FetchResponse.Default()
-	f.Version, f.Principal, f.access = req.Version, r.Session.Principal, h.guard.Fetch(r, req)
+	f.Version, f.Principal, f.access = req.Version, r.Session.Principal, h.Guard.Fetch(r, req)
 	if err := h.sessions.Begin(&f.Response, req, time.Now()); err != nil {
-		f.ErrorCode = errorCode(err)
+		f.ErrorCode = handler.ErrorCode(err)
 		h.metrics.fetchError(f.ErrorCode)
 		return network.Respond(f)
 	}
@@ -143,9 +144,9 @@ func (f *fetchOp) setParams(req *kmsg.FetchRequest) {
 		p.isolation = partition.ReadUncommitted
 	}
 	p.anyReplica = p.replicaID < 0 && req.Version >= 11
-	p.maxBytes = min(int64(req.MaxBytes), f.h.cfg().Int("fetch.max.bytes"))
+	p.maxBytes = min(int64(req.MaxBytes), f.h.Config().Int("fetch.max.bytes"))
 	if !f.fromFollower() {
-		f.quota = f.h.quotas.Fetch(f.request)
+		f.quota = f.h.Quotas.Fetch(f.request)
 	}
 	if f.quota != nil {
 		p.maxBytes = min(p.maxBytes, f.quota.MaxBytes())
@@ -154,7 +155,7 @@ func (f *fetchOp) setParams(req *kmsg.FetchRequest) {
 	p.deadline = f.request.Received.Add(time.Duration(req.MaxWaitMillis) * time.Millisecond)
 }
 
-func (f *fetchOp) fromFollower() bool { return f.params.replicaID >= 0 && f.h.leaders != nil }
+func (f *fetchOp) fromFollower() bool { return f.params.replicaID >= 0 && f.h.Leaders != nil }
 
 // read reads all partitions within the byte limits. A repeated read skips unresolved partitions,
 // because the long poll does not watch them.
@@ -167,7 +168,7 @@ func (f *fetchOp) read(repeated bool) {
 		}
 		watched, epoch := e.Replica, e.Result.LeaderEpoch
 		f.readEntry(e, min(int64(e.MaxBytes), remaining), minOne)
-		if f.h.leaders != nil && e.ErrorCode == 0 && e.Result.Diverging == nil {
+		if f.h.Leaders != nil && e.ErrorCode == 0 && e.Result.Diverging == nil {
 			f.replicate(e, repeated)
 		}
 		f.moved = f.moved || repeated && watched != nil && e.Result.LeaderEpoch != epoch
@@ -189,7 +190,7 @@ func (f *fetchOp) readEntry(e *fetch.Entry, limit int64, minOne bool) {
 	e.Leader, e.LeaderEpoch = -1, -1
 	if err := f.resolve(e); err != nil {
 		e.Unresolved = !errors.Is(err, kerr.InconsistentTopicID)
-		e.Fail(errorCode(err))
+		e.Fail(handler.ErrorCode(err))
 		return
 	}
 	err := f.checkReplica(e)
@@ -209,14 +210,14 @@ func (f *fetchOp) readEntry(e *fetch.Entry, limit int64, minOne bool) {
 		err = kerr.UnknownServerError // Kafka's response to a negative limit
 	}
 	if err != nil {
-		e.Fail(f.h.codeOf(err, "topic", e.Topic, "partition", e.Partition))
+		e.Fail(f.h.CodeOf(err, "topic", e.Topic, "partition", e.Partition))
 	}
 }
 
 // replicate records a follower's progress, once per request, or chooses a consumer's replica. The
 // read must have shown that the fetcher's log is a prefix of this one.
 func (f *fetchOp) replicate(e *fetch.Entry, repeated bool) {
-	p, leaders := &f.params, f.h.leaders
+	p, leaders := &f.params, f.h.Leaders
 	switch {
 	case p.replicaID == consumerID:
 		if id := leaders.PreferredReplica(e.Replica, p.rack, e.Offset); id >= 0 {
@@ -231,7 +232,7 @@ func (f *fetchOp) replicate(e *fetch.Entry, repeated bool) {
 		})
 		if err != nil {
 			e.Result.Slice.Release()
-			e.Fail(errorCode(err))
+			e.Fail(handler.ErrorCode(err))
 		}
 	}
 }
@@ -269,7 +270,7 @@ func (f *fetchOp) lookup(e *fetch.Entry) error {
 			e.Topic = e.Replica.Topic()
 			return nil
 		}
-		switch t := h.image().TopicByID(e.TopicID); {
+		switch t := h.Image().TopicByID(e.TopicID); {
 		case t != nil:
 			e.Topic = t.Name
 		case e.Topic == "":
@@ -277,12 +278,12 @@ func (f *fetchOp) lookup(e *fetch.Entry) error {
 		case h.replicas.Get(e.Topic, e.Partition) != nil:
 			return kerr.InconsistentTopicID // the topic was recreated
 		}
-		return h.noReplicaError(e.Topic, e.Partition)
+		return h.NoReplicaError(e.Topic, e.Partition)
 	}
 	if e.Replica = h.replicas.Get(e.Topic, e.Partition); e.Replica != nil {
 		return nil
 	}
-	return h.noReplicaError(e.Topic, e.Partition)
+	return h.NoReplicaError(e.Topic, e.Partition)
 }
 
 // checkReplica rejects a follower that is not assigned to the partition.
@@ -291,8 +292,8 @@ func (f *fetchOp) checkReplica(e *fetch.Entry) error {
 	if id < 0 {
 		return nil
 	}
-	t := f.h.image().Topic(e.Topic)
-	if t != nil && int(e.Partition) < len(t.Partitions) && id != f.h.nodeID {
+	t := f.h.Image().Topic(e.Topic)
+	if t != nil && int(e.Partition) < len(t.Partitions) && id != f.h.NodeID {
 		for _, replica := range t.Partitions[e.Partition].Replicas {
 			if replica == id {
 				return nil
@@ -426,11 +427,11 @@ func (f *fetchOp) addLeaderHint(e *fetch.Entry) {
 		e.ErrorCode != kerr.FencedLeaderEpoch.Code {
 		return
 	}
-	e.Leader, e.LeaderEpoch = f.h.leaderOf(e.Topic, e.Partition)
+	e.Leader, e.LeaderEpoch = f.h.LeaderOf(e.Topic, e.Partition)
 	if f.params.replicaID >= 0 {
 		return // followers have the endpoints
 	}
-	host, port, rack, ok := f.h.leaderEndpoint(f.request, e.Leader)
+	host, port, rack, ok := f.h.LeaderEndpoint(f.request, e.Leader)
 	if !ok {
 		return
 	}

@@ -6,6 +6,7 @@ import (
 
 	"oncelog/network"
 	"oncelog/partition"
+	"oncelog/server/internal/handler"
 )
 
 // ListOffsets (2), versions 1 to 11.
@@ -38,7 +39,7 @@ func (h *replicaHandler) handleListOffsets(
 ) network.Pending {
 	resp := req.ResponseKind().(*kmsg.ListOffsetsResponse)
 	duplicates := duplicatePartitions(req)
-	var topics topicIndex
+	var topics handler.TopicIndex
 	if !validIsolation(req.IsolationLevel) {
 		duplicates = nil // every entry fails, including duplicates
 	}
@@ -49,7 +50,7 @@ func (h *replicaHandler) handleListOffsets(
 			if len(t.Partitions) == 0 {
 				continue
 			}
-			at, found = topics.position(t.Topic, [16]byte{}, at)
+			at, found = topics.Position(t.Topic, [16]byte{}, at)
 		}
 		if !found {
 			resp.Topics = append(resp.Topics, kmsg.ListOffsetsResponseTopic{Topic: t.Topic})
@@ -128,7 +129,7 @@ func (h *replicaHandler) listOffset(
 	}
 	replica := h.replicas.Get(topic, p.Partition)
 	if replica == nil {
-		return partition.FoundOffset{}, h.noReplicaError(topic, p.Partition)
+		return partition.FoundOffset{}, h.NoReplicaError(topic, p.Partition)
 	}
 	return replica.OffsetFor(p.Timestamp, isolation, p.CurrentLeaderEpoch)
 }
@@ -136,7 +137,7 @@ func (h *replicaHandler) listOffset(
 func (h *replicaHandler) listOffsetsCode(
 	version int16, err error, topic string, index int32,
 ) int16 {
-	code := h.codeOf(err, "topic", topic, "partition", index)
+	code := h.CodeOf(err, "topic", topic, "partition", index)
 	if code == kerr.OffsetNotAvailable.Code && version < 5 {
 		return kerr.LeaderNotAvailable.Code
 	}

@@ -9,6 +9,7 @@ import (
 	"oncelog/cluster"
 	"oncelog/network"
 	"oncelog/protocol"
+	"oncelog/server/internal/handler"
 )
 
 // Metadata (3), versions 0 to 13.
@@ -45,7 +46,7 @@ func (h *metadataHandler) handleMetadata(
 		return network.Respond(rejectMetadata(req, resp))
 	}
 	names := metadataNames(req)
-	m := metadataBuilder{node: h.node, r: r, req: req, resp: resp, im: h.image()}
+	m := metadataBuilder{node: h.Node, r: r, req: req, resp: resp, im: h.Image()}
 	if missing := h.creatable(r, m.im, req, names); len(missing) > 0 {
 		h.creator.autoCreate(r, missing)
 	}
@@ -55,7 +56,7 @@ func (h *metadataHandler) handleMetadata(
 		m.addTopicsByID()
 	case allTopics(req):
 		for t := range m.im.Topics() {
-			if !h.guard.Hides(r, t.Name) { // saves building what the guard would remove
+			if !h.Guard.Hides(r, t.Name) { // saves building what the guard would remove
 				m.addTopic(t)
 			}
 		}
@@ -123,14 +124,14 @@ func (h *metadataHandler) creatable(
 	r *network.Request, im *cluster.Image, req *kmsg.MetadataRequest, names []string,
 ) []string {
 	if req.Version >= 4 && !req.AllowAutoTopicCreation ||
-		!h.cfg().Bool("auto.create.topics.enable") {
+		!h.Config().Bool("auto.create.topics.enable") {
 		return nil
 	}
 	var missing []string
 	for _, name := range names {
 		if im.Topic(name) == nil && protocol.CheckTopicName(name) == nil &&
 			(!cluster.IsInternal(name) || isCoordinated(name)) &&
-			h.guard.AdmitAutoCreation(r, name) {
+			h.Guard.AdmitAutoCreation(r, name) {
 			missing = append(missing, name)
 		}
 	}
@@ -139,7 +140,7 @@ func (h *metadataHandler) creatable(
 
 // A metadataBuilder fills one response from one image.
 type metadataBuilder struct {
-	node *node
+	node *handler.Node
 	r    *network.Request
 	req  *kmsg.MetadataRequest
 	resp *kmsg.MetadataResponse
@@ -157,7 +158,7 @@ func (m *metadataBuilder) addBrokers() {
 		if b.Fenced {
 			continue
 		}
-		host, port := m.node.endpoint(m.r, b)
+		host, port := m.node.Endpoint(m.r, b)
 		if host == "" {
 			continue
 		}

@@ -12,6 +12,7 @@ import (
 
 	"oncelog/network"
 	"oncelog/protocol"
+	"oncelog/server/internal/handler"
 )
 
 // FindCoordinator (10), versions 0 to 6.
@@ -73,13 +74,13 @@ func (h *metadataHandler) coordinatorsReady(keyType int8, keys []string) bool {
 	if topic == "" || len(keys) == 0 {
 		return true
 	}
-	t := h.image().Topic(topic)
+	t := h.Image().Topic(topic)
 	if t == nil {
 		return false
 	}
 	for _, key := range keys {
 		p := protocol.CoordinatorPartition(key, int32(len(t.Partitions)))
-		if t.Partitions[p].Leader == h.nodeID && !h.coordinators.loaded(topic, p) {
+		if t.Partitions[p].Leader == h.NodeID && !h.coordinators.loaded(topic, p) {
 			return false
 		}
 	}
@@ -97,7 +98,7 @@ func (h *metadataHandler) prepareCoordinators(ctx context.Context, keyType int8,
 	}
 	for _, key := range keys {
 		p := protocol.CoordinatorPartition(key, int32(len(t.Partitions)))
-		if t.Partitions[p].Leader == h.nodeID && h.coordinators.awaitLoaded(ctx, topic, p) != nil {
+		if t.Partitions[p].Leader == h.NodeID && h.coordinators.awaitLoaded(ctx, topic, p) != nil {
 			return
 		}
 	}
@@ -141,7 +142,7 @@ func (h *metadataHandler) findCoordinator(
 		result.ErrorMessage = new(coordinatorMessage(kerr.InvalidRequest.Code))
 		return fail(kerr.InvalidRequest)
 	}
-	im := h.image()
+	im := h.Image()
 	t := im.Topic(coordinatorTopic(req.CoordinatorType))
 	if t == nil {
 		return fail(kerr.CoordinatorNotAvailable)
@@ -151,7 +152,7 @@ func (h *metadataHandler) findCoordinator(
 	if b == nil || b.Fenced {
 		return fail(kerr.CoordinatorNotAvailable)
 	}
-	host, port := h.endpoint(r, b)
+	host, port := h.Endpoint(r, b)
 	if host == "" {
 		return fail(kerr.CoordinatorNotAvailable)
 	}
@@ -167,7 +168,7 @@ func coordinatorMessage(code int16) string {
 	case kerr.CoordinatorNotAvailable.Code:
 		return "The coordinator is not available."
 	}
-	return malformedRequest
+	return handler.MalformedRequest
 }
 
 // validShareKey reports whether key has the form group:topicID:partition.

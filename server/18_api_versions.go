@@ -9,6 +9,7 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/network"
+	"oncelog/server/internal/handler"
 	"oncelog/telemetry"
 )
 
@@ -29,7 +30,7 @@ import (
 const apiVersionsKey = 18
 
 type versionsHandler struct {
-	*node
+	*handler.Node
 	apis apiTable
 }
 
@@ -37,7 +38,7 @@ func (h *versionsHandler) handleApiVersions(
 	r *network.Request, req *kmsg.ApiVersionsRequest,
 ) network.Pending {
 	resp := req.ResponseKind().(*kmsg.ApiVersionsResponse)
-	im := h.image()
+	im := h.Image()
 	validSoftware := validSoftwareLabel(req.ClientSoftwareName) &&
 		validSoftwareLabel(req.ClientSoftwareVersion)
 	switch {
@@ -46,7 +47,7 @@ func (h *versionsHandler) handleApiVersions(
 		resp.ErrorCode = kerr.InvalidRequest.Code
 		return network.Respond(resp)
 	case req.Version >= 5 && req.ClusterID != nil &&
-		(*req.ClusterID != im.ClusterID || req.NodeID != h.nodeID):
+		(*req.ClusterID != im.ClusterID || req.NodeID != h.NodeID):
 		resp.ErrorCode = kerr.RebootstrapRequired.Code
 		return network.Respond(resp)
 	}

@@ -32,7 +32,7 @@ func (h *adminHandler) handleDeleteTopics(
 	changed := func(resp *kmsg.DeleteTopicsResponse) bool {
 		return slices.ContainsFunc(resp.Topics, succeeded)
 	}
-	timeout, quota := adminTimeout(req.TimeoutMillis), h.quotas.Mutations(r)
+	timeout, quota := adminTimeout(req.TimeoutMillis), h.Quotas.Mutations(r)
 	op := h.ctrl.Metered(quota.Take).DeleteTopics
 	return quota.Respond(r, changeMetadata(h.ctrl, r, timeout, op, req, changed))
 }

@@ -10,6 +10,7 @@ import (
 	"oncelog/cluster"
 	"oncelog/network"
 	"oncelog/partition"
+	"oncelog/server/internal/handler"
 )
 
 // DeleteRecords (21), versions 0 to 2.
@@ -29,10 +30,10 @@ func (h *replicaHandler) handleDeleteRecords(
 ) network.Pending {
 	resp := req.ResponseKind().(*kmsg.DeleteRecordsResponse)
 	offsets := make(map[topicPartition]int64)
-	var topics topicIndex
+	var topics handler.TopicIndex
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
-			at, found := topics.position(t.Topic, [16]byte{}, len(resp.Topics))
+			at, found := topics.Position(t.Topic, [16]byte{}, len(resp.Topics))
 			if !found {
 				resp.Topics = append(resp.Topics, kmsg.DeleteRecordsResponseTopic{Topic: t.Topic})
 			}
@@ -51,7 +52,7 @@ func (h *replicaHandler) handleDeleteRecords(
 			d := recordDeletion{topic: t.Topic, result: &t.Partitions[j]}
 			d.offset = offsets[topicPartition{t.Topic, d.result.Partition}]
 			low, err := h.deleteRecords(&d)
-			if h.setLowWatermark(&d, low, err); err == nil && h.leaders != nil {
+			if h.setLowWatermark(&d, low, err); err == nil && h.Leaders != nil {
 				deletions = append(deletions, d)
 			}
 		}
@@ -64,8 +65,8 @@ func (h *replicaHandler) handleDeleteRecords(
 		ctx, cancel := context.WithDeadline(ctx, deadline)
 		defer cancel()
 		for _, d := range deletions {
-			low, err := h.leaders.AwaitLowWatermark(ctx, d.replica, d.offset,
-				h.metadata.Load().Changed)
+			low, err := h.Leaders.AwaitLowWatermark(ctx, d.replica, d.offset,
+				h.Metadata.Load().Changed)
 			h.setLowWatermark(&d, low, err)
 		}
 		return resp
@@ -83,7 +84,7 @@ type recordDeletion struct {
 func (h *replicaHandler) deleteRecords(d *recordDeletion) (low int64, err error) {
 	switch d.replica = h.replicas.Get(d.topic, d.result.Partition); {
 	case d.replica == nil:
-		return -1, h.noReplicaError(d.topic, d.result.Partition)
+		return -1, h.NoReplicaError(d.topic, d.result.Partition)
 	case cluster.IsInternal(d.topic):
 		return -1, kerr.InvalidTopicException
 	}
@@ -96,6 +97,6 @@ func (h *replicaHandler) deleteRecords(d *recordDeletion) (low int64, err error)
 func (h *replicaHandler) setLowWatermark(d *recordDeletion, low int64, err error) {
 	if d.result.LowWatermark = low; err != nil {
 		d.result.LowWatermark = -1
-		d.result.ErrorCode = h.codeOf(err, "topic", d.topic, "partition", d.result.Partition)
+		d.result.ErrorCode = h.CodeOf(err, "topic", d.topic, "partition", d.result.Partition)
 	}
 }

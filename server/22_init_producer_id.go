@@ -34,7 +34,7 @@ func (h *txnHandler) handleInitProducerID(
 	resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
 	finish := func(p txncoordinator.Producer, err error) kmsg.Response {
 		if err != nil {
-			p, resp.ErrorCode = txncoordinator.NoProducer, fencedCode(h.codeOf(err), req.Version, 4)
+			p, resp.ErrorCode = txncoordinator.NoProducer, fencedCode(h.CodeOf(err), req.Version, 4)
 		}
 		resp.ProducerID, resp.ProducerEpoch = p.ID, p.Epoch
 		return resp
@@ -49,14 +49,14 @@ func (h *txnHandler) handleInitProducerID(
 		return network.Respond(finish(txncoordinator.NoProducer, kerr.InvalidRequest))
 	case id == nil:
 		return h.initIdempotentProducer(finish)
-	case timeout <= 0 || int64(timeout) > h.cfg().Int("transaction.max.timeout.ms"):
+	case timeout <= 0 || int64(timeout) > h.Config().Int("transaction.max.timeout.ms"):
 		return network.Respond(finish(txncoordinator.NoProducer, kerr.InvalidTransactionTimeout))
 	}
 	op := txncoordinator.InitProducerID{
 		TransactionalID: *id, TimeoutMillis: timeout, Expected: expected, Wait: completionWait,
 	}
-	call := submitTxn(h.node, h.txnShard, *id, txncoordinator.SubmitInitProducerID, op)
-	return call.respond(finish)
+	call := submitTxn(h.Node, h.txnShard, *id, txncoordinator.SubmitInitProducerID, op)
+	return call.Respond(finish)
 }
 
 // initIdempotentProducer serves an InitProducerId without a transactional ID.

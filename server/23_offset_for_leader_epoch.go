@@ -5,6 +5,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/network"
+	"oncelog/server/internal/handler"
 )
 
 // OffsetForLeaderEpoch (23), versions 2 to 4.
@@ -22,7 +23,7 @@ func (h *replicaHandler) handleOffsetForLeaderEpoch(
 	r *network.Request, req *kmsg.OffsetForLeaderEpochRequest,
 ) network.Pending {
 	resp := req.ResponseKind().(*kmsg.OffsetForLeaderEpochResponse)
-	leads := h.leadershipCheck(r)
+	leads := h.LeadershipCheck(r)
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		rt := kmsg.NewOffsetForLeaderEpochResponseTopic()
@@ -32,11 +33,11 @@ func (h *replicaHandler) handleOffsetForLeaderEpoch(
 			result := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
 			result.Partition, result.LeaderEpoch, result.EndOffset = p.Partition, -1, -1
 			if replica := h.replicas.Get(t.Topic, p.Partition); replica == nil {
-				result.ErrorCode = errorCode(h.noReplicaError(t.Topic, p.Partition))
+				result.ErrorCode = handler.ErrorCode(h.NoReplicaError(t.Topic, p.Partition))
 			} else if end, err := replica.EndOffsetForEpoch(p.CurrentLeaderEpoch,
 				p.LeaderEpoch); err != nil {
-				result.ErrorCode = h.codeOf(err, "topic", t.Topic, "partition", p.Partition)
-			} else if epoch := replica.Offsets().LeaderEpoch; h.barrier != nil &&
+				result.ErrorCode = h.CodeOf(err, "topic", t.Topic, "partition", p.Partition)
+			} else if epoch := replica.Offsets().LeaderEpoch; h.Barrier != nil &&
 				p.LeaderEpoch > epoch && !leads(t.Topic, p.Partition, epoch) {
 				result.ErrorCode = kerr.UnknownLeaderEpoch.Code
 			} else {

@@ -12,6 +12,7 @@ import (
 	"oncelog/controlmarkers"
 	"oncelog/network"
 	"oncelog/protocol"
+	"oncelog/server/internal/handler"
 	"oncelog/txncoordinator"
 )
 
@@ -94,7 +95,7 @@ func (ts txnTopics) rejections(im *cluster.Image, client bool) []txnTopicResult 
 		for _, p := range ts[i].Partitions {
 			if client && cluster.IsInternal(name) {
 				codes[topicPartition{name, p}] = kerr.TopicAuthorizationFailed.Code
-			} else if !hasPartition(t, p) {
+			} else if !handler.HasPartition(t, p) {
 				codes[topicPartition{name, p}] = kerr.UnknownTopicOrPartition.Code
 			}
 		}
@@ -112,7 +113,7 @@ func (ts txnTopics) distinctResults(
 	code func(topic string, partition int32) int16,
 ) []txnTopicResult {
 	var results []txnTopicResult
-	var positions topicIndex
+	var positions handler.TopicIndex
 	seen := make(map[topicPartition]bool)
 	for _, t := range ts {
 		for _, p := range t.Partitions {
@@ -120,7 +121,7 @@ func (ts txnTopics) distinctResults(
 				continue
 			}
 			seen[topicPartition{t.Topic, p}] = true
-			at, found := positions.position(t.Topic, [16]byte{}, len(results))
+			at, found := positions.Position(t.Topic, [16]byte{}, len(results))
 			if !found {
 				results = append(results, txnTopicResult{Topic: t.Topic})
 			}
@@ -154,7 +155,7 @@ func (h *txnHandler) addPartitionsOfClient(
 		return resp
 	}
 	known := func(im *cluster.Image) bool { return topics.rejections(im, false) == nil }
-	if results := topics.rejections(h.imageWith(r, known), true); results != nil {
+	if results := topics.rejections(h.ImageWith(r, known), true); results != nil {
 		return network.Respond(finish(results))
 	}
 	call := h.submitAdd(txncoordinator.AddPartitions{
@@ -163,29 +164,29 @@ func (h *txnHandler) addPartitionsOfClient(
 		Partitions:      topics.set(),
 		Wait:            completionWait,
 	})
-	return call.respond(func(_ txncoordinator.Partitions, err error) kmsg.Response {
-		code := fencedCode(h.codeOf(err), req.Version, 2)
+	return call.Respond(func(_ txncoordinator.Partitions, err error) kmsg.Response {
+		code := fencedCode(h.CodeOf(err), req.Version, 2)
 		return finish(topics.results(func(string, int32) int16 { return code }))
 	})
 }
 
 func (h *txnHandler) submitAdd(
 	op txncoordinator.AddPartitions,
-) shardCall[txncoordinator.Partitions] {
-	return submitTxn(h.node, h.txnShard, op.TransactionalID, txncoordinator.SubmitAddPartitions, op)
+) handler.Call[txncoordinator.Partitions] {
+	return submitTxn(h.Node, h.txnShard, op.TransactionalID, txncoordinator.SubmitAddPartitions, op)
 }
 
 func (h *txnHandler) addPartitionsOfBroker(
 	r *network.Request, req *kmsg.AddPartitionsToTxnRequest,
 ) network.Pending {
 	resp := req.ResponseKind().(*kmsg.AddPartitionsToTxnResponse)
-	im := h.imageWith(r, func(im *cluster.Image) bool {
+	im := h.ImageWith(r, func(im *cluster.Image) bool {
 		unknown := func(t kmsg.AddPartitionsToTxnRequestTransaction) bool {
 			return txnTopics(t.Topics).rejections(im, false) != nil
 		}
 		return !slices.ContainsFunc(req.Transactions, unknown)
 	})
-	calls := make([]shardCall[txncoordinator.Partitions], len(req.Transactions))
+	calls := make([]handler.Call[txncoordinator.Partitions], len(req.Transactions))
 	resp.Transactions = make([]kmsg.AddPartitionsToTxnResponseTransaction, len(req.Transactions))
 	for i, t := range req.Transactions {
 		result, id, topics := &resp.Transactions[i], t.TransactionalID, txnTopics(t.Topics)
@@ -198,7 +199,7 @@ func (h *txnHandler) addPartitionsOfBroker(
 			op := txncoordinator.Verify{
 				TransactionalID: id, Producer: producer, Partitions: topics.set(),
 			}
-			calls[i] = submitTxn(h.node, h.txnShard, id, txncoordinator.SubmitVerify, op)
+			calls[i] = submitTxn(h.Node, h.txnShard, id, txncoordinator.SubmitVerify, op)
 		} else {
 			calls[i] = h.submitAdd(txncoordinator.AddPartitions{
 				TransactionalID: id, Producer: producer, Partitions: topics.set(),
@@ -206,11 +207,11 @@ func (h *txnHandler) addPartitionsOfBroker(
 			})
 		}
 	}
-	return respondAfterAll(calls, func(ctx context.Context) kmsg.Response {
+	return handler.RespondAfterAll(calls, func(ctx context.Context) kmsg.Response {
 		for i, call := range calls {
 			if result := &resp.Transactions[i]; result.Topics == nil {
-				absent, err := call.await(ctx)
-				result.Topics = txnResults(&req.Transactions[i], absent, h.codeOf(err))
+				absent, err := call.Await(ctx)
+				result.Topics = txnResults(&req.Transactions[i], absent, h.CodeOf(err))
 			}
 		}
 		return resp

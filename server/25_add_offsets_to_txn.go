@@ -23,12 +23,12 @@ func (h *txnHandler) handleAddOffsetsToTxn(
 		TransactionalID: req.TransactionalID,
 		Producer:        txncoordinator.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch},
 		Partitions: txncoordinator.Partitions{{
-			Name: offsetsTopic, Partitions: []int32{h.groupPartition(req.Group)},
+			Name: offsetsTopic, Partitions: []int32{h.GroupPartition(req.Group)},
 		}},
 		Wait: completionWait,
 	})
-	return call.respond(func(_ txncoordinator.Partitions, err error) kmsg.Response {
-		resp.ErrorCode = fencedCode(h.codeOf(err), req.Version, 2)
+	return call.Respond(func(_ txncoordinator.Partitions, err error) kmsg.Response {
+		resp.ErrorCode = fencedCode(h.CodeOf(err), req.Version, 2)
 		return resp
 	})
 }

@@ -37,10 +37,10 @@ func (h *txnHandler) handleEndTxn(_ *network.Request, req *kmsg.EndTxnRequest) n
 	if req.Version >= 5 {
 		op.ClientVersion = controlmarkers.TransactionV2
 	}
-	call := submitTxn(h.node, h.txnShard, op.TransactionalID, txncoordinator.SubmitEndTxn, op)
-	return call.respond(func(producer txncoordinator.Producer, err error) kmsg.Response {
+	call := submitTxn(h.Node, h.txnShard, op.TransactionalID, txncoordinator.SubmitEndTxn, op)
+	return call.Respond(func(producer txncoordinator.Producer, err error) kmsg.Response {
 		if err != nil {
-			resp.ErrorCode = fencedCode(h.codeOf(err), req.Version, 2)
+			resp.ErrorCode = fencedCode(h.CodeOf(err), req.Version, 2)
 			return resp
 		}
 		resp.ProducerID, resp.ProducerEpoch = producer.ID, producer.Epoch

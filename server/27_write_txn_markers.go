@@ -14,6 +14,7 @@ import (
 	"oncelog/partition"
 	"oncelog/protocol"
 	"oncelog/security/access"
+	"oncelog/server/internal/handler"
 	"oncelog/txncoordinator"
 )
 
@@ -42,7 +43,7 @@ import (
 // A markerWriter writes transaction markers, both for WriteTxnMarkers and for this node's
 // txncoordinator.Sender.
 type markerWriter struct {
-	*node
+	*handler.Node
 	replicas     *partition.LogDirs
 	coordinators *coordinators
 	peers        *peers
@@ -53,18 +54,18 @@ func (mw *markerWriter) handleWriteTxnMarkers(
 	r *network.Request, req *kmsg.WriteTxnMarkersRequest,
 ) network.Pending {
 	origin := partition.OriginClient
-	if len(mw.image().Brokers()) > 1 &&
-		mw.guard.Allows(r, kmsg.ACLOperationClusterAction, access.Cluster) {
+	if len(mw.Image().Brokers()) > 1 &&
+		mw.Guard.Allows(r, kmsg.ACLOperationClusterAction, access.Cluster) {
 		origin = partition.OriginCoordinator // it may be another broker's, and would retry forever
 	}
 	var resp *kmsg.WriteTxnMarkersResponse
 	var wait func(context.Context) *kmsg.WriteTxnMarkersResponse
 	stamp, stamped := protocol.MarkerStampOf(req)
 	if !stamped || origin == partition.OriginClient {
-		resp, wait = mw.writeMarkers(req, origin, mw.requestTimeout())
-	} else if b := mw.image().Broker(stamp.Node); b == nil || b.Epoch < stamp.BrokerEpoch ||
+		resp, wait = mw.writeMarkers(req, origin, mw.RequestTimeout())
+	} else if b := mw.Image().Broker(stamp.Node); b == nil || b.Epoch < stamp.BrokerEpoch ||
 		!mw.gate.Admit(stamp, func() { resp, wait = mw.writeMarkers(req, origin, stamp.Wait) }) {
-		return network.Respond(errorResponse(req, kerr.NotLeaderForPartition.Code))
+		return network.Respond(handler.ErrorResponse(req, kerr.NotLeaderForPartition.Code))
 	}
 	if resp != nil {
 		return network.Respond(resp)
@@ -95,7 +96,7 @@ func (w *markerWrite) pending() bool { return !w.call.IsZero() || w.partition !=
 func (mw *markerWriter) writeLocalMarkers(
 	req *kmsg.WriteTxnMarkersRequest,
 ) (*kmsg.WriteTxnMarkersResponse, func(context.Context) *kmsg.WriteTxnMarkersResponse) {
-	return mw.writeMarkers(req, partition.OriginCoordinator, mw.requestTimeout())
+	return mw.writeMarkers(req, partition.OriginCoordinator, mw.RequestTimeout())
 }
 
 // writeMarkers appends the markers of req. If all are already committed, it returns the response.
@@ -114,7 +115,7 @@ func (mw *markerWriter) writeMarkers(
 			epochs := protocol.MarkerEpochsOf(&t)
 			id, ok := protocol.TopicIDOf(&t.UnknownTags)
 			if !ok {
-				id = mw.topicID(t.Topic)
+				id = mw.TopicID(t.Topic)
 			}
 			for j, p := range t.Partitions {
 				if seen[topicPartition{t.Topic, p}] {
@@ -208,7 +209,7 @@ func (mw *markerWriter) writeMarker(
 		return w
 	case origin == partition.OriginClient:
 		if err := p.CheckProducerLimit(m.ProducerID, now); err != nil {
-			w.code = mw.codeOf(err, "topic", topic, "partition", index)
+			w.code = mw.CodeOf(err, "topic", topic, "partition", index)
 			return w
 		}
 	}
@@ -220,12 +221,12 @@ func (mw *markerWriter) writeMarker(
 			ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch,
 			TransactionVersion: int16(m.TransactionVersion),
 		})
-		if c.err != nil {
+		if c.Err != nil {
 			w.code = kerr.NotLeaderForPartition.Code
 			return w
 		}
-		w.call = c.call
-		if c.ready() {
+		w.call = c.Op
+		if c.Ready() {
 			mw.awaitMarker(context.Background(), &w)
 		}
 		return w
@@ -240,7 +241,7 @@ func (mw *markerWriter) writeMarker(
 	})
 	w.commit = partition.Wait{LeaderEpoch: leaderEpoch, Offset: last + 1}
 	if err != nil {
-		w.code = mw.codeOf(err, "topic", topic, "partition", index)
+		w.code = mw.CodeOf(err, "topic", topic, "partition", index)
 	} else if !p.Leader().Reached(w.commit) {
 		w.partition = p
 	}
@@ -256,7 +257,7 @@ func (mw *markerWriter) awaitMarker(ctx context.Context, w *markerWrite) {
 		err = w.partition.Leader().Await(ctx, w.commit)
 	}
 	w.call, w.partition = coordinator.Call[struct{}]{}, nil
-	switch w.code = mw.codeOf(err); w.code {
+	switch w.code = mw.CodeOf(err); w.code {
 	case kerr.NotCoordinator.Code, kerr.CoordinatorLoadInProgress.Code,
 		kerr.CoordinatorNotAvailable.Code:
 		w.code = kerr.NotLeaderForPartition.Code
@@ -265,7 +266,7 @@ func (mw *markerWriter) awaitMarker(ctx context.Context, w *markerWrite) {
 
 // markerDestination returns the live leader of a partition, or -1 if it has none.
 func (mw *markerWriter) markerDestination(topic string, index int32) (broker int32, exists bool) {
-	im := mw.image()
+	im := mw.Image()
 	t := im.Topic(topic)
 	if t == nil || int(index) >= len(t.Partitions) {
 		return -1, false
@@ -283,7 +284,7 @@ func (mw *markerWriter) writeRemoteMarkers(
 ) (*kmsg.WriteTxnMarkersResponse, error) {
 	resp, err := mw.peers.request(ctx, broker, req)
 	if err != nil {
-		mw.log.Debug("cannot send transaction markers",
+		mw.Log.Debug("cannot send transaction markers",
 			slog.Int("broker", int(broker)), slog.Any("error", err))
 		return nil, err
 	}

@@ -23,8 +23,8 @@ func (h *adminHandler) handleDescribeACLs(
 	if unknownACL(req.ResourceType, req.ResourcePatternType, req.Operation, req.PermissionType) {
 		return network.Disconnect()
 	}
-	if h.cfg().AuthorizerEnabled() {
-		return network.Respond(h.image().DescribeACLs(req))
+	if h.Config().AuthorizerEnabled() {
+		return network.Respond(h.Image().DescribeACLs(req))
 	}
 	resp := req.ResponseKind().(*kmsg.DescribeACLsResponse)
 	resp.ErrorCode = kerr.SecurityDisabled.Code

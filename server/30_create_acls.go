@@ -25,7 +25,7 @@ func (h *adminHandler) handleCreateACLs(
 	}) {
 		return network.Disconnect()
 	}
-	if h.cfg().AuthorizerEnabled() {
+	if h.Config().AuthorizerEnabled() {
 		return forward(h, r, h.ctrl.CreateACLs, req)
 	}
 	resp := req.ResponseKind().(*kmsg.CreateACLsResponse)

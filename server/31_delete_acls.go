@@ -24,7 +24,7 @@ func (h *adminHandler) handleDeleteACLs(
 	}) {
 		return network.Disconnect()
 	}
-	if h.cfg().AuthorizerEnabled() {
+	if h.Config().AuthorizerEnabled() {
 		return forward(h, r, h.ctrl.DeleteACLs, req)
 	}
 	resp := req.ResponseKind().(*kmsg.DeleteACLsResponse)

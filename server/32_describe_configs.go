@@ -13,6 +13,7 @@ import (
 	"oncelog/config"
 	"oncelog/internal/loglevel"
 	"oncelog/network"
+	"oncelog/server/internal/handler"
 )
 
 // DescribeConfigs (32), versions 1 to 4.
@@ -45,7 +46,7 @@ func (h *adminHandler) handleDescribeConfigs(
 		return configDescribers[rr.ResourceType] == nil
 	})
 	d := configDescriber{
-		nodeID: h.nodeID, levels: h.loggers, im: h.image(), cfg: h.cfg(),
+		nodeID: h.NodeID, levels: h.loggers, im: h.Image(), cfg: h.Config(),
 		docs: req.IncludeDocumentation,
 	}
 	budget := new(network.ResponseBudget)
@@ -58,20 +59,21 @@ func (h *adminHandler) handleDescribeConfigs(
 		if known {
 			first := rr.ResourceType == kmsg.ConfigResourceTypeTopic && !topics[rr.ResourceName]
 			topics[rr.ResourceName] = topics[rr.ResourceName] || first
-			err := errResponseTooLarge
+			err := handler.ErrResponseTooLarge
 			if first || !budget.Exhausted() {
 				result.Configs, err = configDescribers[rr.ResourceType](&d, rr.ResourceName)
 				result.Configs = filterConfigs(result.Configs, rr.ConfigNames, req.IncludeSynonyms)
 			}
 			if !first && !budget.Spend(sizeOfConfigs(result.Configs)) {
-				result.Configs, err = nil, errResponseTooLarge
+				result.Configs, err = nil, handler.ErrResponseTooLarge
 			}
 			if err != nil {
-				result.ErrorCode = errorCode(err)
-				result.ErrorMessage = cmp.Or(errorMessage(err), result.ErrorMessage)
+				result.ErrorCode = handler.ErrorCode(err)
+				result.ErrorMessage = cmp.Or(handler.ErrorMessage(err), result.ErrorMessage)
 			}
 		} else {
-			result.ErrorCode, result.ErrorMessage = kerr.InvalidRequest.Code, new(malformedRequest)
+			result.ErrorCode = kerr.InvalidRequest.Code
+			result.ErrorMessage = new(handler.MalformedRequest)
 		}
 		resp.Resources = append(resp.Resources, result)
 	}
@@ -140,7 +142,7 @@ func (d *configDescriber) topic(name string) ([]configResult, error) {
 
 func (d *configDescriber) group(name string) ([]configResult, error) {
 	if name == "" {
-		return nil, withMessage(kerr.InvalidRequest, "Group name must not be empty")
+		return nil, handler.WithMessage(kerr.InvalidRequest, "Group name must not be empty")
 	}
 	own := d.im.Config(kmsg.ConfigResourceTypeGroupConfig, name)
 	return d.results(namesOf(config.GroupDefs()), func(key string) (config.Entry, bool) {
@@ -151,7 +153,7 @@ func (d *configDescriber) group(name string) ([]configResult, error) {
 // clientMetrics describes a subscription. Subscriptions inherit no configs.
 func (d *configDescriber) clientMetrics(name string) ([]configResult, error) {
 	if name == "" {
-		return nil, withMessage(kerr.InvalidRequest,
+		return nil, handler.WithMessage(kerr.InvalidRequest,
 			"Client metrics subscription name must not be empty")
 	}
 	own := d.im.Config(kmsg.ConfigResourceTypeClientMetrics, name)
@@ -197,17 +199,19 @@ func (d *configDescriber) clusterDefaults() []configResult {
 func (d *configDescriber) checkBroker(name, unexpected string) error {
 	id, err := strconv.ParseInt(name, 10, 32)
 	if err != nil {
-		return withMessage(kerr.InvalidRequest, "Broker id must be an integer, but it is: %s", name)
+		return handler.WithMessage(kerr.InvalidRequest,
+			"Broker id must be an integer, but it is: %s", name)
 	}
 	if int32(id) != d.nodeID {
-		return withMessage(kerr.InvalidRequest, unexpected, d.nodeID, name)
+		return handler.WithMessage(kerr.InvalidRequest, unexpected, d.nodeID, name)
 	}
 	return nil
 }
 
 func (d *configDescriber) loggers(name string) ([]configResult, error) {
 	if name == "" {
-		return nil, withMessage(kerr.InvalidRequest, "Broker id must not be empty")
+		return nil, handler.WithMessage(kerr.InvalidRequest,
+			"Broker id must not be empty")
 	}
 	if err := d.checkBroker(name, "Unexpected broker id, expected %d but received %s"); err != nil {
 		return nil, err

@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/network"
+	"oncelog/server/internal/handler"
 )
 
 // AlterConfigs (33), versions 0 to 2.
@@ -26,10 +27,10 @@ func (h *adminHandler) handleAlterConfigs(
 	) kmsg.AlterConfigsResponseResource {
 		return kmsg.AlterConfigsResponseResource{
 			ResourceType: in.ResourceType, ResourceName: in.ResourceName,
-			ErrorCode: errorCode(err), ErrorMessage: errorMessage(err),
+			ErrorCode: handler.ErrorCode(err), ErrorMessage: handler.ErrorMessage(err),
 		}
 	})
-	resp := changeMetadata(h.ctrl, r, h.requestTimeout(), h.ctrl.AlterConfigs, req, changed)
+	resp := changeMetadata(h.ctrl, r, h.RequestTimeout(), h.ctrl.AlterConfigs, req, changed)
 	resp.Resources = merge(resp.Resources)
 	return network.Respond(resp)
 }

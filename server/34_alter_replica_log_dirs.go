@@ -9,6 +9,7 @@ import (
 
 	"oncelog/network"
 	"oncelog/partition"
+	"oncelog/server/internal/handler"
 )
 
 // AlterReplicaLogDirs (34), versions 1 and 2.
@@ -47,8 +48,8 @@ func (h *logDirHandler) handleAlterReplicaLogDirs(
 		t := &resp.Topics[i]
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
-			p.ErrorCode = errorCode(h.moveReplica(targets[topicPartition{t.Topic, p.Partition}],
-				t.Topic, p.Partition))
+			target := targets[topicPartition{t.Topic, p.Partition}]
+			p.ErrorCode = handler.ErrorCode(h.moveReplica(target, t.Topic, p.Partition))
 		}
 	}
 	return network.Respond(resp)
@@ -86,7 +87,7 @@ func (h *logDirHandler) moveReplica(path, topic string, index int32) error {
 	name := topicPartition{topic, index}
 	p := h.replicas.Get(name.topic, name.index)
 	if (p == nil || p.Err() != nil) && !h.mover.inProgress(name) {
-		if t := h.image().Topic(topic); !hasPartition(t, index) {
+		if t := h.Image().Topic(topic); !handler.HasPartition(t, index) {
 			return kerr.UnknownTopicOrPartition
 		}
 		return kerr.ReplicaNotAvailable

@@ -27,7 +27,7 @@ func (h *adminHandler) handleCreatePartitions(
 	changed := func(resp *kmsg.CreatePartitionsResponse) bool {
 		return !req.ValidateOnly && slices.ContainsFunc(resp.Topics, succeeded)
 	}
-	timeout, quota := adminTimeout(req.TimeoutMillis), h.quotas.Mutations(r)
+	timeout, quota := adminTimeout(req.TimeoutMillis), h.Quotas.Mutations(r)
 	op := h.ctrl.Metered(quota.Take).CreatePartitions
 	return quota.Respond(r, changeMetadata(h.ctrl, r, timeout, op, req, changed))
 }

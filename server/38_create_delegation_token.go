@@ -25,7 +25,7 @@ import (
 func (h *adminHandler) handleCreateDelegationToken(
 	r *network.Request, req *kmsg.CreateDelegationTokenRequest,
 ) network.Pending {
-	return forward(h, r, h.tokens(r, h.authorized).Create, req)
+	return forward(h, r, h.tokens(r, h.Authorized).Create, req)
 }
 
 // tokens returns the token APIs for the sender of r, whose rights the given function checks.

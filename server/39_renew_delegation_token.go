@@ -14,5 +14,5 @@ import (
 func (h *adminHandler) handleRenewDelegationToken(
 	r *network.Request, req *kmsg.RenewDelegationTokenRequest,
 ) network.Pending {
-	return forward(h, r, h.tokens(r, h.authorized).Renew, req)
+	return forward(h, r, h.tokens(r, h.Authorized).Renew, req)
 }

@@ -14,5 +14,5 @@ import (
 func (h *adminHandler) handleExpireDelegationToken(
 	r *network.Request, req *kmsg.ExpireDelegationTokenRequest,
 ) network.Pending {
-	return forward(h, r, h.tokens(r, h.authorized).Expire, req)
+	return forward(h, r, h.tokens(r, h.Authorized).Expire, req)
 }

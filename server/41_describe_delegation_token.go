@@ -16,5 +16,5 @@ import (
 func (h *adminHandler) handleDescribeDelegationToken(
 	r *network.Request, req *kmsg.DescribeDelegationTokenRequest,
 ) network.Pending {
-	return network.Respond(h.tokens(r, h.guard.Allows).Describe(req))
+	return network.Respond(h.tokens(r, h.Guard.Allows).Describe(req))
 }

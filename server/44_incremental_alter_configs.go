@@ -10,6 +10,7 @@ import (
 
 	"oncelog/internal/loglevel"
 	"oncelog/network"
+	"oncelog/server/internal/handler"
 )
 
 // IncrementalAlterConfigs (44), versions 0 and 1.
@@ -49,7 +50,7 @@ func (h *adminHandler) handleIncrementalAlterConfigs(
 			resp.Resources, results = append(resp.Resources, results[0]), results[1:]
 			continue
 		}
-		err := withMessage(kerr.InvalidRequest, "Each resource must appear at most once.")
+		err := handler.WithMessage(kerr.InvalidRequest, "Each resource must appear at most once.")
 		if count[rr.ResourceName] == 1 {
 			err = h.alterLoggers(rr, req.ValidateOnly)
 		}
@@ -68,7 +69,7 @@ func (h *adminHandler) alterStoredConfigs(
 	changed := func(*kmsg.IncrementalAlterConfigsResponse) bool { return !req.ValidateOnly }
 	merge := checkHere(h, r, req, &req.Resources, incrementalResult)
 	op := h.ctrl.IncrementalAlterConfigs
-	return merge(changeMetadata(h.ctrl, r, h.requestTimeout(), op, req, changed).Resources)
+	return merge(changeMetadata(h.ctrl, r, h.RequestTimeout(), op, req, changed).Resources)
 }
 
 func incrementalResult(
@@ -76,7 +77,7 @@ func incrementalResult(
 ) kmsg.IncrementalAlterConfigsResponseResource {
 	return kmsg.IncrementalAlterConfigsResponseResource{
 		ResourceType: in.ResourceType, ResourceName: in.ResourceName,
-		ErrorCode: errorCode(err), ErrorMessage: errorMessage(err),
+		ErrorCode: handler.ErrorCode(err), ErrorMessage: handler.ErrorMessage(err),
 	}
 }
 
@@ -89,12 +90,12 @@ func (h *adminHandler) alterLoggers(
 	}
 	id, err := strconv.ParseInt(r.ResourceName, 10, 32)
 	if err != nil {
-		return withMessage(kerr.InvalidRequest, "Node id must be an integer, but it is: %s",
+		return handler.WithMessage(kerr.InvalidRequest, "Node id must be an integer, but it is: %s",
 			r.ResourceName)
 	}
-	if int32(id) != h.nodeID {
-		return withMessage(kerr.InvalidRequest, "Unexpected node id. Expected %d, but received %d",
-			h.nodeID, id)
+	if int32(id) != h.NodeID {
+		return handler.WithMessage(kerr.InvalidRequest,
+			"Unexpected node id. Expected %d, but received %d", h.NodeID, id)
 	}
 	for _, c := range r.Configs {
 		if err := checkLogLevel(h.loggers, c); err != nil {
@@ -113,7 +114,7 @@ func checkConfigKeys(configs []kmsg.IncrementalAlterConfigsRequestResourceConfig
 	var null []string
 	for _, c := range configs {
 		if seen[c.Name] {
-			return withMessage(kerr.InvalidRequest, "Error due to duplicate config keys")
+			return handler.WithMessage(kerr.InvalidRequest, "Error due to duplicate config keys")
 		}
 		seen[c.Name] = true
 		if c.Value == nil && c.Op != kmsg.IncrementalAlterConfigOpDelete {
@@ -121,7 +122,7 @@ func checkConfigKeys(configs []kmsg.IncrementalAlterConfigsRequestResourceConfig
 		}
 	}
 	if len(null) > 0 {
-		return withMessage(kerr.InvalidRequest, "Null value not supported for : %s",
+		return handler.WithMessage(kerr.InvalidRequest, "Null value not supported for : %s",
 			strings.Join(null, ", "))
 	}
 	return nil
@@ -139,25 +140,25 @@ func checkLogLevel(
 			break
 		}
 		if _, ok := loglevel.Parse(*c.Value); !ok {
-			return withMessage(kerr.InvalidConfig,
+			return handler.WithMessage(kerr.InvalidConfig,
 				"Cannot set the log level of %s to %s as it is not a supported log level. "+
 					"Valid log levels are DEBUG, ERROR, FATAL, INFO, TRACE, WARN", c.Name, *c.Value)
 		}
 	case kmsg.IncrementalAlterConfigOpDelete:
 		if c.Name == loglevel.Root {
-			return withMessage(kerr.InvalidRequest,
+			return handler.WithMessage(kerr.InvalidRequest,
 				"Removing the log level of the root logger is not allowed")
 		}
 	case kmsg.IncrementalAlterConfigOpAppend:
-		return withMessage(kerr.InvalidRequest, notAllowed, "APPEND operation")
+		return handler.WithMessage(kerr.InvalidRequest, notAllowed, "APPEND operation")
 	case kmsg.IncrementalAlterConfigOpSubtract:
-		return withMessage(kerr.InvalidRequest, notAllowed, "SUBTRACT operation")
+		return handler.WithMessage(kerr.InvalidRequest, notAllowed, "SUBTRACT operation")
 	default:
-		return withMessage(kerr.InvalidRequest, notAllowed,
+		return handler.WithMessage(kerr.InvalidRequest, notAllowed,
 			fmt.Sprintf("Unknown operation type %d", c.Op))
 	}
 	if !known {
-		return withMessage(kerr.InvalidConfig, "Logger %s does not exist!", c.Name)
+		return handler.WithMessage(kerr.InvalidConfig, "Logger %s does not exist!", c.Name)
 	}
 	return nil
 }

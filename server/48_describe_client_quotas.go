@@ -22,5 +22,5 @@ import (
 func (h *adminHandler) handleDescribeClientQuotas(
 	_ *network.Request, req *kmsg.DescribeClientQuotasRequest,
 ) network.Pending {
-	return network.Respond(h.image().DescribeClientQuotas(req))
+	return network.Respond(h.Image().DescribeClientQuotas(req))
 }

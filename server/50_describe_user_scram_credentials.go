@@ -18,5 +18,5 @@ import (
 func (h *adminHandler) handleDescribeUserSCRAMCredentials(
 	_ *network.Request, req *kmsg.DescribeUserSCRAMCredentialsRequest,
 ) network.Pending {
-	return network.Respond(h.image().DescribeScramCredentials(req))
+	return network.Respond(h.Image().DescribeScramCredentials(req))
 }

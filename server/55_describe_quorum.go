@@ -67,11 +67,11 @@ func (h *adminHandler) quorumResponse(
 }
 
 func (h *adminHandler) voterNodes(r *network.Request) (nodes []kmsg.DescribeQuorumResponseNode) {
-	if !h.cfg().Clustered() {
+	if !h.Config().Clustered() {
 		return append(nodes,
-			kmsg.DescribeQuorumResponseNode{NodeID: h.nodeID, Listeners: h.controllerListeners(r)})
+			kmsg.DescribeQuorumResponseNode{NodeID: h.NodeID, Listeners: h.controllerListeners(r)})
 	}
-	for _, v := range h.cfg().Voters() {
+	for _, v := range h.Config().Voters() {
 		nodes = append(nodes, kmsg.DescribeQuorumResponseNode{
 			NodeID: v.ID,
 			Listeners: []kmsg.DescribeQuorumResponseNodeListener{
@@ -98,7 +98,7 @@ func (h *adminHandler) describeQuorum() kmsg.DescribeQuorumResponseTopicPartitio
 		v.ReplicaID, v.LogEndOffset = id, q.End
 		v.LastFetchTimestamp = time.Now().UnixMilli()
 		v.LastCaughtUpTimestamp = v.LastFetchTimestamp
-		if id != h.nodeID {
+		if id != h.NodeID {
 			progress := h.ctrl.Member().Progress(id)
 			v.LogEndOffset = int64(progress.LastIndex) + 1
 			v.LastFetchTimestamp = millis(progress.LastContact)
@@ -115,7 +115,7 @@ func (h *adminHandler) controllerListeners(
 	r *network.Request,
 ) []kmsg.DescribeQuorumResponseNodeListener {
 	var results []kmsg.DescribeQuorumResponseNodeListener
-	for _, l := range h.listeners {
+	for _, l := range h.Listeners {
 		if !l.Controller {
 			continue
 		}

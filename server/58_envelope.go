@@ -7,6 +7,7 @@ import (
 	"oncelog/membership"
 	"oncelog/network"
 	"oncelog/protocol"
+	"oncelog/server/internal/handler"
 )
 
 // Envelope (58), version 0.
@@ -23,7 +24,7 @@ func (h *controllerHandler) handleEnvelope(
 ) network.Pending {
 	inner, err := h.openEnvelope(r, req)
 	if err != nil {
-		return network.Respond(&kmsg.EnvelopeResponse{ErrorCode: errorCode(err)})
+		return network.Respond(&kmsg.EnvelopeResponse{ErrorCode: handler.ErrorCode(err)})
 	}
 	return h.apis[inner.Header.Key].handle(inner).Then(func(resp kmsg.Response) kmsg.Response {
 		if resp == nil {

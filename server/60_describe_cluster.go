@@ -6,6 +6,7 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/network"
+	"oncelog/server/internal/handler"
 )
 
 // DescribeCluster (60), versions 0 to 2.
@@ -36,25 +37,25 @@ func (h *metadataHandler) handleDescribeCluster(
 ) network.Pending {
 	resp := req.ResponseKind().(*kmsg.DescribeClusterResponse)
 	if err := checkEndpointType(r, req.EndpointType); err != nil {
-		resp.ErrorCode, resp.ErrorMessage = errorCode(err), errorMessage(err)
+		resp.ErrorCode, resp.ErrorMessage = handler.ErrorCode(err), handler.ErrorMessage(err)
 		resp.ControllerID = -1
 		return network.Respond(resp)
 	}
-	im := h.image()
+	im := h.Image()
 	resp.ClusterID = im.ClusterID
 	if r.Session.Listener.Controller {
 		resp.EndpointType = endpointControllers
 	}
 	resp.ControllerID = im.ControllerID
-	if r.Session.Listener.Controller && h.cfg().Clustered() {
-		for _, v := range h.cfg().Voters() {
+	if r.Session.Listener.Controller && h.Config().Clustered() {
+		for _, v := range h.Config().Voters() {
 			resp.Brokers = append(resp.Brokers, kmsg.DescribeClusterResponseBroker{
 				NodeID: v.ID, Host: v.Listener.Host, Port: v.Listener.Port,
 			})
 		}
 	} else if r.Session.Listener.Controller {
 		node := kmsg.NewDescribeClusterResponseBroker()
-		node.NodeID = h.nodeID
+		node.NodeID = h.NodeID
 		node.Host, node.Port = network.SplitAddr(r.Session.LocalAddr)
 		resp.Brokers = append(resp.Brokers, node)
 	} else {
@@ -73,7 +74,7 @@ func (h *metadataHandler) describeBrokers(
 		if b.Fenced && !fenced {
 			continue
 		}
-		host, port := h.endpoint(r, b)
+		host, port := h.Endpoint(r, b)
 		if host == "" {
 			continue
 		}
@@ -95,9 +96,10 @@ func checkEndpointType(r *network.Request, requested int8) error {
 	case requested == local:
 		return nil
 	case names[requested] != "":
-		return withMessage(kerr.MismatchedEndpointType,
+		return handler.WithMessage(kerr.MismatchedEndpointType,
 			"The request was sent to an endpoint of type %s, but we wanted an endpoint of type %s",
 			names[local], names[requested])
 	}
-	return withMessage(kerr.UnsupportedEndpointType, "Unsupported endpoint type %d", requested)
+	return handler.WithMessage(kerr.UnsupportedEndpointType,
+		"Unsupported endpoint type %d", requested)
 }

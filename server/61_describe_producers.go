@@ -6,6 +6,7 @@ import (
 
 	"oncelog/network"
 	"oncelog/protocol"
+	"oncelog/server/internal/handler"
 )
 
 // DescribeProducers (61), version 0.
@@ -29,16 +30,16 @@ func (h *replicaHandler) handleDescribeProducers(
 			result.Partition = index
 			first := !seen[topicPartition{t.Topic, index}]
 			seen[topicPartition{t.Topic, index}] = true
-			err := errResponseTooLarge
+			err := handler.ErrResponseTooLarge
 			if first || !budget.Exhausted() {
 				err = h.describeProducers(&result, t.Topic, index)
 			}
 			if !first && !budget.Spend(sizeOfProducer*len(result.ActiveProducers)) {
-				result.ActiveProducers, err = nil, errResponseTooLarge
+				result.ActiveProducers, err = nil, handler.ErrResponseTooLarge
 			}
 			if err != nil {
-				result.ErrorCode = h.codeOf(err, "topic", t.Topic, "partition", index)
-				result.ErrorMessage = errorMessage(err)
+				result.ErrorCode = h.CodeOf(err, "topic", t.Topic, "partition", index)
+				result.ErrorMessage = handler.ErrorMessage(err)
 			}
 			rt.Partitions = append(rt.Partitions, result)
 		}
@@ -57,12 +58,12 @@ func (h *replicaHandler) describeProducers(
 	switch {
 	case replica != nil:
 	case protocol.CheckTopicName(topic) != nil:
-		return withMessage(kerr.InvalidTopicException, "%s", protocol.CheckTopicName(topic))
-	case h.image().Topic(topic) == nil:
-		return withMessage(kerr.UnknownTopicOrPartition,
+		return handler.WithMessage(kerr.InvalidTopicException, "%s", protocol.CheckTopicName(topic))
+	case h.Image().Topic(topic) == nil:
+		return handler.WithMessage(kerr.UnknownTopicOrPartition,
 			"This server does not host this topic-partition.")
 	default:
-		return h.noReplicaError(topic, index)
+		return h.NoReplicaError(topic, index)
 	}
 	producers, err := replica.Producers()
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/network"
+	"oncelog/server/internal/handler"
 	"oncelog/txncoordinator"
 )
 
@@ -20,22 +21,22 @@ func (h *txnHandler) handleDescribeTransactions(
 	_ *network.Request, req *kmsg.DescribeTransactionsRequest,
 ) network.Pending {
 	type state = kmsg.DescribeTransactionsResponseTransactionState
-	ids, positions := distinct(req.TransactionalIDs)
-	calls := make([]shardCall[state], len(ids))
+	ids, positions := handler.Distinct(req.TransactionalIDs)
+	calls := make([]handler.Call[state], len(ids))
 	for i, id := range ids {
-		calls[i] = submit(h.txnShard, id, txncoordinator.SubmitDescribe, id)
+		calls[i] = handler.Submit(h.txnShard, id, txncoordinator.SubmitDescribe, id)
 	}
-	return respondAfterAll(calls, func(ctx context.Context) kmsg.Response {
+	return handler.RespondAfterAll(calls, func(ctx context.Context) kmsg.Response {
 		resp := req.ResponseKind().(*kmsg.DescribeTransactionsResponse)
 		budget, described := new(network.ResponseBudget), 0 // described counts distinct IDs
 		for _, pos := range positions {
-			result, err := calls[pos].await(ctx)
+			result, err := calls[pos].Await(ctx)
 			if pos < described && !budget.Spend(sizeOfTransaction(&result)) {
-				err = errResponseTooLarge
+				err = handler.ErrResponseTooLarge
 			}
 			described = max(described, pos+1)
 			if err != nil {
-				result = state{TransactionalID: ids[pos], ErrorCode: h.codeOf(err)}
+				result = state{TransactionalID: ids[pos], ErrorCode: h.CodeOf(err)}
 			}
 			resp.TransactionStates = append(resp.TransactionStates, result)
 		}

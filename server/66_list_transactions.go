@@ -12,6 +12,7 @@ import (
 	"oncelog/config"
 	"oncelog/coordinator"
 	"oncelog/network"
+	"oncelog/server/internal/handler"
 	"oncelog/txncoordinator"
 )
 
@@ -53,7 +54,7 @@ func (h *txnHandler) handleListTransactions(
 		for _, call := range calls {
 			results, err := call.Await(ctx)
 			if errors.Is(err, kerr.CoordinatorNotAvailable) {
-				return errorResponse(req, kerr.CoordinatorNotAvailable.Code)
+				return handler.ErrorResponse(req, kerr.CoordinatorNotAvailable.Code)
 			}
 			if err != nil {
 				continue // the partition moved to another broker, which lists its ids
@@ -61,7 +62,7 @@ func (h *txnHandler) handleListTransactions(
 			// The pattern is matched outside the shard, so that a slow one delays no transaction.
 			for _, result := range results {
 				if pattern != nil && ctx.Err() != nil {
-					return errorResponse(req, kerr.CoordinatorNotAvailable.Code)
+					return handler.ErrorResponse(req, kerr.CoordinatorNotAvailable.Code)
 				}
 				if pattern == nil || pattern.Match(result.TransactionalID) {
 					resp.TransactionStates = append(resp.TransactionStates, result)

@@ -9,6 +9,7 @@ import (
 	"oncelog/config"
 	"oncelog/network"
 	"oncelog/protocol"
+	"oncelog/server/internal/handler"
 )
 
 // GetTelemetrySubscriptions (71), version 0.
@@ -32,9 +33,9 @@ func (h *telemetryHandler) handleGetTelemetrySubscriptions(
 		id = protocol.NewUUID()
 	}
 	properties := func() map[string]string { return clientProperties(r) }
-	resp, err := h.receiver.Subscribe(h.image(), id, properties, time.Now())
+	resp, err := h.receiver.Subscribe(h.Image(), id, properties, time.Now())
 	if err != nil {
-		resp = &kmsg.GetTelemetrySubscriptionsResponse{ErrorCode: errorCode(err)}
+		resp = &kmsg.GetTelemetrySubscriptionsResponse{ErrorCode: handler.ErrorCode(err)}
 	}
 	return network.Respond(resp)
 }

@@ -8,6 +8,7 @@ import (
 
 	"oncelog/network"
 	"oncelog/protocol"
+	"oncelog/server/internal/handler"
 )
 
 // PushTelemetry (72), version 0.
@@ -34,7 +35,7 @@ func (h *telemetryHandler) handlePushTelemetry(
 		return network.Respond(resp)
 	}
 	properties := func() map[string]string { return clientProperties(r) }
-	resp.ErrorCode = errorCode(h.receiver.Push(h.image(), req, properties, time.Now()))
+	resp.ErrorCode = handler.ErrorCode(h.receiver.Push(h.Image(), req, properties, time.Now()))
 	return network.Respond(resp)
 }
 

@@ -56,7 +56,7 @@ func (h *adminHandler) handleListConfigResources(
 }
 
 func (h *adminHandler) configResources(kind kmsg.ConfigResourceType) (names []string) {
-	im := h.image()
+	im := h.Image()
 	switch kind {
 	case kmsg.ConfigResourceTypeTopic:
 		for t := range im.Topics() {

@@ -48,17 +48,17 @@ func (h *metadataHandler) handleDescribeTopicPartitions(
 		}
 		return network.Respond(resp)
 	}
-	im := h.image()
-	limit := int(h.cfg().Int("max.request.partition.size.limit"))
+	im := h.Image()
+	limit := int(h.Config().Int("max.request.partition.size.limit"))
 	d := topicDescriber{
-		im: im, reachable: h.reachable(r, im), resp: resp,
+		im: im, reachable: h.Reachable(r, im), resp: resp,
 		remaining: max(min(limit, int(req.ResponsePartitionLimit)), 1),
 	}
 	if c := req.Cursor; c != nil {
 		d.from, d.fromPartition = c.Topic, c.Partition
 	}
 	for _, name := range selectTopicNames(im, req, d.from) {
-		if !h.guard.Hides(r, name) && !d.add(name) {
+		if !h.Guard.Hides(r, name) && !d.add(name) {
 			break
 		}
 	}

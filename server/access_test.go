@@ -50,7 +50,7 @@ func requestFrom(s *Server, principal string, req kmsg.Request) *network.Request
 	return &network.Request{
 		Header: protocol.RequestHeader{Key: req.Key()}, Body: req,
 		Session: &network.Session{
-			Listener: s.node.listeners[0], Principal: principal, RemoteAddr: &net.TCPAddr{},
+			Listener: s.node.Listeners[0], Principal: principal, RemoteAddr: &net.TCPAddr{},
 		},
 	}
 }
@@ -78,7 +78,7 @@ func TestAPIWithoutRuleIsDeniedEvenToSuperUsers(t *testing.T) {
 	// The metrics have a series only for served APIs, so the request takes over a served row.
 	s.apis[kmsg.Heartbeat].handle = func(*network.Request) network.Pending {
 		r := requestFrom(s, security.Anonymous, new(kmsg.LeaderAndISRRequest))
-		return s.node.guard.Handle(r, nil)
+		return s.node.Guard.Handle(r, nil)
 	}
 	c := dial(t, s)
 	c.send(heartbeat("g"))
@@ -101,7 +101,7 @@ func TestAllowedProduceAndFetchAllocateNothingInTheGuard(t *testing.T) {
 		case *kmsg.ProduceRequest:
 			allowed = len(req.Topics) == 1
 		case *kmsg.FetchRequest:
-			f := s.node.guard.Fetch(r, req)
+			f := s.node.Guard.Fetch(r, req)
 			allowed = !f.Denies("t")
 		}
 		return network.Pending{}
@@ -111,7 +111,7 @@ func TestAllowedProduceAndFetchAllocateNothingInTheGuard(t *testing.T) {
 	} {
 		r := requestFrom(s, "User:a", req)
 		allowed = false
-		if n := testing.AllocsPerRun(1000, func() { s.node.guard.Handle(r, next) }); n > 0 ||
+		if n := testing.AllocsPerRun(1000, func() { s.node.Guard.Handle(r, next) }); n > 0 ||
 			!allowed {
 			t.Errorf("%T v%d: %v allocations, allowed %t", req, req.GetVersion(), n, allowed)
 		}
@@ -172,7 +172,7 @@ func TestDeniedMetadataDoesNotRevealWhichTopicsExist(t *testing.T) {
 	if after := do(c, req).AppendTo(nil); !bytes.Equal(before, after) {
 		t.Errorf("before %x, after %x", before, after)
 	}
-	if s.creator.running.Wait(); s.node.image().Topic("a") != nil {
+	if s.creator.running.Wait(); s.node.Image().Topic("a") != nil {
 		t.Error("a hidden topic was created automatically")
 	}
 }
@@ -259,7 +259,7 @@ func TestDenialsAreAllCountedAndLoggedAtABoundedRate(t *testing.T) {
 		s, lines := startGuarded(t, withAuthorizer)
 		lines.take("INFO")
 		deny := func(user, group string) {
-			s.node.guard.Handle(requestFrom(s, user, heartbeat(group)), nil)
+			s.node.Guard.Handle(requestFrom(s, user, heartbeat(group)), nil)
 		}
 		for _, flood := range []struct{ users, groups, want int }{
 			{1, 1, 1}, {1, 1000, 30}, {1000, 1, 300},
@@ -308,8 +308,8 @@ func BenchmarkManyACLs(b *testing.B) {
 	}
 	grant(b, s, security.Anonymous, kmsg.ACLOperationAll, names[9997:]...)
 	c, all := dial(b, s), &kmsg.MetadataRequest{Version: 13}
-	if n := len(do(c, all).Topics); n != 3 || s.node.image().NumTopics() != len(names) {
-		b.Fatalf("%d of %d topics are visible", n, s.node.image().NumTopics())
+	if n := len(do(c, all).Topics); n != 3 || s.node.Image().NumTopics() != len(names) {
+		b.Fatalf("%d of %d topics are visible", n, s.node.Image().NumTopics())
 	}
 	b.Run("Metadata", func(b *testing.B) { roundTrips(b, c, all, 1) })
 	b.Run("InitProducerID", func(b *testing.B) {
@@ -320,7 +320,7 @@ func BenchmarkManyACLs(b *testing.B) {
 			produceRequest(9, names[9999], 0, 1, batch(b, 1, 1)))
 		b.ReportAllocs()
 		for b.Loop() {
-			s.node.guard.Handle(r, func(*network.Request) network.Pending {
+			s.node.Guard.Handle(r, func(*network.Request) network.Pending {
 				return network.Pending{}
 			})
 		}

@@ -133,9 +133,9 @@ func TestUpdateFeatures(t *testing.T) {
 	if update(2, true, 1, 2); finalized() != 2 {
 		t.Errorf("ValidateOnly changed the level to %d", finalized())
 	}
-	if update(2, false, 1, 2); finalized() != 1 || s.node.txnSettings().TransactionVersion != 1 {
+	if update(2, false, 1, 2); finalized() != 1 || txnSettings(s.node).TransactionVersion != 1 {
 		t.Errorf("finalized %d, coordinators at %d",
-			finalized(), s.node.txnSettings().TransactionVersion)
+			finalized(), txnSettings(s.node).TransactionVersion)
 	}
 	if update(0, false, 2, 1); finalized() != 2 {
 		t.Errorf("finalized %d", finalized())
@@ -161,7 +161,7 @@ func TestDescribeQuorum(t *testing.T) {
 		got := request(version, "__cluster_metadata", 0)
 		p := got.Topics[0].Partitions[0]
 		if got.ErrorCode != 0 || p.ErrorCode != 0 || p.LeaderID != 1 || p.LeaderEpoch < 1 ||
-			p.HighWatermark <= s.node.image().Index || len(p.Observers) > 0 ||
+			p.HighWatermark <= s.node.Image().Index || len(p.Observers) > 0 ||
 			len(p.CurrentVoters) != 1 || p.CurrentVoters[0].ReplicaID != 1 ||
 			p.CurrentVoters[0].LogEndOffset != p.HighWatermark {
 			t.Errorf("v%d: %+v", version, got)
@@ -237,7 +237,7 @@ func TestUnregisterBroker(t *testing.T) {
 			t.Errorf("%d: %s", id, got)
 		}
 	}
-	if s.node.image().Broker(1) == nil {
+	if s.node.Image().Broker(1) == nil {
 		t.Error("the broker has unregistered itself")
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"oncelog/network"
 	"oncelog/quota"
 	"oncelog/security/access"
+	"oncelog/server/internal/handler"
 )
 
 // An api is one row of the API table. It is immutable while requests are served.
@@ -83,7 +84,7 @@ func (t apiTable) all(yield func(*api) bool) {
 // guardAPIs returns the server's guard, after placing it in front of the APIs that need it.
 func (s *Server) guardAPIs() *access.Guard {
 	g := access.New(access.Options{
-		Config: s.opts.Config, Image: s.node.image, Registerer: s.opts.Registry,
+		Config: s.opts.Config, Image: s.node.Image, Registerer: s.opts.Registry,
 		DecisionLog: s.loggers.Logger(loglevel.Authorizer),
 		AuditLog:    s.loggers.Logger(loglevel.Audit),
 	})
@@ -133,7 +134,7 @@ func (d *dispatcher) handle(r *network.Request) network.Pending {
 }
 
 func (*dispatcher) InternalError(r *network.Request) kmsg.Response {
-	return errorResponse(r.Body, kerr.UnknownServerError.Code)
+	return handler.ErrorResponse(r.Body, kerr.UnknownServerError.Code)
 }
 
 func (d *dispatcher) Completed(r *network.Request) {

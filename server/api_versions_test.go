@@ -138,7 +138,7 @@ func TestApiVersionsValidatesClient(t *testing.T) {
 				row.name, row.version, resp.ErrorCode, len(resp.ApiKeys))
 		}
 	}
-	own, other := s.node.image().ClusterID, "other"
+	own, other := s.node.Image().ClusterID, "other"
 	for _, row := range []struct {
 		cluster *string
 		node    int32

@@ -190,7 +190,7 @@ func TestBrokerThatOutlivesItsPortIsTrustedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t)
 		id := others(c.controller())[0]
-		c.nodes[id].node.listeners[1].Close()
+		c.nodes[id].node.Listeners[1].Close()
 		synctest.Wait()
 		for _, watch := range c.watches[id] {
 			watch.Close()
@@ -331,7 +331,7 @@ func TestAnyBrokerForwardsAdminRequests(t *testing.T) {
 		id, other := others(c.controller())[0], others(c.controller())[1]
 		at := c.client(id)
 		at.createTopic("t", 1)
-		if c.nodes[id].node.image().Topic("t") == nil {
+		if c.nodes[id].node.Image().Topic("t") == nil {
 			t.Error("the response has overtaken the image")
 		}
 		alter := &kmsg.IncrementalAlterConfigsRequest{Version: 1}
@@ -345,8 +345,8 @@ func TestAnyBrokerForwardsAdminRequests(t *testing.T) {
 		}
 		results := do(at, alter).Resources
 		if results[0].ErrorCode != kerr.InvalidRequest.Code || results[1].ErrorCode != 0 ||
-			c.nodes[id].node.cfg().Int("log.cleaner.backoff.ms") != 77 ||
-			c.nodes[other].node.cfg().Int("log.cleaner.backoff.ms") == 77 {
+			c.nodes[id].node.Config().Int("log.cleaner.backoff.ms") != 77 ||
+			c.nodes[other].node.Config().Int("log.cleaner.backoff.ms") == 77 {
 			t.Errorf("altering brokers %d and %d at the latter: %+v", other, id, results)
 		}
 		describe := &kmsg.DescribeQuorumRequest{Version: 2}

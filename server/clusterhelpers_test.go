@@ -178,7 +178,7 @@ func (c *testCluster) kill(id int32) {
 		return
 	}
 	disk := n.fs.CrashClone(nil)
-	for _, l := range n.node.listeners {
+	for _, l := range n.node.Listeners {
 		l.Close()
 	}
 	c.isolate(id)
@@ -236,8 +236,8 @@ func (c *testCluster) client(id int32) *client {
 // image returns the newest image of any running node.
 func (c *testCluster) image() (newest *cluster.Image) {
 	for _, n := range c.nodes {
-		if n.Server != nil && (newest == nil || n.node.image().Index > newest.Index) {
-			newest = n.node.image()
+		if n.Server != nil && (newest == nil || n.node.Image().Index > newest.Index) {
+			newest = n.node.Image()
 		}
 	}
 	return newest

@@ -67,7 +67,7 @@ func (c *laggingCluster) lag(id int32) (catchUp func()) {
 		}
 		r := active.ctrl.Member().Raft()
 		for _, s := range r.GetConfiguration().Configuration().Servers {
-			if string(s.ID) == fmt.Sprint(c.guide.node.nodeID) {
+			if string(s.ID) == fmt.Sprint(c.guide.node.NodeID) {
 				r.LeadershipTransferToServer(s.ID, s.Address).Error() // a failure is repeated
 			}
 		}
@@ -83,7 +83,7 @@ func (c *laggingCluster) lag(id int32) (catchUp func()) {
 
 // recreate replaces the topic t by one with other replicas.
 func (c *laggingCluster) recreate(replicas ...[]int32) {
-	admin := c.client(c.guide.node.nodeID)
+	admin := c.client(c.guide.node.NodeID)
 	deleted := do(admin, &kmsg.DeleteTopicsRequest{
 		Version: 5, TimeoutMillis: 10000, TopicNames: []string{"t"},
 	}).Topics[0]

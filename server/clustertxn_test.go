@@ -47,7 +47,7 @@ func retry[R kmsg.Response](
 }
 
 func (c routingClient) attempt(topic string, index int32, req kmsg.Request) (kmsg.Response, error) {
-	leader, _ := c.guide.node.leaderOf(topic, index)
+	leader, _ := c.guide.node.LeaderOf(topic, index)
 	if leader < 0 {
 		return nil, kerr.LeaderNotAvailable
 	}

@@ -84,6 +84,8 @@ func TestDifferencesPage(t *testing.T) {
 	}
 	text := strings.ToLower(string(page))
 	files, err := filepath.Glob("[0-9][0-9]_*.go")
+	more, _ := filepath.Glob("internal/*/[0-9][0-9]_*.go")
+	files = append(files, more...)
 	if err != nil || len(files) < 30 {
 		t.Fatalf("%d files of APIs, %v", len(files), err)
 	}
@@ -96,7 +98,7 @@ func TestDifferencesPage(t *testing.T) {
 			continue
 		}
 		var key int16
-		fmt.Sscanf(file, "%d_", &key)
+		fmt.Sscanf(filepath.Base(file), "%d_", &key)
 		if name := kmsg.NameForKey(key); !strings.Contains(text, strings.ToLower(name)) {
 			t.Errorf("%s differs from Kafka, and docs/differences.md does not mention %s",
 				file, name)

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/network"
+	"oncelog/server/internal/handler"
 )
 
 // A malformed frame closes its connection, logs one warning, and affects no other client.
@@ -126,7 +127,7 @@ func TestErrorResponseCoversEveryResource(t *testing.T) {
 		kmsg.NewListOffsetsRequestTopicPartition())
 	topic.Partitions[1].Partition = 1
 	offsets.Topics = append(offsets.Topics, topic)
-	resp := errorResponse(offsets, kerr.UnknownServerError.Code).(*kmsg.ListOffsetsResponse)
+	resp := handler.ErrorResponse(offsets, kerr.UnknownServerError.Code).(*kmsg.ListOffsetsResponse)
 	got := fmt.Sprintf("%s-%d: %d", resp.Topics[0].Topic, resp.Topics[0].Partitions[1].Partition,
 		resp.Topics[0].Partitions[1].ErrorCode)
 	if got != "t-1: -1" {
@@ -136,13 +137,13 @@ func TestErrorResponseCoversEveryResource(t *testing.T) {
 	producers.Topics = append(producers.Topics, kmsg.DescribeProducersRequestTopic{
 		Topic: "t", Partitions: []int32{4},
 	})
-	described := errorResponse(producers,
+	described := handler.ErrorResponse(producers,
 		kerr.UnknownServerError.Code).(*kmsg.DescribeProducersResponse)
 	if got := described.Topics[0].Partitions[0]; got.Partition != 4 || got.ErrorCode != -1 {
 		t.Errorf("got %+v", got)
 	}
 	produce := produceRequest(9, "t", 2, 0, nil)
-	if errorResponse(produce, kerr.UnknownServerError.Code) != nil {
+	if handler.ErrorResponse(produce, kerr.UnknownServerError.Code) != nil {
 		t.Error("acks=0 has a response")
 	}
 	// errorResponse supports every version of every API.
@@ -153,7 +154,7 @@ func TestErrorResponseCoversEveryResource(t *testing.T) {
 			if d, ok := req.(interface{ Default() }); ok {
 				d.Default()
 			}
-			errorResponse(req, kerr.UnknownServerError.Code)
+			handler.ErrorResponse(req, kerr.UnknownServerError.Code)
 		}
 	}
 }

@@ -89,7 +89,7 @@ func forward[Req kmsg.Request, Resp kmsg.Response](
 	h *adminHandler, r *network.Request, op func(context.Context, Req) Resp, req Req,
 ) network.Pending {
 	never := func(Resp) bool { return false }
-	return network.Respond(changeMetadata(h.ctrl, r, h.requestTimeout(), op, req, never))
+	return network.Respond(changeMetadata(h.ctrl, r, h.RequestTimeout(), op, req, never))
 }
 
 // Bounds on a client's timeout for a metadata change. A change in progress commits even after the

@@ -10,12 +10,23 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"oncelog/cluster"
 	"oncelog/coordinator"
 	"oncelog/groupcoordinator"
 	"oncelog/partition"
 	"oncelog/protocol"
+	"oncelog/server/internal/handler"
 	"oncelog/txncoordinator"
 )
+
+// The internal topics that store coordinator state.
+const (
+	offsetsTopic      = cluster.ConsumerOffsets
+	transactionsTopic = cluster.TransactionState
+)
+
+// isCoordinated reports whether all writes to a topic must go through a coordinator.
+func isCoordinated(topic string) bool { return topic == offsetsTopic || topic == transactionsTopic }
 
 // completionWait bounds how long a request waits for a transaction whose markers are being written.
 // It is far more than three rounds of healthy replication need, and little compared to a client's
@@ -26,8 +37,8 @@ const completionWait = 50 * time.Millisecond
 // The client then looks for the coordinator again, which may have moved.
 const replicationWait = 5 * time.Second
 
-func (n *node) commitTimeout() time.Duration {
-	if n.barrier == nil {
+func commitTimeout(n *handler.Node) time.Duration {
+	if n.Barrier == nil {
 		return 0
 	}
 	return replicationWait
@@ -88,11 +99,11 @@ func (c *coordinators) awaitLoaded(ctx context.Context, topic string, index int3
 // at epoch unless that is -1.
 func (c *coordinators) submitMarker(
 	topic string, index, epoch int32, m coordinator.Marker,
-) shardCall[struct{}] {
+) handler.Call[struct{}] {
 	if topic == transactionsTopic {
-		return submit(c.txns.At(epoch), index, coordinator.SubmitMarker, m)
+		return handler.Submit(c.txns.At(epoch), index, coordinator.SubmitMarker, m)
 	}
-	return submit(c.groups.At(epoch), index, coordinator.SubmitMarker, m)
+	return handler.Submit(c.groups.At(epoch), index, coordinator.SubmitMarker, m)
 }
 
 // coordinatorLog adapts a partition to coordinator.Log.
@@ -110,8 +121,8 @@ func (l coordinatorLog) Batches(from int64) iter.Seq2[protocol.Batch, error] {
 	return l.CoordinatorLog.Batches(max(from, l.partition.Offsets().Start))
 }
 
-func newGroupHost(n *node, log *slog.Logger, reg prometheus.Registerer) *groupHost {
-	cfg := n.cfg()
+func newGroupHost(n *handler.Node, log *slog.Logger, reg prometheus.Registerer) *groupHost {
+	cfg := n.Config()
 	codec := protocol.Codec(int8(cfg.Int("offsets.topic.compression.codec")))
 	if !codec.Valid() {
 		codec = protocol.CodecNone
@@ -136,24 +147,24 @@ func newGroupHost(n *node, log *slog.Logger, reg prometheus.Registerer) *groupHo
 		New: func(index, epoch int32) *groupcoordinator.Machine {
 			return groupcoordinator.New(index, epoch, options)
 		},
-		CommitTimeout: n.commitTimeout(),
+		CommitTimeout: commitTimeout(n),
 		Codec:         codec,
 		Logger:        log,
 		Registerer:    reg,
 	})
-	options.Admit = coordinator.LimitIDs(host, "max.groups", n.limit)
+	options.Admit = coordinator.LimitIDs(host, "max.groups", n.Limit)
 	reg.MustRegister(groupCollector{host})
 	return host
 }
 
 // newTxnHost returns the transaction coordinator and the sender of its markers.
 func newTxnHost(
-	n *node, markers *markerWriter, ids *producerIDs, imageChanged func() <-chan struct{},
+	n *handler.Node, markers *markerWriter, ids *producerIDs, imageChanged func() <-chan struct{},
 	log *slog.Logger, reg prometheus.Registerer,
 ) (*txnHost, *txncoordinator.Sender) {
 	metrics := txncoordinator.NewMetrics(reg)
 	options := txncoordinator.SenderOptions{
-		NodeID:  n.nodeID,
+		NodeID:  n.NodeID,
 		Leader:  markers.markerDestination,
 		Local:   markers.writeLocalMarkers,
 		Remote:  markers.writeRemoteMarkers,
@@ -162,19 +173,19 @@ func newTxnHost(
 		Metrics: metrics,
 
 		BrokerEpoch: func() int64 {
-			if b := n.image().Broker(n.nodeID); b != nil {
+			if b := n.Image().Broker(n.NodeID); b != nil {
 				return b.Epoch
 			}
 			return -1
 		},
 		LeaderEpoch: func(topic string, index int32) int32 {
-			_, epoch := n.leaderOf(topic, index)
+			_, epoch := n.LeaderOf(topic, index)
 			return epoch
 		},
-		TopicID: n.topicID,
+		TopicID: n.TopicID,
 	}
-	if n.barrier != nil {
-		options.Barrier = n.catchUp
+	if n.Barrier != nil {
+		options.Barrier = n.CatchUp
 	}
 	sender := txncoordinator.NewSender(options)
 	var admit func(id string) bool
@@ -185,35 +196,32 @@ func newTxnHost(
 				CoordinatorEpoch: epoch,
 				NextProducerID:   ids.tryNext,
 				Admit:            admit,
-				Settings:         n.txnSettings,
+				Settings:         func() txncoordinator.Settings { return txnSettings(n) },
 				Metrics:          metrics,
 			})
 		},
 		Effects: sender.Send,
 		// A partly loaded shard would make wrong decisions, so it stays unavailable.
 		LoadFailed:    kerr.CoordinatorLoadInProgress,
-		CommitTimeout: n.commitTimeout(),
+		CommitTimeout: commitTimeout(n),
 		Logger:        log,
 		Registerer:    reg,
 	})
-	admit = coordinator.LimitIDs(host, "max.transactional.ids", n.limit)
+	admit = coordinator.LimitIDs(host, "max.transactional.ids", n.Limit)
 	reg.MustRegister(txnCollector{host})
 	return host, sender
 }
 
-// limit returns the current value of an integer setting.
-func (n *node) limit(setting string) int64 { return n.cfg().Int(setting) }
-
 // txnSettings returns the current settings of the transaction coordinator.
-func (n *node) txnSettings() txncoordinator.Settings {
+func txnSettings(n *handler.Node) txncoordinator.Settings {
 	const (
 		timeoutInterval    = "transaction.abort.timed.out.transaction.cleanup.interval.ms"
 		expirationInterval = "transaction.remove.expired.transaction.cleanup.interval.ms"
 	)
 	return txncoordinator.Settings{
-		TransactionVersion: n.image().Features()["transaction.version"],
-		TimeoutInterval:    n.duration(timeoutInterval),
-		Expiration:         n.duration("transactional.id.expiration.ms"),
-		ExpirationInterval: n.duration(expirationInterval),
+		TransactionVersion: n.Image().Features()["transaction.version"],
+		TimeoutInterval:    n.Duration(timeoutInterval),
+		Expiration:         n.Duration("transactional.id.expiration.ms"),
+		ExpirationInterval: n.Duration(expirationInterval),
 	}
 }

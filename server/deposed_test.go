@@ -16,7 +16,7 @@ import (
 func TestCoordinatorCatchesUpOnUnknownTopic(t *testing.T) {
 	s, c := prepareTxns(t, startInMemory(t))
 	p, other, missing := c.mustInit("a"), dial(t, s), make(chan string, 1)
-	s.node.barrier = func(context.Context) error {
+	s.node.Barrier = func(context.Context) error {
 		other.createTopic(<-missing, 1)
 		return nil
 	}
@@ -34,7 +34,7 @@ func TestUnconfirmedCoordinatorRejectsNobody(t *testing.T) {
 	s, c := prepareTxns(t, startInMemory(t))
 	p := c.mustInit("a")
 	newer := txncoordinator.Producer{ID: p.ID, Epoch: p.Epoch + 5}
-	s.node.barrier = func(context.Context) error { return errors.New("no controller") }
+	s.node.Barrier = func(context.Context) error { return errors.New("no controller") }
 	unavailable := kerr.CoordinatorNotAvailable.Code
 	equal(t, "write", c.write(12, "a", p, 0, 0), "t-0 0@0")
 	equal(t, "add", c.add(3, "a", newer, "t-1"), "t-1=15")
@@ -46,7 +46,7 @@ func TestUnconfirmedCoordinatorRejectsNobody(t *testing.T) {
 	if code := do(c.client, offsetFetchRequest(7, "g", "t")).ErrorCode; code != unavailable {
 		t.Errorf("OffsetFetch: %d", code)
 	}
-	s.node.barrier = func(context.Context) error { return nil }
+	s.node.Barrier = func(context.Context) error { return nil }
 	equal(t, "confirmed add", c.add(3, "a", newer, "t-1"), "t-1=90")
 	if code := do(c.client, offsetFetchRequest(7, "g", "t")).ErrorCode; code != 0 {
 		t.Errorf("confirmed OffsetFetch: %d", code)
@@ -65,7 +65,7 @@ func TestMarkerForAnotherLeaderEpoch(t *testing.T) {
 				},
 			}}
 			protocol.PutMarkerEpochs(&req.Markers[0].Topics[0], func(topic string, p int32) int32 {
-				_, epoch := s.node.leaderOf(topic, p)
+				_, epoch := s.node.LeaderOf(topic, p)
 				return epoch + skew
 			})
 			if got := do(c.client, req).Markers[0].Topics[0].Partitions[0].ErrorCode; got != want {

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/config"
+	"oncelog/server/internal/handler"
 )
 
 func describeConfigs(
@@ -210,9 +211,9 @@ func TestDescribeConfigsErrors(t *testing.T) {
 		{loggerResource, "x", "42 Broker id must be an integer, but it is: x"},
 		{groupResource, "", "42 Group name must not be empty"},
 		{metricsResource, "", "42 Client metrics subscription name must not be empty"},
-		{3, "x", "42 " + malformedRequest},
-		{0, "x", "42 " + malformedRequest},
-		{-1, "x", "42 " + malformedRequest},
+		{3, "x", "42 " + handler.MalformedRequest},
+		{0, "x", "42 " + handler.MalformedRequest},
+		{-1, "x", "42 " + handler.MalformedRequest},
 	} {
 		r := describeConfigs(c, 4, resource(test.kind, test.name, "node.id"),
 			resource(brokerResource, ""))
@@ -223,7 +224,7 @@ func TestDescribeConfigsErrors(t *testing.T) {
 			t.Errorf("%d %q: echoed as %d %q",
 				test.kind, test.name, r[0].ResourceType, r[0].ResourceName)
 		}
-		malformed := strings.HasSuffix(test.want, malformedRequest)
+		malformed := strings.HasSuffix(test.want, handler.MalformedRequest)
 		if malformed != (r[1].ErrorCode != 0) {
 			t.Errorf("%d %q: the other resource has error %d", test.kind, test.name, r[1].ErrorCode)
 		}

@@ -142,7 +142,7 @@ func TestSeveralLogDirs(t *testing.T) {
 	eventually(t, "a: t-3; b: t-0 t-1 t-2", c.logDirs)
 	eventually(t, "true", func() string {
 		return fmt.Sprint(
-			s.node.image().Topic("t").Partitions[3].Directory(1) == s.replicas.IDs()[0])
+			s.node.Image().Topic("t").Partitions[3].Directory(1) == s.replicas.IDs()[0])
 	})
 	c.createTopic("u", 3) // placed in the emptiest directory
 	if got := c.logDirs(); got != "a: t-3 u-0 u-1 u-2; b: t-0 t-1 t-2" {

@@ -5,8 +5,9 @@
 //	network.Service -> dispatcher -> guard -> handler -> replicas, coordinators, controller
 //
 // The API table in apis.go has one row per API. The handler is in NN_name.go, where NN is the API
-// key. That file's header documents the behavior, the versions, and any difference from Kafka. To
-// add an API, add its file, its row and its rule in package security/access, and run "make docs".
+// key: in internal/groupapi for groups, and otherwise here. That file's header documents the
+// behavior, the versions, and any difference from Kafka. To add an API, add its file, its row and
+// its rule in package security/access, and run "make docs".
 //
 // A handler takes its typed request and returns a network.Pending. It runs on the connection's
 // reader, and must do everything that later requests may depend on before it returns. The byte
@@ -16,7 +17,7 @@
 // the client may not see from the response.
 //
 // Handlers are methods of the small types listed in handlers.go. Each type holds the components
-// that its APIs use and a node, which is a read-only view of the configuration and the metadata.
+// that its APIs use and a handler.Node, a read-only view of the configuration and the metadata.
 //
 // # Lifecycle
 //

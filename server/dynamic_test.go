@@ -20,10 +20,10 @@ type dynamicSetting struct {
 
 type observer func(s *Server, setting string) string
 
-func brokerSetting(s *Server, setting string) string { return s.node.cfg().String(setting) }
+func brokerSetting(s *Server, setting string) string { return s.node.Config().String(setting) }
 
 func topicField(name string) observer {
-	return func(s *Server, _ string) string { return fieldOf(*s.node.topicConfig("t"), name) }
+	return func(s *Server, _ string) string { return fieldOf(*s.node.TopicConfig("t"), name) }
 }
 
 func limitField(name string) observer {
@@ -119,7 +119,7 @@ func TestDynamicSettingsTakeEffect(t *testing.T) {
 	}
 	c.alter(brokerResource, "", "log.retention.ms=1000")
 	c.alter(brokerResource, "1", "log.retention.ms=2000")
-	if got := s.node.topicConfig("t").RetentionMs; got != 2000 {
+	if got := s.node.TopicConfig("t").RetentionMs; got != 2000 {
 		t.Errorf("retention %d: want the per-broker value", got)
 	}
 	for _, key := range rejectedDynamicSettings {
@@ -139,7 +139,7 @@ func TestDynamicSettingsSurviveRestart(t *testing.T) {
 			if run == 0 {
 				c.alter(brokerResource, "", "message.max.bytes=7777", "max.connections.per.ip=50")
 			}
-			if got := s.node.topicConfig("any").MaxMessageBytes; got != 7777 {
+			if got := s.node.TopicConfig("any").MaxMessageBytes; got != 7777 {
 				t.Errorf("message.max.bytes %d", got)
 			}
 			if got := s.network.Stats().Limits.MaxPerIP; got != 50 {

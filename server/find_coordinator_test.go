@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/network"
+	"oncelog/server/internal/handler"
 	"oncelog/txncoordinator"
 )
 
@@ -28,7 +29,7 @@ func TestFirstFindCoordinator(t *testing.T) {
 	if p, code := c.init(5, "a", txncoordinator.NoProducer); code != 0 || p.Epoch != 0 {
 		t.Errorf("InitProducerId: %d %v", code, p)
 	}
-	if got := len(s.node.image().Topic("__transaction_state").Partitions); got != 2 {
+	if got := len(s.node.Image().Topic("__transaction_state").Partitions); got != 2 {
 		t.Errorf("%d partitions", got)
 	}
 }
@@ -37,7 +38,7 @@ func TestFindCoordinatorMessages(t *testing.T) {
 	s := startServer(t)
 	c := dial(t, s)
 	c.findCoordinator()
-	const malformed = malformedRequest
+	const malformed = handler.MalformedRequest
 	for _, row := range []struct {
 		version int16
 		kind    int8

@@ -27,9 +27,9 @@ type scriptedFollower struct {
 }
 
 func followScripted(t testing.TB, s *Server, partitions int32) *scriptedFollower {
-	controller := s.node.metadata.Load()
+	controller := s.node.Metadata.Load()
 	if _, err := controller.Register(t.Context(), cluster.Registration{
-		BrokerID: 2, ClusterID: s.node.image().ClusterID, Incarnation: [16]byte{2},
+		BrokerID: 2, ClusterID: s.node.Image().ClusterID, Incarnation: [16]byte{2},
 	}); err != nil {
 		t.Fatal(err)
 	}
@@ -44,16 +44,17 @@ func followScripted(t testing.TB, s *Server, partitions int32) *scriptedFollower
 	do(f.client, &kmsg.CreateTopicsRequest{
 		Version: 7, TimeoutMillis: 60_000, Topics: []kmsg.CreateTopicsRequestTopic{topic},
 	})
-	f.topic = s.node.image().Topic("t")
-	s.node.leaders = replication.NewLeaders(replication.LeaderOptions{
-		NodeID: 1, BrokerEpoch: func() int64 { return 0 }, Config: s.node.cfg, Image: s.node.image,
+	f.topic = s.node.Image().Topic("t")
+	s.node.Leaders = replication.NewLeaders(replication.LeaderOptions{
+		NodeID: 1, BrokerEpoch: func() int64 { return 0 },
+		Config: s.node.Config, Image: s.node.Image,
 		AlterPartition: func(
 			context.Context, *kmsg.AlterPartitionRequest,
 		) (*kmsg.AlterPartitionResponse, error) {
 			return nil, kerr.NotController
 		},
 	})
-	t.Cleanup(s.node.leaders.Close)
+	t.Cleanup(s.node.Leaders.Close)
 	f.session = do(f.client, f.request(0, 0, all...)).SessionID
 	do(f.client, f.request(0, 0))
 	return f
@@ -64,7 +65,7 @@ func (f *scriptedFollower) request(
 	wait time.Duration, offset int64, partitions ...int32,
 ) *kmsg.FetchRequest {
 	req := fetchRequest(17, "t", offset, partitions...)
-	req.ReplicaState.ID, req.ReplicaState.Epoch = 2, f.s.node.image().Broker(2).Epoch
+	req.ReplicaState.ID, req.ReplicaState.Epoch = 2, f.s.node.Image().Broker(2).Epoch
 	req.MinBytes, req.MaxWaitMillis = 1, int32(wait.Milliseconds())
 	req.SessionID, req.SessionEpoch = f.session, f.epoch
 	for i := range partitions {

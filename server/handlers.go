@@ -5,8 +5,16 @@ import (
 	"oncelog/internal/loglevel"
 	"oncelog/internal/vfs"
 	"oncelog/partition"
+	"oncelog/server/internal/groupapi"
+	"oncelog/server/internal/handler"
 	"oncelog/telemetry"
 )
+
+// A topicPartition identifies a partition by topic name and index.
+type topicPartition struct {
+	topic string
+	index int32
+}
 
 // handlers holds the receivers of the API table's methods. The table is bound to these fields in
 // New. Server.wireHandlers fills them before the first request, and they are immutable afterwards.
@@ -15,7 +23,7 @@ type handlers struct {
 	fetch      fetchHandler
 	replicas   replicaHandler
 	metadata   metadataHandler
-	groups     groupHandler
+	groups     groupapi.Handler
 	txns       txnHandler
 	markers    markerWriter
 	admin      adminHandler
@@ -27,20 +35,20 @@ type handlers struct {
 
 // A replicaHandler serves the APIs that need only local replicas.
 type replicaHandler struct {
-	*node
+	*handler.Node
 	replicas *partition.LogDirs
 }
 
 // A metadataHandler serves the APIs with which clients find brokers, leaders and coordinators.
 type metadataHandler struct {
-	*node
+	*handler.Node
 	creator      *topicCreator
 	coordinators *coordinators
 }
 
 // An adminHandler serves the APIs that manage topics, configs and other cluster metadata.
 type adminHandler struct {
-	*node
+	*handler.Node
 	ctrl    *controllerClient
 	loggers *loglevel.Registry
 }
@@ -54,7 +62,7 @@ type controllerHandler struct {
 
 // A logDirHandler describes log directories and moves replicas between them.
 type logDirHandler struct {
-	*node
+	*handler.Node
 	replicas *partition.LogDirs
 	mover    *replicaMover
 	fs       vfs.FS
@@ -62,6 +70,6 @@ type logDirHandler struct {
 
 // A telemetryHandler serves the APIs for client metrics.
 type telemetryHandler struct {
-	*node
+	*handler.Node
 	receiver *telemetry.Receiver
 }

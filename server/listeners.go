@@ -23,7 +23,7 @@ func (s *Server) openListeners(ctx context.Context) error {
 		if err != nil {
 			return errors.Join(err, s.closeListeners(ctx))
 		}
-		s.node.listeners = append(s.node.listeners, l)
+		s.node.Listeners = append(s.node.Listeners, l)
 	}
 	return nil
 }
@@ -38,7 +38,7 @@ func (s *Server) openListener(
 		if secondErr == nil && err == nil {
 			l.Sockets = append(l.Sockets, second)
 		} else if secondErr == nil {
-			s.node.log.Warn(
+			s.node.Log.Warn(
 				"the advertised port is not available, the default one is used: set listeners",
 				"error", err)
 			socket, err = second, nil
@@ -52,13 +52,13 @@ func (s *Server) openListener(
 		l.Controller = l.Controller || strings.EqualFold(name, c.Name)
 	}
 	l.Uncounted = l.Controller && s.member != nil // clients must not crowd out the quorum
-	s.node.log.Debug("listening", slog.String("listener", c.Name),
+	s.node.Log.Debug("listening", slog.String("listener", c.Name),
 		slog.String("address", socket.Addr().String()))
 	return l, nil
 }
 
 func (s *Server) closeListeners(context.Context) error {
-	for _, l := range s.node.listeners {
+	for _, l := range s.node.Listeners {
 		l.Close()
 	}
 	return nil
@@ -68,7 +68,7 @@ func (s *Server) closeListeners(context.Context) error {
 // in advertised.listeners.
 func (s *Server) endpoints() []cluster.Endpoint {
 	var endpoints []cluster.Endpoint
-	for _, l := range s.node.listeners {
+	for _, l := range s.node.Listeners {
 		if l.Controller {
 			continue
 		}
@@ -111,8 +111,8 @@ func defaultEndpoint(cfg *config.Broker, l *network.Listener, port int32) (strin
 
 // Addrs returns the address of each listener by name. It must be called after Start.
 func (s *Server) Addrs() map[string]net.Addr {
-	addrs := make(map[string]net.Addr, len(s.node.listeners))
-	for _, l := range s.node.listeners {
+	addrs := make(map[string]net.Addr, len(s.node.Listeners))
+	for _, l := range s.node.Listeners {
 		addrs[l.Name] = l.Addr()
 	}
 	return addrs
@@ -121,7 +121,7 @@ func (s *Server) Addrs() map[string]net.Addr {
 // AlternateAddr returns the second address of the only client listener, or nil. It must be called
 // after Start.
 func (s *Server) AlternateAddr() net.Addr {
-	if sockets := s.node.listeners[0].Sockets; len(sockets) > 1 {
+	if sockets := s.node.Listeners[0].Sockets; len(sockets) > 1 {
 		return sockets[1].Addr()
 	}
 	return nil

@@ -75,7 +75,7 @@ func TestLogLevels(t *testing.T) {
 	for _, level := range []slog.Level{
 		slog.LevelDebug, slog.LevelInfo, slog.LevelWarn, slog.LevelError,
 	} {
-		s.node.log.Log(t.Context(), level, "say", "level", level)
+		s.node.Log.Log(t.Context(), level, "say", "level", level)
 	}
 	if n := out.count("msg=say"); n != 2 {
 		t.Errorf("%d lines", n)
@@ -116,7 +116,7 @@ func TestLogLevelsAmongOtherResources(t *testing.T) {
 	add(topicResource, "u", "flush.ms", new("5"), 0)
 	want := []string{"2 t 0 null", "8 1 0 null", "2 u 3 The topic 'u' does not exist."}
 	got := request()
-	if !slices.Equal(got, want) || s.node.topicConfig("t").FlushMs != 5 ||
+	if !slices.Equal(got, want) || s.node.TopicConfig("t").FlushMs != 5 ||
 		c.levels("root") != "root=DEBUG" {
 		t.Errorf("%q", got)
 	}

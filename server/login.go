@@ -11,15 +11,16 @@ import (
 	"oncelog/network"
 	"oncelog/security/access"
 	"oncelog/security/login"
+	"oncelog/server/internal/handler"
 )
 
-func loginOptions(n *node) network.LoginOptions {
+func loginOptions(n *handler.Node) network.LoginOptions {
 	files := vfs.OpenFilesMax() / 4 // the rest is for the logs and for clients that have logged in
 	return network.LoginOptions{
-		Timeout:       n.duration("connections.max.login.ms"),
-		FailureDelay:  n.duration("connection.failed.authentication.delay.ms"),
-		MaxPending:    min(int(n.cfg().Int("max.unauthenticated.connections")), files),
-		ErrorResponse: errorResponse,
+		Timeout:       n.Duration("connections.max.login.ms"),
+		FailureDelay:  n.Duration("connection.failed.authentication.delay.ms"),
+		MaxPending:    min(int(n.Config().Int("max.unauthenticated.connections")), files),
+		ErrorResponse: handler.ErrorResponse,
 	}
 }
 
@@ -31,9 +32,9 @@ func (s *Server) secureListeners(context.Context) (err error) {
 	} else {
 		seed = fmt.Append(nil, s.replicas.ClusterID(), s.replicas.IDs())
 	}
-	s.logins, err = login.Secure(s.node.listeners, login.Options{
-		Config:     s.node.image().BrokerConfig(s.opts.Config, s.node.nodeID),
-		Image:      s.node.image,
+	s.logins, err = login.Secure(s.node.Listeners, login.Options{
+		Config:     s.node.Image().BrokerConfig(s.opts.Config, s.node.NodeID),
+		Image:      s.node.Image,
 		Seed:       seed,
 		Logger:     s.loggers.Logger(loglevel.Network),
 		Registerer: s.opts.Registry,
@@ -51,6 +52,6 @@ func (s *Server) closeLogins(context.Context) error {
 func (s *Server) HTTPSecurity() login.HTTP {
 	return s.logins.HTTP(func(client *network.Session) bool {
 		r := &network.Request{Session: client}
-		return s.node.guard.Allows(r, kmsg.ACLOperationDescribe, access.Cluster)
+		return s.node.Guard.Allows(r, kmsg.ACLOperationDescribe, access.Cluster)
 	})
 }

@@ -211,7 +211,7 @@ func TestControllerListenerRequiresLogin(t *testing.T) {
 			"listeners=PLAINTEXT://127.0.0.1:0,C://127.0.0.1:0", "controller.listener.names=C",
 			strings.Replace(plainUsers("secret"), ".plaintext.", ".c.", 1))...)
 		for _, script := range []string{"cluster .", "versions=0 plain=0 alice=0 versions=0"} {
-			conn, _ := s.node.listeners[1].Sockets[0].(*pipeListener).dial("", "")
+			conn, _ := s.node.Listeners[1].Sockets[0].(*pipeListener).dial("", "")
 			(&client{t: t, conn: conn}).play(script)
 		}
 	})
@@ -238,7 +238,7 @@ func TestListenersHaveTheirOwnSettings(t *testing.T) {
 			{"cluster .", "scram=33 .", "plain=0 alice=58 .", "plain=0 bob=0 cluster=0"},
 		} {
 			for _, script := range scripts {
-				conn, _ := s.node.listeners[i].Sockets[0].(*pipeListener).dial("", "")
+				conn, _ := s.node.Listeners[i].Sockets[0].(*pipeListener).dial("", "")
 				if c := (&client{t: t, conn: conn}); i%2 == 0 {
 					c.play(script)
 				} else {
@@ -255,7 +255,7 @@ func TestListenersHaveTheirOwnSettings(t *testing.T) {
 
 func TestPanicInALoginLogsNoSecret(t *testing.T) {
 	s, lines := startGuarded(t, withLogin(t, "SASL_PLAINTEXT")...)
-	s.node.listeners[0].SASL.Start = func(string, bool) network.LoginStep { return nil }
+	s.node.Listeners[0].SASL.Start = func(string, bool) network.LoginStep { return nil }
 	dial(t, s).play("plain=0 alice .")
 	waitFor(t, "the line", func() bool { return lines.count("connection panicked") == 1 })
 	equal(t, "passwords in the log", fmt.Sprint(lines.count("secret")), "0")
@@ -304,7 +304,7 @@ func TestResponsesInFlightSurviveTheSession(t *testing.T) {
 func peersOf(
 	t *testing.T, s *Server, host string, cfg *config.Broker,
 ) (func(kmsg.Request) error, *int) {
-	l, dials := s.node.listeners[0], new(int)
+	l, dials := s.node.Listeners[0], new(int)
 	e := cluster.Endpoint{Name: l.Name, Protocol: l.Protocol, Host: host}
 	pool := peer.NewPool(&peer.Dialer{
 		Dial: func(context.Context, string, string) (net.Conn, error) {
@@ -325,7 +325,7 @@ func TestPeersLogIn(t *testing.T) {
 		settings := withLogin(t, "SASL_SSL", shortSessions, "create.topics=t:1:1",
 			"listener.name.plaintext.ssl.client.auth=required")
 		s := startInMemory(t, settings...)
-		send, dials := peersOf(t, s, "broker", s.node.cfg())
+		send, dials := peersOf(t, s, "broker", s.node.Config())
 		var requests sync.WaitGroup
 		for range 2 { // the second request finds the session over and the first in flight
 			requests.Go(func() {
@@ -338,7 +338,7 @@ func TestPeersLogIn(t *testing.T) {
 		if requests.Wait(); *dials != 2 {
 			t.Errorf("%d connections, want 2", *dials)
 		}
-		send, _ = peersOf(t, s, "other", s.node.cfg())
+		send, _ = peersOf(t, s, "other", s.node.Config())
 		err := send(idleFetch(0))
 		if err == nil {
 			t.Error("a certificate for another host was accepted")
@@ -395,9 +395,9 @@ func FuzzBeforeLogin(f *testing.F) {
 			c := &replayConn{
 				Conn: near, input: bytes.NewReader(slices.Concat(input, loginInput("cluster"))),
 			}
-			s.node.listeners[0].Sockets[0].(*pipeListener).conns <- c
+			s.node.Listeners[0].Sockets[0].(*pipeListener).conns <- c
 			io.ReadAll(far) // until the broker closes
-			if bytes.Contains(c.output.Bytes(), []byte(s.node.image().ClusterID)) {
+			if bytes.Contains(c.output.Bytes(), []byte(s.node.Image().ClusterID)) {
 				t.Fatal("a request was served")
 			}
 		}

@@ -22,7 +22,7 @@ func testStuckMarker(t *testing.T) {
 	c.write(12, "a", p, 0, 0)
 	c.write(12, "a", p, 1, 0)
 	part := s.replicas.Get("t", 1)
-	epoch := s.node.image().Topic("t").Partitions[1].LeaderEpoch
+	epoch := s.node.Image().Topic("t").Partitions[1].LeaderEpoch
 	part.Resign(epoch + 1)
 	start := time.Now()
 	if code, next := c.end(5, "a", p, true); code != 0 || next.Epoch != 1 {
@@ -102,7 +102,7 @@ func TestMarkersWaitForTheDisk(t *testing.T) {
 func TestWriteTxnMarkersCodes(t *testing.T) {
 	s, c := startTxns(t)
 	p := c.mustInit("a")
-	s.replicas.Get("t", 2).Resign(s.node.image().Topic("t").Partitions[2].LeaderEpoch + 1)
+	s.replicas.Get("t", 2).Resign(s.node.Image().Topic("t").Partitions[2].LeaderEpoch + 1)
 	request := func(version int16, markers ...kmsg.WriteTxnMarkersRequestMarker) string {
 		t.Helper()
 		req := kmsg.NewPtrWriteTxnMarkersRequest()

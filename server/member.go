@@ -20,12 +20,13 @@ import (
 	"oncelog/partition"
 	"oncelog/reconcile"
 	"oncelog/replication"
+	"oncelog/server/internal/handler"
 )
 
 // A member starts and stops the components that only a clustered node has.
 type member struct {
 	// Set by New.
-	*node
+	*handler.Node
 	fs       vfs.FS
 	registry prometheus.Registerer
 	loggers  *loglevel.Registry
@@ -45,31 +46,31 @@ type member struct {
 
 // connect returns the link from this node's controller to the active one.
 func (m *member) connect(ctrl *cluster.Controller) *membership.Link {
-	m.link = &membership.Link{NodeID: m.nodeID, Controller: ctrl, Send: m.peers.requestVoter}
-	m.barrier = coordinator.ShareBarrier(m.link.Barrier)
+	m.link = &membership.Link{NodeID: m.NodeID, Controller: ctrl, Send: m.peers.requestVoter}
+	m.Barrier = coordinator.ShareBarrier(m.link.Barrier)
 	return m.link
 }
 
 func (m *member) serveVoters(context.Context) error {
-	m.network.Serve(slices.DeleteFunc(slices.Clone(m.listeners),
+	m.network.Serve(slices.DeleteFunc(slices.Clone(m.Listeners),
 		func(l *network.Listener) bool { return !l.Controller }))
 	return nil
 }
 
 // acceptVoter serves a stream from another voter. A single node has no use for one.
-func (n *node) acceptVoter(ctx context.Context, from *network.Session, conn net.Conn) {
-	if quorum := n.metadata.Load().Member(); quorum != nil {
-		quorum.Accept(ctx, conn, n.guard.AdmitVoter(from))
+func acceptVoter(ctx context.Context, n *handler.Node, from *network.Session, conn net.Conn) {
+	if quorum := n.Metadata.Load().Member(); quorum != nil {
+		quorum.Accept(ctx, conn, n.Guard.AdmitVoter(from))
 		return
 	}
-	n.log.Log(ctx, n.warnings.Level(from.IP.String()), "refused a node",
+	n.Log.Log(ctx, n.Warnings.Level(from.IP.String()), "refused a node",
 		slog.String("from", conn.RemoteAddr().String()),
 		slog.String("reason", "it lists this single node in its controller.quorum.voters"))
 }
 
 // join keeps a new node from formatting its directories until the cluster has taken it.
 func (m *member) join(ctx context.Context) error {
-	stored, err := storedClusterID(m.fs, m.cfg())
+	stored, err := storedClusterID(m.fs, m.Config())
 	if err == nil && m.joining != nil {
 		err = m.joining(ctx, m.pending)
 	}
@@ -99,7 +100,7 @@ func (m *member) register(
 	m.reconciler, r.PreviousEpoch = reconciler, replicas.PreviousEpoch()
 	lc, err := membership.Register(ctx, membership.LifecycleOptions{
 		Link: m.link, Registration: r, Epoch: m.epoch,
-		Interval: m.duration("broker.heartbeat.interval.ms"),
+		Interval: m.Duration("broker.heartbeat.interval.ms"),
 		Applied:  reconciler.Progress, LogDirs: replicas.IDs,
 		Logger: m.loggers.Logger(loglevel.Metadata),
 	})
@@ -107,7 +108,7 @@ func (m *member) register(
 		replicas.Registered(m.epoch.Load())
 	}
 	m.lifecycle.Store(lc)
-	m.synced.Store(err == nil)
+	m.Synced.Store(err == nil)
 	return err
 }
 
@@ -132,21 +133,21 @@ func (m *member) replicaFailed(topic string, index int32) {
 
 func (m *member) startReplication(context.Context) error {
 	log := m.loggers.Logger(loglevel.Replicas)
-	m.leaders = replication.NewLeaders(replication.LeaderOptions{
-		NodeID: m.nodeID, BrokerEpoch: m.epoch.Load, Config: m.cfg, Image: m.image,
+	m.Leaders = replication.NewLeaders(replication.LeaderOptions{
+		NodeID: m.NodeID, BrokerEpoch: m.epoch.Load, Config: m.Config, Image: m.Image,
 		AlterPartition: m.link.AlterPartition, Logger: log, Registerer: m.registry,
 	})
 	m.followers = replication.NewFollowers(replication.FollowerOptions{
-		NodeID: m.nodeID, BrokerEpoch: m.epoch.Load, Config: m.cfg,
+		NodeID: m.NodeID, BrokerEpoch: m.epoch.Load, Config: m.Config,
 		Connect: m.peers.connect, Logger: log, Registerer: m.registry,
 	})
-	m.reconciler.Replicate(m.leaders, m.followers)
+	m.reconciler.Replicate(m.Leaders, m.followers)
 	return nil
 }
 
 func (m *member) stopReplication(context.Context) error {
 	m.followers.Close()
-	m.leaders.Close()
+	m.Leaders.Close()
 	return nil
 }
 
@@ -155,7 +156,7 @@ func (m *member) stopReplication(context.Context) error {
 func (m *member) awaitBrokers(ctx context.Context) error {
 	for logged := false; ; logged = true {
 		changed := m.link.Controller.Changed()
-		im, cfg, needed := m.image(), m.cfg(), 0
+		im, cfg, needed := m.Image(), m.Config(), 0
 		for _, t := range cfg.InitialTopics() {
 			if im.Topic(t.Name) != nil {
 				continue
@@ -168,7 +169,7 @@ func (m *member) awaitBrokers(ctx context.Context) error {
 			return nil
 		}
 		if !logged {
-			m.log.Info("waiting for more brokers to register, for the topics of create.topics",
+			m.Log.Info("waiting for more brokers to register, for the topics of create.topics",
 				slog.Int("registered", len(im.Brokers())), slog.Int("needed", needed))
 		}
 		select {
@@ -183,7 +184,7 @@ func (m *member) unfence(ctx context.Context) error {
 	if err := m.lifecycle.Load().Serve(ctx); err != nil {
 		return err
 	}
-	return m.reconciler.Await(ctx, m.image().Index)
+	return m.reconciler.Await(ctx, m.Image().Index)
 }
 
 // handOver moves this node's leaderships to other nodes. If that fails, the controller does the
@@ -192,9 +193,9 @@ func (m *member) handOver(ctx context.Context) error {
 	if ctx.Err() != nil || m.failure.Err() != nil {
 		return nil
 	}
-	if m.cfg().Bool("controlled.shutdown.enable") {
+	if m.Config().Bool("controlled.shutdown.enable") {
 		if err := m.lifecycle.Load().Shutdown(ctx); err != nil {
-			m.log.Warn("stopping without a controlled shutdown", slog.Any("reason", err))
+			m.Log.Warn("stopping without a controlled shutdown", slog.Any("reason", err))
 		}
 	}
 	m.link.Controller.Member().Resign()

@@ -96,7 +96,7 @@ func TestMetadataByName(t *testing.T) {
 			t.Errorf("v%d: brokers %+v, want %s:%d", v, resp.Brokers, host, port)
 		}
 		if v >= 1 && resp.ControllerID != 1 ||
-			v >= 2 && (resp.ClusterID == nil || *resp.ClusterID != s.node.image().ClusterID) {
+			v >= 2 && (resp.ClusterID == nil || *resp.ClusterID != s.node.Image().ClusterID) {
 			t.Errorf("v%d: controller %d of cluster %v", v, resp.ControllerID, resp.ClusterID)
 		}
 		p := resp.Topics[0].Partitions[0]
@@ -124,7 +124,7 @@ func TestMetadataByID(t *testing.T) {
 	s := startServer(t)
 	c := dial(t, s)
 	c.create("a", "b")
-	id, unknown := s.node.image().Topic("a").ID, [16]byte{9}
+	id, unknown := s.node.Image().Topic("a").ID, [16]byte{9}
 	for v := int16(12); v <= 13; v++ {
 		got := formatMetadata(do(c, metadataRequest(v, true, "b", id, unknown, id, unknown)))
 		if got != `null:UNKNOWN_TOPIC_ID "a"*1` {
@@ -170,7 +170,7 @@ func TestMetadataOperations(t *testing.T) {
 
 // checkWritable returns an error unless s leads every partition of the topic.
 func checkWritable(s *Server, topic string) error {
-	t := s.node.image().Topic(topic)
+	t := s.node.Image().Topic(topic)
 	if t == nil {
 		return fmt.Errorf("topic %s is not in the image", topic)
 	}
@@ -208,7 +208,7 @@ func TestTopicChangesWaitForReplicas(t *testing.T) {
 		t.Fatal(resp.Topics[0].ErrorCode)
 	}
 	err := checkWritable(s, "t0")
-	if err != nil || len(s.node.image().Topic("t0").Partitions) != 5 {
+	if err != nil || len(s.node.Image().Topic("t0").Partitions) != 5 {
 		t.Fatal(err)
 	}
 	del := kmsg.NewPtrDeleteTopicsRequest()
@@ -255,7 +255,7 @@ func TestAutoCreate(t *testing.T) {
 		}
 		waitFor(t, step.then, func() bool { return formatMetadata(do(c, step.req)) == step.then })
 	}
-	got := s.node.image().Config(topicResource, "__consumer_offsets")["cleanup.policy"]
+	got := s.node.Image().Config(topicResource, "__consumer_offsets")["cleanup.policy"]
 	if got != "compact" {
 		t.Errorf("offsets topic has cleanup.policy %q", got)
 	}
@@ -289,12 +289,12 @@ func TestConfigsTakeEffectAtOnce(t *testing.T) {
 	c.create("a", "b")
 	alterConfig(c, topicResource, "a", "max.message.bytes", "1000")
 	alterConfig(c, brokerResource, "", "message.max.bytes", "2000")
-	a, b := s.node.topicConfig("a").MaxMessageBytes, s.node.topicConfig("b").MaxMessageBytes
+	a, b := s.node.TopicConfig("a").MaxMessageBytes, s.node.TopicConfig("b").MaxMessageBytes
 	if a != 1000 || b != 2000 {
 		t.Errorf("max.message.bytes %d and %d", a, b)
 	}
 	alterConfig(c, brokerResource, "1", "message.max.bytes", "3000")
-	if got := s.node.cfg().Int("message.max.bytes"); got != 3000 {
+	if got := s.node.Config().Int("message.max.bytes"); got != 3000 {
 		t.Errorf("message.max.bytes %d", got)
 	}
 	req := kmsg.NewPtrAlterConfigsRequest()
@@ -304,7 +304,7 @@ func TestConfigsTakeEffectAtOnce(t *testing.T) {
 	if resp := do(c, req); resp.Resources[0].ErrorCode != 0 {
 		t.Fatal(*resp.Resources[0].ErrorMessage)
 	}
-	if a := s.node.topicConfig("a").MaxMessageBytes; a != 3000 {
+	if a := s.node.TopicConfig("a").MaxMessageBytes; a != 3000 {
 		t.Errorf("max.message.bytes %d after AlterConfigs without any", a)
 	}
 }
@@ -319,7 +319,7 @@ func TestRestartRaisesEpochs(t *testing.T) {
 		c := dial(t, s)
 		if run == 0 {
 			c.create("a")
-			topic = s.node.image().Topic("a").ID
+			topic = s.node.Image().Topic("a").ID
 		}
 		resp := do(c, metadataRequest(12, false, topic))
 		p := resp.Topics[0].Partitions[0]

@@ -107,7 +107,7 @@ func storedClusterID(fsys vfs.FS, cfg *config.Broker) (string, error) {
 func (s *Server) knownClusterID() (string, error) {
 	if s.member != nil {
 		stored, err := storedClusterID(s.opts.FS, s.opts.Config)
-		return cmp.Or(stored, s.node.image().ClusterID), err
+		return cmp.Or(stored, s.node.Image().ClusterID), err
 	}
 	if s.opts.RaftStores != nil {
 		return "", nil

@@ -1,14 +1,18 @@
 package server
 
-import "github.com/twmb/franz-go/pkg/kmsg"
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/server/internal/handler"
+)
 
 // A produceIndex detects duplicate topics and partitions in a request. It uses maps for large
 // requests and linear scans for small ones.
 type produceIndex struct {
 	req    *kmsg.ProduceRequest
-	total  int                   // number of partitions
-	topics map[topicKey]int      // position in the response; nil for a small request
-	last   map[[2]int32][2]int32 // {topic position, partition} to its last request entry
+	total  int                      // number of partitions
+	topics map[handler.TopicKey]int // position in the response; nil for a small request
+	last   map[[2]int32][2]int32    // {topic position, partition} to its last request entry
 }
 
 func newProduceIndex(req *kmsg.ProduceRequest) produceIndex {
@@ -20,14 +24,14 @@ func newProduceIndex(req *kmsg.ProduceRequest) produceIndex {
 	if idx.total+len(req.Topics) <= small {
 		return idx
 	}
-	idx.topics = make(map[topicKey]int, len(req.Topics))
+	idx.topics = make(map[handler.TopicKey]int, len(req.Topics))
 	idx.last = make(map[[2]int32][2]int32, idx.total)
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		if len(t.Partitions) == 0 {
 			continue
 		}
-		key := topicKey{t.Topic, t.TopicID}
+		key := handler.TopicKey{Name: t.Topic, ID: t.TopicID}
 		at, ok := idx.topics[key]
 		if !ok {
 			at = len(idx.topics)
@@ -43,7 +47,7 @@ func newProduceIndex(req *kmsg.ProduceRequest) produceIndex {
 // topic returns the position of t in resp, and appends it if it is new.
 func (idx *produceIndex) topic(resp *kmsg.ProduceResponse, t *kmsg.ProduceRequestTopic) int {
 	if idx.topics != nil {
-		if at := idx.topics[topicKey{t.Topic, t.TopicID}]; at < len(resp.Topics) {
+		if at := idx.topics[handler.TopicKey{Name: t.Topic, ID: t.TopicID}]; at < len(resp.Topics) {
 			return at
 		}
 	} else {

@@ -7,13 +7,14 @@ import (
 	"oncelog/network"
 	"oncelog/quota"
 	"oncelog/security/access"
+	"oncelog/server/internal/handler"
 )
 
-func newQuotas(n *node, reg prometheus.Registerer) *quota.Manager {
+func newQuotas(n *handler.Node, reg prometheus.Registerer) *quota.Manager {
 	return quota.New(quota.Options{
-		Image: n.image, Config: n.cfg, Registerer: reg,
+		Image: n.Image, Config: n.Config, Registerer: reg,
 		IsBroker: func(r *network.Request) bool {
-			return n.guard.Allows(r, kmsg.ACLOperationClusterAction, access.Cluster)
+			return n.Guard.Allows(r, kmsg.ACLOperationClusterAction, access.Cluster)
 		},
 	})
 }

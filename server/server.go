@@ -22,6 +22,7 @@ import (
 	"oncelog/peer"
 	"oncelog/reconcile"
 	"oncelog/security/login"
+	"oncelog/server/internal/handler"
 	"oncelog/telemetry"
 	"oncelog/txncoordinator"
 )
@@ -51,7 +52,7 @@ type Options struct {
 type Server struct {
 	// Set by New.
 	opts       Options // with defaults filled in; Config lacks the dynamic configs
-	node       *node
+	node       *handler.Node
 	loggers    *loglevel.Registry
 	metrics    *metrics
 	sessions   *fetch.Sessions
@@ -103,7 +104,7 @@ func New(o Options) (*Server, error) {
 	}
 	loggers := loglevel.New(cmp.Or(o.Logger, slog.Default()).Handler())
 	sessions := fetch.NewSessions(int(o.Config.Int("max.incremental.fetch.session.cache.slots")))
-	n := &node{nodeID: int32(o.Config.Int("node.id")), log: loggers.Logger(loglevel.Server)}
+	n := &handler.Node{NodeID: int32(o.Config.Int("node.id")), Log: loggers.Logger(loglevel.Server)}
 	s := &Server{
 		opts:      o,
 		node:      n,
@@ -118,18 +119,20 @@ func New(o Options) (*Server, error) {
 		s.handlers.addClusterAPIs(s.apis)
 	}
 	s.peers = newPeers(&peer.Dialer{
-		Dial: o.Dial, Config: n.cfg, ClientID: "broker-" + strconv.Itoa(int(n.nodeID)),
-	}, n.image)
-	n.guard = s.guardAPIs()
+		Dial: o.Dial, Config: n.Config, ClientID: "broker-" + strconv.Itoa(int(n.NodeID)),
+	}, n.Image)
+	n.Guard = s.guardAPIs()
 	s.brokerEpoch.Store(-1)
-	s.node.config.Store(o.Config)
-	n.quotas = newQuotas(n, o.Registry)
+	s.node.Settings.Store(o.Config)
+	n.Quotas = newQuotas(n, o.Registry)
 	latency := newLatencyObservers(o.Registry, s.apis)
-	d := &dispatcher{s.apis, latency, loggers, n.quotas, &s.ready}
+	d := &dispatcher{s.apis, latency, loggers, n.Quotas, &s.ready}
 	s.network = network.New(network.Options{
-		Handler:         observed(d, o.Observe),
-		Stream:          n.acceptVoter,
-		ConnectionRate:  n.quotas,
+		Handler: observed(d, o.Observe),
+		Stream: func(ctx context.Context, from *network.Session, conn net.Conn) {
+			acceptVoter(ctx, n, from, conn)
+		},
+		ConnectionRate:  n.Quotas,
 		MaxRequestBytes: o.Config.Int("socket.request.max.bytes"),
 		MaxQueuedBytes:  o.Config.Int("queued.max.request.bytes"),
 		Login:           loginOptions(n),
@@ -140,7 +143,7 @@ func New(o Options) (*Server, error) {
 	s.failure, s.setFailure = context.WithCancelCause(context.Background())
 	if o.Config.Clustered() {
 		s.member = &member{
-			node: n, fs: o.FS, registry: o.Registry, loggers: loggers, network: s.network,
+			Node: n, fs: o.FS, registry: o.Registry, loggers: loggers, network: s.network,
 			peers: s.peers, epoch: &s.brokerEpoch, failure: s.failure, ready: &s.ready,
 			joining: o.Joining,
 		}
@@ -154,7 +157,7 @@ func (s *Server) Startup() partition.Startup { return s.replicas.Startup() }
 // Request serves an in-process request as if it had arrived on the first listener. The caller sets
 // the request's version.
 func (s *Server) Request(ctx context.Context, req kmsg.Request) (resp kmsg.Response, err error) {
-	return s.network.Call(ctx, s.node.listeners[0], req)
+	return s.network.Call(ctx, s.node.Listeners[0], req)
 }
 
 // RequestAt sends a request to another broker of the cluster, with this broker's login. The caller

@@ -102,7 +102,7 @@ type client struct {
 func dial(t testing.TB, s *Server) *client {
 	t.Helper()
 	connect := net.Dial
-	if l, ok := s.node.listeners[0].Sockets[0].(*pipeListener); ok {
+	if l, ok := s.node.Listeners[0].Sockets[0].(*pipeListener); ok {
 		connect = l.dial
 	}
 	conn, err := connect("tcp", addressOf(s))

@@ -128,12 +128,12 @@ func (s *Server) openReplicas(context.Context) error {
 	}
 	s.replicas, err = partition.OpenLogDirs(partition.Options{
 		FS:          s.opts.FS,
-		NodeID:      s.node.nodeID,
+		NodeID:      s.node.NodeID,
 		ClusterID:   cmp.Or(known, s.newClusterID()),
 		RaftDir:     raftDirName(s.opts.Config),
 		BrokerEpoch: s.brokerEpoch.Load,
 		Config:      s.opts.Config,
-		TopicConfig: s.node.topicConfig,
+		TopicConfig: s.node.TopicConfig,
 		Logger:      s.loggers.Logger(loglevel.Replicas),
 		Registerer:  s.opts.Registry,
 		Progress:    s.opts.Progress,
@@ -143,7 +143,7 @@ func (s *Server) openReplicas(context.Context) error {
 	}, s.opts.Config.LogDirs(), time.Now())
 	id := s.opts.Config.String("cluster.id")
 	if err == nil && id != "" && id != s.replicas.ClusterID() {
-		s.node.log.Warn("cluster.id is ignored: the log directories are already formatted",
+		s.node.Log.Warn("cluster.id is ignored: the log directories are already formatted",
 			"configured", id, "clusterId", s.replicas.ClusterID())
 	}
 	return err
@@ -158,7 +158,7 @@ func (s *Server) openMetadata(context.Context) error {
 		return err
 	}
 	s.ctrl, err = cluster.Open(cluster.Options{
-		NodeID:     s.node.nodeID,
+		NodeID:     s.node.NodeID,
 		ClusterID:  cmp.Or(clusterID, s.newClusterID()),
 		Dial:       s.peers.connectVoter,
 		Dir:        MetadataDir(s.opts.Config),
@@ -171,10 +171,10 @@ func (s *Server) openMetadata(context.Context) error {
 			return s.logins.CheckUpdate(next, keys)
 		},
 	})
-	s.node.metadata.Store(s.ctrl)
-	h, ctrl := &s.handlers, &controllerClient{Controller: s.ctrl, log: s.node.log, ctx: s.ctx}
+	s.node.Metadata.Store(s.ctrl)
+	h, ctrl := &s.handlers, &controllerClient{Controller: s.ctrl, log: s.node.Log, ctx: s.ctx}
 	if s.member == nil {
-		s.node.synced.Store(err == nil)
+		s.node.Synced.Store(err == nil)
 	} else {
 		ctrl.link = s.member.connect(s.ctrl)
 	}
@@ -192,7 +192,7 @@ func (s *Server) closeMetadata(context.Context) error {
 // register registers this incarnation of the broker with the controller.
 func (s *Server) register(ctx context.Context) error {
 	r := cluster.Registration{
-		BrokerID:  s.node.nodeID,
+		BrokerID:  s.node.NodeID,
 		ClusterID: s.replicas.ClusterID(),
 		Endpoints: s.endpoints(),
 		LogDirs:   s.replicas.IDs(),
@@ -211,9 +211,9 @@ func (s *Server) register(ctx context.Context) error {
 
 func (s *Server) serve(context.Context) error {
 	s.ready.Store(true)
-	s.network.SetLimits(connectionLimits(s.node.cfg()))
+	s.network.SetLimits(connectionLimits(s.node.Config()))
 	// A clustered node serves its controller listeners already.
-	s.network.Serve(slices.DeleteFunc(slices.Clone(s.node.listeners),
+	s.network.Serve(slices.DeleteFunc(slices.Clone(s.node.Listeners),
 		func(l *network.Listener) bool { return l.Controller && s.member != nil }))
 	return nil
 }

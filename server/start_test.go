@@ -39,7 +39,7 @@ func TestOnlyInternalTopicsRollEarly(t *testing.T) {
 		for _, topic := range []string{
 			offsetsTopic, transactionsTopic, "__share_group_state", "t",
 		} {
-			if got := s.node.topicConfig(topic).RollEarly; got != (topic != "t") {
+			if got := s.node.TopicConfig(topic).RollEarly; got != (topic != "t") {
 				t.Errorf("%s: RollEarly = %t", topic, got)
 			}
 		}
@@ -55,10 +55,10 @@ func TestFirstStartTakesClusterIDAndTopics(t *testing.T) {
 	} {
 		t.Run(settings[0], func(t *testing.T) {
 			s := startServerWith(t, Options{Config: testConfig(t, dir, settings...)})
-			im := s.node.image()
+			im := s.node.Image()
 			a := im.Topic("a")
 			if im.ClusterID != "first" || a == nil || len(a.Partitions) != 3 ||
-				s.node.topicConfig("a").CleanupDelete {
+				s.node.TopicConfig("a").CleanupDelete {
 				t.Errorf("cluster %s, topic %+v", im.ClusterID, a)
 			}
 			if has := im.Topic("b") != nil; has != (settings[0] == "cluster.id=second") {

@@ -137,7 +137,7 @@ func FuzzClientStrings(f *testing.F) {
 		frame := protocol.AppendRequest(nil, 1, &clientID, req)
 
 		c := dial(t, s)
-		if s.node.image().Topic("t") == nil {
+		if s.node.Image().Topic("t") == nil {
 			c.createTopic("t", 1)
 		}
 		t.Logf("%s v%d", kmsg.NameForKey(row.key), req.GetVersion())

@@ -15,6 +15,7 @@ import (
 	"oncelog/config"
 	"oncelog/membership"
 	"oncelog/network"
+	"oncelog/server/internal/handler"
 )
 
 const (
@@ -28,7 +29,7 @@ const (
 // A topicCreator creates topics without a CreateTopics request: internal topics, auto-created
 // topics, and those of create.topics.
 type topicCreator struct {
-	*node
+	*handler.Node
 	controller *controllerClient
 
 	slots   chan struct{} // semaphore of capacity maxAutoCreations
@@ -39,12 +40,12 @@ type topicCreator struct {
 func (c *topicCreator) ensureInternalTopic(
 	ctx context.Context, topic string,
 ) (*cluster.Topic, error) {
-	if t := c.image().Topic(topic); t != nil {
+	if t := c.Image().Topic(topic); t != nil {
 		return t, nil
 	}
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.SetVersion(7)
-	req.Topics = append(req.Topics, c.internalTopic(topic))
+	req.Topics = append(req.Topics, c.InternalTopic(topic))
 	req.TimeoutMillis = int32(findCoordinatorTimeout.Milliseconds())
 	resp := c.create(ctx, req)
 	for _, result := range resp.Topics {
@@ -59,13 +60,13 @@ func (c *topicCreator) ensureInternalTopic(
 		if result.ErrorMessage != nil {
 			text = *result.ErrorMessage
 		}
-		c.log.Log(ctx, c.warnings.Level(topic), "cannot create internal topic",
+		c.Log.Log(ctx, c.Warnings.Level(topic), "cannot create internal topic",
 			"topic", topic, "error", err, "message", text)
 		return nil, fmt.Errorf("topic %s: %s: %w", topic, text, err)
 	}
 	for {
 		changed := c.controller.Changed()
-		if t := c.image().Topic(topic); t != nil {
+		if t := c.Image().Topic(topic); t != nil {
 			return t, nil
 		}
 		select {
@@ -90,7 +91,7 @@ func (c *topicCreator) autoCreate(r *network.Request, names []string) {
 	default:
 		return
 	}
-	controller, from := c.controller.Metered(c.quotas.Mutations(r).Take), senderOf(r)
+	controller, from := c.controller.Metered(c.Quotas.Mutations(r).Take), senderOf(r)
 	c.running.Go(func() {
 		c.createWithDefaults(controller, from, names)
 		<-c.slots
@@ -107,7 +108,7 @@ func (c *topicCreator) createWithDefaults(
 		t := kmsg.NewCreateTopicsRequestTopic()
 		t.Topic, t.NumPartitions, t.ReplicationFactor = name, -1, -1
 		if isCoordinated(name) {
-			t = c.internalTopic(name)
+			t = c.InternalTopic(name)
 		}
 		req.Topics = append(req.Topics, t)
 	}
@@ -117,7 +118,7 @@ func (c *topicCreator) createWithDefaults(
 		if t.ErrorCode == 0 || t.ErrorCode == kerr.TopicAlreadyExists.Code {
 			continue
 		}
-		c.log.Log(ctx, c.warnings.Level(t.Topic), "topic was not created automatically",
+		c.Log.Log(ctx, c.Warnings.Level(t.Topic), "topic was not created automatically",
 			slog.String("topic", t.Topic), slog.String("reason", creationError(t)))
 	}
 }
@@ -130,7 +131,7 @@ func (c *topicCreator) createInitialTopics(
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.SetVersion(7)
 	for _, initial := range topics {
-		if c.image().Topic(initial.Name) != nil {
+		if c.Image().Topic(initial.Name) != nil {
 			continue
 		}
 		t := kmsg.NewCreateTopicsRequestTopic()
@@ -138,7 +139,7 @@ func (c *topicCreator) createInitialTopics(
 		t.NumPartitions = initial.Partitions
 		t.ReplicationFactor = initial.Replicas
 		if isCoordinated(t.Topic) {
-			t.Configs = c.internalTopic(t.Topic).Configs
+			t.Configs = c.InternalTopic(t.Topic).Configs
 		} else if initial.CleanupPolicy != "" {
 			t.Configs = []kmsg.CreateTopicsRequestTopicConfig{
 				{Name: "cleanup.policy", Value: &initial.CleanupPolicy},

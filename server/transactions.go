@@ -5,12 +5,13 @@ import (
 
 	"oncelog/coordinator"
 	"oncelog/protocol"
+	"oncelog/server/internal/handler"
 	"oncelog/txncoordinator"
 )
 
 // A txnHandler serves the APIs of the transaction coordinator.
 type txnHandler struct {
-	*node
+	*handler.Node
 	txns        *txnHost
 	producerIDs *producerIDs
 }
@@ -20,7 +21,7 @@ func (h *txnHandler) txnShard(id string) (*txncoordinator.Shard, error) {
 	if id == "" {
 		return nil, kerr.InvalidRequest
 	}
-	t := h.image().Topic(transactionsTopic)
+	t := h.Image().Topic(transactionsTopic)
 	if t == nil {
 		return nil, kerr.NotCoordinator
 	}
@@ -30,17 +31,18 @@ func (h *txnHandler) txnShard(id string) (*txncoordinator.Shard, error) {
 // submitTxn is submit for an operation of a producer. In a cluster, a result that ends the producer
 // or its transaction is returned only by a confirmed coordinator.
 func submitTxn[Key, Arg, T any](
-	n *node, find func(Key) (*txncoordinator.Shard, error), key Key,
+	n *handler.Node, find func(Key) (*txncoordinator.Shard, error), key Key,
 	op func(*txncoordinator.Shard, Arg) coordinator.Call[T], arg Arg,
-) shardCall[T] {
+) handler.Call[T] {
 	shard, err := find(key)
 	if err != nil {
-		return shardCall[T]{err: err}
+		return handler.Call[T]{Err: err}
 	}
-	c := shardCall[T]{call: op(shard, arg)}
-	if n.barrier != nil {
-		c.confirm = (&confirmer{node: n}).later(transactionsTopic, shard.Partition, shard.Epoch)
-		c.final = txncoordinator.IsRejection[T]
+	c := handler.Call[T]{Op: op(shard, arg)}
+	if n.Barrier != nil {
+		leadership := &handler.Confirmer{Node: n}
+		c.Confirm = leadership.Later(transactionsTopic, shard.Partition, shard.Epoch)
+		c.Final = txncoordinator.IsRejection[T]
 	}
 	return c
 }

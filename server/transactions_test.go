@@ -368,7 +368,7 @@ func TestTransactionSurvivesRestart(t *testing.T) {
 		open, decided = c.mustInit("open"), c.mustInit("decided")
 		c.write(12, "open", open, 0, 0)
 		c.write(12, "decided", decided, 1, 0)
-		s.replicas.Get("t", 1).Resign(s.node.image().Topic("t").Partitions[1].LeaderEpoch + 1)
+		s.replicas.Get("t", 1).Resign(s.node.Image().Topic("t").Partitions[1].LeaderEpoch + 1)
 		if code, _ := c.end(5, "decided", decided, true); code != 0 {
 			t.Error(code)
 		}

@@ -10,7 +10,9 @@ import (
 
 	"oncelog/controlmarkers"
 	"oncelog/coordinator"
+	"oncelog/partition"
 	"oncelog/protocol"
+	"oncelog/server/internal/handler"
 	"oncelog/txncoordinator"
 )
 
@@ -41,14 +43,14 @@ type txnCheck struct {
 
 // A txnVerifier ensures that a partition is in a transaction before the first append to it.
 type txnVerifier struct {
-	*node
+	*handler.Node
 	txns  *txnHost
 	peers *peers
 }
 
 // required reports whether appends must call the coordinator. Only verification can be disabled.
 func (v *txnVerifier) required(op txnOp) bool {
-	return op == txnAdd || v.cfg().Bool("transaction.partition.verification.enable")
+	return op == txnAdd || v.Config().Bool("transaction.partition.verification.enable")
 }
 
 // checkTxn calls the local or remote transaction coordinator. It returns one error per partition,
@@ -90,25 +92,25 @@ func (v *txnVerifier) callCoordinator(
 	if c.transactionalID == "" {
 		return nil, kerr.InvalidRequest
 	}
-	t := v.image().Topic(transactionsTopic)
+	t := v.Image().Topic(transactionsTopic)
 	if t == nil {
 		return nil, kerr.CoordinatorNotAvailable
 	}
 	index := protocol.CoordinatorPartition(c.transactionalID, int32(len(t.Partitions)))
 	switch leader := t.Partitions[index].Leader; leader {
-	case v.nodeID:
+	case v.NodeID:
 		absent, err = v.callLocal(ctx, c, index, set)
 	case -1:
 		return nil, kerr.CoordinatorNotAvailable
 	default:
-		ctx, stop := coordinator.While(ctx, v.metadata.Load().Changed, func() bool {
-			now, _ := v.leaderOf(transactionsTopic, index)
+		ctx, stop := coordinator.While(ctx, v.Metadata.Load().Changed, func() bool {
+			now, _ := v.LeaderOf(transactionsTopic, index)
 			return now == leader
 		})
 		defer stop()
 		absent, err = v.callRemote(ctx, c, leader, set)
 	}
-	if errorCode(err) == kerr.ProducerFenced.Code {
+	if handler.ErrorCode(err) == kerr.ProducerFenced.Code {
 		err = kerr.InvalidProducerEpoch // a partition never returns PRODUCER_FENCED
 	}
 	return absent, err
@@ -119,16 +121,16 @@ func (v *txnVerifier) callLocal(
 ) (txncoordinator.Partitions, error) {
 	producer := txncoordinator.Producer{ID: c.producerID, Epoch: c.producerEpoch}
 	if c.op != txnAdd {
-		return submitTxn(v.node, v.txns.Get, index, txncoordinator.SubmitVerify,
+		return submitTxn(v.Node, v.txns.Get, index, txncoordinator.SubmitVerify,
 			txncoordinator.Verify{
 				TransactionalID: c.transactionalID, Producer: producer, Partitions: set,
-			}).await(ctx)
+			}).Await(ctx)
 	}
-	return submitTxn(v.node, v.txns.Get, index, txncoordinator.SubmitAddPartitions,
+	return submitTxn(v.Node, v.txns.Get, index, txncoordinator.SubmitAddPartitions,
 		txncoordinator.AddPartitions{
 			TransactionalID: c.transactionalID, Producer: producer, Partitions: set,
 			ClientVersion: controlmarkers.TransactionV2, Wait: v.txnAddWait(c),
-		}).await(ctx)
+		}).Await(ctx)
 }
 
 // txnAddWait returns how long an add may wait for the previous transaction to complete.
@@ -136,7 +138,7 @@ func (v *txnVerifier) txnAddWait(c txnCheck) time.Duration {
 	if !c.longWait {
 		return completionWait
 	}
-	return min(v.duration("add.partitions.to.txn.retry.backoff.max.ms"), v.requestTimeout())
+	return min(v.Duration("add.partitions.to.txn.retry.backoff.max.ms"), v.RequestTimeout())
 }
 
 // callRemote calls a coordinator on another broker. That broker waits only completionWait for the
@@ -144,14 +146,14 @@ func (v *txnVerifier) txnAddWait(c txnCheck) time.Duration {
 func (v *txnVerifier) callRemote(
 	ctx context.Context, c txnCheck, broker int32, set txncoordinator.Partitions,
 ) (txncoordinator.Partitions, error) {
-	ctx, cancel := context.WithTimeout(ctx, min(v.requestTimeout(), replicationWait))
+	ctx, cancel := context.WithTimeout(ctx, min(v.RequestTimeout(), replicationWait))
 	defer cancel()
-	backoff := v.duration("add.partitions.to.txn.retry.backoff.ms")
+	backoff := v.Duration("add.partitions.to.txn.retry.backoff.ms")
 	deadline := time.Now().Add(v.txnAddWait(c))
 	for {
 		absent, err := v.callRemoteOnce(ctx, c, broker, set)
-		if errorCode(err) != kerr.ConcurrentTransactions.Code || c.op != txnAdd || !c.longWait ||
-			!time.Now().Add(backoff).Before(deadline) {
+		if handler.ErrorCode(err) != kerr.ConcurrentTransactions.Code || c.op != txnAdd ||
+			!c.longWait || !time.Now().Add(backoff).Before(deadline) {
 			return absent, err
 		}
 		select {
@@ -176,7 +178,7 @@ func (v *txnVerifier) callRemoteOnce(
 		entry := kmsg.AddPartitionsToTxnRequestTransactionTopic{
 			Topic: topic.Name, Partitions: topic.Partitions,
 		}
-		protocol.PutTopicID(&entry.UnknownTags, v.topicID(topic.Name))
+		protocol.PutTopicID(&entry.UnknownTags, v.TopicID(topic.Name))
 		t.Topics = append(t.Topics, entry)
 	}
 	req.Transactions = append(req.Transactions, t)
@@ -214,7 +216,7 @@ func (v *txnVerifier) callRemoteOnce(
 
 // produceVerificationError converts an error of checkTxn to the one that Produce returns.
 func produceVerificationError(err error, op txnOp) error {
-	code := kerr.TypedErrorForCode(errorCode(err))
+	code := kerr.TypedErrorForCode(handler.ErrorCode(err))
 	switch code {
 	case kerr.NetworkException, kerr.CoordinatorLoadInProgress, kerr.CoordinatorNotAvailable,
 		kerr.NotCoordinator:
@@ -223,11 +225,44 @@ func produceVerificationError(err error, op txnOp) error {
 			return code
 		}
 	case kerr.InvalidTxnState:
-		return withMessage(code, "Partition was not added to the transaction")
+		return handler.WithMessage(code, "Partition was not added to the transaction")
 	default:
 		return code
 	}
-	return withMessage(kerr.NotEnoughReplicas,
+	return handler.WithMessage(kerr.NotEnoughReplicas,
 		"Unable to verify the partition has been added to the transaction. Underlying error: %s",
 		code.Message)
+}
+
+// verifyOffsets ensures that a partition of the offsets topic is in the transaction, and returns
+// the guard for the append. p is nil if this node has no replica.
+func (v *txnVerifier) verifyOffsets(
+	ctx context.Context, req *kmsg.TxnOffsetCommitRequest, p *partition.Partition,
+) (partition.Guard, error) {
+	if p == nil {
+		return 0, kerr.NotCoordinator
+	}
+	op := txnAdd
+	switch {
+	case req.Version <= 3:
+		op = txnVerify
+	case req.Version == 4:
+		op = txnVerifyAbortable
+	}
+	if !v.required(op) {
+		return 0, nil
+	}
+	guard, needed, err := p.Verify(req.ProducerID, req.ProducerEpoch, -1, op == txnAdd, time.Now())
+	if err != nil || !needed {
+		return guard, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, v.RequestTimeout())
+	defer cancel()
+	return guard, v.checkTxn(ctx, txnCheck{
+		transactionalID: req.TransactionalID,
+		producerID:      req.ProducerID,
+		producerEpoch:   req.ProducerEpoch,
+		partitions:      []topicPartition{{offsetsTopic, p.Index()}},
+		op:              op,
+	})[0]
 }

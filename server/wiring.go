@@ -7,12 +7,15 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"oncelog/cluster"
 	"oncelog/config"
 	"oncelog/groupcoordinator"
 	"oncelog/internal/loglevel"
 	"oncelog/network"
 	"oncelog/reconcile"
+	"oncelog/server/internal/groupapi"
 	"oncelog/txncoordinator"
 )
 
@@ -23,14 +26,19 @@ func (s *Server) wireHandlers(context.Context) error {
 	ctrl.reconciler = s.reconciler
 	verifier := &txnVerifier{n, s.coordinators.txns, s.peers}
 	s.creator = topicCreator{
-		node: n, controller: ctrl, slots: make(chan struct{}, maxAutoCreations),
+		Node: n, controller: ctrl, slots: make(chan struct{}, maxAutoCreations),
 	}
 
 	h.produce = produceHandler{n, s.replicas, verifier, s.metrics}
 	h.fetch = fetchHandler{n, s.replicas, s.sessions, s.metrics}
 	h.replicas = replicaHandler{n, s.replicas}
 	h.metadata = metadataHandler{n, &s.creator, &s.coordinators}
-	h.groups = groupHandler{n, s.coordinators.groups, s.replicas, verifier, s.ctx}
+	h.groups = groupapi.Handler{
+		Node: n, Groups: s.coordinators.groups,
+		VerifyOffsets: func(req *kmsg.TxnOffsetCommitRequest, i int32) (any, error) {
+			return verifier.verifyOffsets(s.ctx, req, s.replicas.Get(offsetsTopic, i))
+		},
+	}
 	h.txns = txnHandler{n, s.coordinators.txns, s.producerIDs}
 	h.markers = s.markers
 	h.logDirs = logDirHandler{n, s.replicas, s.mover, s.opts.FS}
@@ -48,7 +56,7 @@ func (s *Server) openCoordinators(context.Context) error {
 		if s.member != nil {
 			return s.member.link.AllocateProducerIDs(ctx, s.brokerEpoch.Load())
 		}
-		return s.ctrl.AllocateProducerIDs(ctx, s.node.nodeID, s.brokerEpoch.Load())
+		return s.ctrl.AllocateProducerIDs(ctx, s.node.NodeID, s.brokerEpoch.Load())
 	}
 	txnLog, groupLog := s.loggers.Logger(loglevel.Transactions), s.loggers.Logger(loglevel.Groups)
 	s.producerIDs = newProducerIDs(allocate, txnLog)
@@ -56,12 +64,12 @@ func (s *Server) openCoordinators(context.Context) error {
 	s.coordinators.txns, s.sender = newTxnHost(
 		s.node, &s.markers, s.producerIDs, s.ctrl.Changed, txnLog, s.opts.Registry)
 	s.coordinators.groups = newGroupHost(s.node, groupLog, s.opts.Registry)
-	s.reconciler = reconcile.New(s.node.nodeID, s.ctrl, s.replicas, reconcile.Hooks{
+	s.reconciler = reconcile.New(s.node.NodeID, s.ctrl, s.replicas, reconcile.Hooks{
 		Load:          s.coordinators.load,
 		Unload:        s.coordinators.unload,
 		TopicsDeleted: s.topicsDeleted,
 		SetConfig:     s.setConfig,
-		TopicConfig:   s.node.topicConfig,
+		TopicConfig:   s.node.TopicConfig,
 		Assign:        s.assignDirectories,
 	}, s.loggers.Logger(loglevel.StateChanges))
 	return nil
@@ -80,7 +88,7 @@ func (s *Server) closeCoordinators(context.Context) error {
 func (s *Server) startReconciler(ctx context.Context) error {
 	s.reconciler.Start()
 	s.mover = &replicaMover{
-		ctx: s.ctx, replicas: s.replicas, log: s.node.log,
+		ctx: s.ctx, replicas: s.replicas, log: s.node.Log,
 		assign: s.assignDirectories, moved: s.reconciler.Revisit,
 	}
 	if err := s.producerIDs.fill(ctx); err != nil {
@@ -104,19 +112,19 @@ func (s *Server) topicsDeleted(names []string) {
 	shards, _ := s.coordinators.groups.Shards()
 	for _, shard := range shards {
 		for _, name := range names {
-			groupcoordinator.SubmitForgetTopic(shard, name, s.node.topicID)
+			groupcoordinator.SubmitForgetTopic(shard, name, s.node.TopicID)
 		}
 	}
 }
 
 // assignDirectories records the log directories of replicas in the metadata.
 func (s *Server) assignDirectories(placements []cluster.Placement) error {
-	ctx, cancel := context.WithTimeout(s.ctx, s.node.requestTimeout())
+	ctx, cancel := context.WithTimeout(s.ctx, s.node.RequestTimeout())
 	defer cancel()
 	if s.member != nil {
 		return s.member.link.AssignDirectories(ctx, s.brokerEpoch.Load(), placements)
 	}
-	return s.ctrl.AssignDirectories(ctx, s.node.nodeID, placements)
+	return s.ctrl.AssignDirectories(ctx, s.node.NodeID, placements)
 }
 
 // directoryFailed records the remaining log directories in the metadata. If none remains, the
@@ -130,13 +138,13 @@ func (s *Server) directoryFailed(remaining [][16]byte) {
 		s.member.reportLogDirs()
 		return
 	}
-	ctx, cancel := context.WithTimeout(s.ctx, s.node.requestTimeout())
+	ctx, cancel := context.WithTimeout(s.ctx, s.node.RequestTimeout())
 	defer cancel()
 	if s.brokerEpoch.Load() < 0 {
 		return // the registration will list them
 	}
-	if err := s.ctrl.SetLogDirs(ctx, s.node.nodeID, s.brokerEpoch.Load(), remaining); err != nil {
-		s.node.log.Error("cannot record failed log directory in the metadata",
+	if err := s.ctrl.SetLogDirs(ctx, s.node.NodeID, s.brokerEpoch.Load(), remaining); err != nil {
+		s.node.Log.Error("cannot record failed log directory in the metadata",
 			slog.Any("error", err))
 	}
 }
@@ -144,7 +152,7 @@ func (s *Server) directoryFailed(remaining [][16]byte) {
 // setConfig replaces the dynamic configs and returns the resulting configuration.
 func (s *Server) setConfig(clusterDefault, perBroker map[string]string) *config.Broker {
 	cfg := s.opts.Config.WithDynamic(clusterDefault, perBroker)
-	s.node.config.Store(cfg)
+	s.node.Settings.Store(cfg)
 	s.network.SetLimits(connectionLimits(cfg))
 	s.logins.Update(cfg)
 	return cfg

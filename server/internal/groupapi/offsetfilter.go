@@ -1,4 +1,4 @@
-package server
+package groupapi
 
 import (
 	"cmp"
@@ -9,13 +9,14 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/network"
+	"oncelog/server/internal/handler"
 )
 
 // An offsetFilter removes unknown topics and partitions from an OffsetCommit, TxnOffsetCommit or
 // OffsetDelete request before the coordinator sees it. It collects their results, which come first
 // in the response. P and R are the API's partition types in the request and in the response.
 type offsetFilter[P, R any] struct {
-	index     topicIndex
+	index     handler.TopicIndex
 	partition func(P) int32
 	reject    func(partition int32, code int16) R
 
@@ -23,7 +24,7 @@ type offsetFilter[P, R any] struct {
 }
 
 type topicResults[R any] struct {
-	topicKey
+	handler.TopicKey
 	partitions []R
 }
 
@@ -34,14 +35,14 @@ func (f *offsetFilter[P, R]) keep(
 ) (string, [16]byte, []P) {
 	var topic *cluster.Topic
 	code := kerr.UnknownTopicOrPartition.Code
-	if !f.index.byID {
+	if !f.index.ByID {
 		topic = im.Topic(name)
 	} else if topic = im.TopicByID(id); topic == nil {
 		code = kerr.UnknownTopicID.Code
 	}
 	kept := partitions[:0]
 	for _, p := range partitions {
-		if index := f.partition(p); hasPartition(topic, index) {
+		if index := f.partition(p); handler.HasPartition(topic, index) {
 			kept = append(kept, p)
 		} else {
 			f.add(name, id, f.reject(index, code))
@@ -56,9 +57,9 @@ func (f *offsetFilter[P, R]) keep(
 
 // add appends results to those of their topic.
 func (f *offsetFilter[P, R]) add(name string, id [16]byte, results ...R) {
-	at, found := f.index.position(name, id, len(f.topics))
+	at, found := f.index.Position(name, id, len(f.topics))
 	if !found {
-		f.topics = append(f.topics, topicResults[R]{topicKey: topicKey{name, id}})
+		f.topics = append(f.topics, topicResults[R]{TopicKey: handler.TopicKey{Name: name, ID: id}})
 	}
 	f.topics[at].partitions = append(f.topics[at].partitions, results...)
 }
@@ -81,19 +82,19 @@ type (
 // filterCommit removes unknown partitions from the topics of a commit request. It returns a
 // function that adds their errors to the topics of the coordinator's response.
 func filterCommit[Out ~commitTopic[R], In ~commitTopic[P], R ~commitResult, P any](
-	n *node, r *network.Request, byID bool, topics *[]In, partition func(P) int32,
+	n *handler.Node, r *network.Request, byID bool, topics *[]In, partition func(P) int32,
 ) func([]Out) []Out {
-	im := n.imageWith(r, func(im *cluster.Image) bool {
+	im := n.ImageWith(r, func(im *cluster.Image) bool {
 		return !slices.ContainsFunc(*topics, func(topic In) bool {
 			t := commitTopic[P](topic)
 			known := cmp.Or(im.Topic(t.Topic), im.TopicByID(t.TopicID))
 			return slices.ContainsFunc(t.Partitions, func(p P) bool {
-				return !hasPartition(known, partition(p))
+				return !handler.HasPartition(known, partition(p))
 			})
 		})
 	})
 	f := offsetFilter[P, R]{
-		index:     topicIndex{byID: byID},
+		index:     handler.TopicIndex{ByID: byID},
 		partition: partition,
 		reject:    func(p int32, code int16) R { return R{Partition: p, ErrorCode: code} },
 	}
@@ -115,7 +116,7 @@ func filterCommit[Out ~commitTopic[R], In ~commitTopic[P], R ~commitResult, P an
 			f.add(t.Topic, t.TopicID, t.Partitions...)
 		}
 		for _, t := range f.topics {
-			merged = append(merged, Out{Topic: t.name, TopicID: t.id, Partitions: t.partitions})
+			merged = append(merged, Out{Topic: t.Name, TopicID: t.ID, Partitions: t.partitions})
 		}
 		return merged
 	}

@@ -1,4 +1,4 @@
-package server
+package handler
 
 import (
 	"reflect"
@@ -6,10 +6,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// errorResponse returns a response to req with the same error code at the top level, if it has one,
+// ErrorResponse returns a response to req with the same error code at the top level, if it has one,
 // and for every resource in the request. It uses reflection, so it is meant for failures only. It
 // returns nil for a Produce with acks=0.
-func errorResponse(req kmsg.Request, code int16) kmsg.Response {
+func ErrorResponse(req kmsg.Request, code int16) kmsg.Response {
 	if p, ok := req.(*kmsg.ProduceRequest); ok && p.Acks == 0 {
 		return nil
 	}

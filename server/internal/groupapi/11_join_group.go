@@ -1,4 +1,4 @@
-package server
+package groupapi
 
 import (
 	"bytes"
@@ -7,6 +7,7 @@ import (
 
 	"oncelog/groupcoordinator"
 	"oncelog/network"
+	"oncelog/server/internal/handler"
 )
 
 // JoinGroup (11), versions 0 to 9.
@@ -27,13 +28,13 @@ import (
 // Where we differ: a waiting join gets REBALANCE_IN_PROGRESS if its member joins again. Kafka never
 // responds to it.
 
-func (h *groupHandler) handleJoinGroup(
+func (h *Handler) JoinGroup(
 	r *network.Request, req *kmsg.JoinGroupRequest,
 ) network.Pending {
 	finish := func(resp *kmsg.JoinGroupResponse, err error) kmsg.Response {
 		if err != nil {
 			resp = req.ResponseKind().(*kmsg.JoinGroupResponse)
-			resp.ErrorCode, resp.Generation, resp.MemberID = h.codeOf(err), -1, req.MemberID
+			resp.ErrorCode, resp.Generation, resp.MemberID = h.CodeOf(err), -1, req.MemberID
 		}
 		resp.Version = req.Version
 		if resp.Version >= 7 && resp.Protocol != nil && *resp.Protocol == "" {
@@ -50,7 +51,7 @@ func (h *groupHandler) handleJoinGroup(
 		req.Protocols[i].Metadata = bytes.Clone(req.Protocols[i].Metadata)
 	}
 	call := groupcoordinator.SubmitJoinGroup(shard, groupClient(r), req)
-	return shardCall[*kmsg.JoinGroupResponse]{call: call}.respond(finish)
+	return handler.Call[*kmsg.JoinGroupResponse]{Op: call}.Respond(finish)
 }
 
 // groupClient returns the identity of r's sender as a group member.

@@ -1,10 +1,11 @@
-package server
+package groupapi
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/groupcoordinator"
 	"oncelog/network"
+	"oncelog/server/internal/handler"
 )
 
 // OffsetCommit (8), versions 2 to 10.
@@ -20,23 +21,23 @@ import (
 // Version notes: v2 to v4 have a retention time. v6 adds the leader epoch, v7 the instance ID, v8
 // flexible encoding, v9 GROUP_ID_NOT_FOUND (previously ILLEGAL_GENERATION), and v10 topic IDs.
 
-func (h *groupHandler) handleOffsetCommit(
+func (h *Handler) OffsetCommit(
 	r *network.Request, req *kmsg.OffsetCommitRequest,
 ) network.Pending {
 	merge := filterCommit[kmsg.OffsetCommitResponseTopic](
-		h.node, r, req.Version >= 10, &req.Topics,
+		h.Node, r, req.Version >= 10, &req.Topics,
 		func(p kmsg.OffsetCommitRequestTopicPartition) int32 { return p.Partition })
 	if len(req.Topics) == 0 {
 		return network.Respond(&kmsg.OffsetCommitResponse{Version: req.Version, Topics: merge(nil)})
 	}
 	finish := func(resp *kmsg.OffsetCommitResponse, err error) kmsg.Response {
 		if err != nil {
-			code := h.codeOf(err)
-			resp = errorResponse(req, code).(*kmsg.OffsetCommitResponse)
+			code := h.CodeOf(err)
+			resp = handler.ErrorResponse(req, code).(*kmsg.OffsetCommitResponse)
 		}
 		resp.Topics = merge(resp.Topics)
 		return resp
 	}
-	call := submit(h.groupShard, req.Group, groupcoordinator.SubmitOffsetCommit, req)
+	call := handler.Submit(h.groupShard, req.Group, groupcoordinator.SubmitOffsetCommit, req)
 	return respondAfterWrite(h, call, finish)
 }

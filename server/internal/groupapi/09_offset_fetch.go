@@ -1,4 +1,4 @@
-package server
+package groupapi
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"oncelog/cluster"
 	"oncelog/groupcoordinator"
 	"oncelog/network"
+	"oncelog/server/internal/handler"
 )
 
 // OffsetFetch (9), versions 1 to 10.
@@ -28,7 +29,7 @@ import (
 // epoch, which classic groups ignore. v10 uses topic IDs: unknown IDs come last with
 // UNKNOWN_TOPIC_ID, and deleted topics are omitted.
 
-func (h *groupHandler) handleOffsetFetch(
+func (h *Handler) OffsetFetch(
 	_ *network.Request, req *kmsg.OffsetFetchRequest,
 ) network.Pending {
 	groups := req.Groups
@@ -38,7 +39,7 @@ func (h *groupHandler) handleOffsetFetch(
 	fetches := make([]offsetFetch, len(groups))
 	all := make(map[string]int) // first entry that selects all offsets of a group
 	ready := true
-	leadership := &confirmer{node: h.node}
+	leadership := &handler.Confirmer{Node: h.Node}
 	for i := range groups {
 		f := &fetches[i]
 		f.group, f.first = groups[i].Group, i
@@ -50,7 +51,7 @@ func (h *groupHandler) handleOffsetFetch(
 			all[f.group] = i
 		}
 		h.fetchOffsets(f, req, groups[i], leadership)
-		ready = ready && f.ready()
+		ready = ready && f.Ready()
 	}
 	finish := func(ctx context.Context) kmsg.Response {
 		resp := req.ResponseKind().(*kmsg.OffsetFetchResponse)
@@ -64,7 +65,7 @@ func (h *groupHandler) handleOffsetFetch(
 			}
 			budgeted := f.first < i || groups[i].Topics != nil
 			if g := &resp.Groups[i]; budgeted && !budget.Spend(sizeOfOffsets(g)) {
-				g.Topics, g.ErrorCode = nil, errorCode(errResponseTooLarge)
+				g.Topics, g.ErrorCode = nil, handler.ErrorCode(handler.ErrResponseTooLarge)
 			}
 		}
 		if req.Version < 8 {
@@ -83,7 +84,7 @@ type offsetFetch struct {
 	group    string
 	first    int                                  // index of the first identical entry
 	rejected []kmsg.OffsetFetchResponseGroupTopic // unknown topics
-	shardCall[*kmsg.OffsetFetchResponseGroup]
+	handler.Call[*kmsg.OffsetFetchResponseGroup]
 }
 
 // groupOfOffsetFetch converts a request before v8 to the multi-group form.
@@ -99,23 +100,23 @@ func groupOfOffsetFetch(req *kmsg.OffsetFetchRequest) kmsg.OffsetFetchRequestGro
 	return g
 }
 
-func (h *groupHandler) fetchOffsets(
+func (h *Handler) fetchOffsets(
 	f *offsetFetch, req *kmsg.OffsetFetchRequest, g kmsg.OffsetFetchRequestGroup,
-	leadership *confirmer,
+	leadership *handler.Confirmer,
 ) {
 	if req.Version >= 10 {
-		f.rejected = resolveTopicIDs(h.image(), &g)
+		f.rejected = resolveTopicIDs(h.Image(), &g)
 	}
 	shard, err := h.groupShard(g.Group)
 	if err != nil {
-		f.err = err
+		f.Err = err
 		return
 	}
 	stable := req.Version >= 7 && req.RequireStable
-	f.call = groupcoordinator.SubmitOffsetFetch(shard, &g, stable)
-	if h.barrier != nil {
-		f.confirm = leadership.later(offsetsTopic, shard.Partition, shard.Epoch)
-		f.final = func(_ *kmsg.OffsetFetchResponseGroup, err error) bool { return err == nil }
+	f.Op = groupcoordinator.SubmitOffsetFetch(shard, &g, stable)
+	if h.Barrier != nil {
+		f.Confirm = leadership.Later(cluster.ConsumerOffsets, shard.Partition, shard.Epoch)
+		f.Final = func(_ *kmsg.OffsetFetchResponseGroup, err error) bool { return err == nil }
 	}
 }
 
@@ -149,18 +150,18 @@ func noOffset(partition int32, code int16) kmsg.OffsetFetchResponseGroupTopicPar
 }
 
 // finishOffsetFetch waits for the result of one group.
-func (h *groupHandler) finishOffsetFetch(
+func (h *Handler) finishOffsetFetch(
 	ctx context.Context, req *kmsg.OffsetFetchRequest, f *offsetFetch,
 ) kmsg.OffsetFetchResponseGroup {
-	result, err := f.await(ctx)
+	result, err := f.Await(ctx)
 	if err != nil {
 		g := kmsg.NewOffsetFetchResponseGroup()
-		g.Group, g.ErrorCode = f.group, h.codeOf(err)
+		g.Group, g.ErrorCode = f.group, h.CodeOf(err)
 		return g
 	}
 	g := *result
 	if req.Version >= 10 {
-		g.Topics = withTopicIDs(h.image(), g.Topics)
+		g.Topics = withTopicIDs(h.Image(), g.Topics)
 	}
 	g.Topics = append(g.Topics, f.rejected...)
 	return g
@@ -214,4 +215,16 @@ func flattenOffsetFetch(req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchResp
 			}
 		}
 	}
+}
+
+// sizeOfOffsets estimates the encoded size of g.
+func sizeOfOffsets(g *kmsg.OffsetFetchResponseGroup) int {
+	n := 0
+	for i := range g.Topics {
+		n += 32 + len(g.Topics[i].Topic)
+		for j := range g.Topics[i].Partitions {
+			n += 24 + handler.SizeOf(g.Topics[i].Partitions[j].Metadata)
+		}
+	}
+	return n
 }

@@ -1,4 +1,4 @@
-package server
+package groupapi
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 
 	"oncelog/groupcoordinator"
 	"oncelog/network"
+	"oncelog/server/internal/handler"
 )
 
 // DeleteGroups (42), versions 0 to 3.
@@ -18,21 +19,21 @@ import (
 //
 // Version notes: v2 is flexible, and v3 adds error messages.
 
-func (h *groupHandler) handleDeleteGroups(
+func (h *Handler) DeleteGroups(
 	_ *network.Request, req *kmsg.DeleteGroupsRequest,
 ) network.Pending {
-	groups, _ := distinct(req.Groups)
-	calls := make([]shardCall[*kmsg.DeleteGroupsResponseGroup], len(groups))
+	groups, _ := handler.Distinct(req.Groups)
+	calls := make([]handler.Call[*kmsg.DeleteGroupsResponseGroup], len(groups))
 	for i, group := range groups {
-		calls[i] = submit(h.groupShard, group, groupcoordinator.SubmitDeleteGroup, group)
+		calls[i] = handler.Submit(h.groupShard, group, groupcoordinator.SubmitDeleteGroup, group)
 	}
-	return respondAfterAll(calls, func(ctx context.Context) kmsg.Response {
+	return handler.RespondAfterAll(calls, func(ctx context.Context) kmsg.Response {
 		resp := req.ResponseKind().(*kmsg.DeleteGroupsResponse)
 		for i, group := range groups {
 			result := kmsg.NewDeleteGroupsResponseGroup()
-			deleted, err := calls[i].await(ctx)
+			deleted, err := calls[i].Await(ctx)
 			if err != nil {
-				result.Group, result.ErrorCode = group, h.codeOf(err)
+				result.Group, result.ErrorCode = group, h.CodeOf(err)
 			} else {
 				result = *deleted
 			}

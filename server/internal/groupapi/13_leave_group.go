@@ -1,10 +1,11 @@
-package server
+package groupapi
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/groupcoordinator"
 	"oncelog/network"
+	"oncelog/server/internal/handler"
 )
 
 // LeaveGroup (13), versions 0 to 5.
@@ -16,15 +17,15 @@ import (
 // Version notes: v3 adds multiple members with individual errors, v4 flexible encoding, and v5 a
 // reason.
 
-func (h *groupHandler) handleLeaveGroup(
+func (h *Handler) LeaveGroup(
 	_ *network.Request, req *kmsg.LeaveGroupRequest,
 ) network.Pending {
 	finish := func(resp *kmsg.LeaveGroupResponse, err error) kmsg.Response {
 		if err != nil {
-			return &kmsg.LeaveGroupResponse{Version: req.Version, ErrorCode: h.codeOf(err)}
+			return &kmsg.LeaveGroupResponse{Version: req.Version, ErrorCode: h.CodeOf(err)}
 		}
 		return resp
 	}
-	call := submit(h.namedGroupShard, req.Group, groupcoordinator.SubmitLeaveGroup, req)
+	call := handler.Submit(h.namedGroupShard, req.Group, groupcoordinator.SubmitLeaveGroup, req)
 	return respondAfterWrite(h, call, finish)
 }

@@ -1,4 +1,4 @@
-package server
+package groupapi
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 
 	"oncelog/groupcoordinator"
 	"oncelog/network"
+	"oncelog/server/internal/handler"
 )
 
 // ListGroups (16), versions 0 to 5.
@@ -20,24 +21,24 @@ import (
 //
 // Version notes: v3 is flexible. v4 adds the state and v5 the type, each with a filter.
 
-func (h *groupHandler) handleListGroups(
+func (h *Handler) ListGroups(
 	_ *network.Request, req *kmsg.ListGroupsRequest,
 ) network.Pending {
 	resp := req.ResponseKind().(*kmsg.ListGroupsResponse)
-	shards, loading := h.groups.Shards()
+	shards, loading := h.Groups.Shards()
 	if loading {
 		resp.ErrorCode = kerr.CoordinatorLoadInProgress.Code
 		return network.Respond(resp)
 	}
-	calls := make([]shardCall[[]kmsg.ListGroupsResponseGroup], len(shards))
+	calls := make([]handler.Call[[]kmsg.ListGroupsResponseGroup], len(shards))
 	for i, shard := range shards {
-		calls[i].call = groupcoordinator.SubmitListGroups(shard, req.StatesFilter, req.TypesFilter)
+		calls[i].Op = groupcoordinator.SubmitListGroups(shard, req.StatesFilter, req.TypesFilter)
 	}
-	return respondAfterAll(calls, func(ctx context.Context) kmsg.Response {
+	return handler.RespondAfterAll(calls, func(ctx context.Context) kmsg.Response {
 		for i := range calls {
-			groups, err := calls[i].await(ctx)
+			groups, err := calls[i].Await(ctx)
 			if errors.Is(err, kerr.CoordinatorNotAvailable) {
-				return errorResponse(req, kerr.CoordinatorNotAvailable.Code)
+				return handler.ErrorResponse(req, kerr.CoordinatorNotAvailable.Code)
 			}
 			if err != nil {
 				continue // the shard moved to another broker, which lists its groups

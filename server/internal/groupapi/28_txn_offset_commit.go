@@ -1,16 +1,15 @@
-package server
+package groupapi
 
 import (
-	"context"
 	"errors"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/cluster"
 	"oncelog/groupcoordinator"
 	"oncelog/network"
-	"oncelog/partition"
+	"oncelog/server/internal/handler"
 )
 
 // TxnOffsetCommit (28), versions 0 to 6.
@@ -28,11 +27,11 @@ import (
 // TRANSACTION_ABORTABLE (previously INVALID_TXN_STATE), and v5 the implicit add (KIP-890). v6 adds
 // topic IDs and GROUP_ID_NOT_FOUND (previously ILLEGAL_GENERATION).
 
-func (h *groupHandler) handleTxnOffsetCommit(
+func (h *Handler) TxnOffsetCommit(
 	r *network.Request, req *kmsg.TxnOffsetCommitRequest,
 ) network.Pending {
 	merge := filterCommit[kmsg.TxnOffsetCommitResponseTopic](
-		h.node, r, req.Version >= 6, &req.Topics,
+		h.Node, r, req.Version >= 6, &req.Topics,
 		func(p kmsg.TxnOffsetCommitRequestTopicPartition) int32 { return p.Partition })
 	if len(req.Topics) == 0 {
 		return network.Respond(
@@ -41,65 +40,30 @@ func (h *groupHandler) handleTxnOffsetCommit(
 	finish := func(resp *kmsg.TxnOffsetCommitResponse, err error) kmsg.Response {
 		if err != nil {
 			code := h.txnOffsetCommitCode(err, req.Version)
-			resp = errorResponse(req, code).(*kmsg.TxnOffsetCommitResponse)
+			resp = handler.ErrorResponse(req, code).(*kmsg.TxnOffsetCommitResponse)
 		}
 		resp.Topics = merge(resp.Topics)
 		return resp
 	}
 	shard, err := h.namedGroupShard(req.Group)
-	if errors.Is(err, kerr.NotCoordinator) && h.image().Topic(offsetsTopic) == nil {
+	if errors.Is(err, kerr.NotCoordinator) && h.Image().Topic(cluster.ConsumerOffsets) == nil {
 		// Kafka looks up the partition before the group.
 		err = kerr.CoordinatorNotAvailable
 	}
 	if err != nil {
 		return network.Respond(finish(nil, err))
 	}
-	guard, err := h.verifyOffsets(req, shard.Partition)
+	guard, err := h.VerifyOffsets(req, shard.Partition)
 	if err != nil {
 		return network.Respond(finish(nil, err))
 	}
 	call := groupcoordinator.SubmitTxnOffsetCommit(shard, req, guard)
-	return respondAfterWrite(h, shardCall[*kmsg.TxnOffsetCommitResponse]{call: call}, finish)
-}
-
-// verifyOffsets ensures that a partition of the offsets topic is in the transaction, and returns
-// the guard for the append. It blocks the connection, so that later requests cannot overtake the
-// commit.
-func (h *groupHandler) verifyOffsets(
-	req *kmsg.TxnOffsetCommitRequest, index int32,
-) (partition.Guard, error) {
-	p := h.replicas.Get(offsetsTopic, index)
-	if p == nil {
-		return 0, kerr.NotCoordinator
-	}
-	op := txnAdd
-	switch {
-	case req.Version <= 3:
-		op = txnVerify
-	case req.Version == 4:
-		op = txnVerifyAbortable
-	}
-	if !h.verifier.required(op) {
-		return 0, nil
-	}
-	guard, needed, err := p.Verify(req.ProducerID, req.ProducerEpoch, -1, op == txnAdd, time.Now())
-	if err != nil || !needed {
-		return guard, err
-	}
-	ctx, cancel := context.WithTimeout(h.ctx, h.requestTimeout())
-	defer cancel()
-	return guard, h.verifier.checkTxn(ctx, txnCheck{
-		transactionalID: req.TransactionalID,
-		producerID:      req.ProducerID,
-		producerEpoch:   req.ProducerEpoch,
-		partitions:      []topicPartition{{offsetsTopic, index}},
-		op:              op,
-	})[0]
+	return respondAfterWrite(h, handler.Call[*kmsg.TxnOffsetCommitResponse]{Op: call}, finish)
 }
 
 // txnOffsetCommitCode maps an error of the whole commit to a code that clients of this API expect.
-func (h *groupHandler) txnOffsetCommitCode(err error, version int16) int16 {
-	code := h.codeOf(err)
+func (h *Handler) txnOffsetCommitCode(err error, version int16) int16 {
+	code := h.CodeOf(err)
 	switch code {
 	case kerr.NetworkException.Code:
 		code = kerr.CoordinatorLoadInProgress.Code

@@ -1,4 +1,4 @@
-package server
+package groupapi
 
 import (
 	"errors"
@@ -8,6 +8,7 @@ import (
 
 	"oncelog/groupcoordinator"
 	"oncelog/network"
+	"oncelog/server/internal/handler"
 )
 
 // Heartbeat (12), versions 0 to 4.
@@ -19,7 +20,7 @@ import (
 //
 // Version notes: v3 adds the instance ID, and v4 is flexible.
 
-func (h *groupHandler) handleHeartbeat(
+func (h *Handler) Heartbeat(
 	_ *network.Request, req *kmsg.HeartbeatRequest,
 ) network.Pending {
 	finish := func(resp *kmsg.HeartbeatResponse, err error) kmsg.Response {
@@ -27,10 +28,10 @@ func (h *groupHandler) handleHeartbeat(
 			return req.ResponseKind()
 		}
 		if err != nil {
-			return &kmsg.HeartbeatResponse{Version: req.Version, ErrorCode: h.codeOf(err)}
+			return &kmsg.HeartbeatResponse{Version: req.Version, ErrorCode: h.CodeOf(err)}
 		}
 		return resp
 	}
-	call := submit(h.namedGroupShard, req.Group, groupcoordinator.SubmitHeartbeat, req)
+	call := handler.Submit(h.namedGroupShard, req.Group, groupcoordinator.SubmitHeartbeat, req)
 	return respondAfterWrite(h, call, finish)
 }

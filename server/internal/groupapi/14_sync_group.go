@@ -1,4 +1,4 @@
-package server
+package groupapi
 
 import (
 	"bytes"
@@ -8,6 +8,7 @@ import (
 
 	"oncelog/groupcoordinator"
 	"oncelog/network"
+	"oncelog/server/internal/handler"
 )
 
 // SyncGroup (14), versions 0 to 5.
@@ -22,13 +23,13 @@ import (
 // Where we differ: a waiting sync gets UNKNOWN_MEMBER_ID if its member leaves, and
 // REBALANCE_IN_PROGRESS if the member syncs again. Kafka never responds to it.
 
-func (h *groupHandler) handleSyncGroup(
+func (h *Handler) SyncGroup(
 	_ *network.Request, req *kmsg.SyncGroupRequest,
 ) network.Pending {
 	finish := func(resp *kmsg.SyncGroupResponse, err error) kmsg.Response {
 		if err != nil {
 			resp = req.ResponseKind().(*kmsg.SyncGroupResponse)
-			resp.ErrorCode, resp.MemberAssignment = h.codeOf(err), []byte{}
+			resp.ErrorCode, resp.MemberAssignment = h.CodeOf(err), []byte{}
 		}
 		resp.Version = req.Version
 		return resp
@@ -40,6 +41,6 @@ func (h *groupHandler) handleSyncGroup(
 		// The operation may outlive the request's buffer.
 		req.GroupAssignment[i].MemberAssignment = bytes.Clone(a.MemberAssignment)
 	}
-	call := submit(h.namedGroupShard, req.Group, groupcoordinator.SubmitSyncGroup, req)
-	return call.respond(finish)
+	call := handler.Submit(h.namedGroupShard, req.Group, groupcoordinator.SubmitSyncGroup, req)
+	return call.Respond(finish)
 }

@@ -1,4 +1,4 @@
-package server
+package groupapi
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -6,6 +6,7 @@ import (
 	"oncelog/cluster"
 	"oncelog/groupcoordinator"
 	"oncelog/network"
+	"oncelog/server/internal/handler"
 )
 
 // OffsetDelete (47), version 0.
@@ -16,20 +17,20 @@ import (
 //   - A subscribed topic gets GROUP_SUBSCRIBED_TO_TOPIC, and an unknown one
 //     UNKNOWN_TOPIC_OR_PARTITION. A group whose members are not consumers gets NON_EMPTY_GROUP.
 
-func (h *groupHandler) handleOffsetDelete(
+func (h *Handler) OffsetDelete(
 	_ *network.Request, req *kmsg.OffsetDeleteRequest,
 ) network.Pending {
-	merge := filterOffsetDelete(h.image(), req)
+	merge := filterOffsetDelete(h.Image(), req)
 	finish := func(resp *kmsg.OffsetDeleteResponse, err error) kmsg.Response {
 		if err != nil {
-			return &kmsg.OffsetDeleteResponse{Version: req.Version, ErrorCode: h.codeOf(err)}
+			return &kmsg.OffsetDeleteResponse{Version: req.Version, ErrorCode: h.CodeOf(err)}
 		}
 		if resp.ErrorCode != 0 {
 			return resp
 		}
 		return merge(resp)
 	}
-	call := submit(h.namedGroupShard, req.Group, groupcoordinator.SubmitOffsetDelete, req)
+	call := handler.Submit(h.namedGroupShard, req.Group, groupcoordinator.SubmitOffsetDelete, req)
 	return respondAfterWrite(h, call, finish)
 }
 
@@ -62,7 +63,7 @@ func filterOffsetDelete(
 		merged := &kmsg.OffsetDeleteResponse{Version: req.Version}
 		for _, t := range f.topics {
 			merged.Topics = append(merged.Topics, kmsg.OffsetDeleteResponseTopic{
-				Topic: t.name, Partitions: t.partitions,
+				Topic: t.Name, Partitions: t.partitions,
 			})
 		}
 		return merged

@@ -1,4 +1,4 @@
-package server
+package handler
 
 import (
 	"strconv"
@@ -9,29 +9,20 @@ import (
 	"oncelog/protocol"
 )
 
-// The internal topics that store coordinator state.
-const (
-	offsetsTopic      = cluster.ConsumerOffsets
-	transactionsTopic = cluster.TransactionState
-)
-
-// isCoordinated reports whether all writes to a topic must go through a coordinator.
-func isCoordinated(topic string) bool { return topic == offsetsTopic || topic == transactionsTopic }
-
-// internalPartitions returns the partition count that an internal topic has or will be created
+// InternalPartitions returns the partition count that an internal topic has or will be created
 // with.
-func (n *node) internalPartitions(topic string) int32 {
-	if t := n.image().Topic(topic); t != nil {
+func (n *Node) InternalPartitions(topic string) int32 {
+	if t := n.Image().Topic(topic); t != nil {
 		return int32(len(t.Partitions))
 	}
-	return n.internalTopic(topic).NumPartitions
+	return n.InternalTopic(topic).NumPartitions
 }
 
-// internalTopic returns the CreateTopics entry for an internal topic. Unless they are set
+// InternalTopic returns the CreateTopics entry for an internal topic. Unless they are set
 // explicitly, the replication factor and min.insync.replicas are capped at the number of nodes,
 // including those that are away.
-func (n *node) internalTopic(topic string) kmsg.CreateTopicsRequestTopic {
-	cfg := n.cfg()
+func (n *Node) InternalTopic(topic string) kmsg.CreateTopicsRequestTopic {
+	cfg := n.Config()
 	brokers := len(cfg.Voters())
 	capped := func(key string, limit int) int {
 		if v := int(cfg.Int(key)); cfg.IsSet(key) || v < limit {
@@ -48,12 +39,12 @@ func (n *node) internalTopic(topic string) kmsg.CreateTopicsRequestTopic {
 	}
 	config("cleanup.policy", "compact")
 	switch topic {
-	case offsetsTopic:
+	case cluster.ConsumerOffsets:
 		t.NumPartitions = int32(cfg.Int("offsets.topic.num.partitions"))
 		t.ReplicationFactor = int16(capped("offsets.topic.replication.factor", brokers))
 		config("compression.type", "producer")
 		config("segment.bytes", strconv.FormatInt(cfg.Int("offsets.topic.segment.bytes"), 10))
-	case transactionsTopic:
+	case cluster.TransactionState:
 		factor := capped("transaction.state.log.replication.factor", brokers)
 		t.NumPartitions = int32(cfg.Int("transaction.state.log.num.partitions"))
 		t.ReplicationFactor = int16(factor)
@@ -66,7 +57,7 @@ func (n *node) internalTopic(topic string) kmsg.CreateTopicsRequestTopic {
 	return t
 }
 
-// groupPartition returns the partition of the offsets topic that stores a group.
-func (n *node) groupPartition(group string) int32 {
-	return protocol.CoordinatorPartition(group, n.internalPartitions(offsetsTopic))
+// GroupPartition returns the partition of the offsets topic that stores a group.
+func (n *Node) GroupPartition(group string) int32 {
+	return protocol.CoordinatorPartition(group, n.InternalPartitions(cluster.ConsumerOffsets))
 }

@@ -1,0 +1,52 @@
+package groupapi
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/coordinator"
+	"oncelog/groupcoordinator"
+	"oncelog/network"
+	"oncelog/server/internal/handler"
+)
+
+// A Handler serves the APIs of the group coordinator.
+type Handler struct {
+	*handler.Node
+	Groups *coordinator.Host[*groupcoordinator.Machine]
+	// VerifyOffsets ensures that a partition of the offsets topic is in the transaction, and
+	// returns the guard for the append. It blocks the connection, so that later requests cannot
+	// overtake the commit.
+	VerifyOffsets func(req *kmsg.TxnOffsetCommitRequest, partition int32) (guard any, err error)
+}
+
+// groupShard returns the local shard that owns a group.
+func (h *Handler) groupShard(group string) (*groupcoordinator.Shard, error) {
+	return h.Groups.Get(h.GroupPartition(group))
+}
+
+// namedGroupShard is like groupShard, but rejects the empty group ID. Kafka still accepts that ID
+// in the APIs that predate the rule.
+func (h *Handler) namedGroupShard(group string) (*groupcoordinator.Shard, error) {
+	if group == "" {
+		return nil, kerr.InvalidGroupID
+	}
+	return h.groupShard(group)
+}
+
+// respondAfterWrite is like c.respond, but waits for at most offsets.commit.timeout.ms. It is for
+// operations that wait only for the log, not for other members.
+func respondAfterWrite[T any](
+	h *Handler, c handler.Call[T], finish func(T, error) kmsg.Response,
+) network.Pending {
+	if c.Ready() {
+		return c.Respond(finish)
+	}
+	return network.Await(func(ctx context.Context) kmsg.Response {
+		ctx, cancel := context.WithTimeout(ctx, h.Duration("offsets.commit.timeout.ms"))
+		defer cancel()
+		return finish(c.Await(ctx))
+	})
+}

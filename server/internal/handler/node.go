@@ -1,0 +1,178 @@
+package handler
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/cluster"
+	"oncelog/config"
+	"oncelog/network"
+	"oncelog/quota"
+	"oncelog/replication"
+	"oncelog/security"
+	"oncelog/security/access"
+)
+
+// A Node is a handler's read-only view of this broker: its identity, its configuration and the
+// cluster metadata. Every handler embeds it. It is safe for concurrent use.
+type Node struct {
+	NodeID    int32
+	Log       *slog.Logger
+	Guard     *access.Guard
+	Quotas    *quota.Manager
+	Warnings  network.LogLimiter
+	Listeners []*network.Listener // immutable once they are open
+	// Barrier returns once the image holds everything that was committed before the call. It is nil
+	// on a single node, and set before the coordinators open.
+	Barrier func(context.Context) error
+	Leaders *replication.Leaders // nil on a single node
+
+	Settings atomic.Pointer[config.Broker]      // read through Config
+	Metadata atomic.Pointer[cluster.Controller] // read through Image; nil until it is open
+	Synced   atomic.Bool                        // the image is at least as new as this process
+}
+
+// Image returns this node's current view of the cluster metadata.
+func (n *Node) Image() *cluster.Image { return n.Metadata.Load().Image() }
+
+// Config returns the node's configuration, including dynamic configs.
+func (n *Node) Config() *config.Broker { return n.Settings.Load() }
+
+// Authorized is for the checks that need a handler's own state. The guard has made all others.
+func (n *Node) Authorized(r *network.Request, op kmsg.ACLOperation, res security.Resource) bool {
+	return n.Guard.Authorized(r, op, res)
+}
+
+// TopicConfig returns the effective configuration of a topic, whether or not it exists.
+func (n *Node) TopicConfig(topic string) *config.Topic {
+	var overrides map[string]string
+	if n.Synced.Load() {
+		overrides = n.Image().Config(kmsg.ConfigResourceTypeTopic, topic)
+	} else {
+		// Partitions are opened before the metadata is complete. Until the reconciler applies a
+		// topic's own settings, the broker's defaults must neither delete nor compact its records.
+		const century = "3153600000000"
+		overrides = map[string]string{
+			"retention.ms": "-1", "retention.bytes": "-1", "min.compaction.lag.ms": century,
+		}
+	}
+	cfg := n.Config().Topic(overrides)
+	if cluster.IsInternal(topic) {
+		cfg = new(*cfg) // the original may be shared
+		cfg.RollEarly = true
+	}
+	return cfg
+}
+
+// Duration returns the current value of a setting that is given in milliseconds.
+func (n *Node) Duration(key string) time.Duration {
+	return time.Duration(n.Config().Int(key)) * time.Millisecond
+}
+
+// Limit returns the current value of an integer setting.
+func (n *Node) Limit(setting string) int64 { return n.Config().Int(setting) }
+
+// RequestTimeout bounds waits for the controller and for other brokers.
+func (n *Node) RequestTimeout() time.Duration { return n.Duration("request.timeout.ms") }
+
+// NoReplicaError returns the error for a partition that has no replica on this node.
+func (n *Node) NoReplicaError(topic string, index int32) error {
+	t := n.Image().Topic(topic)
+	if !HasPartition(t, index) {
+		return kerr.UnknownTopicOrPartition
+	}
+	return kerr.NotLeaderForPartition
+}
+
+// LeaderOf returns the leader and the leader epoch of a partition, or -1 for both if it is unknown.
+func (n *Node) LeaderOf(topic string, index int32) (leader, epoch int32) {
+	t := n.Image().Topic(topic)
+	if !HasPartition(t, index) {
+		return -1, -1
+	}
+	return t.Partitions[index].Leader, t.Partitions[index].LeaderEpoch
+}
+
+// TopicID returns the id of a topic, or zero if it is unknown.
+func (n *Node) TopicID(topic string) (id [16]byte) {
+	if t := n.Image().Topic(topic); t != nil {
+		id = t.ID
+	}
+	return id
+}
+
+// Endpoint returns the address of b on the listener that received r. The host is "" if b has no
+// such listener. If this node advertises no host, it is the local address of the client's
+// connection.
+func (n *Node) Endpoint(r *network.Request, b *cluster.Broker) (host string, port int32) {
+	name := r.Session.Listener.Name
+	for _, e := range b.Endpoints {
+		if e.Name != name {
+			continue
+		}
+		if e.Host == "" && b.ID == n.NodeID {
+			host, port = n.localEndpoint(r, name)
+			return host, cmp.Or(e.Port, port)
+		}
+		return e.Host, e.Port
+	}
+	return "", 0
+}
+
+func (n *Node) localEndpoint(r *network.Request, name string) (host string, port int32) {
+	if r.Session.RemoteAddr != nil {
+		return network.SplitAddr(r.Session.LocalAddr)
+	}
+	for _, l := range n.Listeners {
+		if l.Name == name {
+			host, port = network.SplitAddr(l.Addr())
+			if ip := net.ParseIP(host); ip != nil && ip.IsUnspecified() {
+				host = "127.0.0.1"
+			}
+			return host, port
+		}
+	}
+	return "", 0
+}
+
+// LeaderEndpoint returns the address at which r's sender can reach a leader.
+func (n *Node) LeaderEndpoint(
+	r *network.Request, leader int32,
+) (host string, port int32, rack *string, ok bool) {
+	b := n.Image().Broker(leader)
+	if b == nil {
+		return "", 0, nil, false
+	}
+	host, port = n.Endpoint(r, b)
+	return host, port, b.Rack, host != ""
+}
+
+// Reachable returns the live brokers that have the listener of r.
+func (n *Node) Reachable(r *network.Request, im *cluster.Image) map[int32]bool {
+	brokers := make(map[int32]bool)
+	for _, b := range im.Brokers() {
+		if host, _ := n.Endpoint(r, b); host != "" && !b.Fenced {
+			brokers[b.ID] = true
+		}
+	}
+	return brokers
+}
+
+// CodeOf is like ErrorCode, but logs unexpected errors with the given attributes.
+func (n *Node) CodeOf(err error, attrs ...any) int16 {
+	code := ErrorCode(err)
+	if code == kerr.UnknownServerError.Code && !errors.Is(err, kerr.UnknownServerError) &&
+		!errors.Is(err, context.Canceled) {
+		n.Log.Error("request failed with an unexpected error",
+			append([]any{slog.Any("error", err)}, attrs...)...)
+	}
+	return code
+}

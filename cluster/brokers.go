@@ -79,6 +79,9 @@ func (d *decider) register(r Registration) ([]record, error) {
 		records = append(records, restartRecord{b.ID})
 		records = append(records, d.electorWith(b.ID, &b).adapt(b.ID, lostNothing)...)
 	}
+	if !d.clustered && d.im.ClusterID != "" {
+		records = append(records, d.enableFeatures(nil)...)
+	}
 	return records, nil
 }
 

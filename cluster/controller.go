@@ -271,6 +271,9 @@ func (c *Controller) commitBatch(term uint64, ps []*proposal) error {
 		checkConfig: c.options.CheckConfig,
 		clustered:   c.member != nil, index: int64(c.raft.LastIndex()) + 1,
 	}
+	if d.clustered {
+		d.sessions = &c.sessions
+	}
 	var all []record
 	results := make([]error, len(ps))
 	err := c.machine.Err()

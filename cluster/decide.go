@@ -19,6 +19,8 @@ type decider struct {
 	clustered bool  // the quorum has several voters
 	index     int64 // raft index of the entry that is being decided; 0 means im.Index+1
 
+	sessions *sessions // nil on a single node
+
 	mutations   func(partitions int) error           // see Controller.Metered; may be nil
 	checkConfig func(*config.Broker, []string) error // see Options.CheckConfig; may be nil
 

@@ -122,8 +122,12 @@ func (e *edit) replay(rec record) error {
 
 func (e *edit) replayFeature(rec featureRecord) {
 	e.im.features = maps.Clone(e.im.features)
+	e.im.disabled = slices.DeleteFunc(slices.Clone(e.im.disabled),
+		func(name string) bool { return name == rec.name })
 	if rec.level == 0 {
 		delete(e.im.features, rec.name)
+		e.im.disabled = append(e.im.disabled, rec.name)
+		slices.Sort(e.im.disabled)
 		return
 	}
 	e.im.features[rec.name] = rec.level
@@ -253,6 +257,9 @@ func (im *Image) records() []record {
 	}
 	for _, name := range slices.Sorted(maps.Keys(im.features)) {
 		rs = append(rs, featureRecord{name, im.features[name]})
+	}
+	for _, name := range im.disabled {
+		rs = append(rs, featureRecord{name, 0})
 	}
 	for _, b := range im.brokers {
 		rs = append(rs, brokerRecord{broker: *b})

@@ -14,13 +14,21 @@ type Feature struct {
 	Min, Max int16
 }
 
-const metadataVersion = "metadata.version"
+// Names of features.
+const (
+	GroupVersion   = "group.version"   // 1: consumer groups (KIP-848)
+	ShareVersion   = "share.version"   // 1: share groups (KIP-932); 2: dead letters (KIP-1191)
+	StreamsVersion = "streams.version" // 1: streams groups (KIP-1071)
+
+	metadataVersion    = "metadata.version"
+	transactionVersion = "transaction.version"
+)
 
 // features lists the implemented features, sorted by name. A new cluster starts at the highest
-// levels.
+// levels. No level depends on another feature, because metadata.version is always at its highest.
 var features = []Feature{
 	{metadataVersion, 7, 33},
-	{"transaction.version", 0, 2},
+	{transactionVersion, 0, 2},
 }
 
 // Features returns the supported features, sorted by name. The caller must not modify the slice.
@@ -77,7 +85,7 @@ func (d *decider) updateFeatures(req *kmsg.UpdateFeaturesRequest) ([]record, err
 				"The update failed for all features since the following feature had an error: %s",
 				err.message)
 		}
-		if d.im.features[u.Feature] != u.MaxVersionLevel {
+		if d.im.features[u.Feature] != u.MaxVersionLevel || d.im.neverHad(u.Feature) {
 			records = append(records, featureRecord{u.Feature, u.MaxVersionLevel})
 		}
 	}
@@ -105,6 +113,8 @@ func (d *decider) checkFeature(name string, level int16, kind int8) *rejection {
 	case level < features[i].Min || level > features[i].Max:
 		return invalid("Local controller %d only supports versions %d-%d",
 			d.nodeID, features[i].Min, features[i].Max)
+	case level > current && d.lacking(name, level) != nil:
+		return invalid("Broker %d does not support this feature.", d.lacking(name, level).ID)
 	case level < current && kind == featureUpgrade:
 		return invalid("Can't downgrade the version of this feature without setting the upgrade " +
 			"type to either safe or unsafe downgrade.")

@@ -41,6 +41,7 @@ func (c *Controller) heartbeat(
 ) []record {
 	now, s := time.Now(), c.sessions.of(b)
 	s.lastHeartbeat, s.offset = now, req.CurrentMetadataOffset
+	s.declaration = declarationOf(req)
 	resp.IsCaughtUp, resp.IsFenced = s.offset >= b.Epoch, b.Fenced
 	gone := c.doubt(b, s, now)
 	usable := slices.DeleteFunc(slices.Clone(b.LogDirs), func(dir [16]byte) bool {
@@ -68,7 +69,7 @@ func (c *Controller) heartbeat(
 		resp.IsFenced = false
 		return d.unfence(b.ID)
 	}
-	return nil
+	return d.enableFeatures(c.member.Voters())
 }
 
 // doubt reports whether a heartbeat may have outlived its sender.

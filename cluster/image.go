@@ -32,8 +32,9 @@ type Image struct {
 
 	brokers        []*Broker // sorted by ID
 	features       map[string]int16
-	nextProducerID int64 // first id of the next block to allocate
-	partitions     int   // sum over all topics
+	disabled       []string // sorted names of the features that were set to level 0
+	nextProducerID int64    // first id of the next block to allocate
+	partitions     int      // sum over all topics
 
 	history history
 }

@@ -48,6 +48,9 @@ func describe(im *Image) string {
 	for _, name := range slices.Sorted(maps.Keys(im.features)) {
 		fmt.Fprintf(&b, "feature %s %d\n", name, im.features[name])
 	}
+	for _, name := range im.disabled {
+		fmt.Fprintf(&b, "feature %s 0\n", name)
+	}
 	for _, k := range im.Brokers() {
 		fmt.Fprintf(&b, "broker %d epoch %d incarnation %s", k.ID, k.Epoch, shortID(k.Incarnation))
 		if k.Rack != nil {

@@ -116,7 +116,7 @@ type (
 	// clusterRecord sets the cluster id. It is always the first record.
 	clusterRecord struct{ clusterID string }
 
-	// featureRecord sets the finalized level of a feature; level 0 removes it.
+	// featureRecord sets the finalized level of a feature; level 0 disables it.
 	featureRecord struct {
 		name  string
 		level int16

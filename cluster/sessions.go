@@ -25,7 +25,8 @@ type sessions struct {
 type session struct {
 	epoch         int64
 	lastHeartbeat time.Time
-	offset        int64 // index of the image that the broker has applied
+	offset        int64            // index of the image that the broker has applied
+	declaration   map[string]int16 // highest supported levels; nil before the first heartbeat
 
 	doubtedAt    time.Time // first heartbeat since the broker seems gone, or zero
 	trustedUntil time.Time

@@ -201,6 +201,7 @@ func (lc *Lifecycle) request(applied int64) *kmsg.BrokerHeartbeatRequest {
 	req := kmsg.NewPtrBrokerHeartbeatRequest()
 	req.Version, req.BrokerID, req.BrokerEpoch = 1, lc.opts.Link.NodeID, lc.opts.Epoch.Load()
 	req.CurrentMetadataOffset = applied
+	cluster.DeclareFeatures(req)
 	usable := lc.opts.LogDirs()
 	for _, dir := range lc.opts.Registration.LogDirs {
 		if !slices.Contains(usable, dir) {

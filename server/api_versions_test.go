@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/cluster"
 	"oncelog/network"
 )
 
@@ -60,7 +61,7 @@ func TestApiVersionsListsTheTable(t *testing.T) {
 		for _, f := range resp.SupportedFeatures {
 			names[f.Name] = f.MaxVersion
 		}
-		want := map[bool]int{true: 2, false: 1}[version >= 4]
+		want := map[bool]int{true: len(cluster.Features()), false: 1}[version >= 4]
 		if len(names) != want || names["metadata.version"] != 33 {
 			t.Errorf("v%d supports %v", version, names)
 		}

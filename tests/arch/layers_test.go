@@ -38,6 +38,8 @@ network            -> protocol internal/loglimit
 telemetry          -> cluster config protocol
 txncoordinator     -> coordinator controlmarkers protocol internal/timerheap
 groupcoordinator   -> coordinator internal/timerheap
+                      groupcoordinator/assignor
+groupcoordinator/assignor ->
 sharecoordinator   -> coordinator protocol internal/flex
 coordinator        -> controlmarkers protocol
 reconcile          -> replication partition logdir cluster config

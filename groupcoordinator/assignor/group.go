@@ -1,0 +1,172 @@
+package assignor
+
+import (
+	"maps"
+	"slices"
+)
+
+// TopicID is the UUID of a topic.
+type TopicID = [16]byte
+
+// An Assignment lists partitions by topic, in ascending order. It is immutable. An assignor's
+// result has no empty lists, and may be nil for a member that gets nothing.
+type Assignment map[TopicID][]int32
+
+// A Topic is what an assignor knows of a topic.
+type Topic struct {
+	ID         TopicID
+	Name       string
+	Partitions int32
+}
+
+// A Member is a member of a consumer group or a share group.
+type Member struct {
+	ID                 string
+	InstanceID, RackID *string
+	Topics             []TopicID  // the subscribed topics that exist, each once, in any order
+	Assignment         Assignment // the current target; it may name what no longer exists
+}
+
+// A Group is the input of Range, Uniform and Simple.
+type Group struct {
+	Members []Member          // sorted by ID
+	Topics  map[TopicID]Topic // at least the subscribed topics
+	// Homogeneous says that all members subscribe to the same topics. Only the first member's
+	// Topics are read then.
+	Homogeneous bool
+	// Racks is not read, nor is Member.RackID: no assignor of Kafka 4.4 looks at racks.
+	Racks func(TopicID, int32) []string
+	// Assignable lists the partitions that Simple may hand out: those with share state.
+	Assignable Assignment
+}
+
+// A plan is the assignment of one topic in the making. Members are known by their rank, which is
+// their position in the order in which the assignor visits them.
+type plan struct {
+	Topic
+	subscribers []int32 // ranks, ascending; shared between the plans of a homogeneous group
+	owners      []int32 // ranks by partition, or nobody
+}
+
+const nobody = -1
+
+// plans returns a plan without owners for each subscribed topic. order has the indexes of the
+// members by rank.
+func (g Group) plans(order []int32) []plan {
+	var plans []plan
+	if g.Homogeneous && len(order) > 0 {
+		everybody := count(len(order))
+		for _, id := range g.Members[0].Topics {
+			plans = append(plans, g.plan(id, everybody))
+		}
+		return plans
+	}
+	index := map[TopicID]int{}
+	for rank, m := range order {
+		for _, id := range g.Members[m].Topics {
+			i, known := index[id]
+			if !known {
+				i, index[id] = len(plans), len(plans)
+				plans = append(plans, g.plan(id, nil))
+			}
+			plans[i].subscribers = append(plans[i].subscribers, int32(rank))
+		}
+	}
+	return plans
+}
+
+func (g Group) plan(id TopicID, subscribers []int32) plan {
+	p := plan{Topic: g.Topics[id], subscribers: subscribers}
+	p.ID, p.owners = id, slices.Repeat([]int32{nobody}, int(p.Partitions))
+	return p
+}
+
+// claim makes a member the owner of a partition if that exists and has none.
+func (p *plan) claim(partition, rank int32) bool {
+	if partition < 0 || partition >= p.Partitions || p.owners[partition] != nobody {
+		return false
+	}
+	p.owners[partition] = rank
+	return true
+}
+
+// byOwner returns the partitions, those of one owner together and ascending. All have an owner.
+// scratch has a zero for each member, before and after.
+func (p *plan) byOwner(scratch []int32) []int32 {
+	var owners []int32
+	for _, rank := range p.owners {
+		if scratch[rank]++; scratch[rank] == 1 {
+			owners = append(owners, rank)
+		}
+	}
+	start := int32(0)
+	for _, rank := range owners {
+		start, scratch[rank] = start+scratch[rank], start
+	}
+	sorted := make([]int32, len(p.owners))
+	for partition, rank := range p.owners {
+		sorted[scratch[rank]] = int32(partition)
+		scratch[rank]++
+	}
+	for _, rank := range owners {
+		scratch[rank] = 0
+	}
+	return sorted
+}
+
+// lists calls f with each owner and its partitions, ascending. scratch is as for byOwner.
+func (p *plan) lists(scratch []int32, f func(rank int32, partitions []int32)) {
+	for rest := p.byOwner(scratch); len(rest) > 0; {
+		rank, n := p.owners[rest[0]], 1
+		for n < len(rest) && p.owners[rest[n]] == rank {
+			n++
+		}
+		f(rank, rest[:n:n])
+		rest = rest[n:]
+	}
+}
+
+// result turns finished plans into the members' assignments.
+func (g Group) result(order []int32, plans []plan) []Assignment {
+	result, scratch := make([]Assignment, len(order)), make([]int32, len(order))
+	for i := range plans {
+		plans[i].lists(scratch, func(rank int32, partitions []int32) {
+			result[order[rank]].put(plans[i].ID, partitions)
+		})
+	}
+	return g.settle(result)
+}
+
+// settle gives each member whose assignment stays the same its old one, and each other member
+// lists of its own. Else a member that keeps its target would keep alive the array of a whole
+// topic, and a group one such array for each member.
+func (g Group) settle(result []Assignment) []Assignment {
+	for i, a := range result {
+		if old := g.Members[i].Assignment; maps.EqualFunc(a, old, slices.Equal) {
+			result[i] = old
+			continue
+		}
+		for id, partitions := range a {
+			a[id] = slices.Clone(partitions)
+		}
+	}
+	return result
+}
+
+func (a *Assignment) put(id TopicID, partitions []int32) {
+	if *a == nil {
+		*a = Assignment{}
+	}
+	(*a)[id] = partitions
+}
+
+// count returns 0, 1, ... n-1.
+func count(n int) []int32 {
+	numbers := make([]int32, n)
+	for i := range numbers {
+		numbers[i] = int32(i)
+	}
+	return numbers
+}
+
+func ceilDiv(a, b int) int { return (a + b - 1) / b }

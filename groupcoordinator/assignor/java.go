@@ -1,0 +1,88 @@
+package assignor
+
+import (
+	"cmp"
+	"encoding/binary"
+	"math/bits"
+	"slices"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// This file has the orders of Java's strings, UUIDs and hash tables that Kafka's results follow.
+
+// compareStrings orders strings by their UTF-16 code units.
+func compareStrings(a, b string) int {
+	for i := range min(len(a), len(b)) {
+		if a[i] == b[i] {
+			continue
+		}
+		// UTF-8 has the same order, except that surrogate pairs (first byte 0xf0 and up) come
+		// before U+E000 to U+FFFF (first byte 0xee or 0xef).
+		if min(a[i], b[i]) >= 0xee && (a[i] >= 0xf0) != (b[i] >= 0xf0) {
+			return cmp.Compare(b[i], a[i])
+		}
+		return cmp.Compare(a[i], b[i])
+	}
+	return cmp.Compare(len(a), len(b))
+}
+
+// compareIDs orders UUIDs as two signed numbers.
+func compareIDs(a, b TopicID) int {
+	half := func(b []byte) int64 { return int64(binary.BigEndian.Uint64(b)) }
+	return cmp.Or(cmp.Compare(half(a[:]), half(b[:])), cmp.Compare(half(a[8:]), half(b[8:])))
+}
+
+func hashString(s string) (h uint32) {
+	for _, r := range s {
+		if r >= utf8.RuneSelf && utf16.RuneLen(r) == 2 {
+			high, low := utf16.EncodeRune(r)
+			h, r = 31*h+uint32(high), low
+		}
+		h = 31*h + uint32(r)
+	}
+	return h
+}
+
+func hashID(id TopicID) uint32 {
+	x := binary.BigEndian.Uint64(id[:]) ^ binary.BigEndian.Uint64(id[8:])
+	return uint32(x>>32) ^ uint32(x)
+}
+
+// A table is the number of buckets of a HashMap or HashSet. Java walks it bucket by bucket, and
+// each bucket in the order of insertion.
+type table uint32
+
+// grownTable is the table of a map that started empty and got n keys.
+func grownTable(n int) table { return tableFor(ceilDiv(4*n, 3)) }
+
+// copiedTable is the table of a set made from a collection of n elements.
+func copiedTable(n int) table { return tableFor(4*n/3 + 1) }
+
+func tableFor(buckets int) table { return 1 << bits.Len(uint(max(buckets, 16)-1)) }
+
+func (t table) bucket(hash uint32) uint32 { return (hash ^ hash>>16) & uint32(t-1) }
+
+// sortByBucket sorts s as a table of its elements is walked if they were inserted in their order.
+func sortByBucket[T any](s []T, t table, hash func(T) uint32) {
+	if len(s) < 2 {
+		return
+	}
+	keys := make([]uint64, len(s))
+	for i, element := range s {
+		keys[i] = uint64(t.bucket(hash(element)))<<32 | uint64(i)
+	}
+	slices.Sort(keys)
+	inserted := slices.Clone(s)
+	for i, key := range keys {
+		s[i] = inserted[uint32(key)]
+	}
+}
+
+// hashOrder returns the indexes of the members in the order in which Kafka visits them.
+func (g Group) hashOrder() []int32 {
+	order := count(len(g.Members))
+	sortByBucket(order, grownTable(len(order)),
+		func(i int32) uint32 { return hashString(g.Members[i].ID) })
+	return order
+}

@@ -1,0 +1,169 @@
+package assignor
+
+import (
+	"cmp"
+	"slices"
+)
+
+// maxRounds is how often balanceMixed goes through the topics at most.
+const maxRounds = 16
+
+// balanceMixed is Uniform for differing subscriptions. Members keep what they still subscribe to,
+// partitions without owner go to the least loaded subscribers, and then topic after topic evens out
+// its subscribers until nothing moves.
+func balanceMixed(g Group, order []int32, plans []plan) {
+	// Topics with many partitions for each subscriber leave the least choice, so they go first.
+	slices.SortFunc(plans, func(a, b plan) int {
+		return cmp.Or(
+			cmp.Compare(len(b.owners)*len(a.subscribers), len(a.owners)*len(b.subscribers)),
+			cmp.Compare(len(a.subscribers), len(b.subscribers)), compareIDs(a.ID, b.ID))
+	})
+	index := make(map[TopicID]*plan, len(plans))
+	for i := range plans {
+		index[plans[i].ID] = &plans[i]
+	}
+	s := scale{load: make([]int32, len(order)), spare: make([][]int32, len(order)),
+		scratch: make([]int32, len(order))}
+	for rank, m := range order {
+		for id, partitions := range g.Members[m].Assignment {
+			p := index[id]
+			if p == nil {
+				continue
+			}
+			_, subscribed := slices.BinarySearch(p.subscribers, int32(rank))
+			for _, partition := range partitions {
+				if subscribed && p.claim(partition, int32(rank)) {
+					s.load[rank]++
+				}
+			}
+		}
+	}
+	var shared []*plan
+	for i := range plans {
+		s.fill(&plans[i])
+		if len(plans[i].subscribers) > 1 {
+			shared = append(shared, &plans[i])
+		}
+	}
+	lastMoved := 0
+	for turn := range maxRounds * len(shared) {
+		if turn == lastMoved+len(shared) {
+			break
+		}
+		if s.level(shared[turn%len(shared)]) {
+			lastMoved = turn
+		}
+	}
+}
+
+// A scale weighs the subscribers of one topic at a time. They stand in a row, lightest first. The
+// light end takes partitions in sweeps from left to right, the heavy end gives them in sweeps from
+// right to left. After a sweep an end has come one level nearer to the middle, and the members at
+// that level join it.
+type scale struct {
+	load    []int32   // partitions of all topics, by rank
+	spare   [][]int32 // the partitions of the topic that a member can still give, by rank
+	scratch []int32
+	keys    []uint64
+
+	row                  []int32 // ranks
+	low, high            int32   // the levels of the two ends
+	taker, lightEnd      int     // row[taker:lightEnd] is the rest of the light end's sweep
+	heavyStart, heavyEnd int     // the heavy end; members behind it have nothing to give
+	giver                int     // row[heavyStart:giver] is the rest of the heavy end's sweep
+}
+
+func (s *scale) lineUp(p *plan) {
+	s.keys, s.row = s.keys[:0], s.row[:0]
+	for _, rank := range p.subscribers {
+		s.keys = append(s.keys, uint64(s.load[rank])<<32|uint64(rank))
+	}
+	slices.Sort(s.keys)
+	for _, key := range s.keys {
+		s.row = append(s.row, int32(uint32(key)))
+	}
+	n := len(s.row)
+	s.low, s.high = s.load[s.row[0]]-1, s.load[s.row[n-1]]+1
+	s.taker, s.lightEnd, s.heavyStart, s.heavyEnd, s.giver = 0, 0, n, n, n
+}
+
+// lightest returns the member that takes the next partition.
+func (s *scale) lightest() int32 {
+	if s.taker == s.lightEnd {
+		s.taker, s.low = 0, s.low+1
+		for s.lightEnd < len(s.row) && s.load[s.row[s.lightEnd]] == s.low {
+			s.lightEnd++
+		}
+	}
+	s.taker++
+	return s.row[s.taker-1]
+}
+
+// heaviest returns the member that gives the next partition, or nobody.
+func (s *scale) heaviest() int32 {
+	for s.heavyEnd > 0 {
+		if s.giver == s.heavyStart {
+			s.giver, s.high = s.heavyEnd, s.high-1
+			if s.heavyStart == s.heavyEnd {
+				s.high = s.load[s.row[s.heavyStart-1]]
+			}
+			for s.heavyStart > 0 && s.load[s.row[s.heavyStart-1]] == s.high {
+				s.heavyStart--
+			}
+		}
+		s.giver--
+		rank := s.row[s.giver]
+		if len(s.spare[rank]) > 0 {
+			return rank
+		}
+		s.heavyEnd--
+		s.row[s.giver], s.row[s.heavyEnd] = s.row[s.heavyEnd], rank
+	}
+	return nobody
+}
+
+// fill gives the partitions without owner to the lightest subscribers.
+func (s *scale) fill(p *plan) {
+	if !slices.Contains(p.owners, nobody) {
+		return
+	}
+	s.lineUp(p)
+	for partition, owner := range p.owners {
+		if owner == nobody {
+			rank := s.lightest()
+			p.owners[partition] = rank
+			s.load[rank]++
+		}
+	}
+}
+
+// level moves partitions from heavy to light subscribers, the highest numbers first, while that
+// brings them nearer to each other. It reports whether it moved any.
+func (s *scale) level(p *plan) (moved bool) {
+	least, most := s.load[p.subscribers[0]], int32(0)
+	for _, rank := range p.subscribers {
+		least, most = min(least, s.load[rank]), max(most, s.load[rank])
+		s.spare[rank] = nil
+	}
+	if most-least <= 1 {
+		return false
+	}
+	s.lineUp(p)
+	p.lists(s.scratch, func(rank int32, partitions []int32) { s.spare[rank] = partitions })
+	for {
+		from := s.heaviest()
+		if from == nobody {
+			return moved
+		}
+		to := s.lightest()
+		if s.high-s.low <= 1 {
+			return moved
+		}
+		last := len(s.spare[from]) - 1
+		p.owners[s.spare[from][last]] = to
+		s.spare[from] = s.spare[from][:last]
+		s.load[from]--
+		s.load[to]++
+		moved = true
+	}
+}

@@ -57,31 +57,58 @@ func (m *Machine) describe(id string, version int16) *kmsg.DescribeGroupsRespons
 // sorted by id. An empty filter matches all groups.
 func (m *Machine) ListGroups(to coordinator.Token, states, types []string) coordinator.Output {
 	rows := []kmsg.ListGroupsResponseGroup{}
-	isClassic := func(s string) bool { return equalFoldASCII(s, "classic") }
-	if len(types) > 0 && !slices.ContainsFunc(types, isClassic) {
-		return to.Reply(rows)
-	}
-	var wanted [stateStable + 1]bool
-	for _, s := range states {
-		// Kafka trims states, not types.
-		s = strings.TrimFunc(s, func(r rune) bool { return r <= ' ' })
-		for st := range wanted {
-			wanted[st] = wanted[st] || equalFoldASCII(s, state(st).String())
-		}
-	}
+	stateMatches, typeMatches := map[string]bool{}, map[string]bool{}
 	for _, id := range m.groupIDs() {
 		g := m.groups[id]
-		if g.kind != kindClassic || len(states) > 0 && !wanted[g.state] {
-			continue
-		}
 		row := kmsg.NewListGroupsResponseGroup()
-		row.Group = id
+		row.Group, row.GroupState, row.GroupType = id, g.stateName(), g.kind.String()
 		row.ProtocolType = g.protocolType
-		row.GroupState = g.state.String()
-		row.GroupType = "classic"
-		rows = append(rows, row)
+		if g.modern != nil {
+			row.ProtocolType = row.GroupType
+		}
+		// Kafka trims states, not types.
+		isState := func(s string) bool { return equalFoldASCII(trimJava(s), row.GroupState) }
+		isType := func(s string) bool { return equalFoldASCII(s, row.GroupType) }
+		if matches(stateMatches, row.GroupState, states, isState) &&
+			matches(typeMatches, row.GroupType, types, isType) {
+			rows = append(rows, row)
+		}
 	}
 	return to.Reply(rows)
+}
+
+// matches reports whether name passes a filter. It caches the result in known, because a filter may
+// be long.
+func matches(known map[string]bool, name string, filter []string, is func(string) bool) bool {
+	result, ok := known[name]
+	if !ok {
+		result = len(filter) == 0 || slices.ContainsFunc(filter, is)
+		known[name] = result
+	}
+	return result
+}
+
+func (g *group) stateName() string {
+	if g.modern != nil {
+		return g.modern.stateName()
+	}
+	return g.state.String()
+}
+
+// empty reports whether the group has no members.
+func (g *group) empty() bool {
+	if g.modern != nil {
+		return g.modern.empty()
+	}
+	return g.state == stateEmpty
+}
+
+// tombstones returns the records that delete the group once it has no offsets.
+func (g *group) tombstones() []coordinator.KeyValue {
+	if g.modern != nil {
+		return g.modern.tombstones()
+	}
+	return []coordinator.KeyValue{groupTombstone(g.id)}
 }
 
 // equalFoldASCII reports whether s equals the ASCII string name, ignoring case. Comparing the
@@ -102,7 +129,7 @@ func (m *Machine) DeleteGroup(to coordinator.Token, id string) coordinator.Outpu
 	}
 	records := m.groups[id].offsetTombstones(func(string) bool { return true }, [16]byte{})
 	m.metrics.deleted(len(records))
-	return appendInBatches(append(records, groupTombstone(id)), to, row)
+	return appendInBatches(append(records, m.groups[id].tombstones()...), to, row)
 }
 
 func (m *Machine) checkDelete(id string) *kerr.Error {
@@ -110,13 +137,13 @@ func (m *Machine) checkDelete(id string) *kerr.Error {
 	switch {
 	case g == nil:
 		return kerr.GroupIDNotFound
-	case g.kind != kindClassic || g.state != stateEmpty:
+	case !g.empty():
 		return kerr.NonEmptyGroup
 	}
 	return nil
 }
 
-// Summary maps every state name to the number of classic groups in that state.
+// Summary maps every state name to the number of groups in that state, of all types.
 type Summary map[string]int
 
 // Summarize replies with a Summary.
@@ -125,10 +152,9 @@ func (m *Machine) Summarize(to coordinator.Token) coordinator.Output {
 	for st := stateEmpty; st <= stateStable; st++ {
 		s[st.String()] = 0
 	}
+	s["Assigning"], s["Reconciling"], s["NotReady"] = 0, 0, 0
 	for _, g := range m.groups {
-		if g.kind == kindClassic {
-			s[g.state.String()]++
-		}
+		s[g.stateName()]++
 	}
 	return to.Reply(s)
 }

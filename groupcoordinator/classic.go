@@ -254,6 +254,11 @@ func (m *Machine) removeMember(g *group, mem *member, out *coordinator.Output) {
 
 // stopTimers stops all timers of a group and its members.
 func (m *Machine) stopTimers(g *group) {
+	if g.modern != nil {
+		for _, t := range g.modern.timers() {
+			m.timers.Stop(t)
+		}
+	}
 	m.timers.Stop(&g.joinTimer)
 	m.timers.Stop(&g.syncTimer)
 	for _, t := range g.pendingJoin {
@@ -287,7 +292,10 @@ func (g *classic) updateSubscription() {
 
 // subscribedTo reports whether the group may be consuming a topic. Consumers with an unknown
 // subscription may be consuming any topic.
-func (g *classic) subscribedTo(topic string) bool {
+func (g *group) subscribedTo(topic string) bool {
+	if g.modern != nil {
+		return g.modern.subscribedTo(topic)
+	}
 	if g.subscriptionKnown {
 		_, ok := g.subscribed[topic]
 		return ok

@@ -41,7 +41,7 @@ func (m *Machine) JoinGroup(
 		j.protocols = append(j.protocols, groupProtocol{p.Name, p.Metadata})
 	}
 	g := m.groups[r.Group]
-	if g == nil {
+	if g == nil || g.modern != nil {
 		return m.createAndJoin(now, j)
 	}
 	var out coordinator.Output
@@ -59,12 +59,12 @@ func (m *Machine) checkJoin(j *joinRequest) *kerr.Error {
 		return kerr.InvalidSessionTimeout
 	case !j.storable():
 		return kerr.InvalidRequest
-	case g == nil && j.MemberID != "":
+	case g != nil && g.modern != nil && (g.kind == kindShare || !g.modern.empty()):
+		return kerr.InconsistentGroupProtocol
+	case (g == nil || g.modern != nil) && j.MemberID != "":
 		return kerr.UnknownMemberID
 	case g == nil && !m.hasRoom(j.Group):
 		return kerr.PolicyViolation
-	case g != nil && g.kind != kindClassic:
-		return kerr.InconsistentGroupProtocol
 	}
 	return nil
 }
@@ -84,12 +84,16 @@ func (j *joinRequest) storable() bool {
 }
 
 // createAndJoin appends the record of a new group and then joins it. The group remains even if the
-// join is rejected.
+// join is rejected. It replaces an empty consumer or streams group, whose offsets stay.
 func (m *Machine) createAndJoin(now time.Time, j *joinRequest) coordinator.Output {
 	fresh := storedGroup{since: millis(now)}
+	var records []coordinator.KeyValue
+	if g := m.groups[j.Group]; g != nil {
+		records = g.modern.tombstones()
+	}
 	m.armSweep(now)
 	return coordinator.Output{
-		Batch: coordinator.Batch{Records: []coordinator.KeyValue{fresh.record(j.Group)}},
+		Batch: coordinator.Batch{Records: append(records, fresh.record(j.Group))},
 		Next: []coordinator.Step{func(now time.Time) coordinator.Output {
 			var out coordinator.Output
 			m.join(m.groups[j.Group], now, j, &out)

@@ -17,6 +17,9 @@ func (h *harness) hardState(m *Machine) string {
 	for _, id := range m.groupIDs() {
 		g := m.groups[id]
 		fmt.Fprintf(&b, "group %q kind %d\n", id, g.kind)
+		if format := groupFormats[g.kind]; format != nil {
+			b.WriteString(format(g.modern))
+		}
 		if g.stored != nil {
 			fmt.Fprintf(&b, "  stored %s\n", describeStored(g.stored))
 		}
@@ -100,6 +103,9 @@ func describeRecord(r coordinator.Record) string {
 		c, _ := decodeCommit(r.Value, 0)
 		return fmt.Sprintf("%s v%d %s", key, r.Value[1], c.describe())
 	}
+	if _, ok := modernKeys[t]; ok {
+		return describeModernRecord(t, r)
+	}
 	id, _ := groupOfKey(r.Key)
 	if r.Value == nil {
 		return fmt.Sprintf("group %s tombstone", id)
@@ -110,6 +116,11 @@ func describeRecord(r coordinator.Record) string {
 
 // describeReply formats the relevant fields of a reply.
 func describeReply(v any) string {
+	for _, format := range replyFormats {
+		if s := format(v); s != "" {
+			return s
+		}
+	}
 	var b strings.Builder
 	switch r := v.(type) {
 	case nil:

@@ -22,6 +22,8 @@ type harness struct {
 	m        *Machine
 	settings Settings
 	now      time.Time
+	view     fakeView
+	effects  []any // emitted, but not yet run
 	uuids    int
 	log      []logEntry
 	end      int64
@@ -44,6 +46,7 @@ func newHarness(tb testing.TB) *harness {
 	h := &harness{
 		tb: tb, settings: DefaultSettings(), now: startTime, tokens: map[coordinator.Token]string{},
 	}
+	h.view.broker = brokerConfig(tb, nil)
 	h.m = h.machine()
 	h.m.Recover(h.now)
 	return h
@@ -53,6 +56,7 @@ func (h *harness) machine() *Machine {
 	return New(7, 0, Options{
 		Settings: h.settings,
 		NewUUID:  func() string { h.uuids++; return fmt.Sprintf("u%d", h.uuids) },
+		View:     func() View { return h.view },
 		Logger:   slog.New(slog.NewTextHandler(io.Discard, nil)),
 	})
 }
@@ -79,6 +83,7 @@ func (h *harness) apply(out coordinator.Output, own coordinator.Token) {
 	for _, r := range out.Replies {
 		h.deliver(r)
 	}
+	h.effects = append(h.effects, out.Effects...)
 	for _, next := range out.Next {
 		h.apply(next(h.now), coordinator.Token{})
 	}
@@ -190,6 +195,7 @@ func (h *harness) restart() {
 	slices.Sort(parked)
 	h.printf("dropped %v\n", parked)
 	clear(h.tokens)
+	h.effects = nil
 	m := h.machine()
 	for _, l := range h.log {
 		if err := m.Replay(l.offset, l.record); err != nil {
@@ -239,6 +245,11 @@ func (m *Machine) check(tb testing.TB) {
 			tb.Fatalf("group %q under %q", g.id, id)
 		}
 		g.check(tb)
+		if g.modern != nil {
+			for _, t := range g.modern.timers() {
+				own(t)
+			}
+		}
 		own(&g.joinTimer)
 		own(&g.syncTimer)
 		for _, t := range g.pendingJoin {

@@ -106,6 +106,12 @@ func (m *Machine) OffsetFetch(
 	if g != nil && g.kind == kindShare {
 		g = nil
 	}
+	if g != nil && g.modern != nil && (r.MemberID != nil || r.MemberEpoch >= 0) {
+		if err := g.modern.checkFetch(stringOrEmpty(r.MemberID), r.MemberEpoch); err != nil {
+			resp.ErrorCode = err.Code
+			return to.Reply(&resp)
+		}
+	}
 	if r.Topics == nil {
 		if g != nil {
 			resp.Topics = g.fetchAll(requireStable)

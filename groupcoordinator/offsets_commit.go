@@ -1,6 +1,7 @@
 package groupcoordinator
 
 import (
+	"cmp"
 	"time"
 	"unicode/utf16"
 
@@ -19,7 +20,13 @@ func (m *Machine) OffsetCommit(
 		memberID: r.MemberID, instanceID: r.InstanceID, generation: r.Generation,
 		supportsGroupNotFound: r.Version >= 9,
 	}
-	batch := commitBatch{group: r.Group, err: m.checkCommit(now, r.Group, from)}
+	fence, err := m.checkCommit(now, r.Group, from)
+	for i := 0; fence != nil && i < len(r.Topics); i++ {
+		for _, p := range r.Topics[i].Partitions {
+			err = cmp.Or(err, fence(r.Topics[i].Topic, r.Topics[i].TopicID, p.Partition))
+		}
+	}
+	batch := commitBatch{group: r.Group, err: err}
 	batch.preallocate(r)
 	c := commit{commitTime: millis(now), expireTime: noTimestamp}
 	if r.RetentionTimeMillis != -1 && r.Version >= 2 && r.Version <= 4 {
@@ -59,7 +66,16 @@ func (m *Machine) TxnOffsetCommit(
 	if r.Version >= 3 {
 		from.memberID, from.instanceID, from.generation = r.MemberID, r.InstanceID, r.Generation
 	}
-	batch := commitBatch{group: r.Group, err: m.checkCommit(now, r.Group, from)}
+	fence, err := m.checkCommit(now, r.Group, from)
+	for i := 0; fence != nil && i < len(r.Topics); i++ {
+		for _, p := range r.Topics[i].Partitions {
+			err = cmp.Or(err, fence(r.Topics[i].Topic, r.Topics[i].TopicID, p.Partition))
+		}
+	}
+	if err == kerr.StaleMemberEpoch && r.Version < 6 {
+		err = kerr.IllegalGeneration
+	}
+	batch := commitBatch{group: r.Group, err: err}
 	c := commit{commitTime: millis(now), expireTime: noTimestamp}
 
 	resp := kmsg.NewPtrTxnOffsetCommitResponse()
@@ -100,10 +116,30 @@ type committer struct {
 	supportsGroupNotFound bool // the request version allows GROUP_ID_NOT_FOUND
 }
 
-// checkCommit checks that the sender may commit offsets for a group. A member's plain commit also
-// renews its session. Transactional commits are more lenient: they may be anonymous in any state,
-// and are accepted while the group waits for its assignment.
-func (m *Machine) checkCommit(now time.Time, groupID string, from committer) *kerr.Error {
+func (c committer) anonymous() bool {
+	return c.generation < 0 && c.memberID == "" && c.instanceID == nil
+}
+
+// checkCommit checks that the sender may commit offsets for a group. If it returns a fence, every
+// partition must also pass that. A transactional commit may be anonymous in any state.
+func (m *Machine) checkCommit(
+	now time.Time, groupID string, from committer,
+) (commitFence, *kerr.Error) {
+	switch g := m.groups[groupID]; {
+	case g == nil || g.modern == nil:
+		return nil, m.checkClassicCommit(now, groupID, from)
+	case g.kind == kindShare:
+		return nil, kerr.GroupIDNotFound
+	case from.anonymous() && from.transactional:
+		return nil, nil
+	default:
+		return g.modern.checkCommit(from)
+	}
+}
+
+// checkClassicCommit is checkCommit for a classic or absent group. A member's plain commit also
+// renews its session. A transactional one is accepted while the group waits for its assignment.
+func (m *Machine) checkClassicCommit(now time.Time, groupID string, from committer) *kerr.Error {
 	g := m.groups[groupID]
 	if g == nil {
 		switch {
@@ -119,14 +155,10 @@ func (m *Machine) checkCommit(now time.Time, groupID string, from committer) *ke
 			return kerr.IllegalGeneration
 		}
 	}
-	anonymous := from.generation < 0 && from.memberID == "" && from.instanceID == nil
+	anonymous := from.anonymous()
 	switch {
 	case anonymous && from.transactional:
 		return nil
-	case g.kind == kindShare:
-		return kerr.GroupIDNotFound
-	case g.kind != kindClassic:
-		return kerr.UnknownMemberID // members of other protocols are not tracked
 	case from.generation < 0 && g.state == stateEmpty:
 		return nil
 	case anonymous:

@@ -56,8 +56,6 @@ func (m *Machine) checkOffsetDelete(id string) *kerr.Error {
 	switch {
 	case g == nil || g.kind == kindShare:
 		return kerr.GroupIDNotFound
-	case g.kind != kindClassic:
-		return kerr.NonEmptyGroup
 	case g.state != stateEmpty && g.protocolType != consumerProtocol:
 		return kerr.NonEmptyGroup
 	}

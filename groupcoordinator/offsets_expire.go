@@ -22,9 +22,9 @@ func (m *Machine) expireOffsets(now time.Time, out *coordinator.Output) {
 		all := g.expire(millis(now), m.settings.RetentionMillis, &room, out)
 		offsets += len(out.Batch.Records) - before
 		if all && g.removable() {
-			tombstone := groupTombstone(id)
-			out.Batch.Records = append(out.Batch.Records, tombstone)
-			room -= recordSize(tombstone)
+			tombstones := g.tombstones()
+			out.Batch.Records = append(out.Batch.Records, tombstones...)
+			room -= sizeOf(tombstones)
 			m.log.Debug("removing a group without offsets", "group", id)
 		}
 		if room <= 0 {
@@ -74,9 +74,7 @@ func (g *group) expire(nowMillis, retentionMillis int64, room *int, out *coordin
 // current state.
 func (g *group) expiryBase() (since int64, ok bool) {
 	switch {
-	case g.kind != kindClassic:
-		return 0, false
-	case g.protocolType == "":
+	case g.modern != nil, g.protocolType == "":
 		return noTimestamp, true
 	case g.state == stateEmpty:
 		return g.since, true
@@ -97,7 +95,7 @@ func (c *commit) expired(nowMillis, retentionMillis, since int64) bool {
 	return nowMillis-since >= retentionMillis
 }
 
-// removable reports whether g is a classic group without current or pending members.
+// removable reports whether g has no current or pending members. Share groups never expire.
 func (g *group) removable() bool {
-	return g.kind == kindClassic && g.state == stateEmpty && len(g.pendingJoin) == 0
+	return g.kind != kindShare && g.empty() && len(g.pendingJoin) == 0
 }

@@ -17,11 +17,6 @@ const (
 	keyOffsetCommit       = 1
 	keyGroupMetadata      = 2
 
-	// These records mark a group as not classic.
-	keyConsumerGroupMetadata = 3
-	keyShareGroupMetadata    = 11
-	keyStreamsGroupMetadata  = 17
-
 	offsetCommitVersion          = 4
 	offsetCommitVersionRetention = 1 // the only version with an expiry timestamp
 	groupMetadataVersion         = 3

@@ -75,6 +75,10 @@ func (a args) list(key string) []string {
 
 // command runs one line of a script.
 func (h *harness) command(name string, a args) {
+	if run := commands[name]; run != nil {
+		run(h, a)
+		return
+	}
 	var to coordinator.Token
 	switch name {
 	case "settings", "advance", "restart", "fail-next", "state", "hard":
@@ -289,7 +293,7 @@ func parseTxnCommit(group string, a args) *kmsg.TxnOffsetCommitRequest {
 
 func parseFetch(group string, a args) *kmsg.OffsetFetchRequestGroup {
 	r := kmsg.NewOffsetFetchRequestGroup()
-	r.Group = group
+	r.Group, r.MemberID, r.MemberEpoch = group, a.pointer("member"), int32(a.number("gen", -1))
 	for _, o := range a.offsets() {
 		r.Topics = append(r.Topics, kmsg.OffsetFetchRequestGroupTopic{
 			Topic: o.topic, Partitions: []int32{o.partition},

@@ -35,7 +35,9 @@ type Options struct {
 	// NewUUID returns a random 36-character UUID, used as the suffix of a member id.
 	NewUUID func() string
 	// Admit, if set, reports whether there is room for a new group. Replay does not call it.
-	Admit   func(id string) bool
+	Admit func(id string) bool
+	// View returns the current metadata. Only consumer, share and streams groups need it.
+	View    func() View
 	Logger  *slog.Logger // defaults to slog.Default()
 	Metrics *Metrics     // optional
 }

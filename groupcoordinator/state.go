@@ -17,6 +17,7 @@ type Machine struct {
 	settings         Settings
 	newUUID          func() string
 	hasRoom          func(id string) bool
+	view             func() View
 	log              *slog.Logger
 	metrics          *Metrics
 
@@ -30,6 +31,7 @@ type Machine struct {
 	// Soft state.
 	clock  coordinator.Clock // started by Recover
 	timers timerheap.Heap[timerFunc]
+	hashes topicHashes
 	sweep  timer // deletes expired offsets; runs while there are groups
 }
 
@@ -41,6 +43,7 @@ func New(partition, epoch int32, o Options) *Machine {
 		settings:      o.Settings,
 		newUUID:       o.NewUUID,
 		hasRoom:       o.Admit,
+		view:          o.View,
 		log:           o.Logger,
 		metrics:       o.Metrics,
 		groups:        map[string]*group{},
@@ -72,6 +75,7 @@ type group struct {
 
 	// Hard state.
 	kind    kind
+	modern  modernGroup                          // nil if and only if kind is kindClassic
 	stored  *storedGroup                         // nil if the group has only offsets
 	offsets map[string]map[int32]commit          // committed, by topic and partition
 	pending map[int64]map[topicPartition]*commit // in open transactions, by producer id
@@ -100,13 +104,10 @@ func (m *Machine) Replay(offset int64, r coordinator.Record) error {
 		return m.replayOffset(offset, r)
 	case keyGroupMetadata:
 		return m.replayGroup(r)
-	case keyConsumerGroupMetadata:
-		return m.replayKind(r, kindConsumer)
-	case keyShareGroupMetadata:
-		return m.replayKind(r, kindShare)
-	case keyStreamsGroupMetadata:
-		return m.replayKind(r, kindStreams)
 	default:
+		if k, ok := modernKeys[t]; ok {
+			return m.replayModern(t, k, r)
+		}
 		m.log.Debug("skipping a record of an unsupported type",
 			"partition", m.partition, "offset", offset, "type", t)
 		return nil
@@ -159,29 +160,12 @@ func (m *Machine) replayGroup(r coordinator.Record) error {
 	}
 	if g == nil {
 		g = m.addGroup(strings.Clone(id))
+	}
+	m.setKind(g, kindClassic)
+	if g.stored == nil && g.state == stateEmpty {
 		g.since = stored.since
 	}
 	g.stored = stored
-	return nil
-}
-
-// replayKind records that a group uses an unsupported protocol, so that no classic group can take
-// its id.
-func (m *Machine) replayKind(r coordinator.Record, k kind) error {
-	id, err := groupOfKey(r.Key)
-	if err != nil {
-		return err
-	}
-	g := m.groups[id]
-	switch {
-	case r.Value != nil && g == nil:
-		m.addGroup(strings.Clone(id)).kind = k
-	case r.Value != nil:
-		g.kind = k
-	case g != nil && g.kind == k:
-		g.kind = kindClassic
-		m.removeIfUnused(g)
-	}
 	return nil
 }
 
@@ -214,6 +198,8 @@ func (m *Machine) Recover(now time.Time) coordinator.Output {
 		g := m.groups[id]
 		if g.stored != nil {
 			m.recoverClassic(g, now, &out)
+		} else if g.modern != nil {
+			g.modern.recover(now)
 		}
 	}
 	m.armSweep(now)

@@ -38,3 +38,19 @@ func (m *Machine) Tick(now time.Time) coordinator.Output {
 	}
 	return out
 }
+
+// onExpiry makes t run step, as an operation of its own that sees the records of earlier timers.
+// The timer fires again after retryMillis unless the step, or the replay of its records, stops it.
+// So a failed append is retried.
+func (m *Machine) onExpiry(t *timer, step coordinator.Step) {
+	const retryMillis = 1000
+	t.Value = func(now time.Time, out *coordinator.Output) {
+		m.startTimer(t, now, retryMillis)
+		out.Next = append(out.Next, func(now time.Time) coordinator.Output {
+			if !t.Running() {
+				return coordinator.Output{}
+			}
+			return step(now)
+		})
+	}
+}

@@ -51,8 +51,9 @@ type (
 
 // coordinators selects one of the two coordinators by its internal topic.
 type coordinators struct {
-	groups *groupHost
-	txns   *txnHost
+	groups       *groupHost
+	groupEffects *groupcoordinator.Background
+	txns         *txnHost
 }
 
 // load starts loading the coordinator of a partition that this node leads at epoch. It does not
@@ -121,7 +122,10 @@ func (l coordinatorLog) Batches(from int64) iter.Seq2[protocol.Batch, error] {
 	return l.CoordinatorLog.Batches(max(from, l.partition.Offsets().Start))
 }
 
-func newGroupHost(n *handler.Node, log *slog.Logger, reg prometheus.Registerer) *groupHost {
+// newGroupHost returns the group coordinator and the runner of its effects.
+func newGroupHost(
+	n *handler.Node, log *slog.Logger, reg prometheus.Registerer,
+) (*groupHost, *groupcoordinator.Background) {
 	cfg := n.Config()
 	codec := protocol.Codec(int8(cfg.Int("offsets.topic.compression.codec")))
 	if !codec.Valid() {
@@ -139,14 +143,17 @@ func newGroupHost(n *handler.Node, log *slog.Logger, reg prometheus.Registerer) 
 			RetentionCheckMillis:        cfg.Int("offsets.retention.check.interval.ms"),
 		},
 		NewUUID: uuid.NewString,
+		View:    func() groupcoordinator.View { return groupView{n.Image(), n.Config()} },
 		Logger:  log,
 		Metrics: groupcoordinator.NewMetrics(reg),
 	}
+	effects := groupcoordinator.NewBackground(int(cfg.Int("group.coordinator.background.threads")))
 	host := coordinator.NewHost(coordinator.Options[*groupcoordinator.Machine]{
 		Topic: offsetsTopic,
 		New: func(index, epoch int32) *groupcoordinator.Machine {
 			return groupcoordinator.New(index, epoch, options)
 		},
+		Effects:       effects.Run,
 		CommitTimeout: commitTimeout(n),
 		Codec:         codec,
 		Logger:        log,
@@ -154,7 +161,7 @@ func newGroupHost(n *handler.Node, log *slog.Logger, reg prometheus.Registerer) 
 	})
 	options.Admit = coordinator.LimitIDs(host, "max.groups", n.Limit)
 	reg.MustRegister(groupCollector{host})
-	return host
+	return host, effects
 }
 
 // newTxnHost returns the transaction coordinator and the sender of its markers.

@@ -63,7 +63,8 @@ func (s *Server) openCoordinators(context.Context) error {
 	s.markers = markerWriter{s.node, s.replicas, &s.coordinators, s.peers, new(txncoordinator.Gate)}
 	s.coordinators.txns, s.sender = newTxnHost(
 		s.node, &s.markers, s.producerIDs, s.ctrl.Changed, txnLog, s.opts.Registry)
-	s.coordinators.groups = newGroupHost(s.node, groupLog, s.opts.Registry)
+	s.coordinators.groups, s.coordinators.groupEffects = newGroupHost(
+		s.node, groupLog, s.opts.Registry)
 	s.reconciler = reconcile.New(s.node.NodeID, s.ctrl, s.replicas, reconcile.Hooks{
 		Load:          s.coordinators.load,
 		Unload:        s.coordinators.unload,
@@ -78,6 +79,7 @@ func (s *Server) openCoordinators(context.Context) error {
 // closeCoordinators stops both coordinators. Waiting requests fail with NOT_COORDINATOR.
 func (s *Server) closeCoordinators(context.Context) error {
 	s.coordinators.groups.Close()
+	s.coordinators.groupEffects.Close()
 	s.coordinators.txns.Close()
 	s.sender.Close()
 	return nil

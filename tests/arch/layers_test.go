@@ -37,7 +37,7 @@ quota              -> network cluster config protocol
 network            -> protocol internal/loglimit
 telemetry          -> cluster config protocol
 txncoordinator     -> coordinator controlmarkers protocol internal/timerheap
-groupcoordinator   -> coordinator internal/timerheap
+groupcoordinator   -> groupcoordinator/ coordinator config internal/flex internal/timerheap
                       groupcoordinator/assignor
 groupcoordinator/assignor ->
 sharecoordinator   -> coordinator protocol internal/flex

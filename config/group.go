@@ -1,0 +1,146 @@
+package config
+
+import (
+	"slices"
+	"strings"
+)
+
+// Group holds the resolved settings of one group: its overrides on top of the broker's settings. It
+// is immutable and may be shared between groups. All durations are in milliseconds.
+type Group struct {
+	Consumer ConsumerGroup
+	Share    ShareGroup
+	Streams  StreamsGroup
+}
+
+// Membership holds the settings that consumer, share and streams groups each have.
+type Membership struct {
+	SessionTimeoutMs, HeartbeatIntervalMs int32
+	AssignmentIntervalMs                  int32
+	MaxSize                               int32
+}
+
+// ConsumerGroup holds the settings of a consumer group (KIP-848).
+type ConsumerGroup struct {
+	Membership
+	Assignors          []string // the first is the default
+	Upgrade, Downgrade bool     // the online migrations that are allowed
+	RegexRefreshMs     int32
+}
+
+// ShareGroup holds the settings of a share group (KIP-932).
+type ShareGroup struct {
+	Membership
+	RecordLockDurationMs, DeliveryCountLimit int32
+	PartitionMaxRecordLocks                  int32
+	InitializeRetryMs                        int32
+	AutoOffsetReset                          string // earliest, latest or by_duration:PT…
+	ReadCommitted, RenewAcknowledge          bool
+	DeadLetterTopic                          string // "" for none
+	DeadLetterCopyRecord                     bool
+}
+
+// StreamsGroup holds the settings of a streams group (KIP-1071).
+type StreamsGroup struct {
+	Membership
+	StandbyReplicas, InitialRebalanceDelayMs int32
+	TaskOffsetIntervalMs                     int32
+	AcceptableRecoveryLag                    int64
+	Assignor                                 string
+	RackAwareTags                            []string
+}
+
+// Group resolves the settings of a group with the given overrides. It ignores invalid and unknown
+// overrides, and caps those that are outside the broker's bounds.
+func (b *Broker) Group(overrides map[string]string) *Group {
+	if len(overrides) > 0 {
+		return groupSettings{b, overrides}.resolve()
+	}
+	if b.plainGroup.Load() == nil {
+		b.plainGroup.CompareAndSwap(nil, groupSettings{b, nil}.resolve())
+	}
+	return b.plainGroup.Load()
+}
+
+// GroupProtocolEnabled reports whether group.coordinator.rebalance.protocols lists a protocol.
+func (b *Broker) GroupProtocolEnabled(name string) bool {
+	return slices.ContainsFunc(b.List("group.coordinator.rebalance.protocols"),
+		func(p string) bool { return strings.EqualFold(p, name) })
+}
+
+type groupSettings struct {
+	b         *Broker
+	overrides map[string]string
+}
+
+func (s groupSettings) resolve() *Group {
+	policy := strings.ToLower(s.b.String("group.consumer.migration.policy"))
+	assignor := s.get("streams.assignor.name").text
+	if all := s.b.List("group.streams.assignors"); !slices.Contains(all, assignor) {
+		assignor = all[0]
+	}
+	return &Group{
+		Consumer: ConsumerGroup{
+			Membership:     s.membership("consumer"),
+			Assignors:      s.b.List("group.consumer.assignors"),
+			Upgrade:        policy == "upgrade" || policy == "bidirectional",
+			Downgrade:      policy == "downgrade" || policy == "bidirectional",
+			RegexRefreshMs: int32(s.b.Int("group.consumer.regex.refresh.interval.ms")),
+		},
+		Share: ShareGroup{
+			Membership:              s.membership("share"),
+			RecordLockDurationMs:    s.bounded("share", "record.lock.duration.ms"),
+			DeliveryCountLimit:      s.bounded("share", "delivery.count.limit"),
+			PartitionMaxRecordLocks: s.bounded("share", "partition.max.record.locks"),
+			InitializeRetryMs:       int32(s.b.Int("group.share.initialize.retry.interval.ms")),
+			AutoOffsetReset:         s.get("share.auto.offset.reset").text,
+			ReadCommitted:           s.get("share.isolation.level").text == "read_committed",
+			RenewAcknowledge:        s.get("share.renew.acknowledge.enable").i != 0,
+			DeadLetterTopic:         s.get("errors.deadletterqueue.topic.name").text,
+			DeadLetterCopyRecord:    s.get("errors.deadletterqueue.copy.record.enable").i != 0,
+		},
+		Streams: StreamsGroup{
+			Membership: s.membership("streams"),
+			StandbyReplicas: int32(min(s.get("streams.num.standby.replicas").i,
+				s.b.Int("group.streams.max.standby.replicas"))),
+			InitialRebalanceDelayMs: int32(s.get("streams.initial.rebalance.delay.ms").i),
+			TaskOffsetIntervalMs: int32(max(s.internal("streams.task.offset.interval.ms"),
+				s.b.Int("group.streams.min.task.offset.interval.ms"))),
+			AcceptableRecoveryLag: s.internal("streams.acceptable.recovery.lag"),
+			Assignor:              assignor,
+			RackAwareTags:         s.get("streams.rack.aware.assignment.tags").list,
+		},
+	}
+}
+
+func (s groupSettings) membership(groupType string) Membership {
+	return Membership{
+		SessionTimeoutMs:     s.bounded(groupType, "session.timeout.ms"),
+		HeartbeatIntervalMs:  s.bounded(groupType, "heartbeat.interval.ms"),
+		AssignmentIntervalMs: s.bounded(groupType, "assignment.interval.ms"),
+		MaxSize:              int32(s.b.Int("group." + groupType + ".max.size")),
+	}
+}
+
+func (s groupSettings) get(name string) setting {
+	v, _ := s.b.topicSetting(groupKeys().find(name), s.overrides)
+	return v
+}
+
+// bounded returns a setting whose overrides have both bounds, under their usual names.
+func (s groupSettings) bounded(groupType, name string) int32 {
+	v := s.get(groupType + "." + name)
+	if v.source != DynamicTopic {
+		return int32(v.i)
+	}
+	prefix := "group." + groupType
+	return int32(min(max(v.i, s.b.Int(prefix+".min."+name)), s.b.Int(prefix+".max."+name)))
+}
+
+// internal returns a setting whose broker default is not one of its synonyms.
+func (s groupSettings) internal(name string) int64 {
+	if v := s.get(name); v.source == DynamicTopic {
+		return v.i
+	}
+	return s.b.Int("group." + name)
+}

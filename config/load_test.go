@@ -128,7 +128,6 @@ func TestKafkaServerPropertiesLoad(t *testing.T) {
 	}
 	want := []string{
 		"num.io.threads", "num.network.threads",
-		"share.coordinator.state.topic.min.isr", "share.coordinator.state.topic.replication.factor",
 		"socket.receive.buffer.bytes", "socket.send.buffer.bytes",
 	}
 	if len(report.Unknown) > 0 || !slices.Equal(report.WithoutEffect, want) {

@@ -79,7 +79,7 @@ func (c *candidate) nextEpoch(kafka *kafkaTopic) int32 {
 var partitionSettings = map[string]string{
 	cluster.ConsumerOffsets:  "offsets.topic.num.partitions",
 	cluster.TransactionState: "transaction.state.log.num.partitions",
-	"__share_group_state":    "share.coordinator.state.topic.num.partitions",
+	cluster.ShareGroupState:  "share.coordinator.state.topic.num.partitions",
 }
 
 // partitionCount returns the topic's partition count. Unless Partial is set, all partitions must be
@@ -150,6 +150,10 @@ func (m *importer) internalConfigs(name string, configs map[string]string) {
 	case cluster.TransactionState:
 		defaults["compression.type"] = "uncompressed"
 		defaults["segment.bytes"] = setting("transaction.state.log.segment.bytes")
+	case cluster.ShareGroupState:
+		defaults["cleanup.policy"], defaults["retention.ms"] = "delete", "-1"
+		defaults["compression.type"] = "producer"
+		defaults["segment.bytes"] = setting("share.coordinator.state.topic.segment.bytes")
 	}
 	for key, value := range defaults {
 		if _, set := configs[key]; !set {

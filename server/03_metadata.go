@@ -130,7 +130,6 @@ func (h *metadataHandler) creatable(
 	var missing []string
 	for _, name := range names {
 		if im.Topic(name) == nil && protocol.CheckTopicName(name) == nil &&
-			(!cluster.IsInternal(name) || isCoordinated(name)) &&
 			h.Guard.AdmitAutoCreation(r, name) {
 			missing = append(missing, name)
 		}

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"encoding/base64"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -18,9 +19,9 @@ import (
 // FindCoordinator (10), versions 0 to 6.
 //
 // Behavior
-//   - A group ID hashes to a partition of __consumer_offsets, and a transactional ID to one of
-//     __transaction_state. That partition's leader, if any, is the coordinator. Every string is a
-//     valid ID, including "".
+//   - A group ID hashes to a partition of __consumer_offsets, a transactional ID to one of
+//     __transaction_state, and a share key to one of __share_group_state. That partition's leader,
+//     if any, is the coordinator. Every string is a valid ID, including "".
 //   - The first request that needs a topic creates it.
 //   - An error has node -1, host "" and port -1.
 //
@@ -48,7 +49,9 @@ func (h *metadataHandler) handleFindCoordinator(
 	if req.Version < 4 {
 		keys = []string{req.CoordinatorKey}
 	}
-	if h.coordinatorsReady(req.CoordinatorType, keys) {
+	malformed := req.CoordinatorType == shareKey &&
+		(req.Version < 6 || !slices.ContainsFunc(keys, validShareKey))
+	if malformed || h.coordinatorsReady(req.CoordinatorType, keys) {
 		return network.Respond(h.findCoordinators(r, req, keys))
 	}
 	return network.Await(func(ctx context.Context) kmsg.Response {
@@ -64,6 +67,8 @@ func coordinatorTopic(keyType int8) string {
 		return offsetsTopic
 	case transactionKey:
 		return transactionsTopic
+	case shareKey:
+		return shareStateTopic
 	}
 	return ""
 }
@@ -137,7 +142,6 @@ func (h *metadataHandler) findCoordinator(
 		if req.Version < 6 || !validShareKey(key) {
 			return fail(kerr.InvalidRequest)
 		}
-		return fail(kerr.CoordinatorNotAvailable)
 	default:
 		result.ErrorMessage = new(coordinatorMessage(kerr.InvalidRequest.Code))
 		return fail(kerr.InvalidRequest)
@@ -174,9 +178,10 @@ func coordinatorMessage(code int16) string {
 // validShareKey reports whether key has the form group:topicID:partition.
 func validShareKey(key string) bool {
 	parts := strings.Split(key, ":")
-	if len(parts) != 3 || parts[0] == "" {
+	if len(parts) < 3 || len(parts) == 3 && parts[0] == "" {
 		return false
 	}
+	parts = parts[len(parts)-3:] // the group may contain colons
 	if id, err := base64.RawURLEncoding.DecodeString(parts[1]); err != nil || len(id) != 16 {
 		return false
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/cluster"
 	"oncelog/controlmarkers"
 	"oncelog/coordinator"
 	"oncelog/network"
@@ -213,7 +214,7 @@ func (mw *markerWriter) writeMarker(
 			return w
 		}
 	}
-	if isCoordinated(topic) {
+	if cluster.IsInternal(topic) {
 		c := mw.coordinators.submitMarker(topic, index, leaderEpoch, coordinator.Marker{
 			Marker: controlmarkers.Marker{
 				Commit: m.Committed, CoordinatorEpoch: m.CoordinatorEpoch,

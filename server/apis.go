@@ -65,6 +65,11 @@ func (h *handlers) apiTable() apiTable {
 		72: serve(h.telemetry.handlePushTelemetry, 0, 0, blocks|ifTelemetry),
 		74: serve(h.admin.handleListConfigResources, 0, 1, 0),
 		75: serve(h.metadata.handleDescribeTopicPartitions, 0, 0, blocks),
+		83: serve(h.shareState.InitializeShareGroupState, 0, 0, blocks),
+		84: serve(h.shareState.ReadShareGroupState, 0, 0, blocks),
+		85: serve(h.shareState.WriteShareGroupState, 0, 1, 0),
+		86: serve(h.shareState.DeleteShareGroupState, 0, 0, blocks),
+		87: serve(h.shareState.ReadShareGroupStateSummary, 0, 1, blocks),
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"oncelog/partition"
 	"oncelog/protocol"
 	"oncelog/server/internal/handler"
+	"oncelog/sharecoordinator"
 	"oncelog/txncoordinator"
 )
 
@@ -23,10 +24,8 @@ import (
 const (
 	offsetsTopic      = cluster.ConsumerOffsets
 	transactionsTopic = cluster.TransactionState
+	shareStateTopic   = cluster.ShareGroupState
 )
-
-// isCoordinated reports whether all writes to a topic must go through a coordinator.
-func isCoordinated(topic string) bool { return topic == offsetsTopic || topic == transactionsTopic }
 
 // completionWait bounds how long a request waits for a transaction whose markers are being written.
 // It is far more than three rounds of healthy replication need, and little compared to a client's
@@ -49,51 +48,68 @@ type (
 	txnHost   = coordinator.Host[*txncoordinator.Machine]
 )
 
-// coordinators selects one of the two coordinators by its internal topic.
+// coordinators selects a coordinator by its internal topic.
 type coordinators struct {
 	groups       *groupHost
 	groupEffects *groupcoordinator.Background
 	txns         *txnHost
+	shares       *shareHost
+
+	persister *sharecoordinator.Persister // reaches the share coordinators of all nodes
+}
+
+// An anyHost is the part of a coordinator.Host that does not depend on its machine.
+type anyHost interface {
+	Load(partition, epoch int32, log coordinator.Log)
+	Unload(partition, epoch int32)
+	AwaitLoaded(ctx context.Context, partition int32) error
+}
+
+// host returns the coordinator of a topic, or nil if it has none.
+func (c *coordinators) host(topic string) anyHost {
+	switch topic {
+	case transactionsTopic:
+		return c.txns
+	case offsetsTopic:
+		return c.groups
+	case shareStateTopic:
+		return c.shares
+	}
+	return nil
 }
 
 // load starts loading the coordinator of a partition that this node leads at epoch. It does not
 // block, and it ignores topics without a coordinator.
 func (c *coordinators) load(topic string, index, epoch int32, p *partition.Partition) {
-	switch topic {
-	case transactionsTopic:
-		c.txns.Load(index, epoch, coordinatorLog{p.CoordinatorLog(epoch), p})
-	case offsetsTopic:
-		c.groups.Load(index, epoch, coordinatorLog{p.CoordinatorLog(epoch), p})
+	if h := c.host(topic); h != nil {
+		h.Load(index, epoch, coordinatorLog{p.CoordinatorLog(epoch), p})
 	}
 }
 
 // unload stops the coordinator of a partition if it was loaded at epoch or earlier.
 func (c *coordinators) unload(topic string, index, epoch int32) {
-	switch topic {
-	case transactionsTopic:
-		c.txns.Unload(index, epoch)
-	case offsetsTopic:
-		c.groups.Unload(index, epoch)
+	if h := c.host(topic); h != nil {
+		h.Unload(index, epoch)
 	}
 }
 
 // loaded reports whether the coordinator of a partition accepts requests on this node.
 func (c *coordinators) loaded(topic string, index int32) bool {
 	var err error
-	if topic == transactionsTopic {
+	switch topic {
+	case transactionsTopic:
 		_, err = c.txns.Get(index)
-	} else {
+	case offsetsTopic:
 		_, err = c.groups.Get(index)
+	default:
+		_, err = c.shares.Get(index)
 	}
 	return err == nil
 }
 
 // awaitLoaded blocks until the coordinator of a partition is loaded or ctx is done.
 func (c *coordinators) awaitLoaded(ctx context.Context, topic string, index int32) error {
-	if topic == transactionsTopic {
-		return c.txns.AwaitLoaded(ctx, index)
-	}
-	return c.groups.AwaitLoaded(ctx, index)
+	return c.host(topic).AwaitLoaded(ctx, index)
 }
 
 // submitMarker queues a transaction marker on the coordinator of a partition, which must be loaded
@@ -101,10 +117,13 @@ func (c *coordinators) awaitLoaded(ctx context.Context, topic string, index int3
 func (c *coordinators) submitMarker(
 	topic string, index, epoch int32, m coordinator.Marker,
 ) handler.Call[struct{}] {
-	if topic == transactionsTopic {
+	switch topic {
+	case transactionsTopic:
 		return handler.Submit(c.txns.At(epoch), index, coordinator.SubmitMarker, m)
+	case offsetsTopic:
+		return handler.Submit(c.groups.At(epoch), index, coordinator.SubmitMarker, m)
 	}
-	return handler.Submit(c.groups.At(epoch), index, coordinator.SubmitMarker, m)
+	return handler.Submit(c.shares.At(epoch), index, coordinator.SubmitMarker, m)
 }
 
 // coordinatorLog adapts a partition to coordinator.Log.

@@ -50,7 +50,7 @@ func TestFindCoordinatorMessages(t *testing.T) {
 		{1, 2, "g", 42, malformed}, {3, 7, "g", 42, malformed}, {4, 7, "g", 42, malformed},
 		{6, -1, "g", 42, malformed},
 		{5, 2, "g:AAAAAAAAAAAAAAAAAAAAAQ:0", 42, ""}, {6, 2, "g", 42, ""}, {6, 2, "g:x:0", 42, ""},
-		{6, 2, "g:AAAAAAAAAAAAAAAAAAAAAQ:0", 15, ""},
+		{6, 2, "g:AAAAAAAAAAAAAAAAAAAAAQ:0", 0, ""}, {6, 2, "a:b:AAAAAAAAAAAAAAAAAAAAAQ:0", 0, ""},
 	} {
 		req := kmsg.NewPtrFindCoordinatorRequest()
 		req.Version = row.version

@@ -7,6 +7,7 @@ import (
 	"oncelog/partition"
 	"oncelog/server/internal/groupapi"
 	"oncelog/server/internal/handler"
+	"oncelog/server/internal/shareapi"
 	"oncelog/telemetry"
 )
 
@@ -24,6 +25,7 @@ type handlers struct {
 	replicas   replicaHandler
 	metadata   metadataHandler
 	groups     groupapi.Handler
+	shareState shareapi.Handler
 	txns       txnHandler
 	markers    markerWriter
 	admin      adminHandler

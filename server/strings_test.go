@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/cluster"
 	"oncelog/internal/testenv"
 	"oncelog/protocol"
 )
@@ -122,7 +123,7 @@ func FuzzClientStrings(f *testing.F) {
 	})
 	dial(f, s).findCoordinator()
 	f.Fuzz(func(t *testing.T, api, version uint8, mask uint16, text string, length uint16) {
-		if text == "ip" || isCoordinated(text) {
+		if text == "ip" || cluster.IsInternal(text) {
 			t.Skip("would resolve a host name, or delete a coordinator's topic")
 		}
 		row := apis[int(api)%len(apis)]

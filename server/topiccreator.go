@@ -107,7 +107,7 @@ func (c *topicCreator) createWithDefaults(
 	for _, name := range names {
 		t := kmsg.NewCreateTopicsRequestTopic()
 		t.Topic, t.NumPartitions, t.ReplicationFactor = name, -1, -1
-		if isCoordinated(name) {
+		if cluster.IsInternal(name) {
 			t = c.InternalTopic(name)
 		}
 		req.Topics = append(req.Topics, t)
@@ -138,7 +138,7 @@ func (c *topicCreator) createInitialTopics(
 		t.Topic = initial.Name
 		t.NumPartitions = initial.Partitions
 		t.ReplicationFactor = initial.Replicas
-		if isCoordinated(t.Topic) {
+		if cluster.IsInternal(t.Topic) {
 			t.Configs = c.InternalTopic(t.Topic).Configs
 		} else if initial.CleanupPolicy != "" {
 			t.Configs = []kmsg.CreateTopicsRequestTopicConfig{

@@ -16,18 +16,15 @@ import (
 	"oncelog/network"
 	"oncelog/reconcile"
 	"oncelog/server/internal/groupapi"
+	"oncelog/server/internal/shareapi"
+	"oncelog/sharecoordinator"
 	"oncelog/txncoordinator"
 )
 
 // wireHandlers gives each handler its dependencies, except those that openMetadata has wired.
 func (s *Server) wireHandlers(context.Context) error {
 	n, h := s.node, &s.handlers
-	ctrl := h.admin.ctrl
-	ctrl.reconciler = s.reconciler
 	verifier := &txnVerifier{n, s.coordinators.txns, s.peers}
-	s.creator = topicCreator{
-		Node: n, controller: ctrl, slots: make(chan struct{}, maxAutoCreations),
-	}
 
 	h.produce = produceHandler{n, s.replicas, verifier, s.metrics}
 	h.fetch = fetchHandler{n, s.replicas, s.sessions, s.metrics}
@@ -39,6 +36,7 @@ func (s *Server) wireHandlers(context.Context) error {
 			return verifier.verifyOffsets(s.ctx, req, s.replicas.Get(offsetsTopic, i))
 		},
 	}
+	h.shareState = shareapi.Handler{Node: n, Persister: s.coordinators.persister}
 	h.txns = txnHandler{n, s.coordinators.txns, s.producerIDs}
 	h.markers = s.markers
 	h.logDirs = logDirHandler{n, s.replicas, s.mover, s.opts.FS}
@@ -50,7 +48,7 @@ func (s *Server) createInitialTopics(ctx context.Context) error {
 	return s.creator.createInitialTopics(ctx, s.opts.Config.InitialTopics())
 }
 
-// openCoordinators creates both coordinators, and the reconciler that will load their partitions.
+// openCoordinators creates the coordinators, and the reconciler that will load their partitions.
 func (s *Server) openCoordinators(context.Context) error {
 	allocate := func(ctx context.Context) (int64, int32, error) {
 		if s.member != nil {
@@ -63,6 +61,8 @@ func (s *Server) openCoordinators(context.Context) error {
 	s.markers = markerWriter{s.node, s.replicas, &s.coordinators, s.peers, new(txncoordinator.Gate)}
 	s.coordinators.txns, s.sender = newTxnHost(
 		s.node, &s.markers, s.producerIDs, s.ctrl.Changed, txnLog, s.opts.Registry)
+	s.coordinators.shares = newShareHost(s.node, s.replicas, groupLog, s.opts.Registry)
+	s.coordinators.persister = newPersister(s.node, s.coordinators.shares, &s.creator, s.peers)
 	s.coordinators.groups, s.coordinators.groupEffects = newGroupHost(
 		s.node, groupLog, s.opts.Registry)
 	s.reconciler = reconcile.New(s.node.NodeID, s.ctrl, s.replicas, reconcile.Hooks{
@@ -73,14 +73,21 @@ func (s *Server) openCoordinators(context.Context) error {
 		TopicConfig:   s.node.TopicConfig,
 		Assign:        s.assignDirectories,
 	}, s.loggers.Logger(loglevel.StateChanges))
+	// A coordinator may create topics as soon as it is loaded.
+	ctrl := s.handlers.admin.ctrl
+	ctrl.reconciler = s.reconciler
+	s.creator = topicCreator{
+		Node: s.node, controller: ctrl, slots: make(chan struct{}, maxAutoCreations),
+	}
 	return nil
 }
 
-// closeCoordinators stops both coordinators. Waiting requests fail with NOT_COORDINATOR.
+// closeCoordinators stops the coordinators. Waiting requests fail with NOT_COORDINATOR.
 func (s *Server) closeCoordinators(context.Context) error {
 	s.coordinators.groups.Close()
 	s.coordinators.groupEffects.Close()
 	s.coordinators.txns.Close()
+	s.coordinators.shares.Close()
 	s.sender.Close()
 	return nil
 }
@@ -107,10 +114,14 @@ func (s *Server) stopReconciler(context.Context) error {
 	return nil
 }
 
-// topicsDeleted removes the committed offsets of deleted topics. Groups that are loading keep
-// theirs until they expire, as in Kafka.
+// topicsDeleted removes the share state and the committed offsets of deleted topics. Groups that
+// are loading keep their offsets until they expire, as in Kafka.
 func (s *Server) topicsDeleted(names []string) {
 	s.metrics.forgetTopics(names)
+	shares, _ := s.coordinators.shares.Shards()
+	for _, shard := range shares {
+		sharecoordinator.SubmitForgetDeletedTopics(shard)
+	}
 	shards, _ := s.coordinators.groups.Shards()
 	for _, shard := range shards {
 		for _, name := range names {

@@ -94,7 +94,8 @@ func (m *Machine) check(r *Request, e *entry) error {
 	case r.Op == OpWrite && e == nil:
 		return invalid("Write operation on uninitialized share partition not allowed.")
 	case byLeader && r.LeaderEpoch < e.fence:
-		return kerr.FencedLeaderEpoch
+		return &Error{kerr.FencedLeaderEpoch,
+			"The leader epoch in the request is older than the epoch on the broker."}
 	case hasStateEpoch && e != nil && r.StateEpoch < e.StateEpoch:
 		return kerr.FencedStateEpoch
 	case r.Partition >= m.options.Partitions(r.TopicID):

@@ -18,8 +18,9 @@ cmd/broker         -> server inspect console tools config protocol internal/spel
 server             -> network telemetry txncoordinator groupcoordinator coordinator cluster
                       partition logdir controlmarkers config protocol internal/fetch
                       internal/loglevel internal/vfs security security/ quota replication
-                      membership peer reconcile server/internal/
+                      membership peer reconcile server/internal/ sharecoordinator
 server/internal/groupapi -> server/internal/handler network groupcoordinator coordinator cluster
+server/internal/shareapi -> server/internal/handler network sharecoordinator
 server/internal/handler  -> network coordinator replication cluster quota security security/access
                       config protocol
 inspect            -> cluster partition logdir log idempotence controlmarkers config protocol

@@ -37,22 +37,33 @@ func (n *Node) InternalTopic(topic string) kmsg.CreateTopicsRequestTopic {
 		c.Name, c.Value = key, &value
 		t.Configs = append(t.Configs, c)
 	}
-	config("cleanup.policy", "compact")
 	switch topic {
 	case cluster.ConsumerOffsets:
 		t.NumPartitions = int32(cfg.Int("offsets.topic.num.partitions"))
 		t.ReplicationFactor = int16(capped("offsets.topic.replication.factor", brokers))
+		config("cleanup.policy", "compact")
 		config("compression.type", "producer")
 		config("segment.bytes", strconv.FormatInt(cfg.Int("offsets.topic.segment.bytes"), 10))
 	case cluster.TransactionState:
 		factor := capped("transaction.state.log.replication.factor", brokers)
 		t.NumPartitions = int32(cfg.Int("transaction.state.log.num.partitions"))
 		t.ReplicationFactor = int16(factor)
+		config("cleanup.policy", "compact")
 		config("compression.type", "uncompressed")
 		config("unclean.leader.election.enable", "false")
 		config("min.insync.replicas", strconv.Itoa(capped("transaction.state.log.min.isr", factor)))
 		config("segment.bytes",
 			strconv.FormatInt(cfg.Int("transaction.state.log.segment.bytes"), 10))
+	case cluster.ShareGroupState:
+		const prefix = "share.coordinator.state.topic."
+		factor := capped(prefix+"replication.factor", brokers)
+		t.NumPartitions = int32(cfg.Int(prefix + "num.partitions"))
+		t.ReplicationFactor = int16(factor)
+		config("cleanup.policy", "delete") // updates add to a snapshot, so the coordinator prunes
+		config("retention.ms", "-1")
+		config("compression.type", "producer")
+		config("min.insync.replicas", strconv.Itoa(capped(prefix+"min.isr", factor)))
+		config("segment.bytes", strconv.FormatInt(cfg.Int(prefix+"segment.bytes"), 10))
 	}
 	return t
 }

@@ -68,6 +68,9 @@ func (n *Node) TopicConfig(topic string) *config.Topic {
 	if cluster.IsInternal(topic) {
 		cfg = new(*cfg) // the original may be shared
 		cfg.RollEarly = true
+		if topic == cluster.ShareGroupState {
+			cfg.RetentionBytes = -1 // log.retention.bytes would delete live snapshots
+		}
 	}
 	return cfg
 }

@@ -39,7 +39,6 @@ network            -> protocol internal/loglimit
 telemetry          -> cluster config protocol
 txncoordinator     -> coordinator controlmarkers protocol internal/timerheap
 groupcoordinator   -> groupcoordinator/ coordinator config internal/flex internal/timerheap
-                      groupcoordinator/assignor
 groupcoordinator/assignor ->
 sharecoordinator   -> coordinator protocol internal/flex
 coordinator        -> controlmarkers protocol

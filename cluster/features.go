@@ -27,6 +27,7 @@ const (
 // features lists the implemented features, sorted by name. A new cluster starts at the highest
 // levels. No level depends on another feature, because metadata.version is always at its highest.
 var features = []Feature{
+	{GroupVersion, 0, 1},
 	{metadataVersion, 7, 33},
 	{transactionVersion, 0, 2},
 }

@@ -23,7 +23,7 @@ type Membership struct {
 // ConsumerGroup holds the settings of a consumer group (KIP-848).
 type ConsumerGroup struct {
 	Membership
-	Assignors          []string // the first is the default
+	Assignors          []string // "uniform" or "range"; the first is the default
 	Upgrade, Downgrade bool     // the online migrations that are allowed
 	RegexRefreshMs     int32
 }
@@ -82,7 +82,7 @@ func (s groupSettings) resolve() *Group {
 	return &Group{
 		Consumer: ConsumerGroup{
 			Membership:     s.membership("consumer"),
-			Assignors:      s.b.List("group.consumer.assignors"),
+			Assignors:      consumerAssignors(s.b.List("group.consumer.assignors")),
 			Upgrade:        policy == "upgrade" || policy == "bidirectional",
 			Downgrade:      policy == "downgrade" || policy == "bidirectional",
 			RegexRefreshMs: int32(s.b.Int("group.consumer.regex.refresh.interval.ms")),
@@ -111,6 +111,24 @@ func (s groupSettings) resolve() *Group {
 			RackAwareTags:         s.get("streams.rack.aware.assignment.tags").list,
 		},
 	}
+}
+
+// consumerAssignors returns the built-in assignors among names, which may be Java classes. Without
+// any, it returns the default.
+func consumerAssignors(names []string) (known []string) {
+	const classes = "org.apache.kafka.coordinator.group.assignor."
+	for _, name := range names {
+		switch name {
+		case "uniform", classes + "UniformAssignor":
+			known = append(known, "uniform")
+		case "range", classes + "RangeAssignor":
+			known = append(known, "range")
+		}
+	}
+	if known == nil {
+		return []string{"uniform", "range"}
+	}
+	return known
 }
 
 func (s groupSettings) membership(groupType string) Membership {

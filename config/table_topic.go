@@ -44,10 +44,10 @@ var topicTable = []Def{
 
 // groupTable defines the group keys.
 var groupTable = []Def{
-	{Name: "consumer.assignment.interval.ms", Type: Int, Default: "1000", check: atLeast(0), Broker: "group.consumer.assignment.interval.ms", Doc: "Minimum time between two target assignments of the group."},
+	{Name: "consumer.assignment.interval.ms", Type: Int, Default: "1000", check: atLeast(0), Broker: "group.consumer.assignment.interval.ms", Use: Used, Doc: "Minimum time between two target assignments of the group."},
 	{Name: "consumer.assignor.offload.enable", Type: Boolean, Default: "true", Internal: true, Doc: "Compute assignments on a background thread."},
-	{Name: "consumer.heartbeat.interval.ms", Type: Int, Default: "5000", check: atLeast(1), Broker: "group.consumer.heartbeat.interval.ms", Doc: "How often members of the group should send heartbeats."},
-	{Name: "consumer.session.timeout.ms", Type: Int, Default: "45000", check: atLeast(1), Broker: "group.consumer.session.timeout.ms", Doc: "A member that sends no heartbeat for this long is removed."},
+	{Name: "consumer.heartbeat.interval.ms", Type: Int, Default: "5000", check: atLeast(1), Broker: "group.consumer.heartbeat.interval.ms", Use: Used, Doc: "How often members of the group should send heartbeats."},
+	{Name: "consumer.session.timeout.ms", Type: Int, Default: "45000", check: atLeast(1), Broker: "group.consumer.session.timeout.ms", Use: Used, Doc: "A member that sends no heartbeat for this long is removed."},
 	{Name: "errors.deadletterqueue.copy.record.enable", Type: Boolean, Default: "false", Doc: "Copy the record itself into the dead letter."},
 	{Name: "errors.deadletterqueue.topic.name", Type: String, Doc: "Topic for records that the share group could not deliver; empty for none."},
 	{Name: "share.assignment.interval.ms", Type: Int, Default: "1000", check: atLeast(0), Broker: "group.share.assignment.interval.ms", Doc: "Minimum time between two target assignments of the share group."},

@@ -14,6 +14,9 @@ import (
 func (m *Machine) Heartbeat(
 	now time.Time, to coordinator.Token, r *kmsg.HeartbeatRequest,
 ) coordinator.Output {
+	if g, ok := findModern[*consumerGroup](m, r.Group); ok {
+		return g.heartbeatClassic(now, to, r)
+	}
 	resp := kmsg.NewPtrHeartbeatResponse()
 	resp.Version = r.Version
 	g, err := m.checkSender(r.Group, r.MemberID, r.InstanceID, r.Generation)

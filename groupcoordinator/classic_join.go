@@ -13,12 +13,6 @@ import (
 // This file follows a JoinGroup from top to bottom. The request is checked, its sender is admitted
 // and parked, the join phase starts, and completeJoin responds to all parked members.
 
-// Client identifies the sender of a request, as DescribeGroups reports it.
-type Client struct {
-	ID   string
-	Host string // in Kafka's format: "/127.0.0.1"
-}
-
 // joinRequest is a JoinGroup request with its sender.
 type joinRequest struct {
 	*kmsg.JoinGroupRequest
@@ -40,6 +34,9 @@ func (m *Machine) JoinGroup(
 	for _, p := range r.Protocols {
 		j.protocols = append(j.protocols, groupProtocol{p.Name, p.Metadata})
 	}
+	if g, ok := findModern[*consumerGroup](m, r.Group); ok && !g.empty() {
+		return g.joinClassic(now, j)
+	}
 	g := m.groups[r.Group]
 	if g == nil || g.modern != nil {
 		return m.createAndJoin(now, j)
@@ -59,6 +56,8 @@ func (m *Machine) checkJoin(j *joinRequest) *kerr.Error {
 		return kerr.InvalidSessionTimeout
 	case !j.storable():
 		return kerr.InvalidRequest
+	case g != nil && g.kind == kindConsumer && !g.empty():
+		return nil
 	case g != nil && g.modern != nil && (g.kind == kindShare || !g.modern.empty()):
 		return kerr.InconsistentGroupProtocol
 	case (g == nil || g.modern != nil) && j.MemberID != "":

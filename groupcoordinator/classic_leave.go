@@ -13,39 +13,51 @@ import (
 func (m *Machine) LeaveGroup(
 	now time.Time, to coordinator.Token, r *kmsg.LeaveGroupRequest,
 ) coordinator.Output {
-	resp := kmsg.NewPtrLeaveGroupResponse()
-	resp.Version = r.Version
 	if r.Group == "" {
-		resp.ErrorCode = kerr.InvalidGroupID.Code
-		return to.Reply(resp)
+		return to.Reply(
+			&kmsg.LeaveGroupResponse{Version: r.Version, ErrorCode: kerr.InvalidGroupID.Code})
 	}
-	leaving := r.Members
-	if r.Version < 3 {
-		leaving = []kmsg.LeaveGroupRequestMember{{MemberID: r.MemberID}}
+	if g, ok := findModern[*consumerGroup](m, r.Group); ok {
+		return g.leaveClassic(now, to, r)
 	}
 	var out coordinator.Output
 	g := m.groups[r.Group]
 	removed := false
+	resp := leaveResponse(r, func(l *kmsg.LeaveGroupRequestMember) *kerr.Error {
+		err := m.leave(g, l, &out)
+		removed = removed || err == nil
+		return err
+	})
+	if removed && g.state != stateEmpty {
+		m.rebalance(g, now, "members left", &out)
+	}
+	out.Replies = append(out.Replies, coordinator.Reply{To: to, Value: resp})
+	return out
+}
+
+// leaveResponse calls leave for each member that r names, and returns the results.
+func leaveResponse(
+	r *kmsg.LeaveGroupRequest, leave func(*kmsg.LeaveGroupRequestMember) *kerr.Error,
+) *kmsg.LeaveGroupResponse {
+	resp := kmsg.NewPtrLeaveGroupResponse()
+	resp.Version = r.Version
+	leaving := r.Members
+	if r.Version < 3 {
+		leaving = []kmsg.LeaveGroupRequestMember{{MemberID: r.MemberID}}
+	}
 	for i := range leaving {
 		l := &leaving[i]
-		err := m.leave(g, l, &out)
 		row := kmsg.NewLeaveGroupResponseMember()
 		row.MemberID, row.InstanceID = l.MemberID, l.InstanceID
-		if err != nil {
+		if err := leave(l); err != nil {
 			row.ErrorCode = err.Code
-		} else {
-			removed = true
 		}
 		resp.Members = append(resp.Members, row)
 	}
 	if r.Version < 3 {
 		resp.ErrorCode, resp.Members = resp.Members[0].ErrorCode, nil
 	}
-	if removed && g.state != stateEmpty {
-		m.rebalance(g, now, "members left", &out)
-	}
-	out.Replies = append(out.Replies, coordinator.Reply{To: to, Value: resp})
-	return out
+	return resp
 }
 
 // leave removes one member. An administrator removes a static member by its instance id alone, with

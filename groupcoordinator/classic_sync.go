@@ -15,6 +15,9 @@ import (
 func (m *Machine) SyncGroup(
 	now time.Time, to coordinator.Token, r *kmsg.SyncGroupRequest,
 ) coordinator.Output {
+	if g, ok := findModern[*consumerGroup](m, r.Group); ok {
+		return to.Reply(g.syncClassic(now, r))
+	}
 	g, err := m.checkSync(r)
 	if err != nil {
 		return to.Reply(syncError(err))

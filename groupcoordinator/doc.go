@@ -1,4 +1,4 @@
-// Package groupcoordinator implements the group coordinator: classic consumer groups and their
+// Package groupcoordinator implements the group coordinator: groups of all protocols and their
 // committed offsets, with and without transactions.
 //
 // A [Machine] holds the groups of one partition of __consumer_offsets and runs on a [Shard]. The
@@ -35,8 +35,15 @@
 //	                                    │                       │ subscription, assignment}    │
 //	                                    └───────────────────────┴──────────────────────────────┘
 //
-// It reads all versions of both values, and the legacy key type 0. Other types belong to other
-// group protocols. They stay in the log, and are used only to recognize the ids of such groups.
+// It reads all versions of both values, and the legacy key type 0. docs/formats.md has the records
+// of the other protocols.
+//
+// # Consumer, share and streams groups
+//
+// The broker assigns for these groups. Their members, epochs and assignments are hard state, in a
+// roster; only their timers are soft. An operation is a chain of appends, each of which leaves a
+// valid state. A heartbeat that changes nothing appends nothing, and its cost does not depend on the
+// size of the group. Work that may take long runs on a [Background] and returns as an operation.
 //
 // # Transactions
 //

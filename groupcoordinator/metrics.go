@@ -6,6 +6,7 @@ import "github.com/prometheus/client_golang/prometheus"
 // records nothing.
 type Metrics struct {
 	rebalances     prometheus.Counter
+	consumerEpochs prometheus.Counter
 	offsetCommits  prometheus.Counter
 	offsetsExpired prometheus.Counter
 	offsetsDeleted prometheus.Counter
@@ -25,6 +26,8 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 	return &Metrics{
 		rebalances: counter("group_completed_rebalances_total",
 			"Rebalances that ended with a new generation."),
+		consumerEpochs: counter("consumer_group_rebalances_total",
+			"Times that the epoch of a consumer group rose."),
 		offsetCommits: counter("offset_commits_total",
 			"Offsets that were committed, one per partition."),
 		offsetsExpired: counter("offset_expirations_total",
@@ -37,6 +40,12 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 func (s *Metrics) rebalanced() {
 	if s != nil {
 		s.rebalances.Inc()
+	}
+}
+
+func (s *Metrics) consumerRebalanced() {
+	if s != nil {
+		s.consumerEpochs.Inc()
 	}
 }
 

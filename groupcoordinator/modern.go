@@ -47,7 +47,7 @@ func (k kind) String() string { return [...]string{"classic", "consumer", "share
 func newModernGroup(m *Machine, id string, k kind) modernGroup {
 	switch k {
 	case kindConsumer:
-		return opaqueGroup{k}
+		return newConsumerGroup(m, id)
 
 	case kindShare:
 		return opaqueGroup{k}

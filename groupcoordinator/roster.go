@@ -38,9 +38,6 @@ type roster[D, C, T any] struct {
 	members     map[string]*rosterMember[D, C]
 	instances   map[string]*rosterMember[D, C] // static members, by instance id
 	targets     map[string]T                   // by member id
-	// targetTorn reports whether targets has changed since the last target epoch record. If so, it
-	// may mix two assignments.
-	targetTorn bool
 
 	// Soft state.
 	checked int64 // version of the last view that hash is known to match, or -1
@@ -121,9 +118,9 @@ func (g *roster[D, C, T]) replay(keyType int16, memberID string, r *flex.Reader)
 			delete(g.targets, memberID)
 			return
 		}
-		g.targets[memberID], g.targetTorn = g.hooks.readTarget(r), true
+		g.targets[memberID] = g.hooks.readTarget(r)
 	case g.types.targetEpoch:
-		g.targetEpoch, g.targetTime, g.targetTorn = initialEpoch, 0, false
+		g.targetEpoch, g.targetTime = initialEpoch, 0
 		if r != nil {
 			g.targetEpoch = r.Int32()
 			g.targetTime = readInt64Tag(r)

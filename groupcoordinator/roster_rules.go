@@ -88,8 +88,7 @@ func (g *roster[D, C, T]) admit(
 	}
 	switch {
 	case replaced == nil && known == nil && len(g.members) >= int(maxSize):
-		return nil, nil, refuse(kerr.GroupMaxSizeReached,
-			"The %v group has reached its maximum capacity of %d members.", g.types.kind, maxSize)
+		return nil, nil, g.full(maxSize)
 	case replaced == nil, replaced == known && known.epoch != staticLeaveEpoch:
 		return known, nil, nil
 	case replaced.epoch != staticLeaveEpoch, known != nil && known != replaced:
@@ -98,6 +97,11 @@ func (g *roster[D, C, T]) admit(
 				"is owned by %s member.", id, *instanceID, replaced.id)
 	}
 	return nil, replaced, nil
+}
+
+func (g *roster[D, C, T]) full(maxSize int32) *refusal {
+	return refuse(kerr.GroupMaxSizeReached,
+		"The %v group has reached its maximum capacity of %d members.", g.types.kind, maxSize)
 }
 
 // checkEpoch checks the epoch of a heartbeat that neither joins nor leaves. The previous epoch

@@ -11,6 +11,12 @@ import (
 // Shard runs a Machine on one partition of __consumer_offsets.
 type Shard = coordinator.Shard[*Machine]
 
+// Client identifies the sender of a request, as DescribeGroups reports it.
+type Client struct {
+	ID   string
+	Host string // in Kafka's format: "/127.0.0.1"
+}
+
 // SubmitJoinGroup queues [Machine.JoinGroup] on s.
 func SubmitJoinGroup(
 	s *Shard, c Client, r *kmsg.JoinGroupRequest,
@@ -132,4 +138,24 @@ func SubmitSummarize(s *Shard) coordinator.Call[Summary] {
 		return m.Summarize(to)
 	}
 	return coordinator.Submit[Summary](s, op)
+}
+
+// SubmitConsumerGroupHeartbeat queues [Machine.ConsumerGroupHeartbeat] on s.
+func SubmitConsumerGroupHeartbeat(
+	s *Shard, h ConsumerHeartbeat,
+) coordinator.Call[*kmsg.ConsumerGroupHeartbeatResponse] {
+	op := func(m *Machine, now time.Time, to coordinator.Token) coordinator.Output {
+		return m.ConsumerGroupHeartbeat(now, to, h)
+	}
+	return coordinator.Submit[*kmsg.ConsumerGroupHeartbeatResponse](s, op)
+}
+
+// SubmitConsumerGroupDescribe queues [Machine.ConsumerGroupDescribe] on s.
+func SubmitConsumerGroupDescribe(
+	s *Shard, id string,
+) coordinator.Call[*kmsg.ConsumerGroupDescribeResponseGroup] {
+	op := func(m *Machine, _ time.Time, to coordinator.Token) coordinator.Output {
+		return m.ConsumerGroupDescribe(to, id)
+	}
+	return coordinator.Submit[*kmsg.ConsumerGroupDescribeResponseGroup](s, op)
 }

@@ -61,6 +61,8 @@ func (h *handlers) apiTable() apiTable {
 		64: serve(h.admin.handleUnregisterBroker, 0, 0, blocks|forwarded),
 		65: serve(h.txns.handleDescribeTransactions, 0, 0, blocks),
 		66: serve(h.txns.handleListTransactions, 0, 2, blocks),
+		68: serve(h.groups.ConsumerGroupHeartbeat, 0, 1, 0),
+		69: serve(h.groups.ConsumerGroupDescribe, 0, 1, blocks),
 		71: serve(h.telemetry.handleGetTelemetrySubscriptions, 0, 0, ifTelemetry),
 		72: serve(h.telemetry.handlePushTelemetry, 0, 0, blocks|ifTelemetry),
 		74: serve(h.admin.handleListConfigResources, 0, 1, 0),

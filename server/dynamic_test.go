@@ -37,6 +37,9 @@ var dynamicSettings = []dynamicSetting{
 	{"compression.lz4.level", "3", topicField("CompressionLZ4Level"), "3"},
 	{"compression.type", "zstd", topicField("CompressionType"), "zstd"},
 	{"compression.zstd.level", "9", topicField("CompressionZstdLevel"), "9"},
+	{"group.consumer.assignment.interval.ms", "7", func(s *Server, _ string) string {
+		return fieldOf(s.node.Config().Group(nil).Consumer, "AssignmentIntervalMs")
+	}, "7"},
 	{"log.cleaner.backoff.ms", "20000", brokerSetting, "20000"},
 	{"log.cleaner.dedupe.buffer.size", "200000000", brokerSetting, "200000000"},
 	{"log.cleaner.delete.retention.ms", "11", topicField("DeleteRetentionMs"), "11"},

@@ -77,6 +77,8 @@ var matrix = [...]row{
 	65: {rule: by(describeTransactions)},
 	66: {rule: listTransactions},
 	67: {rule: onCluster(opClusterAction, denyBroker)}, // AllocateProducerIDs
+	68: {rule: by(consumerGroupHeartbeat)},
+	69: {rule: by(consumerGroupDescribe)},
 	71: {rule: public},                                 // GetTelemetrySubscriptions
 	72: {rule: public},                                 // PushTelemetry
 	73: {rule: onCluster(opClusterAction, denyBroker)}, // AssignReplicasToDirs

@@ -36,7 +36,7 @@ var slowScripts = []string{
 // run shortens it to shortRebalanceDelay.
 var rebalancingScripts = []string{
 	"groups_admin", "groups_rebalance", "groups_static", "offset_retention", "restart",
-	"restart_deleted", "transactions_offsets",
+	"restart_deleted", "transactions_offsets", "consumer_migration",
 }
 
 const shortRebalanceDelay = "group.initial.rebalance.delay.ms=500"

@@ -42,8 +42,9 @@
 //
 // The broker assigns for these groups. Their members, epochs and assignments are hard state, in a
 // roster; only their timers are soft. An operation is a chain of appends, each of which leaves a
-// valid state. A heartbeat that changes nothing appends nothing, and its cost does not depend on the
-// size of the group. Work that may take long runs on a [Background] and returns as an operation.
+// valid state. A heartbeat that changes nothing appends nothing, and its cost does not depend on
+// the size of the group. Work that may take long runs on a [Background] and returns as an
+// operation.
 //
 // # Transactions
 //

@@ -21,10 +21,11 @@ type Topic struct {
 
 // A Member is a member of a consumer group or a share group.
 type Member struct {
-	ID                 string
-	InstanceID, RackID *string
-	Topics             []TopicID  // the subscribed topics that exist, each once, in any order
-	Assignment         Assignment // the current target; it may name what no longer exists
+	ID         string
+	InstanceID *string
+	Topics     []TopicID  // the subscribed topics that exist, each once, in any order
+	Assignment Assignment // the current target; it may name what no longer exists
+	Arrival    int        // higher for a member that the coordinator has learnt of later
 }
 
 // A Group is the input of Range, Uniform and Simple.
@@ -34,10 +35,13 @@ type Group struct {
 	// Homogeneous says that all members subscribe to the same topics. Only the first member's
 	// Topics are read then.
 	Homogeneous bool
-	// Racks is not read, nor is Member.RackID: no assignor of Kafka 4.4 looks at racks.
-	Racks func(TopicID, int32) []string
 	// Assignable lists the partitions that Simple may hand out: those with share state.
 	Assignable Assignment
+	// Joining is the ID of the member that joins with this heartbeat, if any. Peak is the most
+	// members that the coordinator has seen in the group before that. With Member.Arrival they
+	// only break ties as Kafka does.
+	Joining string
+	Peak    int
 }
 
 // A plan is the assignment of one topic in the making. Members are known by their rank, which is

@@ -3,6 +3,7 @@ package assignor
 import (
 	"cmp"
 	"encoding/binary"
+	"math"
 	"math/bits"
 	"slices"
 	"unicode/utf16"
@@ -79,10 +80,27 @@ func sortByBucket[T any](s []T, t table, hash func(T) uint32) {
 	}
 }
 
-// hashOrder returns the indexes of the members in the order in which Kafka visits them.
+// hashOrder returns the indexes of the members in the order in which Kafka visits them. It fills a
+// HashMap from the group's own table, and adds the joining member last. That table uses Fibonacci
+// hashing, never shrinks, and yields the members of one slot latest first.
 func (g Group) hashOrder() []int32 {
-	order := count(len(g.Members))
-	sortByBucket(order, grownTable(len(order)),
-		func(i int32) uint32 { return hashString(g.Members[i].ID) })
+	n := len(g.Members)
+	slotBits := bits.Len(uint(max(ceilDiv(3*(g.Peak+1), 4), 2) - 1))
+	buckets, keys := grownTable(n), make([]uint64, n)
+	for i, m := range g.Members {
+		hash := hashString(m.ID)
+		slot := uint64(int32(hash)) * 0x9e3779b97f4a7c15 >> (64 - slotBits)
+		if m.ID == g.Joining {
+			slot = math.MaxUint32
+		}
+		keys[i] = uint64(buckets.bucket(hash))<<32 | slot
+	}
+	order := count(n)
+	slices.SortFunc(order, func(i, j int32) int {
+		if keys[i] != keys[j] {
+			return cmp.Compare(keys[i], keys[j])
+		}
+		return cmp.Or(cmp.Compare(g.Members[j].Arrival, g.Members[i].Arrival), cmp.Compare(i, j))
+	})
 	return order
 }

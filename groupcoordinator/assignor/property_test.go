@@ -198,3 +198,21 @@ func TestSimpleLeavesNoMemberOrPartitionOut(t *testing.T) {
 		return stable(g, result, Simple)
 	})
 }
+
+// A compacted log can leave a partition in the targets of two members.
+func TestPartitionWithTwoOwnersGetsOne(t *testing.T) {
+	id := TopicID{1}
+	g := Group{Topics: map[TopicID]Topic{id: {id, "t", 4}}, Assignable: Assignment{id: count(4)}}
+	for _, name := range []string{"a", "b"} {
+		g.Members = append(g.Members,
+			Member{ID: name, Topics: []TopicID{id}, Assignment: Assignment{id: {-1, 0, 0, 1, 9}}})
+	}
+	for _, assign := range []func(Group) []Assignment{Uniform, Simple} {
+		for _, g.Homogeneous = range []bool{true, false} {
+			result := assign(g)
+			if err := coveredOnce(g, result); err != nil || size(result[0]) != 2 {
+				t.Errorf("%v: %v", result, err)
+			}
+		}
+	}
+}

@@ -52,7 +52,7 @@ func share(g Group, order []int32, plans []plan, result []Assignment) {
 	p.holders, p.held = make([]int, len(p.slots)), make([][]int32, len(subscribers))
 	for i, rank := range subscribers {
 		current := g.Members[order[rank]].Assignment
-		var places []int32
+		places := make([]int32, 0, p.quota(i))
 		if len(plans) == 1 {
 			places = plans[0].places(places, current[plans[0].ID])
 		} else {
@@ -68,10 +68,13 @@ func share(g Group, order []int32, plans []plan, result []Assignment) {
 	p.deal()
 	for i, places := range p.held {
 		slices.Sort(places)
-		a := &result[order[subscribers[i]]]
-		for _, place := range places {
-			id := plans[p.slots[place].plan].ID
-			a.put(id, append((*a)[id], p.slots[place].partition))
+		for len(places) > 0 { // a run of one topic's places becomes its list of partitions
+			topic, n := p.slots[places[0]].plan, 0
+			for ; n < len(places) && p.slots[places[n]].plan == topic; n++ {
+				places[n] = p.slots[places[n]].partition
+			}
+			result[order[subscribers[i]]].put(plans[topic].ID, places[:n])
+			places = places[n:]
 		}
 	}
 }

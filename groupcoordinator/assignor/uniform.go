@@ -88,7 +88,7 @@ func sortHeld(held []slot, current Assignment, plans []plan) {
 			return cmp.Compare(a.partition, b.partition)
 		}
 		return cmp.Or(cmp.Compare(topics.bucket(hashID(plans[a.plan].ID)),
-			topics.bucket(hashID(plans[b.plan].ID))), cmp.Compare(a.plan, b.plan))
+			topics.bucket(hashID(plans[b.plan].ID))), cmp.Compare(b.plan, a.plan))
 	})
 	for len(held) > 0 {
 		n := 1

@@ -75,9 +75,10 @@ topology/internal/codec ->
 // outside does the same for the directories that are not part of the broker. An entry that ends in
 // a slash stands for all packages below it.
 var outside = map[string]string{
-	"tests":     "protocol topology security/sasl security/tlsconfig tests/",
-	"examples":  "topology",
-	"tests/sim": "server network cluster",
+	"tests":           "protocol topology security/sasl security/tlsconfig tests/",
+	"examples":        "topology",
+	"tests/assignors": "groupcoordinator/assignor",
+	"tests/sim":       "server network cluster",
 }
 
 // testImports may be imported by any test file.

@@ -1,0 +1,16 @@
+// Package assignors compares the broker's assignors with those of Apache Kafka 4.4.
+//
+// A seed stands for a random group and its history: joins, leaves, static members that return,
+// changed subscriptions, and topics that appear, grow and vanish. Members and replicas have racks.
+// testdata holds what Kafka made of each seed, so a test needs no Java.
+//
+// Recorder.java runs Kafka's group coordinator without a broker. To record, which takes about two
+// minutes and is needed after a change of the generator or of a result:
+//
+//	go test ./tests/assignors -skip Broker -libs /opt/kafka/libs
+//
+// To check the recorder against a new Kafka broker with group.consumer.assignment.interval.ms=0 and
+// offsets.topic.num.partitions=1:
+//
+//	BOOTSTRAP=HOST:PORT go test ./tests/assignors -run Broker -libs /opt/kafka/libs
+package assignors

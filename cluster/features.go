@@ -29,6 +29,7 @@ const (
 var features = []Feature{
 	{GroupVersion, 0, 1},
 	{metadataVersion, 7, 33},
+	{ShareVersion, 0, 2},
 	{transactionVersion, 0, 2},
 }
 

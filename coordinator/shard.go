@@ -455,6 +455,9 @@ func (s *Shard[M]) Ended() bool {
 	return s.closed != nil
 }
 
+// Done returns a channel that is closed when the shard stops.
+func (s *Shard[M]) Done() <-chan struct{} { return s.stopped }
+
 // isIdle reports whether no goroutine is running the shard.
 func (s *Shard[M]) isIdle() bool {
 	s.mu.Lock()

@@ -127,6 +127,9 @@ func (m *Machine) DeleteGroup(to coordinator.Token, id string) coordinator.Outpu
 		row.ErrorCode = err.Code
 		return to.Reply(row)
 	}
+	if g, ok := findModern[*shareGroup](m, id); ok && g.hasState() {
+		return g.deleteWithState(to)
+	}
 	records := m.groups[id].offsetTombstones(func(string) bool { return true }, [16]byte{})
 	m.metrics.deleted(len(records))
 	return appendInBatches(append(records, m.groups[id].tombstones()...), to, row)

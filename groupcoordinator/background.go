@@ -8,9 +8,9 @@ import (
 	"oncelog/coordinator"
 )
 
-// A task is an effect that runs outside the shard and may block until ctx ends. It must not touch
-// the machine. Its result is an operation, which is queued on the same shard. A group limits its
-// own tasks.
+// A task is an effect that runs outside the shard and may block until ctx ends, at the latest with
+// the shard. It must not touch the machine. Its result is an operation, which is queued on the same
+// shard. A group limits its own tasks.
 type task func(ctx context.Context) func(m *Machine, now time.Time) coordinator.Output
 
 // A computation is a task that only uses the CPU. Few of them run at a time.
@@ -37,7 +37,9 @@ func (b *Background) Run(s *Shard, effects []any) {
 		b.running.Go(func() {
 			switch e := e.(type) {
 			case task:
-				s.Tell(e(b.ctx))
+				ctx, stop := coordinator.While(b.ctx, s.Done, func() bool { return !s.Ended() })
+				defer stop()
+				s.Tell(e(ctx))
 			case computation:
 				b.slots <- struct{}{}
 				op := e(b.ctx)

@@ -50,7 +50,7 @@ func newModernGroup(m *Machine, id string, k kind) modernGroup {
 		return newConsumerGroup(m, id)
 
 	case kindShare:
-		return opaqueGroup{k}
+		return newShareGroup(m, id)
 
 	default:
 		return opaqueGroup{k}

@@ -106,11 +106,15 @@ func (m *Machine) ForgetTopic(
 	to coordinator.Token, topic string, successor [16]byte,
 ) coordinator.Output {
 	isDeleted := func(t string) bool { return t == topic }
-	var records []coordinator.KeyValue
+	var records, shares []coordinator.KeyValue
 	for _, id := range m.groupIDs() {
 		records = append(records, m.groups[id].offsetTombstones(isDeleted, successor)...)
+		if g, ok := findModern[*shareGroup](m, id); ok {
+			shares = append(shares, g.forgetTopic(topic, successor)...)
+		}
 	}
 	m.metrics.deleted(len(records))
+	records = append(records, shares...)
 	return appendInBatches(records, to, nil)
 }
 

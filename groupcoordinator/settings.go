@@ -37,9 +37,11 @@ type Options struct {
 	// Admit, if set, reports whether there is room for a new group. Replay does not call it.
 	Admit func(id string) bool
 	// View returns the current metadata. Only consumer, share and streams groups need it.
-	View    func() View
-	Logger  *slog.Logger // defaults to slog.Default()
-	Metrics *Metrics     // optional
+	View func() View
+	// Persister holds the state of share partitions. Only share groups need it.
+	Persister SharePersister
+	Logger    *slog.Logger // defaults to slog.Default()
+	Metrics   *Metrics     // optional
 }
 
 const (

@@ -18,6 +18,7 @@ type Machine struct {
 	newUUID          func() string
 	hasRoom          func(id string) bool
 	view             func() View
+	persister        SharePersister
 	log              *slog.Logger
 	metrics          *Metrics
 
@@ -44,6 +45,7 @@ func New(partition, epoch int32, o Options) *Machine {
 		newUUID:       o.NewUUID,
 		hasRoom:       o.Admit,
 		view:          o.View,
+		persister:     o.Persister,
 		log:           o.Logger,
 		metrics:       o.Metrics,
 		groups:        map[string]*group{},

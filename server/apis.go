@@ -67,11 +67,16 @@ func (h *handlers) apiTable() apiTable {
 		72: serve(h.telemetry.handlePushTelemetry, 0, 0, blocks|ifTelemetry),
 		74: serve(h.admin.handleListConfigResources, 0, 1, 0),
 		75: serve(h.metadata.handleDescribeTopicPartitions, 0, 0, blocks),
+		76: serve(h.groups.ShareGroupHeartbeat, 1, 1, 0),
+		77: serve(h.groups.ShareGroupDescribe, 1, 1, blocks),
 		83: serve(h.shareState.InitializeShareGroupState, 0, 0, blocks),
 		84: serve(h.shareState.ReadShareGroupState, 0, 0, blocks),
 		85: serve(h.shareState.WriteShareGroupState, 0, 1, 0),
 		86: serve(h.shareState.DeleteShareGroupState, 0, 0, blocks),
 		87: serve(h.shareState.ReadShareGroupStateSummary, 0, 1, blocks),
+		90: serve(h.groups.DescribeShareGroupOffsets, 0, 1, blocks),
+		91: serve(h.groups.AlterShareGroupOffsets, 0, 0, blocks),
+		92: serve(h.groups.DeleteShareGroupOffsets, 0, 0, blocks),
 	}
 }
 

@@ -143,7 +143,8 @@ func (l coordinatorLog) Batches(from int64) iter.Seq2[protocol.Batch, error] {
 
 // newGroupHost returns the group coordinator and the runner of its effects.
 func newGroupHost(
-	n *handler.Node, log *slog.Logger, reg prometheus.Registerer,
+	n *handler.Node, persister *sharecoordinator.Persister,
+	log *slog.Logger, reg prometheus.Registerer,
 ) (*groupHost, *groupcoordinator.Background) {
 	cfg := n.Config()
 	codec := protocol.Codec(int8(cfg.Int("offsets.topic.compression.codec")))
@@ -161,10 +162,11 @@ func newGroupHost(
 			RetentionMillis:             retention,
 			RetentionCheckMillis:        cfg.Int("offsets.retention.check.interval.ms"),
 		},
-		NewUUID: uuid.NewString,
-		View:    func() groupcoordinator.View { return groupView{n.Image(), n.Config()} },
-		Logger:  log,
-		Metrics: groupcoordinator.NewMetrics(reg),
+		Persister: persister,
+		NewUUID:   uuid.NewString,
+		View:      func() groupcoordinator.View { return groupView{n.Image(), n.Config()} },
+		Logger:    log,
+		Metrics:   groupcoordinator.NewMetrics(reg),
 	}
 	effects := groupcoordinator.NewBackground(int(cfg.Int("group.coordinator.background.threads")))
 	host := coordinator.NewHost(coordinator.Options[*groupcoordinator.Machine]{

@@ -5,6 +5,8 @@ import (
 	"log/slog"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/coordinator"
 	"oncelog/partition"
@@ -95,4 +97,31 @@ func pruneShareState(p *partition.Partition, offset int64, log *slog.Logger) {
 	if err != nil {
 		log.Warn("share state was not pruned", "partition", p.Index(), "error", err)
 	}
+}
+
+// highWatermark asks the leader of a partition, which may be this node.
+func (h *replicaHandler) highWatermark(
+	ctx context.Context, peers *peers, topic string, index int32,
+) (int64, error) {
+	leader, epoch := h.LeaderOf(topic, index)
+	p := kmsg.ListOffsetsRequestTopicPartition{
+		Partition: index, CurrentLeaderEpoch: epoch, Timestamp: partition.LatestTimestamp,
+	}
+	req := &kmsg.ListOffsetsRequest{Version: 7, ReplicaID: consumerID}
+	if leader == h.NodeID {
+		found, err := h.listOffset(req, topic, &p)
+		return found.Offset, err
+	}
+	req.Topics = []kmsg.ListOffsetsRequestTopic{
+		{Topic: topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}},
+	}
+	resp, err := peers.request(ctx, leader, req)
+	if err == nil {
+		for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
+			if len(t.Partitions) == 1 {
+				return t.Partitions[0].Offset, kerr.ErrorForCode(t.Partitions[0].ErrorCode)
+			}
+		}
+	}
+	return -1, kerr.LeaderNotAvailable
 }

@@ -35,6 +35,10 @@ func (s *Server) wireHandlers(context.Context) error {
 		VerifyOffsets: func(req *kmsg.TxnOffsetCommitRequest, i int32) (any, error) {
 			return verifier.verifyOffsets(s.ctx, req, s.replicas.Get(offsetsTopic, i))
 		},
+		ShareState: s.coordinators.persister,
+		HighWatermark: func(ctx context.Context, topic string, index int32) (int64, error) {
+			return h.replicas.highWatermark(ctx, s.peers, topic, index)
+		},
 	}
 	h.shareState = shareapi.Handler{Node: n, Persister: s.coordinators.persister}
 	h.txns = txnHandler{n, s.coordinators.txns, s.producerIDs}
@@ -64,7 +68,7 @@ func (s *Server) openCoordinators(context.Context) error {
 	s.coordinators.shares = newShareHost(s.node, s.replicas, groupLog, s.opts.Registry)
 	s.coordinators.persister = newPersister(s.node, s.coordinators.shares, &s.creator, s.peers)
 	s.coordinators.groups, s.coordinators.groupEffects = newGroupHost(
-		s.node, groupLog, s.opts.Registry)
+		s.node, s.coordinators.persister, groupLog, s.opts.Registry)
 	s.reconciler = reconcile.New(s.node.NodeID, s.ctrl, s.replicas, reconcile.Hooks{
 		Load:          s.coordinators.load,
 		Unload:        s.coordinators.unload,

@@ -84,11 +84,16 @@ var matrix = [...]row{
 	73: {rule: onCluster(opClusterAction, denyBroker)}, // AssignReplicasToDirs
 	74: {rule: onCluster(opDescribeConfigs, denyListConfigResources)},
 	75: {rule: by(describeTopicPartitions)},
+	76: {rule: by(shareGroupHeartbeat)},
+	77: {rule: by(shareGroupDescribe)},
 	83: {rule: onCluster(opClusterAction, denyShareState)}, // InitializeShareGroupState
 	84: {rule: onCluster(opClusterAction, denyShareState)}, // ReadShareGroupState
 	85: {rule: onCluster(opClusterAction, denyShareState)}, // WriteShareGroupState
 	86: {rule: onCluster(opClusterAction, denyShareState)}, // DeleteShareGroupState
 	87: {rule: onCluster(opClusterAction, denyShareState)}, // ReadShareGroupStateSummary
+	90: {rule: by(describeShareGroupOffsets)},
+	91: {by(alterShareGroupOffsets), audited(auditAlterShareGroupOffsets)},
+	92: {by(deleteShareGroupOffsets), audited(auditDeleteShareGroupOffsets)},
 }
 
 // rowOf returns the row of any key. A missing row is the zero value.

@@ -20,6 +20,7 @@ server             -> network telemetry txncoordinator groupcoordinator coordina
                       internal/loglevel internal/vfs security security/ quota replication
                       membership peer reconcile server/internal/ sharecoordinator
 server/internal/groupapi -> server/internal/handler network groupcoordinator coordinator cluster
+                      sharecoordinator
 server/internal/shareapi -> server/internal/handler network sharecoordinator
 server/internal/handler  -> network coordinator replication cluster quota security security/access
                       config protocol
@@ -39,6 +40,7 @@ network            -> protocol internal/loglimit
 telemetry          -> cluster config protocol
 txncoordinator     -> coordinator controlmarkers protocol internal/timerheap
 groupcoordinator   -> groupcoordinator/ coordinator config internal/flex internal/timerheap
+                      sharecoordinator
 groupcoordinator/assignor ->
 sharecoordinator   -> coordinator protocol internal/flex
 coordinator        -> controlmarkers protocol

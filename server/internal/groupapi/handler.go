@@ -10,6 +10,7 @@ import (
 	"oncelog/groupcoordinator"
 	"oncelog/network"
 	"oncelog/server/internal/handler"
+	"oncelog/sharecoordinator"
 )
 
 // A Handler serves the APIs of the group coordinator.
@@ -20,6 +21,10 @@ type Handler struct {
 	// returns the guard for the append. It blocks the connection, so that later requests cannot
 	// overtake the commit.
 	VerifyOffsets func(req *kmsg.TxnOffsetCommitRequest, partition int32) (guard any, err error)
+
+	ShareState *sharecoordinator.Persister
+	// HighWatermark asks the leader of a partition.
+	HighWatermark func(ctx context.Context, topic string, partition int32) (int64, error)
 }
 
 // groupShard returns the local shard that owns a group.

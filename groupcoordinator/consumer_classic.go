@@ -174,7 +174,7 @@ func (g *consumerGroup) heartbeatClassic(
 	}
 	v := g.m.view()
 	g.renewSession(now, v, mem)
-	return g.advance(now, to, v, func(now time.Time) coordinator.Output {
+	return g.advance(now, to, v, "", func(now time.Time) coordinator.Output {
 		if mem.epoch < g.targetEpoch || mem.state == consumerUnrevoked ||
 			mem.state == consumerUnreleased && !g.awaitsRelease(mem) {
 			resp.ErrorCode = kerr.RebalanceInProgress.Code

@@ -266,7 +266,11 @@ func (g *consumerGroup) update(
 		u.group, _ = findModern[*consumerGroup](g.m, g.id)
 		u.member = u.group.members[u.memberID]
 		u.group.renewSession(now, u.view, u.member)
-		return u.group.advance(now, u.to, u.view, reconcile)
+		joining := ""
+		if u.old == nil || u.replaces {
+			joining = u.memberID
+		}
+		return u.group.advance(now, u.to, u.view, joining, reconcile)
 	})
 }
 

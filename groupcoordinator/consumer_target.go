@@ -9,14 +9,14 @@ import (
 )
 
 // advance raises the group epoch if the subscribed topics have changed, computes the target if that
-// is due, and then runs next.
+// is due, and then runs next. joining is the member that has just been added, or "".
 func (g *consumerGroup) advance(
-	now time.Time, to coordinator.Token, v View, next coordinator.Step,
+	now time.Time, to coordinator.Token, v View, joining string, next coordinator.Step,
 ) coordinator.Output {
 	if g.hashStale(v, g.topics) {
 		records := []coordinator.KeyValue{g.bumpRecord(v, g.topics())}
 		return writeThen(now, to, records, func(now time.Time) coordinator.Output {
-			return g.advance(now, to, v, next)
+			return g.advance(now, to, v, joining, next)
 		})
 	}
 	if g.epoch <= g.targetEpoch {
@@ -31,8 +31,8 @@ func (g *consumerGroup) advance(
 		assign = assignor.Range
 	}
 	members := g.sortedMembers()
-	records := g.targetRecords(now, members, assign(g.assignorInput(v, members)), sameAssignment)
-	return writeAllThen(now, to, records, next)
+	targets := assign(g.assignorInput(v, members, joining))
+	return writeAllThen(now, to, g.targetRecords(now, members, targets, sameAssignment), next)
 }
 
 // preferredAssignor returns the configured assignor with the most votes. The order of the
@@ -41,11 +41,18 @@ func preferredAssignor(votes counts[string], configured []string) string {
 	return slices.MaxFunc(configured, func(a, b string) int { return votes[a] - votes[b] })
 }
 
-func (g *consumerGroup) assignorInput(v View, members []*consumerMember) assignor.Group {
+func (g *consumerGroup) assignorInput(
+	v View, members []*consumerMember, joining string,
+) assignor.Group {
 	in := assignor.Group{
 		Members:     make([]assignor.Member, len(members)),
 		Topics:      map[assignor.TopicID]assignor.Topic{},
 		Homogeneous: g.homogeneous(),
+		Joining:     joining,
+		Peak:        g.peak,
+	}
+	if joining == "" {
+		in.Peak = max(g.peak, len(members))
 	}
 	ids := map[string]assignor.TopicID{}
 	for _, name := range g.topics() {
@@ -66,6 +73,7 @@ func (g *consumerGroup) assignorInput(v View, members []*consumerMember) assigno
 		}
 		in.Members[i] = assignor.Member{
 			ID: mem.id, InstanceID: mem.instanceID, Topics: topics, Assignment: g.targets[mem.id],
+			Arrival: mem.arrival,
 		}
 	}
 	return in

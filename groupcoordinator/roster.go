@@ -41,6 +41,9 @@ type roster[D, C, T any] struct {
 
 	// Soft state.
 	checked int64 // version of the last view that hash is known to match, or -1
+	// The number of members that have come, and the most there were before the last one came or
+	// went. Kafka's assignors break ties by this history.
+	arrivals, peak int
 }
 
 // rosterTypes holds the key types of a kind's records.
@@ -82,6 +85,7 @@ type rosterMember[D, C any] struct {
 	// Soft state. Both timers evict the member.
 	session   timer
 	rebalance timer // runs while the group waits for the member to act
+	arrival   int   // the group's arrivals, counting this member
 }
 
 // progress is the value of a member's current assignment record.
@@ -137,6 +141,7 @@ func (g *roster[D, C, T]) replayMember(id string, r *flex.Reader) {
 		mem := g.unindexed(id)
 		g.m.timers.Stop(&mem.session)
 		g.m.timers.Stop(&mem.rebalance)
+		g.peak = max(g.peak, len(g.members))
 		delete(g.members, id)
 	}
 }
@@ -163,7 +168,8 @@ func (g *roster[D, C, T]) noProgress() progress[C] {
 func (g *roster[D, C, T]) unindexed(id string) *rosterMember[D, C] {
 	mem := g.members[id]
 	if mem == nil {
-		mem = &rosterMember[D, C]{id: id, progress: g.noProgress()}
+		g.arrivals, g.peak = g.arrivals+1, max(g.peak, len(g.members))
+		mem = &rosterMember[D, C]{id: id, progress: g.noProgress(), arrival: g.arrivals}
 		evict := func(now time.Time) coordinator.Output {
 			g.m.log.Debug("removing a member that timed out", "group", g.id, "member", id)
 			return g.hooks.evict(now, mem)

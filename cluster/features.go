@@ -30,6 +30,7 @@ var features = []Feature{
 	{GroupVersion, 0, 1},
 	{metadataVersion, 7, 33},
 	{ShareVersion, 0, 2},
+	{StreamsVersion, 0, 1},
 	{transactionVersion, 0, 2},
 }
 

@@ -53,7 +53,7 @@ func newModernGroup(m *Machine, id string, k kind) modernGroup {
 		return newShareGroup(m, id)
 
 	default:
-		return opaqueGroup{k}
+		return newStreamsGroup(m, id)
 	}
 }
 
@@ -166,6 +166,9 @@ type refusal struct {
 	code    *kerr.Error
 	message string
 }
+
+func (r *refusal) Error() string { return r.message }
+func (r *refusal) Unwrap() error { return r.code }
 
 func refuse(code *kerr.Error, format string, args ...any) *refusal {
 	return &refusal{code, fmt.Sprintf(format, args...)}

@@ -74,9 +74,12 @@ func (h *handlers) apiTable() apiTable {
 		85: serve(h.shareState.WriteShareGroupState, 0, 1, 0),
 		86: serve(h.shareState.DeleteShareGroupState, 0, 0, blocks),
 		87: serve(h.shareState.ReadShareGroupStateSummary, 0, 1, blocks),
+		88: serve(h.groups.StreamsGroupHeartbeat, 0, 1, blocks),
+		89: serve(h.groups.StreamsGroupDescribe, 0, 1, blocks),
 		90: serve(h.groups.DescribeShareGroupOffsets, 0, 1, blocks),
 		91: serve(h.groups.AlterShareGroupOffsets, 0, 0, blocks),
 		92: serve(h.groups.DeleteShareGroupOffsets, 0, 0, blocks),
+		93: serve(h.groups.StreamsGroupTopologyDescriptionUpdate, 0, 0, 0),
 	}
 }
 

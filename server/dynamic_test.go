@@ -40,6 +40,9 @@ var dynamicSettings = []dynamicSetting{
 	{"group.consumer.assignment.interval.ms", "7", func(s *Server, _ string) string {
 		return fieldOf(s.node.Config().Group(nil).Consumer, "AssignmentIntervalMs")
 	}, "7"},
+	{"group.streams.assignment.interval.ms", "7", func(s *Server, _ string) string {
+		return fieldOf(s.node.Config().Group(nil).Streams, "AssignmentIntervalMs")
+	}, "7"},
 	{"log.cleaner.backoff.ms", "20000", brokerSetting, "20000"},
 	{"log.cleaner.dedupe.buffer.size", "200000000", brokerSetting, "200000000"},
 	{"log.cleaner.delete.retention.ms", "11", topicField("DeleteRetentionMs"), "11"},

@@ -27,13 +27,14 @@ const (
 )
 
 // A topicCreator creates topics without a CreateTopics request: internal topics, auto-created
-// topics, and those of create.topics.
+// topics, those of streams groups, and those of create.topics.
 type topicCreator struct {
 	*handler.Node
 	controller *controllerClient
 
 	slots   chan struct{} // semaphore of capacity maxAutoCreations
 	running sync.WaitGroup
+	streams creations
 }
 
 // ensureInternalTopic creates an internal topic if necessary and blocks until it is in the image.
@@ -114,7 +115,11 @@ func (c *topicCreator) createWithDefaults(
 	}
 	ctx, cancel := context.WithTimeout(c.controller.ctx, autoCreateTimeout)
 	defer cancel()
-	for _, t := range decide(ctx, c.controller, from, controller.CreateTopics, req).Topics {
+	c.logFailures(ctx, decide(ctx, c.controller, from, controller.CreateTopics, req))
+}
+
+func (c *topicCreator) logFailures(ctx context.Context, resp *kmsg.CreateTopicsResponse) {
+	for _, t := range resp.Topics {
 		if t.ErrorCode == 0 || t.ErrorCode == kerr.TopicAlreadyExists.Code {
 			continue
 		}

@@ -31,7 +31,7 @@ func (s *Server) wireHandlers(context.Context) error {
 	h.replicas = replicaHandler{n, s.replicas}
 	h.metadata = metadataHandler{n, &s.creator, &s.coordinators}
 	h.groups = groupapi.Handler{
-		Node: n, Groups: s.coordinators.groups,
+		Node: n, Groups: s.coordinators.groups, CreateTopics: s.creator.createForStreams,
 		VerifyOffsets: func(req *kmsg.TxnOffsetCommitRequest, i int32) (any, error) {
 			return verifier.verifyOffsets(s.ctx, req, s.replicas.Get(offsetsTopic, i))
 		},

@@ -151,7 +151,17 @@ func (g *Guard) AdmitAutoCreation(r *network.Request, name string) bool {
 	if g.Hides(r, name) || !g.Allows(r, opCreate, Cluster) && !g.Allows(r, opCreate, topic(name)) {
 		return false
 	}
+	g.AuditAutoCreation(r, name)
+	return true
+}
+
+// MayCreate reports whether r's client may create a topic. A denial is counted and logged.
+func (g *Guard) MayCreate(r *network.Request, name string) bool {
+	return g.trusts(r) || g.check(r, nil).requireCreate(name) == nil
+}
+
+// AuditAutoCreation records that the broker starts to create a topic for r's client.
+func (g *Guard) AuditAutoCreation(r *network.Request, name string) {
 	g.audit.limited(g.auditLevel, clientOf(r), name, auditMessage,
 		"topic", name, "outcome", "AUTO_CREATING")
-	return true
 }

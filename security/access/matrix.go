@@ -91,9 +91,12 @@ var matrix = [...]row{
 	85: {rule: onCluster(opClusterAction, denyShareState)}, // WriteShareGroupState
 	86: {rule: onCluster(opClusterAction, denyShareState)}, // DeleteShareGroupState
 	87: {rule: onCluster(opClusterAction, denyShareState)}, // ReadShareGroupStateSummary
+	88: {rule: by(streamsGroupHeartbeat)},
+	89: {rule: by(streamsGroupDescribe)},
 	90: {rule: by(describeShareGroupOffsets)},
 	91: {by(alterShareGroupOffsets), audited(auditAlterShareGroupOffsets)},
 	92: {by(deleteShareGroupOffsets), audited(auditDeleteShareGroupOffsets)},
+	93: {rule: by(streamsGroupTopologyDescriptionUpdate)},
 }
 
 // rowOf returns the row of any key. A missing row is the zero value.

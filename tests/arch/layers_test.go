@@ -20,6 +20,7 @@ server             -> network telemetry txncoordinator groupcoordinator coordina
                       internal/loglevel internal/vfs security security/ quota replication
                       membership peer reconcile server/internal/ sharecoordinator
 server/internal/groupapi -> server/internal/handler network groupcoordinator coordinator cluster
+                      groupcoordinator/streamstopology
                       sharecoordinator
 server/internal/shareapi -> server/internal/handler network sharecoordinator
 server/internal/handler  -> network coordinator replication cluster quota security security/access
@@ -29,6 +30,7 @@ inspect            -> cluster partition logdir log idempotence controlmarkers co
 console            -> protocol internal/loglimit
 tools              -> config protocol internal/spelling security security/sasl security/tlsconfig
 security/access    -> security network cluster config protocol internal/loglimit
+                      groupcoordinator/streamstopology
 security/login     -> security security/sasl security/tlsconfig network cluster config protocol
 security/setup     -> tools network cluster logdir security security/tlsconfig config protocol
                       internal/spelling internal/vfs
@@ -42,6 +44,7 @@ txncoordinator     -> coordinator controlmarkers protocol internal/timerheap
 groupcoordinator   -> groupcoordinator/ coordinator config internal/flex internal/timerheap
                       sharecoordinator
 groupcoordinator/assignor ->
+groupcoordinator/streamstopology -> protocol internal/flex
 sharecoordinator   -> coordinator protocol internal/flex
 coordinator        -> controlmarkers protocol
 reconcile          -> replication partition logdir cluster config

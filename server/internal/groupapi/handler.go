@@ -2,6 +2,7 @@ package groupapi
 
 import (
 	"context"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -25,6 +26,11 @@ type Handler struct {
 	ShareState *sharecoordinator.Persister
 	// HighWatermark asks the leader of a partition.
 	HighWatermark func(ctx context.Context, topic string, partition int32) (int64, error)
+	// CreateTopics starts to create topics for r's sender. It returns those that the sender may not
+	// create, and the failures of the last backoff, during which it does not try again.
+	CreateTopics func(
+		r *network.Request, topics []kmsg.CreateTopicsRequestTopic, backoff time.Duration,
+	) (denied, failures []string)
 }
 
 // groupShard returns the local shard that owns a group.

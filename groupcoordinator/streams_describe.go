@@ -1,0 +1,90 @@
+package groupcoordinator
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/coordinator"
+	"oncelog/groupcoordinator/assignor"
+	"oncelog/groupcoordinator/streamstopology"
+)
+
+// SubmitStreamsGroupDescribe queues the description of a streams group on s.
+func SubmitStreamsGroupDescribe(
+	s *Shard, id string,
+) coordinator.Call[*kmsg.StreamsGroupDescribeResponseGroup] {
+	op := func(m *Machine, _ time.Time, to coordinator.Token) coordinator.Output {
+		return describeStreams(m, to, id)
+	}
+	return coordinator.Submit[*kmsg.StreamsGroupDescribeResponseGroup](s, op)
+}
+
+func describeStreams(m *Machine, to coordinator.Token, id string) coordinator.Output {
+	g, ok := findModern[*streamsGroup](m, id)
+	if !ok {
+		return to.Fail(m.notFound(id, kindStreams))
+	}
+	v := m.view()
+	d := kmsg.NewStreamsGroupDescribeResponseGroup()
+	d.Group, d.State, d.Epoch, d.AssignmentEpoch = id, g.stateName(), g.epoch, g.targetEpoch
+	d.AssignorName = new(v.Config(id).Streams.Assignor)
+	if t := g.topology; t != nil {
+		plan := new(streamstopology.Plan)
+		if t.Err == nil {
+			g.replan(v, t)
+			plan = g.plan.Plan
+		}
+		d.Topology = t.Describe(plan)
+	}
+	for _, mem := range g.sortedMembers() {
+		d.Members = append(d.Members, g.describeMember(mem))
+	}
+	return to.Reply(&d)
+}
+
+func (g *streamsGroup) describeMember(
+	mem *streamsMember,
+) kmsg.StreamsGroupDescribeResponseGroupMember {
+	details, notes := &mem.details, g.notesOf(mem)
+	d := kmsg.StreamsGroupDescribeResponseGroupMember{
+		MemberID: mem.id, MemberEpoch: mem.epoch, InstanceID: mem.instanceID,
+		RackID: details.rackID, ClientID: details.client.ID, ClientHost: details.client.Host,
+		TopologyEpoch: details.topologyEpoch, ProcessID: details.processID,
+		TaskOffsets:      describeTaskOffsets(notes.offsets),
+		TaskEndOffsets:   describeTaskOffsets(notes.endOffsets),
+		Assignment:       mem.current.assigned.describe(),
+		TargetAssignment: g.targets[mem.id].describe(),
+	}
+	d.UserEndpoint = (*kmsg.StreamsGroupDescribeResponseGroupMemberUserEndpoint)(details.endpoint)
+	for _, key := range sortedKeys(details.tags) {
+		d.ClientTags = append(d.ClientTags, kmsg.StreamsGroupDescribeResponseGroupMemberClientTag{
+			Key: key, Value: details.tags[key],
+		})
+	}
+	return d
+}
+
+func (s taskSet) describe() kmsg.StreamsAssignment {
+	return kmsg.StreamsAssignment{
+		ActiveTasks:  s.list(activeRole),
+		StandbyTasks: s.list(standbyRole),
+		WarmupTasks:  s.list(warmupRole),
+	}
+}
+
+func describeTaskOffsets(offsets map[assignor.Task]int64) (list []kmsg.TaskOffset) {
+	for task, offset := range offsets {
+		list = append(list, kmsg.TaskOffset{
+			SubtopologyID: task.Subtopology, Partition: task.Partition, Offset: offset,
+		})
+	}
+	slices.SortFunc(list, func(a, b kmsg.TaskOffset) int {
+		return cmp.Or(strings.Compare(a.SubtopologyID, b.SubtopologyID),
+			cmp.Compare(a.Partition, b.Partition))
+	})
+	return list
+}

@@ -1,0 +1,162 @@
+package server
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// streamsJoin returns the first heartbeat of an application that reads t and has the given stores.
+func streamsJoin(member string, changelogs ...kmsg.TopicInfo) *kmsg.StreamsGroupHeartbeatRequest {
+	req := streamsBeat(member, 0)
+	req.RebalanceTimeoutMillis, req.ProcessID = 60_000, &member
+	req.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{
+		Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{
+			{SubtopologyID: "0", SourceTopics: []string{"t"}, StateChangelogTopics: changelogs},
+		},
+	}
+	return req
+}
+
+// streamsBeat returns a heartbeat that reports the given active tasks.
+func streamsBeat(member string, epoch int32, active ...int32) *kmsg.StreamsGroupHeartbeatRequest {
+	req := kmsg.NewPtrStreamsGroupHeartbeatRequest()
+	req.Version, req.Group, req.MemberID, req.MemberEpoch = 1, routedID, member, epoch
+	none := []kmsg.TaskIDs{}
+	req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = none, none, none
+	if active != nil {
+		req.ActiveTasks = []kmsg.TaskIDs{{SubtopologyID: "0", Partitions: active}}
+	}
+	return req
+}
+
+func formatStreamsBeat(resp *kmsg.StreamsGroupHeartbeatResponse) string {
+	s := fmt.Sprint("epoch ", resp.MemberEpoch)
+	for _, t := range resp.ActiveTasks {
+		s += fmt.Sprint(" ", t.Partitions)
+	}
+	for _, status := range resp.Status {
+		s += ": " + status.StatusDetail
+	}
+	return s
+}
+
+var streamsAtOnce = []string{
+	"group.streams.initial.rebalance.delay.ms=0", "group.streams.assignment.interval.ms=0",
+}
+
+// startStreamsCluster returns a cluster with the topic t whose group coordinator is not the active
+// controller. The client's guide is the node that is neither.
+func startStreamsCluster(t *testing.T) (c routingClient, coordinator int32) {
+	c.testCluster = startCluster(t, streamsAtOnce...)
+	c.createTopic("t", allReplicas)
+	active := c.controller()
+	coordinator, guide := active%3+1, (active+1)%3+1
+	c.createTopic(offsetsTopic, [][]int32{{coordinator, guide, active}}, "cleanup.policy=compact")
+	c.guide = c.nodes[guide].Server
+	return c, coordinator
+}
+
+func (c routingClient) streams(req *kmsg.StreamsGroupHeartbeatRequest) string {
+	c.t.Helper()
+	return formatStreamsBeat(retry(c, offsetsTopic, 0, req,
+		func(r *kmsg.StreamsGroupHeartbeatResponse) int16 { return r.ErrorCode }))
+}
+
+// The coordinator is lost while a member revokes tasks. Its successor continues the handover.
+func TestStreamsGroupSurvivesItsCoordinator(t *testing.T) {
+	for name, lose := range map[string]func(*testCluster, int32){
+		"kill": (*testCluster).kill, "isolate": (*testCluster).isolate,
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c, coordinator := startStreamsCluster(t)
+				store := kmsg.TopicInfo{Topic: "store", ReplicationFactor: 3}
+				equal(t, "join", c.streams(streamsJoin("a", store)),
+					"epoch 2: Internal topics are missing: store")
+				c.await("the changelog", func() bool { return c.image().Topic("store") != nil })
+				synctest.Wait()
+				equal(t, "ready", c.streams(streamsBeat("a", 2)), "epoch 3 [0 1 2]")
+				equal(t, "second", c.streams(streamsJoin("b", store)), "epoch 4")
+				equal(t, "revoke", c.streams(streamsBeat("a", 3, 0, 1, 2)), "epoch 3 [0 1]")
+
+				lose(c.testCluster, coordinator)
+				equal(t, "waiting", c.streams(streamsBeat("b", 4)), "epoch 4")
+				equal(t, "revoked", c.streams(streamsBeat("a", 3, 0, 1)), "epoch 4")
+				equal(t, "handed over", c.streams(streamsBeat("b", 4)), "epoch 4 [2]")
+				time.Sleep(30 * time.Second)
+				equal(t, "alive", c.streams(streamsBeat("b", 4, 2)), "epoch 4")
+				time.Sleep(30 * time.Second)
+				equal(t, "alone", c.streams(streamsBeat("b", 4, 2)), "epoch 5 [0 1 2]")
+			})
+		})
+	}
+}
+
+// The active controller charges the member's quota. A failure is reported for two heartbeat
+// intervals, and then the creation is tried again.
+func TestInternalTopicsWaitForTheMutationQuota(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, coordinator := startStreamsCluster(t)
+		c.client(coordinator).setQuota(1, "client-id=test", "controller_mutation_rate", 0.2)
+		synctest.Wait()
+		c.streams(streamsJoin("a", kmsg.TopicInfo{Topic: "one"}, kmsg.TopicInfo{Topic: "two"}))
+		time.Sleep(9 * time.Second)
+		equal(t, "throttled", c.streams(streamsBeat("a", 2)), "epoch 3: Internal topics are "+
+			"missing: two; Creation failed: two ("+kerr.ThrottlingQuotaExceeded.Error()+").")
+		time.Sleep(2 * time.Second)
+		equal(t, "again", c.streams(streamsBeat("a", 3)),
+			"epoch 3: Internal topics are missing: two")
+		time.Sleep(time.Second)
+		equal(t, "ready", c.streams(streamsBeat("a", 3)), "epoch 4 [0 1 2]")
+	})
+}
+
+func TestCreationsFitOneRequest(t *testing.T) {
+	var c creations
+	var topics []kmsg.CreateTopicsRequestTopic
+	for _, name := range strings.Fields("a b c") {
+		topics = append(topics, kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: 4000})
+	}
+	for _, want := range []int{2, 1, 0} {
+		if due, _ := c.begin(topics); len(due) != want {
+			t.Errorf("%d topics are due, want %d", len(due), want)
+		}
+	}
+}
+
+func TestStreamsGroupsCanBeSwitchedOff(t *testing.T) {
+	check := func(c *client) {
+		t.Helper()
+		described := do(c, &kmsg.StreamsGroupDescribeRequest{Groups: []string{routedID}})
+		for _, code := range []int16{
+			do(c, streamsJoin("a")).ErrorCode, described.Groups[0].ErrorCode,
+		} {
+			if code != kerr.UnsupportedVersion.Code {
+				t.Errorf("got error %d", code)
+			}
+		}
+	}
+	_, c, _ := startGroups(t, "group.coordinator.rebalance.protocols=classic")
+	check(c)
+
+	_, c, _ = startGroups(t, streamsAtOnce...)
+	setLevel := func(level int16) {
+		do(c, &kmsg.UpdateFeaturesRequest{
+			Version: 1, TimeoutMillis: 10_000,
+			FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{
+				{Feature: "streams.version", MaxVersionLevel: level, UpgradeType: int8(2 - level)},
+			},
+		})
+	}
+	equal(t, "join", formatStreamsBeat(do(c, streamsJoin("a"))), "epoch 2 [0 1]")
+	setLevel(0)
+	check(c)
+	setLevel(1)
+	equal(t, "afterwards", formatStreamsBeat(do(c, streamsBeat("a", 2, 0, 1))), "epoch 2")
+}

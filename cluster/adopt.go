@@ -17,6 +17,7 @@ type Adoption struct {
 	Topics         []AdoptedTopic
 	NextProducerID int64 // the data may use any producer id below this one
 	Access         Access
+	GroupConfigs   map[string]map[string]string // by group id; the caller has checked them
 }
 
 // AdoptedTopic is a topic of an Adoption. All its partitions are assigned to this node.
@@ -55,6 +56,13 @@ func (d *decider) adopt(a Adoption) ([]record, error) {
 			return nil, fmt.Errorf("topic %s: %w", a.Topics[i].Name, err)
 		}
 		records = append(records, more...)
+	}
+	for _, group := range slices.Sorted(maps.Keys(a.GroupConfigs)) {
+		for _, key := range slices.Sorted(maps.Keys(a.GroupConfigs[group])) {
+			records = append(records, configRecord{
+				kmsg.ConfigResourceTypeGroupConfig, group, key, new(a.GroupConfigs[group][key]),
+			})
+		}
 	}
 	if a.NextProducerID > d.im.nextProducerID {
 		records = append(records, producerIDsRecord{

@@ -15,8 +15,7 @@
 // # Schemas
 //
 // Coordinator records and Kafka's metadata records are decoded from the table in schema_table.go.
-// Dump can therefore print records of features that this broker does not implement, such as share
-// groups and streams groups.
+// Dump and Check therefore do not depend on the coordinators' own decoders.
 //
 // # Concurrency
 //

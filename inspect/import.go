@@ -78,6 +78,8 @@ type journal struct {
 	Copy           bool
 	Topics         []plannedTopic
 	Access         []byte `json:",omitempty"` // an encoded cluster.Access; needs version 2
+
+	GroupConfigs map[string]map[string]string `json:",omitempty"` // needs version 3
 }
 
 type plannedTopic struct {
@@ -242,7 +244,7 @@ func (m *importer) readJournal() (bool, error) {
 	if err == nil {
 		err = json.Unmarshal(data, &m.journal)
 	}
-	if err == nil && m.journal.Version != 1 && m.journal.Version != 2 {
+	if err == nil && (m.journal.Version < 1 || m.journal.Version > 3) {
 		err = fmt.Errorf("version %d", m.journal.Version)
 	}
 	if err != nil {
@@ -255,6 +257,9 @@ func (m *importer) writeJournal(session *partition.ImportSession) error {
 	m.journal.Version = 1
 	if m.journal.Access != nil {
 		m.journal.Version = 2 // an earlier release would finish the import without the ACLs
+	}
+	if m.journal.GroupConfigs != nil {
+		m.journal.Version = 3
 	}
 	if m.journal.ClusterID == "" {
 		m.journal.ClusterID = session.ClusterID()
@@ -339,7 +344,10 @@ func (m *importer) register(
 	if err != nil {
 		return err
 	}
-	a := cluster.Adoption{ClusterID: m.journal.ClusterID, NextProducerID: m.journal.NextProducerID}
+	a := cluster.Adoption{
+		ClusterID: m.journal.ClusterID, NextProducerID: m.journal.NextProducerID,
+		GroupConfigs: m.journal.GroupConfigs,
+	}
 	if a.Access, err = cluster.DecodeAccess(m.journal.Access); err != nil {
 		return errors.Join(err, c.Close())
 	}

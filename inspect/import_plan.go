@@ -88,6 +88,7 @@ func (m *importer) plan() error {
 	}
 	sortTopics(m.journal.Topics)
 	m.reportPlan()
+	m.planGroupConfigs(image, sources)
 	if err := m.planAccess(image, sources); err != nil {
 		return err
 	}

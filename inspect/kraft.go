@@ -18,6 +18,7 @@ import (
 type kafkaMetadata struct {
 	topics         map[protocol.UUID]*kafkaTopic
 	configs        map[string]map[string]string // of topics, by name
+	groupConfigs   map[string]map[string]string
 	nextProducerID int64
 	access         kafkaAccess
 	skipped        map[string]int // number of records that are not imported, by kind
@@ -28,8 +29,11 @@ type kafkaTopic struct {
 	epochs map[int32]int32 // leader epoch by partition
 }
 
-// topicResource is Kafka's config resource type for topics.
-const topicResource = 2
+// Kafka's config resource types.
+const (
+	topicResource = 2
+	groupResource = 32
+)
 
 // readKafkaMetadata replays the newest snapshot in dir and the log after it. It returns nil if dir
 // does not exist. It treats every record as committed, which is true with a single controller.
@@ -57,6 +61,7 @@ func readKafkaMetadata(fsys vfs.FS, dir string) (*kafkaMetadata, error) {
 	k := &kafkaMetadata{
 		topics: map[protocol.UUID]*kafkaTopic{}, configs: map[string]map[string]string{},
 		access: newKafkaAccess(), skipped: map[string]int{},
+		groupConfigs: map[string]map[string]string{},
 	}
 	tx := kafkaTxn{metadata: k} // a transaction may span segments
 	if snapshot != "" {
@@ -176,20 +181,23 @@ func (k *kafkaMetadata) replay(name string, o object) {
 }
 
 func (k *kafkaMetadata) replayConfig(o object) {
-	if o.int("resourceType") != topicResource {
+	configs := k.configs
+	if kind := o.int("resourceType"); kind == groupResource {
+		configs = k.groupConfigs
+	} else if kind != topicResource {
 		if o.get("value") != nil {
 			k.skipped["configs of brokers and clients"]++
 		}
 		return
 	}
-	topic, key := o.text("resourceName"), o.text("name")
+	name, key := o.text("resourceName"), o.text("name")
 	value, set := o.get("value").(string)
 	if !set {
-		delete(k.configs[topic], key)
+		delete(configs[name], key)
 		return
 	}
-	if k.configs[topic] == nil {
-		k.configs[topic] = map[string]string{}
+	if configs[name] == nil {
+		configs[name] = map[string]string{}
 	}
-	k.configs[topic][key] = value
+	configs[name][key] = value
 }

@@ -1,12 +1,12 @@
 package console
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -26,7 +26,7 @@ const (
 	// The lag beyond that is estimated from offsets. Each fetch reads up to fetchBytes.
 	maxScanBytes = 64 << 20
 	fetchBytes   = 1 << 20
-	// groupsPerRequest limits the number of groups in one OffsetFetch request.
+	// groupsPerRequest limits the number of groups in one request for offsets.
 	groupsPerRequest = 100
 )
 
@@ -60,6 +60,8 @@ type lagCollector struct {
 	offset  *prometheus.Desc
 	members *prometheus.Desc
 
+	shareLag *prometheus.Desc
+
 	mu struct {
 		sync.Mutex
 		counts map[groupPartition]recordCount
@@ -76,6 +78,9 @@ func newLagCollector(request Request, logger *slog.Logger) *lagCollector {
 		partition, nil)
 	c.members = prometheus.NewDesc("oncelog_consumer_group_members", "Members of the group.",
 		[]string{"group", "state"}, nil)
+	c.shareLag = prometheus.NewDesc("oncelog_share_group_lag_messages",
+		"Records that the share group has neither accepted nor given up on. "+
+			"Transaction markers count until a member has fetched past them.", partition, nil)
 	c.mu.counts = map[groupPartition]recordCount{}
 	return c
 }
@@ -85,6 +90,7 @@ func (c *lagCollector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- c.lag
 	ch <- c.offset
 	ch <- c.members
+	ch <- c.shareLag
 }
 
 // Collect implements prometheus.Collector. Concurrent calls are serialized.
@@ -103,9 +109,16 @@ func (c *lagCollector) collectLocked(ctx context.Context, ch chan<- prometheus.M
 	if err != nil {
 		return err
 	}
-	if err := c.collectMembers(ctx, groups, ch); err != nil {
-		return err
-	}
+	// The share groups come last, because their lag may wait for other nodes.
+	return errors.Join(c.collectMembers(ctx, groups, ch),
+		c.collectOffsetsLocked(ctx, slices.Concat(
+			groups["classic"], groups["other"], groups["consumer"], groups["streams"]), ch),
+		c.collectShareLag(ctx, groups["share"], ch))
+}
+
+func (c *lagCollector) collectOffsetsLocked(
+	ctx context.Context, groups []string, ch chan<- prometheus.Metric,
+) error {
 	offsets, err := c.committedOffsets(ctx, groups)
 	if err != nil {
 		return err
@@ -160,48 +173,9 @@ func groupLabel(id string) string {
 	return strconv.Quote(id)
 }
 
-func (c *lagCollector) listGroups(ctx context.Context) ([]kmsg.ListGroupsResponseGroup, error) {
-	req := kmsg.NewPtrListGroupsRequest()
-	req.Version = 4
-	resp, err := roundTrip[*kmsg.ListGroupsResponse](ctx, c.request, req)
-	if err != nil {
-		return nil, err
-	}
-	if resp.ErrorCode == kerr.CoordinatorLoadInProgress.Code {
-		return resp.Groups, nil // the other groups appear in a later scrape
-	}
-	return resp.Groups, kerr.ErrorForCode(resp.ErrorCode)
-}
-
-func (c *lagCollector) collectMembers(
-	ctx context.Context, groups []kmsg.ListGroupsResponseGroup, ch chan<- prometheus.Metric,
-) error {
-	req := kmsg.NewPtrDescribeGroupsRequest()
-	req.Version = 4
-	for _, g := range groups {
-		if cmp.Or(g.ProtocolType, "consumer") == "consumer" {
-			req.Groups = append(req.Groups, g.Group)
-		}
-	}
-	if len(req.Groups) == 0 {
-		return nil
-	}
-	resp, err := roundTrip[*kmsg.DescribeGroupsResponse](ctx, c.request, req)
-	if err != nil {
-		return err
-	}
-	for _, g := range resp.Groups {
-		if g.ErrorCode == 0 {
-			ch <- prometheus.MustNewConstMetric(c.members, prometheus.GaugeValue,
-				float64(len(g.Members)), groupLabel(g.Group), g.State)
-		}
-	}
-	return nil
-}
-
 // committedOffsets returns the committed offsets of the groups.
 func (c *lagCollector) committedOffsets(
-	ctx context.Context, groups []kmsg.ListGroupsResponseGroup,
+	ctx context.Context, groups []string,
 ) (map[groupPartition]int64, error) {
 	at := map[groupPartition]int64{}
 	for len(groups) > 0 {
@@ -210,7 +184,7 @@ func (c *lagCollector) committedOffsets(
 		req.Version = 8
 		for _, g := range groups[:n] {
 			row := kmsg.NewOffsetFetchRequestGroup()
-			row.Group = g.Group
+			row.Group = g
 			req.Groups = append(req.Groups, row)
 		}
 		groups = groups[n:]

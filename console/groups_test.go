@@ -33,8 +33,9 @@ func (f *fakeBroker) newGroups(ctx context.Context, req kmsg.Request) (kmsg.Resp
 			Groups: []kmsg.ShareGroupDescribeResponseGroup{g},
 		}, nil
 	case *kmsg.StreamsGroupDescribeRequest:
+		g := kmsg.StreamsGroupDescribeResponseGroup{Group: req.Groups[0], State: "Empty"}
 		return &kmsg.StreamsGroupDescribeResponse{
-			Groups: []kmsg.StreamsGroupDescribeResponseGroup{{Group: req.Groups[0], State: "Empty"}},
+			Groups: []kmsg.StreamsGroupDescribeResponseGroup{g},
 		}, nil
 	case *kmsg.DescribeShareGroupOffsetsRequest:
 		g := kmsg.DescribeShareGroupOffsetsResponseGroup{GroupID: req.Groups[0].GroupID}

@@ -135,8 +135,13 @@ func (c *client) dial(ctx context.Context, address string) (*conn, error) {
 
 // maxVersion returns the last version of an API whose fields this package fills. Later ones
 // identify topics by id or take several groups.
-func maxVersion(key kmsg.Key) int16 {
-	switch key {
+func maxVersion(req kmsg.Request) int16 {
+	if produce, ok := req.(*kmsg.ProduceRequest); ok && produce.TransactionID != nil {
+		return 11 // like EndTxn 4, the last before the second transaction protocol (KIP-890)
+	}
+	switch kmsg.Key(req.Key()) {
+	case kmsg.EndTxn:
+		return 4
 	case kmsg.Produce, kmsg.Fetch:
 		return 12
 	case kmsg.OffsetCommit:
@@ -145,7 +150,7 @@ func maxVersion(key kmsg.Key) int16 {
 		return 7
 	case kmsg.DeleteTopics:
 		return 5
-	case kmsg.FindCoordinator:
+	case kmsg.FindCoordinator, kmsg.AddPartitionsToTxn:
 		return 3
 	case kmsg.OffsetDelete:
 		return 0
@@ -156,7 +161,7 @@ func maxVersion(key kmsg.Key) int16 {
 // negotiate sets the highest version of req that both sides support.
 func (c *conn) negotiate(req kmsg.Request) error {
 	for _, api := range c.apis {
-		version := min(api.MaxVersion, req.MaxVersion(), maxVersion(kmsg.Key(req.Key())))
+		version := min(api.MaxVersion, req.MaxVersion(), maxVersion(req))
 		if api.ApiKey == req.Key() && version >= api.MinVersion {
 			req.SetVersion(version)
 			return nil
@@ -188,6 +193,8 @@ func (e endpoint) Request(ctx context.Context, req kmsg.Request) (kmsg.Response,
 	switch req := req.(type) {
 	case *kmsg.JoinGroupRequest:
 		timeout += time.Duration(req.RebalanceTimeoutMillis) * time.Millisecond
+	case *kmsg.ShareFetchRequest:
+		timeout += time.Duration(req.MaxWaitMillis) * time.Millisecond
 	case *kmsg.FetchRequest:
 		timeout += time.Duration(req.MaxWaitMillis) * time.Millisecond
 	}
@@ -220,7 +227,7 @@ func (c *client) Request(ctx context.Context, req kmsg.Request) (resp kmsg.Respo
 
 // isTransient reports whether an operation that failed with err may succeed when it is repeated.
 func isTransient(err error) bool {
-	return errors.As(err, new(networkError)) ||
+	return errors.As(err, new(networkError)) || errors.Is(err, kerr.ConcurrentTransactions) ||
 		kerr.IsRetriable(err) && !errors.Is(err, kerr.UnknownTopicOrPartition)
 }
 

@@ -175,14 +175,9 @@ func runConsumer(ctx context.Context, c *command) error {
 		return usagef("Exactly one of the following arguments is required: [topic], [include]")
 	}
 	r, err := newConsumer(c)
-	p := c.properties("formatter-config", "formatter-property")
-	c.override(p, "key.deserializer", "key-deserializer")
-	c.override(p, "value.deserializer", "value-deserializer")
-	c.override(p, "formatter", "formatter")
-	p.choice("formatter", "org.apache.kafka.tools.consumer.DefaultMessageFormatter",
-		"kafka.tools.DefaultMessageFormatter")
-	r.formatter = newFormatter(p)
-	if err := cmp.Or(c.exclusive("partition include"), err, c.finish(p)); err != nil {
+	var formatErr error
+	r.formatter, formatErr = c.formatter()
+	if err := cmp.Or(c.exclusive("partition include"), err, formatErr); err != nil {
 		return err
 	}
 

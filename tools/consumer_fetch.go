@@ -83,15 +83,33 @@ func (r *consumer) printResponse(resp *kmsg.FetchResponse) error {
 
 // printPartition prints the fetched batches, except for markers and aborted transactions.
 func (r *consumer) printPartition(p partition, data kmsg.FetchResponseTopicPartition) error {
-	aborted := data.AbortedTransactions // empty unless read_committed
+	return eachBatch(data.RecordBatches, data.AbortedTransactions,
+		func(batch protocol.Batch, visible bool) (err error) {
+			if visible && r.count != r.limit {
+				err = r.printBatch(p, batch)
+			}
+			if h := batch.Header(); err == nil && r.count != r.limit {
+				next := max(r.positions[p].offset, h.LastOffset()+1)
+				r.positions[p] = position{next, h.LeaderEpoch}
+			}
+			return err
+		})
+}
+
+// eachBatch visits the complete batches of a response. A batch is visible if it has records that
+// are neither markers nor aborted. Only read_committed responses list aborted transactions.
+func eachBatch(
+	data []byte, aborted []kmsg.FetchResponseTopicPartitionAbortedTransaction,
+	visit func(batch protocol.Batch, visible bool) error,
+) error {
 	slices.SortFunc(aborted, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
 		return cmp.Compare(a.FirstOffset, b.FirstOffset)
 	})
 	aborting := map[int64]bool{} // by producer id
-	for rest := data.RecordBatches; r.count != r.limit; {
-		batch, after, err := protocol.SplitBatch(rest)
+	for {
+		batch, rest, err := protocol.SplitBatch(data)
 		if errors.Is(err, protocol.ErrShort) {
-			break // a response may end within a batch
+			return nil // a response may end within a batch
 		}
 		if err == nil {
 			err = batch.CheckCRC()
@@ -99,23 +117,19 @@ func (r *consumer) printPartition(p partition, data kmsg.FetchResponseTopicParti
 		if err != nil {
 			return err
 		}
-		rest = after
+		data = rest
 		h := batch.Header()
 		for ; len(aborted) > 0 && aborted[0].FirstOffset <= h.LastOffset(); aborted = aborted[1:] {
 			aborting[aborted[0].ProducerID] = true
 		}
-		switch {
-		case h.Control():
+		if h.Control() {
 			delete(aborting, h.ProducerID)
-		case h.NumRecords == 0 || h.Transactional() && aborting[h.ProducerID]:
-		default:
-			if err := r.printBatch(p, batch); err != nil || r.count == r.limit {
-				return err
-			}
 		}
-		r.positions[p] = position{max(r.positions[p].offset, h.LastOffset()+1), h.LeaderEpoch}
+		hidden := h.Control() || h.NumRecords == 0 || h.Transactional() && aborting[h.ProducerID]
+		if err := visit(batch, !hidden); err != nil {
+			return err
+		}
 	}
-	return nil
 }
 
 // printBatch prints the records from the partition's position on, and advances it past each.

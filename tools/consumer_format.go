@@ -13,7 +13,9 @@ import (
 
 // formatter turns records into lines, as Kafka's DefaultMessageFormatter does.
 type formatter struct {
-	timestamp, partition, offset, epoch, headers, key, value bool
+	timestamp, partition, offset, delivery, epoch, headers, key, value bool
+
+	deliveries int64 // of the record to format; 0 outside a share group
 
 	separator, lineSeparator, headersSeparator, null string
 
@@ -22,6 +24,17 @@ type formatter struct {
 
 // deserializer is the type in the name of one of Kafka's deserializers, such as "Long".
 type deserializer string
+
+// formatter returns the formatter that the command line describes.
+func (c *command) formatter() (*formatter, error) {
+	p := c.properties("formatter-config", "formatter-property")
+	c.override(p, "key.deserializer", "key-deserializer")
+	c.override(p, "value.deserializer", "value-deserializer")
+	c.override(p, "formatter", "formatter")
+	p.choice("formatter", "org.apache.kafka.tools.consumer.DefaultMessageFormatter",
+		"kafka.tools.DefaultMessageFormatter")
+	return newFormatter(p), c.finish(p)
+}
 
 func newFormatter(p *properties) *formatter {
 	deserializerOf := func(key string) deserializer {
@@ -41,6 +54,7 @@ func newFormatter(p *properties) *formatter {
 		timestamp:        p.flag("print.timestamp", false),
 		partition:        p.flag("print.partition", false),
 		offset:           p.flag("print.offset", false),
+		delivery:         p.flag("print.delivery", false),
 		epoch:            p.flag("print.epoch", false),
 		headers:          p.flag("print.headers", false),
 		key:              p.flag("print.key", false),
@@ -95,6 +109,10 @@ func (f *formatter) format(
 	number(f.timestamp && h.LogAppendTime(), "LogAppendTime:", h.MaxTimestamp)
 	number(f.partition, "Partition:", int64(index))
 	number(f.offset, "Offset:", h.BaseOffset+int64(r.OffsetDelta))
+	number(f.delivery && f.deliveries > 0, "Delivery:", f.deliveries)
+	if f.delivery && f.deliveries == 0 {
+		line = append(line, "Delivery:NOT_PRESENT"+f.separator...)
+	}
 	number(f.epoch, "Epoch:", int64(h.LeaderEpoch))
 	if f.headers {
 		if len(r.Headers) == 0 {

@@ -9,10 +9,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// group sends the requests about one consumer group to its coordinator.
+const transactionCoordinator = 1
+
+// group sends the requests about one group or transactional id to its coordinator.
 type group struct {
 	client  *client
 	id      string
+	kind    int8   // of the coordinator
 	address string // of the coordinator; "" until it is found
 	node    int32
 }
@@ -23,7 +26,7 @@ func (c *client) group(id string) *group { return &group{client: c, id: id} }
 func (g *group) do(ctx context.Context, op func(coordinator endpoint) error) error {
 	return g.client.retry(ctx, func() error {
 		if g.address == "" {
-			req := kmsg.FindCoordinatorRequest{CoordinatorKey: g.id}
+			req := kmsg.FindCoordinatorRequest{CoordinatorKey: g.id, CoordinatorType: g.kind}
 			resp, err := req.RequestWith(ctx, g.client)
 			if err != nil {
 				return err
@@ -39,18 +42,6 @@ func (g *group) do(ctx context.Context, op func(coordinator endpoint) error) err
 		}
 		return err
 	})
-}
-
-func (g *group) describe(ctx context.Context) (d kmsg.DescribeGroupsResponseGroup, err error) {
-	err = g.do(ctx, func(to endpoint) error {
-		resp, err := (&kmsg.DescribeGroupsRequest{Groups: []string{g.id}}).RequestWith(ctx, to)
-		if err != nil || len(resp.Groups) == 0 {
-			return cmp.Or(err, errIncomplete)
-		}
-		d = resp.Groups[0]
-		return codeError(d.ErrorCode, d.ErrorMessage)
-	})
-	return d, err
 }
 
 // position is the next offset to consume, and the leader epoch of the record before it or -1.

@@ -4,6 +4,8 @@
 // messages and exit codes follow Kafka 4.4; docs/tools.md lists the differences. A tool's help text
 // also defines its options (see parseOptions).
 //
+// [Admin] is the client behind the broker's own commands: users, rights, the cluster and queues.
+//
 // The package builds a small client on protocol.Client, because a complete client library would add
 // megabytes to the binary. It does no work at init time.
 //

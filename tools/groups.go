@@ -141,10 +141,15 @@ func isConsumer(protocolType string) bool {
 
 func groupID(g kmsg.ListGroupsResponseGroup) string { return g.Group }
 
-// selectGroups returns the groups named by --group or --all-groups, sorted.
-func selectGroups(ctx context.Context, c *command) ([]string, error) {
+// selectGroups returns the groups named by --group, or else all of a type, sorted. The type
+// "consumer" includes classic groups of consumers.
+func selectGroups(ctx context.Context, c *command, kind string) ([]string, error) {
 	if c.has("group") {
 		return slices.Compact(slices.Sorted(slices.Values(c.values("group")))), nil
+	}
+	if kind != "consumer" {
+		groups, err := c.groupsOfType(ctx, kind)
+		return mapSlice(groups, groupID), err
 	}
 	groups, err := c.consumerGroups(ctx, kmsg.ListGroupsRequest{})
 	return mapSlice(groups, groupID), err
@@ -186,8 +191,7 @@ func listGroups(ctx context.Context, c *command) error {
 	var rows [][]any
 	for _, g := range groups {
 		width = max(width, len(g.Group))
-		kind := cmp.Or(g.GroupType, "unknown")
-		rows = append(rows, []any{g.Group, strings.ToUpper(kind[:1]) + kind[1:], g.GroupState})
+		rows = append(rows, []any{g.Group, typeName(g), g.GroupState})
 	}
 	c.printTable(" ", []column{
 		{"GROUP", width + 10},
@@ -198,23 +202,28 @@ func listGroups(ctx context.Context, c *command) error {
 }
 
 func deleteGroups(ctx context.Context, c *command) error {
-	ids, err := selectGroups(ctx, c)
+	ids, err := selectGroups(ctx, c, "consumer")
 	if err != nil {
 		return err
 	}
+	return deleteEach(ctx, c, "consumer", ids, func(string) error { return nil })
+}
+
+// deleteEach deletes the groups that check does not refuse, and prints the results.
+func deleteEach(
+	ctx context.Context, c *command, kind string, ids []string, check func(id string) error,
+) error {
 	var deleted, failed []string
 	for _, id := range ids {
-		err := c.group(id).do(ctx, func(to endpoint) error {
-			resp, err := (&kmsg.DeleteGroupsRequest{Groups: []string{id}}).RequestWith(ctx, to)
-			if err != nil || len(resp.Groups) == 0 {
-				return cmp.Or(err, errIncomplete)
-			}
-			return codeError(resp.Groups[0].ErrorCode, nil)
-		})
+		err := check(id)
+		refused := err != nil
+		if !refused {
+			err = c.group(id).delete(ctx)
+		}
 		switch {
 		case err == nil:
 			deleted = append(deleted, "'"+id+"'")
-		case isBrokerError(err):
+		case refused || isBrokerError(err):
 			failed = append(failed, fmt.Sprintf("* Group '%s' could not be deleted due to: %s\n",
 				id, withException(err)))
 		default:
@@ -222,23 +231,33 @@ func deleteGroups(ctx context.Context, c *command) error {
 		}
 	}
 	if failed == nil {
-		c.printf("Deletion of requested consumer groups (%s) was successful.\n",
-			strings.Join(deleted, ", "))
+		c.printf("Deletion of requested %s groups (%s) was successful.\n",
+			kind, strings.Join(deleted, ", "))
 		return nil
 	}
-	c.printf("\nError: Deletion of some consumer groups failed:\n%s", strings.Join(failed, ""))
+	c.printf("\nError: Deletion of some %s groups failed:\n%s", kind, strings.Join(failed, ""))
 	if deleted != nil {
-		c.printf("\nThese consumer groups were deleted successfully: %s\n",
-			strings.Join(deleted, ", "))
+		c.printf("\nThese %s groups were deleted successfully: %s\n",
+			kind, strings.Join(deleted, ", "))
 	}
 	return nil
+}
+
+func (g *group) delete(ctx context.Context) error {
+	return g.do(ctx, func(to endpoint) error {
+		resp, err := (&kmsg.DeleteGroupsRequest{Groups: []string{g.id}}).RequestWith(ctx, to)
+		if err != nil || len(resp.Groups) == 0 {
+			return cmp.Or(err, errIncomplete)
+		}
+		return codeError(resp.Groups[0].ErrorCode, nil)
+	})
 }
 
 // topicArgument returns the partitions that a value of --topic names: "t" or "t:0,1".
 func topicArgument(ctx context.Context, c *command, arg string) ([]partition, error) {
 	if topic, list, ok := strings.Cut(arg, ":"); ok {
 		indexes, err := parseIDs(list, ",")
-		return mapSlice(indexes, func(i int32) partition { return partition{topic, i} }), err
+		return partitionsIn(topic, indexes), err
 	}
 	meta, err := c.metadata(ctx, namedTopics(arg))
 	if err != nil {

@@ -3,16 +3,99 @@ package tools
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// describedMember is a member of a group with its decoded assignment.
+// describedGroup is a consumer group of either protocol. A classic one has no epochs.
+type describedGroup struct {
+	state, assignor    string
+	epoch, targetEpoch any
+	members            []describedMember
+}
+
 type describedMember struct {
-	kmsg.DescribeGroupsResponseGroupMember
-	assigned []partition
+	id, host, clientID string
+	instanceID         *string
+	epoch              any
+	assigned, target   []partition
+	upgraded           any // whether it uses the protocol of KIP-848
+}
+
+// describe returns a consumer group (KIP-848), or else a classic group of consumers.
+func (g *group) describe(ctx context.Context) (*describedGroup, error) {
+	var d kmsg.ConsumerGroupDescribeResponseGroup
+	err := g.do(ctx, func(to endpoint) error {
+		req := kmsg.ConsumerGroupDescribeRequest{Groups: []string{g.id}}
+		resp, err := req.RequestWith(ctx, to)
+		if err != nil || len(resp.Groups) == 0 {
+			return cmp.Or(err, errIncomplete)
+		}
+		d = resp.Groups[0]
+		return codeError(d.ErrorCode, d.ErrorMessage)
+	})
+	if isAny(err, kerr.GroupIDNotFound, kerr.UnsupportedVersion) {
+		classic, classicErr := g.describeClassic(ctx)
+		if errors.Is(classicErr, kerr.GroupIDNotFound) && errors.Is(err, kerr.GroupIDNotFound) {
+			return nil, err
+		}
+		return classic, classicErr
+	}
+	described := &describedGroup{d.State, d.AssignorName, d.Epoch, d.AssignmentEpoch, nil}
+	flatten := func(a kmsg.Assignment) (partitions []partition) {
+		for _, t := range a.TopicPartitions {
+			partitions = append(partitions, partitionsIn(t.Topic, t.Partitions)...)
+		}
+		return partitions
+	}
+	for _, m := range d.Members {
+		described.members = append(described.members, describedMember{
+			m.MemberID, m.ClientHost, m.ClientID, m.InstanceID, m.MemberEpoch,
+			flatten(m.Assignment), flatten(m.TargetAssignment),
+			orDash(m.MemberType == 1, m.MemberType >= 0),
+		})
+	}
+	return described, err
+}
+
+func (g *group) describeClassic(ctx context.Context) (*describedGroup, error) {
+	var d kmsg.DescribeGroupsResponseGroup
+	err := g.do(ctx, func(to endpoint) error {
+		resp, err := (&kmsg.DescribeGroupsRequest{Groups: []string{g.id}}).RequestWith(ctx, to)
+		if err != nil || len(resp.Groups) == 0 {
+			return cmp.Or(err, errIncomplete)
+		}
+		d = resp.Groups[0]
+		return codeError(d.ErrorCode, d.ErrorMessage)
+	})
+	if err != nil {
+		return nil, err
+	} else if !isConsumer(d.ProtocolType) {
+		return nil, failf("GroupId %s is not a consumer group (%s).", g.id, d.ProtocolType)
+	}
+	described := &describedGroup{d.State, d.Protocol, "-", "-", nil}
+	for _, m := range d.Members {
+		assigned, err := parseAssignment(m.MemberAssignment)
+		if err != nil {
+			return nil, err
+		}
+		described.members = append(described.members, describedMember{
+			m.MemberID, m.ClientHost, m.ClientID, m.InstanceID, "-", assigned, nil, "-",
+		})
+	}
+	return described, nil
+}
+
+func formatAssignment(partitions []partition) string {
+	topics := byTopic(slices.SortedFunc(slices.Values(partitions), partition.compare))
+	return strings.Join(mapSlice(sortedKeys(topics), func(t string) string {
+		return t + ":" + joinIDs(topics[t])
+	}), ";")
 }
 
 func orDash(value any, known bool) any {
@@ -23,22 +106,7 @@ func orDash(value any, known bool) any {
 }
 
 func describeGroups(ctx context.Context, c *command) error {
-	if c.value("state") != "" {
-		return usagef("Option [describe] does not take a value for [state]")
-	}
-	if err := c.exclusive("members offsets state"); err != nil {
-		return err
-	}
-	ids, err := selectGroups(ctx, c)
-	if err != nil {
-		return err
-	}
-	for _, id := range ids {
-		if err := describeGroup(ctx, c, c.group(id)); err != nil {
-			return err
-		}
-	}
-	return nil
+	return describeEach(ctx, c, "consumer", describeGroup)
 }
 
 func describeGroup(ctx context.Context, c *command, g *group) error {
@@ -46,20 +114,10 @@ func describeGroup(ctx context.Context, c *command, g *group) error {
 	switch {
 	case err != nil:
 		return err
-	case !isConsumer(d.ProtocolType):
-		return failf("GroupId %s is not a consumer group (%s).", g.id, d.ProtocolType)
-	case d.State == "Empty":
+	case d.state == "Empty":
 		c.notef("\nConsumer group '%s' has no active members.", g.id)
-	case d.State != "Stable":
+	case d.state != "Stable":
 		c.notef("\nWarning: Consumer group '%s' is rebalancing.", g.id)
-	}
-	var members []describedMember
-	for _, m := range d.Members {
-		assigned, err := parseAssignment(m.MemberAssignment)
-		if err != nil {
-			return err
-		}
-		members = append(members, describedMember{m, assigned})
 	}
 	switch verbose := c.has("verbose"); {
 	case c.has("state"):
@@ -73,32 +131,30 @@ func describeGroup(ctx context.Context, c *command, g *group) error {
 			{"TARGET-ASSIGNMENT-EPOCH", widthIf(verbose, 25)},
 			{"#MEMBERS", 0},
 		}, [][]any{
-			{g.id, fmt.Sprintf("%s  (%d)", g.address, g.node), cmp.Or(d.Protocol, "-"), d.State,
-				"-", "-", len(members)},
+			{g.id, fmt.Sprintf("%s  (%d)", g.address, g.node), cmp.Or(d.assignor, "-"), d.state,
+				d.epoch, d.targetEpoch, len(d.members)},
 		})
 	case c.has("members"):
-		printMembers(c, g.id, members)
+		printMembers(c, g.id, d)
 	default:
-		return printLag(ctx, c, g, members)
+		return printLag(ctx, c, g, d.members)
 	}
 	return nil
 }
 
-func printMembers(c *command, id string, members []describedMember) {
+func printMembers(c *command, id string, d *describedGroup) {
 	var rows [][]any
-	static, verbose := false, c.has("verbose")
-	for _, m := range members {
+	static, verbose, upgraded := false, c.has("verbose"), map[any]bool{}
+	for _, m := range d.members {
 		instance := ""
-		if m.InstanceID != nil {
-			instance, static = *m.InstanceID, true
+		if m.instanceID != nil {
+			instance, static = *m.instanceID, true
 		}
-		topics := byTopic(m.assigned)
-		assignment := mapSlice(sortedKeys(topics), func(t string) string {
-			return t + ":" + joinIDs(topics[t])
-		})
+		upgraded[m.upgraded] = true
 		rows = append(rows, []any{
-			id, m.MemberID, instance, m.ClientHost, m.ClientID, len(m.assigned),
-			"-", cmp.Or(strings.Join(assignment, ";"), "-"), "-", "-",
+			id, m.id, instance, m.host, m.clientID, len(m.assigned),
+			m.epoch, cmp.Or(formatAssignment(m.assigned), "-"),
+			d.targetEpoch, cmp.Or(formatAssignment(m.target), "-"), m.upgraded,
 		})
 	}
 	c.printf("\n")
@@ -113,6 +169,7 @@ func printMembers(c *command, id string, members []describedMember) {
 		{"CURRENT-ASSIGNMENT", widthIf(verbose, 20)},
 		{"TARGET-EPOCH", widthIf(verbose, 15)},
 		{"TARGET-ASSIGNMENT", widthIf(verbose, 20)},
+		{"UPGRADED", widthIf(verbose && upgraded[true] && upgraded[false], 0)},
 		{"", widthIf(!verbose, 0)},
 	}, rows)
 }
@@ -129,7 +186,7 @@ func printLag(ctx context.Context, c *command, g *group, members []describedMemb
 	}
 	for _, m := range members {
 		for _, p := range m.assigned {
-			owners[p] = []any{m.MemberID, m.ClientHost, m.ClientID}
+			owners[p] = []any{m.id, m.host, m.clientID}
 		}
 	}
 	partitions := sortedPartitions(owners)

@@ -22,7 +22,34 @@ import (
 const resetScenarios = "to-offset shift-by to-earliest to-latest to-current to-datetime " +
 	"by-duration from-file"
 
+type resetPlan = map[partition]position
+
 func resetOffsets(ctx context.Context, c *command) error {
+	return resetGroups(ctx, c, "consumer", func(g *group, timestamp int64) (resetPlan, error) {
+		switch d, err := g.describe(ctx); {
+		case errors.Is(err, kerr.GroupIDNotFound):
+		case err != nil:
+			return nil, err
+		case d.state != "Empty" && d.state != "Dead":
+			c.printf("\nError: Assignments can only be reset if the group '%s' is inactive, but "+
+				"the current state is %s.\n", g.id, d.state)
+			return nil, nil
+		}
+		plan, err := planReset(ctx, c, g.id, timestamp, func() (resetPlan, error) {
+			return g.committed(ctx, kmsg.OffsetFetchRequest{})
+		})
+		if err == nil && c.has("execute") {
+			err = g.commit(ctx, "", -1, plan)
+		}
+		return plan, err
+	})
+}
+
+// resetGroups calls reset for each selected group of a type, and prints the new offsets.
+func resetGroups(
+	ctx context.Context, c *command, kind string,
+	reset func(g *group, timestamp int64) (resetPlan, error),
+) error {
 	if len(c.among(resetScenarios)) == 0 {
 		return usagef("Option '[reset-offsets]' requires one of the following scenarios: %s",
 			resetScenarios)
@@ -39,26 +66,13 @@ func resetOffsets(ctx context.Context, c *command) error {
 	if len(c.among("dry-run execute")) == 0 {
 		c.notef("WARN: No action will be performed as the --execute option is missing.")
 	}
-	ids, err := selectGroups(ctx, c)
+	ids, err := selectGroups(ctx, c, kind)
 	if err != nil {
 		return err
 	}
 	var rows [][]any
 	for _, id := range ids {
-		g := c.group(id)
-		switch d, err := g.describe(ctx); {
-		case errors.Is(err, kerr.GroupIDNotFound):
-		case err != nil:
-			return err
-		case d.State != "Empty" && d.State != "Dead":
-			c.printf("\nError: Assignments can only be reset if the group '%s' is inactive, but "+
-				"the current state is %s.\n", id, d.State)
-			continue
-		}
-		plan, err := planReset(ctx, c, g, timestamp)
-		if err == nil && c.has("execute") {
-			err = g.commit(ctx, "", -1, plan)
-		}
+		plan, err := reset(c.group(id), timestamp)
 		if err != nil {
 			return err
 		}
@@ -119,11 +133,11 @@ func resetTime(c *command, now time.Time) (int64, error) {
 	return latest, nil
 }
 
-// planReset returns the new offsets of a group.
+// planReset returns the new offsets of a group. stored returns its current ones.
 func planReset(
-	ctx context.Context, c *command, g *group, timestamp int64,
-) (map[partition]position, error) {
-	current, partitions, err := resetScope(ctx, c, g)
+	ctx context.Context, c *command, id string, timestamp int64, stored func() (resetPlan, error),
+) (resetPlan, error) {
+	current, partitions, err := resetScope(ctx, c, id, stored)
 	if err != nil {
 		return nil, err
 	}
@@ -147,7 +161,7 @@ func planReset(
 		}
 		offset, found := offsets[timestamp][p]
 		switch at, hasCurrent := current[p]; {
-		case c.has("to-current") && hasCurrent:
+		case c.has("to-current") && hasCurrent && at.offset >= 0:
 			plan[p] = position{at.offset, -1}
 			continue
 		case c.has("to-offset"):
@@ -179,21 +193,21 @@ func planReset(
 // resetScope returns the current offsets, from the group or from --from-file, and the partitions to
 // reset.
 func resetScope(
-	ctx context.Context, c *command, g *group,
+	ctx context.Context, c *command, id string, stored func() (resetPlan, error),
 ) (current map[partition]position, partitions []partition, err error) {
 	if c.has("from-file") {
-		if current, err = readResetFile(c.value("from-file"), g.id); err != nil {
+		if current, err = readResetFile(c.value("from-file"), id); err != nil {
 			return nil, nil, usagef("--from-file: %v", err)
 		}
 		if len(current) == 0 {
-			c.printf("\nError: No reset plan for group %s found.\n", g.id)
+			c.printf("\nError: No reset plan for group %s found.\n", id)
 		}
 		if c.has("topic") {
 			c.notef("Warning: --topic has no effect with --from-file.")
 		}
 		return current, sortedPartitions(current), nil
 	}
-	current, err = g.committed(ctx, kmsg.OffsetFetchRequest{})
+	current, err = stored()
 	if err != nil || c.has("all-topics") {
 		return current, sortedPartitions(current), err
 	}

@@ -96,6 +96,10 @@ func byTopic(partitions []partition) map[string][]int32 {
 	return topics
 }
 
+func partitionsIn(topic string, indexes []int32) []partition {
+	return mapSlice(indexes, func(i int32) partition { return partition{topic, i} })
+}
+
 // partitionsOf returns the partitions of the topics, sorted.
 func partitionsOf(topics ...kmsg.MetadataResponseTopic) (partitions []partition) {
 	for _, t := range topics {

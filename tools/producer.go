@@ -274,18 +274,21 @@ func (w *producer) produce(ctx context.Context, index int32) error {
 	if leader == "" {
 		return kerr.LeaderNotAvailable
 	}
-	req := kmsg.ProduceRequest{
-		Acks:          w.acks,
-		TimeoutMillis: millis(w.timeout),
-		Topics: []kmsg.ProduceRequestTopic{
-			{
-				Topic:      w.topic,
-				Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: index, Records: w.buf}},
-			},
-		},
-	}
-	resp, err := req.RequestWith(ctx, w.at(leader))
-	if err != nil || w.acks == 0 {
+	return produce(ctx, w.at(leader), partition{w.topic, index}, w.buf,
+		kmsg.ProduceRequest{Acks: w.acks})
+}
+
+// produce sends req with one batch.
+func produce(
+	ctx context.Context, leader endpoint, to partition, batch []byte, req kmsg.ProduceRequest,
+) error {
+	req.TimeoutMillis = millis(leader.client.timeout)
+	req.Topics = []kmsg.ProduceRequestTopic{{
+		Topic:      to.topic,
+		Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: to.index, Records: batch}},
+	}}
+	resp, err := req.RequestWith(ctx, leader)
+	if err != nil || req.Acks == 0 {
 		return err
 	}
 	if len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -49,9 +48,7 @@ func setupCluster(p *process, fs *flag.FlagSet) func([]string) int {
 				return err
 			}
 			if *asJSON {
-				e := json.NewEncoder(p.stdout)
-				e.SetIndent("", "  ")
-				err = e.Encode(status)
+				err = p.printJSON(status)
 			} else {
 				status.Print(p.stdout)
 			}

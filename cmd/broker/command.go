@@ -32,6 +32,8 @@ func commands() []command {
 		healthCommand,
 		clusterCommand(),
 		clusterReplaceCommand(),
+		queueCommand(),
+		queueRedriveCommand(),
 		configCheckCommand,
 		configGetCommand,
 		secureCommand(),

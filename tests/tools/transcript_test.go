@@ -42,6 +42,14 @@ func newShell(t *testing.T, address string) *shell {
 		s.preamble += fmt.Sprintf("%s() { kafka-%s.sh --bootstrap-server $B \"$@\"; }\n",
 			short, name)
 	}
+	for short, name := range map[string]string{
+		"all_groups": "groups", "share_groups": "share-groups", "streams_groups": "streams-groups",
+		"share_consumer": "console-share-consumer",
+	} {
+		links = append(links, "kafka-"+name+".sh")
+		s.preamble += fmt.Sprintf("%s() { kafka-%s.sh --bootstrap-server $B \"$@\"; }\n",
+			short, name)
+	}
 	for _, name := range []string{"acls", "delegation-tokens"} {
 		links = append(links, "kafka-"+name+".sh")
 		s.preamble += fmt.Sprintf(
@@ -92,8 +100,11 @@ func (s *shell) expect(script, want string) {
 
 func startBroker(t *testing.T, settings ...string) (*brokertest.Broker, *shell) {
 	t.Parallel()
-	b := brokertest.Start(t,
-		append(settings, "group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=1")...)
+	b := brokertest.Start(t, append(settings,
+		"group.initial.rebalance.delay.ms=0", "group.streams.initial.rebalance.delay.ms=0",
+		"group.consumer.assignment.interval.ms=0", "group.share.assignment.interval.ms=0",
+		"group.streams.assignment.interval.ms=0", "offsets.topic.num.partitions=1",
+		"share.coordinator.state.topic.num.partitions=1")...)
 	return b, newShell(t, b.Addr())
 }
 
@@ -142,9 +153,13 @@ func replay(t *testing.T, file string) {
 	varying := regexp.MustCompile(`((?:TopicId|Cluster ?I[Dd]): +)[\w-]{22}|(HighWatermark: +|LeaderEpoch: +)\d+|\b\d{13}\b` +
 		`|(tokenId : )\S+|(?:\S{22} )?[\w+/]{86}==|\b[\d-]{10}T\d\d:\d\d\b(?:( )|(\n))`)
 	var recorded strings.Builder
+	members := newMembers(t, b.Addr())
 	for _, want := range regexp.MustCompile(`(?m)^\$ `).Split(string(text), -1)[1:] {
 		script, rest, _ := strings.Cut(want, "\n")
-		stdout, stderr := s.run(script)
+		var stdout, stderr string
+		if !members.run(strings.ReplaceAll(script, "$P", s.prefix)) {
+			stdout, stderr = s.run(script)
+		}
 		got := script + "\n"
 		for line := range strings.Lines(rest) {
 			if part, ok := strings.CutPrefix(line, "! "); ok {

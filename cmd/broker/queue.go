@@ -1,0 +1,99 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"flag"
+	"os/signal"
+	"syscall"
+
+	"oncelog/tools"
+)
+
+func queueCommand() command {
+	return command{
+		name:    "queue",
+		usage:   "NAME [flags]",
+		summary: "show what waits, is locked, retried and dead in a share group",
+		details: `Pass --bootstrap-server, or on a node its settings. The exit code is 1 if a
+number could not be read.
+
+    START      the first offset that is not done
+    WAITING    records that have not been delivered yet
+    LOCKED     those that a consumer holds
+    RETRIED    those that wait for another delivery
+    DEAD       letters in the group's dead letter topic that were not put back
+
+Examples:
+    PROGRAM queue workers --bootstrap-server localhost:9092
+    PROGRAM queue workers --json
+    PROGRAM queue redrive workers    # puts the dead letters back`,
+		setup: setupQueue,
+	}
+}
+
+func setupQueue(p *process, fs *flag.FlagSet) func([]string) int {
+	var t target
+	t.define(fs)
+	asJSON := fs.Bool("json", false, "print one JSON object instead")
+	return func(args []string) int {
+		if len(args) != 1 {
+			return p.usageError("expected the name of one share group")
+		}
+		return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
+			q, err := admin.Queue(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			if *asJSON {
+				err = p.printJSON(q)
+			} else {
+				q.Print(p.stdout)
+			}
+			if err == nil && q.Problems != nil {
+				err = errUnhealthy
+			}
+			return err
+		}))
+	}
+}
+
+func (p *process) printJSON(v any) error {
+	e := json.NewEncoder(p.stdout)
+	e.SetIndent("", "  ")
+	return e.Encode(v)
+}
+
+func queueRedriveCommand() command {
+	return command{
+		name:    "queue redrive",
+		usage:   "NAME [flags]",
+		summary: "put the dead letters of a share group back",
+		details: `Appends the record of each dead letter to the partition that it came from, so
+every group that reads the topic receives it again. The record is the original,
+or else the copy in the letter. A letter with neither is reported and skipped.
+
+No letter goes back twice, even if the command is killed or runs twice at once.
+The topic DEAD-LETTER-TOPIC.redriven records the progress: do not delete it.`,
+		setup: setupQueueRedrive,
+	}
+}
+
+func setupQueueRedrive(p *process, fs *flag.FlagSet) func([]string) int {
+	var t target
+	var o tools.RedriveOptions
+	t.define(fs)
+	fs.BoolVar(&o.DryRun, "dry-run", false, "only print what would be put back")
+	fs.BoolVar(&o.Force, "force", false, "write to compacted topics and ones that it does not read")
+	return func(args []string) int {
+		if len(args) != 1 {
+			return p.usageError("expected the name of one share group")
+		}
+		return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
+			ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
+			defer stop()
+			context.AfterFunc(ctx, stop) // a second signal ends the process
+			return admin.Redrive(ctx, args[0], o, p.stdout)
+		}))
+	}
+}

@@ -1,0 +1,110 @@
+package tools
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// members are group members with fixed ids, for the transcripts. "join TYPE GROUP TOPIC" adds one
+// and waits for its assignment, and "leave" removes all.
+type members struct {
+	t      *testing.T
+	client *kgo.Client
+	all    []*member
+}
+
+type member struct {
+	kind, group, topic string
+	epoch              int32
+	assigned           bool
+}
+
+func newMembers(t *testing.T, address string) *members {
+	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.MaxVersions(nil))
+	must(t, err)
+	t.Cleanup(client.Close)
+	return &members{t: t, client: client}
+}
+
+// run keeps the members alive, and reports whether script is a command for them.
+func (ms *members) run(script string) bool {
+	words := strings.Fields(script)
+	for _, m := range ms.all {
+		if words[0] == "leave" {
+			m.epoch = -1
+		}
+		ms.heartbeat(m)
+	}
+	switch words[0] {
+	case "leave":
+		ms.all = nil
+	case "join":
+		m := &member{kind: words[1], group: words[2], topic: words[3]}
+		ms.all = append(ms.all, m)
+		for tick := time.Tick(10 * time.Millisecond); !m.assigned; <-tick {
+			ms.heartbeat(m)
+		}
+	default:
+		return false
+	}
+	return true
+}
+
+func (ms *members) heartbeat(m *member) {
+	resp, err := ms.client.SeedBrokers()[0].Request(ms.t.Context(), m.request())
+	must(ms.t, err)
+	var code int16
+	switch r := resp.(type) {
+	case *kmsg.ConsumerGroupHeartbeatResponse:
+		code, m.epoch = r.ErrorCode, r.MemberEpoch
+		m.assigned = r.Assignment != nil && len(r.Assignment.Topics) > 0
+	case *kmsg.ShareGroupHeartbeatResponse:
+		code, m.epoch = r.ErrorCode, r.MemberEpoch
+		m.assigned = r.Assignment != nil && len(r.Assignment.TopicPartitions) > 0
+	case *kmsg.StreamsGroupHeartbeatResponse:
+		code, m.epoch, m.assigned = r.ErrorCode, r.MemberEpoch, len(r.ActiveTasks) > 0
+	}
+	if err := kerr.ErrorForCode(code); !kerr.IsRetriable(err) {
+		must(ms.t, err)
+	}
+}
+
+func (m *member) request() kmsg.Request {
+	id, joins := m.kind+"-member", m.epoch == 0
+	var topics []string
+	if joins {
+		topics = []string{m.topic}
+	}
+	switch m.kind {
+	case "consumer":
+		req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
+		req.Group, req.MemberID, req.MemberEpoch = m.group, id, m.epoch
+		if req.SubscribedTopicNames = topics; joins {
+			req.RebalanceTimeoutMillis = 60_000
+			req.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
+		}
+		return req
+	case "share":
+		return &kmsg.ShareGroupHeartbeatRequest{
+			GroupID: m.group, MemberID: id, MemberEpoch: m.epoch, SubscribedTopicNames: topics,
+		}
+	}
+	req := kmsg.NewPtrStreamsGroupHeartbeatRequest()
+	req.Group, req.MemberID, req.MemberEpoch = m.group, id, m.epoch
+	if none := []kmsg.TaskIDs{}; joins {
+		req.RebalanceTimeoutMillis, req.ProcessID = 60_000, new("process")
+		req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = none, none, none
+		req.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{
+			Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{
+				{SubtopologyID: "0", SourceTopics: topics},
+				{SubtopologyID: "1", SourceTopics: topics},
+			},
+		}
+	}
+	return req
+}

@@ -1,0 +1,166 @@
+package tools
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const allGroupsHelp = `Usage: kafka-groups --bootstrap-server HOST:PORT --list [OPTION]...
+
+Lists the groups of all types.
+
+Options:
+  --list                         print the groups
+  --group-type TYPE              only classic, consumer, share or streams groups
+  --protocol PROTOCOL            only groups with this protocol type
+  --consumer                     only consumer groups, classic ones included
+  --share                        only share groups
+  --streams                      only streams groups
+` + commonHelp
+
+func runAllGroups(ctx context.Context, c *command) error {
+	kind := strings.ToLower(c.value("group-type"))
+	switch {
+	case !c.has("list"):
+		return usagef("Command must include exactly one action: --list.")
+	case c.has("group-type") &&
+		!slices.Contains([]string{"classic", "consumer", "share", "streams"}, kind):
+		return usagef("--group-type must be a valid group type.")
+	}
+	err := cmp.Or(c.exclusive("consumer share streams group-type"),
+		c.exclusive("consumer share streams protocol"), c.connect(queryTimeout))
+	if err != nil {
+		return err
+	}
+	kind = cmp.Or(kind, strings.Join(c.among("share streams"), ""))
+	groups, err := c.groups(ctx, kmsg.ListGroupsRequest{TypesFilter: strings.Fields(kind)})
+	if err != nil {
+		return err
+	}
+	var rows [][]any
+	for _, g := range groups {
+		if c.has("consumer") && !isConsumer(g.ProtocolType) ||
+			c.has("protocol") && g.ProtocolType != c.value("protocol") {
+			continue
+		}
+		rows = append(rows, []any{g.Group, typeName(g), fmt.Sprintf("%-20s ", g.ProtocolType)})
+	}
+	c.printTable(" ", []column{{"GROUP", 20}, {"TYPE", 20}, {"PROTOCOL            ", 0}}, rows)
+	return nil
+}
+
+func typeName(g kmsg.ListGroupsResponseGroup) string {
+	kind := cmp.Or(g.GroupType, "unknown")
+	return strings.ToUpper(kind[:1]) + kind[1:]
+}
+
+// groupsOfType returns the groups of one type, in any of the given states or else in all.
+func (c *client) groupsOfType(
+	ctx context.Context, kind string, states ...string,
+) ([]kmsg.ListGroupsResponseGroup, error) {
+	return c.groups(ctx, kmsg.ListGroupsRequest{TypesFilter: []string{kind}, StatesFilter: states})
+}
+
+// listOfType prints the share or streams groups.
+func listOfType(ctx context.Context, c *command, kind string, validStates ...string) error {
+	states, err := listFilter(c, "state", validStates...)
+	if err != nil {
+		return err
+	}
+	groups, err := c.groupsOfType(ctx, kind, states...)
+	if err != nil {
+		return err
+	}
+	var rows [][]any
+	for _, g := range groups {
+		if rows = append(rows, []any{g.Group, g.GroupState}); !c.has("state") {
+			c.printf("%s\n", g.Group)
+		}
+	}
+	if c.has("state") {
+		c.printTable(" ", []column{{"GROUP", 15}, {"STATE", 0}}, rows)
+	}
+	return nil
+}
+
+// deleteOfType deletes share or streams groups, and refuses those of another type.
+func deleteOfType(ctx context.Context, c *command, kind string) error {
+	ids, err := selectGroups(ctx, c, kind)
+	if err != nil {
+		return err
+	}
+	groups, err := c.groupsOfType(ctx, kind)
+	if err != nil {
+		return err
+	}
+	return deleteEach(ctx, c, kind, ids, func(id string) error {
+		i := slices.IndexFunc(groups, func(g kmsg.ListGroupsResponseGroup) bool {
+			return g.Group == id
+		})
+		switch {
+		case i < 0 && kind == "share":
+			return failure{"Group '" + id + "' is not a share group.", kerr.GroupIDNotFound}
+		case i < 0:
+			return failf("java.lang.IllegalArgumentException: "+
+				"Group '%s' does not exist or is not a streams group.", id)
+		case groups[i].GroupState != "Empty":
+			return failure{
+				typeName(groups[i]) + " group '" + id + "' is not EMPTY.", kerr.NonEmptyGroup,
+			}
+		}
+		return nil
+	})
+}
+
+// runOfType connects and runs the action of the tool for share or streams groups.
+func runOfType(
+	ctx context.Context, c *command, kind, action, allowed string,
+	run func(context.Context, *command) error,
+) error {
+	wait := changeTimeout
+	if action == "list" || action == "describe" {
+		wait = queryTimeout
+	}
+	if action != "list" && len(c.among("group all-groups")) != 1 {
+		return usagef("Option [%s] takes one of these options: [all-groups], [group]", action)
+	}
+	p := c.properties("command-config", "")
+	c.override(p, "default.api.timeout.ms", "timeout")
+	err := cmp.Or(c.allowOnly(action, allowed+" timeout"), c.connectWith(p, "adminclient-1", wait))
+	if err != nil {
+		return err
+	}
+	if err = run(ctx, c); err == nil || isUsage(err) || ctx.Err() != nil {
+		return err
+	}
+	c.printf("\nError: Executing %s group command failed due to %s\n", kind, withException(err))
+	if kind == "share" && isBrokerError(err) {
+		c.notef("%s", withException(err))
+		return nil // as in Kafka
+	}
+	return err
+}
+
+// describeEach calls describe for each selected group of a type.
+func describeEach(
+	ctx context.Context, c *command, kind string,
+	describe func(context.Context, *command, *group) error,
+) error {
+	if c.value("state") != "" {
+		return usagef("Option [describe] does not take a value for [state]")
+	}
+	if err := c.exclusive("members offsets state"); err != nil {
+		return err
+	}
+	ids, err := selectGroups(ctx, c, kind)
+	for i := 0; i < len(ids) && err == nil; i++ {
+		err = describe(ctx, c, c.group(ids[i]))
+	}
+	return err
+}

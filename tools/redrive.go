@@ -1,0 +1,392 @@
+package tools
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/protocol"
+)
+
+// Putting dead letters back
+//
+// The letters of a mailbox go back in order, in rounds of two transactions. The first stores the
+// log ends of the source partitions in the progress record. The second appends the records and
+// moves the progress past their letters. A new run fences the earlier one, which aborts its round.
+//
+// A group that reads uncommitted records receives those of an aborted round too. So the new run
+// looks for them from the stored log ends on, by their header, and continues after the last.
+
+const (
+	// redrivenHeader marks a record that was put back. Its value is TOPIC-PARTITION@OFFSET of the
+	// letter.
+	redrivenHeader = "__dlq.redriven"
+
+	roundLetters = 500
+	roundBytes   = 4 << 20
+	batchBytes   = 16 << 10
+
+	// clockSkew is how far Kafka lets a timestamp be in the future by default.
+	clockSkew = time.Hour
+)
+
+// RedriveOptions configure [Admin.Redrive].
+type RedriveOptions struct {
+	DryRun bool // only print what would happen
+	Force  bool // also write to compacted topics, and to those that the group does not read
+}
+
+type redrive struct {
+	*deadLetters
+	RedriveOptions
+	out     io.Writer
+	txn     *transactor // nil in a dry run
+	readers map[partition]*logReader
+
+	sent map[partition]int64
+	lost map[string][]string // offsets of the originals, by sentence
+}
+
+// Redrive appends the records of a share group's dead letters to the partitions that they came
+// from, each at most once, and reports to out. When ctx ends, it finishes the current round.
+func (a Admin) Redrive(ctx context.Context, name string, o RedriveOptions, out io.Writer) error {
+	if _, err := a.client.group(name).describeQueue(ctx); err != nil {
+		return err
+	}
+	a.client.retryTimeout = transactionTimeout * 2
+	a.client.backoff = 10 * time.Millisecond // a transaction waits for the markers of the last
+	d, err := a.client.deadLetters(ctx, name)
+	if err != nil {
+		return err
+	} else if d.topic == "" {
+		return fmt.Errorf("%s keeps no dead letters: its errors.deadletterqueue.topic.name is not "+
+			"set", visible(name))
+	}
+	r := &redrive{
+		deadLetters: d, RedriveOptions: o, out: out,
+		sent: map[partition]int64{}, lost: map[string][]string{},
+	}
+	err = r.run(ctx)
+	r.report(err)
+	switch {
+	case isAny(err, kerr.ProducerFenced, kerr.InvalidProducerEpoch):
+		return errors.New("another run has taken over, or this one has stalled: run it again")
+	case errors.Is(err, context.Canceled):
+		return errors.New("interrupted: run it again for the other letters")
+	case err == nil && len(r.lost) > 0:
+		return errors.New("some records no longer exist")
+	}
+	return err
+}
+
+func (r *redrive) run(ctx context.Context) error {
+	switch err := r.load(ctx, readCommitted); {
+	case errors.Is(err, kerr.UnknownTopicOrPartition):
+		return fmt.Errorf("the dead letter topic %s does not exist", r.topic)
+	case err != nil || len(r.sources()) == 0:
+		return err
+	}
+	if err := r.checkSources(ctx); err != nil {
+		return err
+	}
+	if !r.DryRun {
+		if err := r.takeOver(ctx); err != nil {
+			return err
+		}
+		defer r.txn.abort(context.WithoutCancel(ctx))
+	}
+	for _, box := range r.boxes {
+		err := r.skipDelivered(ctx, box)
+		for err == nil && len(box.letters) > 0 {
+			if err = ctx.Err(); err == nil {
+				err = r.round(context.WithoutCancel(ctx), box)
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// sources returns the topics that the letters come from.
+func (r *redrive) sources() []string {
+	topics := map[string]bool{}
+	for _, box := range r.boxes {
+		for _, l := range box.letters {
+			topics[l.source.topic] = true
+		}
+	}
+	return sortedKeys(topics)
+}
+
+// checkSources refuses topics that the group does not read, since anyone who may write to the dead
+// letter topic could name them, and compacted ones.
+func (r *redrive) checkSources(ctx context.Context) error {
+	offsets, err := r.client.group(r.group).shareOffsets(ctx)
+	if err != nil || r.Force {
+		return err
+	}
+	read := byTopic(sortedPartitions(offsets))
+	for _, topic := range r.sources() {
+		switch settings, err := r.client.settings(ctx, kmsg.ConfigResourceTypeTopic, topic); {
+		case errors.Is(err, kerr.UnknownTopicOrPartition):
+		case err != nil:
+			return err
+		case read[topic] == nil:
+			return fmt.Errorf("letters name the topic %s, which %s does not read: pass --force to "+
+				"write to it", topic, visible(r.group))
+		case strings.Contains(settings["cleanup.policy"], "compact"):
+			return fmt.Errorf("%s is compacted, so an old record would replace newer ones with "+
+				"its key: pass --force to accept that", topic)
+		}
+	}
+	return nil
+}
+
+// takeOver fences other runs, and then reads the progress that they have made.
+func (r *redrive) takeOver(ctx context.Context) (err error) {
+	if err := r.createProgressTopic(ctx); err != nil {
+		return fmt.Errorf("creating %s: %w", r.progressPartition().topic, err)
+	}
+	id := r.group + "-redrive"
+	if r.txn, err = r.client.transactor(ctx, id); err != nil {
+		return fmt.Errorf("transactional id %s: %w", visible(id), err)
+	}
+	if err := r.load(ctx, readUncommitted); err != nil {
+		return err
+	}
+	return r.checkSources(ctx)
+}
+
+func (r *redrive) createProgressTopic(ctx context.Context) error {
+	name := r.progressPartition().topic
+	req := kmsg.CreateTopicsRequest{
+		TimeoutMillis: millis(r.client.timeout),
+		Topics: []kmsg.CreateTopicsRequestTopic{{
+			Topic: name, NumPartitions: 1, ReplicationFactor: -1,
+			Configs: []kmsg.CreateTopicsRequestTopicConfig{
+				{Name: "cleanup.policy", Value: new("compact")},
+			},
+		}},
+	}
+	return r.client.retry(ctx, func() error {
+		meta, err := r.client.metadata(ctx, namedTopics(name, r.topic))
+		if err != nil || meta.Topics[1].ErrorCode == 0 || len(meta.Topics[0].Partitions) == 0 {
+			return err
+		}
+		req.Topics[0].ReplicationFactor = int16(len(meta.Topics[0].Partitions[0].Replicas))
+		resp, err := req.RequestWith(ctx, r.client)
+		if err != nil || len(resp.Topics) == 0 {
+			return cmp.Or(err, errIncomplete)
+		}
+		if t := resp.Topics[0]; t.ErrorCode != 0 && t.ErrorCode != kerr.TopicAlreadyExists.Code {
+			return codeError(t.ErrorCode, t.ErrorMessage)
+		}
+		return kerr.LeaderNotAvailable // until the metadata has the topic
+	})
+}
+
+// skipDelivered drops the letters that an aborted round has delivered to the group.
+func (r *redrive) skipDelivered(ctx context.Context, box *mailbox) error {
+	if r.isolation == readCommitted {
+		return nil
+	}
+	next := box.progress.Next
+	for topic, ends := range box.progress.Sending {
+		for index, from := range ends {
+			reader := logReader{client: r.client, partition: partition{topic, index}}
+			end, err := r.client.logEnd(ctx, reader.partition, readUncommitted)
+			if err == nil {
+				err = reader.scan(ctx, from, end, func(rec *storedRecord) error {
+					text, ok := strings.CutPrefix(rec.header(redrivenHeader), box.String()+"@")
+					if at, err := strconv.ParseInt(text, 10, 64); ok && err == nil &&
+						box.holds(at, reader.partition) {
+						next = max(next, at+1)
+					}
+					return nil
+				})
+			}
+			if err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+				return err
+			}
+		}
+	}
+	if next == box.progress.Next {
+		return nil
+	}
+	n := len(box.letters)
+	box.letters = slices.DeleteFunc(box.letters, func(l letter) bool { return l.at < next })
+	fmt.Fprintf(r.out, "An interrupted run has already delivered %s.\n",
+		count(n-len(box.letters), "letter"))
+	return r.save(ctx, box, progress{Next: next})
+}
+
+// holds reports whether the mailbox has a letter from source at an offset.
+func (box *mailbox) holds(at int64, source partition) bool {
+	i, found := slices.BinarySearchFunc(box.letters, at,
+		func(l letter, at int64) int { return cmp.Compare(l.at, at) })
+	return found && box.letters[i].source == source
+}
+
+// save commits the progress of a mailbox, together with the records sent since the last commit.
+func (r *redrive) save(ctx context.Context, box *mailbox, p progress) error {
+	box.progress = p
+	if r.DryRun {
+		return nil
+	}
+	value, err := json.Marshal(p)
+	if err == nil {
+		err = r.txn.send(ctx, r.progressPartition(),
+			protocol.Record{Key: []byte(box.key), Value: value})
+	}
+	if err != nil {
+		return err
+	}
+	return r.txn.commit(ctx)
+}
+
+// A parcel holds the records of consecutive letters with the same source.
+type parcel struct {
+	to      partition
+	records []protocol.Record
+	bytes   int
+}
+
+// round puts back the first letters of a mailbox.
+func (r *redrive) round(ctx context.Context, box *mailbox) error {
+	parcels, n, err := r.pack(ctx, box)
+	if err != nil {
+		return err
+	}
+	if !r.DryRun {
+		if err := r.send(ctx, box, parcels); err != nil {
+			return err
+		}
+	}
+	if err := r.save(ctx, box, progress{Next: box.letters[n-1].at + 1}); err != nil {
+		return err
+	}
+	for _, p := range parcels {
+		r.sent[p.to] += int64(len(p.records))
+	}
+	box.letters = box.letters[n:]
+	return nil
+}
+
+// pack reads the records of the first n letters of a mailbox.
+func (r *redrive) pack(ctx context.Context, box *mailbox) (parcels []parcel, n int, err error) {
+	r.readers = map[partition]*logReader{}
+	for total := 0; n < min(len(box.letters), roundLetters) && total < roundBytes; n++ {
+		l := box.letters[n]
+		rec, err := r.restore(ctx, box, l)
+		if err != nil {
+			return nil, 0, err
+		} else if rec == nil {
+			continue
+		}
+		size := recordSize(*rec)
+		if k := len(parcels); k == 0 || parcels[k-1].to != l.source ||
+			parcels[k-1].bytes+size > batchBytes {
+			parcels = append(parcels, parcel{to: l.source})
+		}
+		p := &parcels[len(parcels)-1]
+		p.records, p.bytes, total = append(p.records, *rec), p.bytes+size, total+size
+	}
+	return parcels, n, nil
+}
+
+func (r *redrive) send(ctx context.Context, box *mailbox, parcels []parcel) (err error) {
+	ends := map[string]map[int32]int64{}
+	for _, p := range parcels {
+		if ends[p.to.topic] == nil {
+			ends[p.to.topic] = map[int32]int64{}
+		}
+		if _, known := ends[p.to.topic][p.to.index]; !known && err == nil {
+			ends[p.to.topic][p.to.index], err = r.client.logEnd(ctx, p.to, readUncommitted)
+		}
+	}
+	if err == nil {
+		err = r.save(ctx, box, progress{box.progress.Next, ends})
+	}
+	for i := 0; i < len(parcels) && err == nil; i++ {
+		err = r.txn.send(ctx, parcels[i].to, parcels[i].records...)
+	}
+	return err
+}
+
+func (r *redrive) read(ctx context.Context, p partition, offset int64) (*storedRecord, error) {
+	if r.readers[p] == nil {
+		r.readers[p] = &logReader{client: r.client, partition: p}
+	}
+	return r.readers[p].at(ctx, offset)
+}
+
+// restore returns the record to append for a letter, or nil if it is lost. It prefers the original,
+// because the letter's copy has no headers.
+func (r *redrive) restore(ctx context.Context, box *mailbox, l letter) (*protocol.Record, error) {
+	lose := func(why string) (*protocol.Record, error) {
+		sentence := fmt.Sprintf("%s, because %s", l.source, why)
+		r.lost[sentence] = append(r.lost[sentence], fmt.Sprint(l.offset))
+		return nil, nil
+	}
+	original, err := r.read(ctx, l.source, l.offset)
+	if errors.Is(err, kerr.UnknownTopicOrPartition) {
+		return lose("that partition no longer exists")
+	} else if err != nil {
+		return nil, err
+	}
+	copied, err := r.read(ctx, box.partition, l.at)
+	if err != nil {
+		return nil, err
+	}
+	// If the topic has been created again, another record has the offset.
+	hasCopy := copied != nil && (copied.Key != nil || copied.Value != nil)
+	switch {
+	case hasCopy && (original == nil || !bytes.Equal(original.Key, copied.Key) ||
+		!bytes.Equal(original.Value, copied.Value)):
+		original = &storedRecord{Record: protocol.Record{Key: copied.Key, Value: copied.Value}}
+	case original == nil || !hasCopy && original.timestamp > l.timestamp+clockSkew.Milliseconds():
+		return lose("the log no longer has the record and the letter has no copy")
+	}
+	headers := slices.DeleteFunc(slices.Clone(original.Headers),
+		func(h protocol.Header) bool { return h.Key == redrivenHeader })
+	return &protocol.Record{
+		Key: original.Key, Value: original.Value,
+		Headers: append(headers, protocol.Header{
+			Key: redrivenHeader, Value: fmt.Appendf(nil, "%s@%d", box.partition, l.at),
+		}),
+	}, nil
+}
+
+func (r *redrive) report(err error) {
+	put, skipped, see := "Put", "Skipped", "see"
+	if r.DryRun {
+		put, skipped, see = "Would put", "Would skip", "would see"
+	}
+	for _, p := range sortedPartitions(r.sent) {
+		fmt.Fprintf(r.out, "%s %s back into %s.\n", put, count(r.sent[p], "letter"), p)
+	}
+	for _, sentence := range sortedKeys(r.lost) {
+		offsets := r.lost[sentence]
+		fmt.Fprintf(r.out, "%s %s of %s: offset %s.\n",
+			skipped, count(len(offsets), "letter"), sentence, abridge(offsets))
+	}
+	if len(r.sent) > 0 {
+		fmt.Fprintf(r.out, "Other groups that read %s %s these records again, too.\n",
+			abridge(sortedKeys(byTopic(sortedPartitions(r.sent)))), see)
+	} else if len(r.lost) == 0 && err == nil {
+		fmt.Fprintf(r.out, "%s has no dead letters to put back.\n", visible(r.group))
+	}
+}

@@ -1,0 +1,282 @@
+package tools
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const shareGroupsHelp = `Usage: kafka-share-groups --bootstrap-server HOST:PORT ACTION [OPTION]...
+
+Actions:
+  --list                         print the names of share groups
+  --describe                     print start offsets and lag, members or state
+  --delete                       delete inactive groups
+  --delete-offsets               delete a group's state for some topics
+  --reset-offsets                move the start offsets of an inactive group
+
+Options:
+  --group GROUP...               the group to act on
+  --all-groups                   every share group
+  --topic TOPIC...               a topic; to reset, also some partitions: t:0,1
+  --state [STATES]               print the state; with --list, also a filter
+  --offsets                      with --describe: print offsets (the default)
+  --members                      with --describe: print members
+  --verbose                      with --describe: print more columns
+  --timeout MS                   how long to wait for the broker
+
+Options of --reset-offsets:
+  --all-topics                   every partition that the group has read
+  --to-earliest                  to the start of the log
+  --to-latest                    to the end of the log
+  --to-current                   to the start offset
+  --to-offset LONG               to this offset
+  --to-datetime TIME             to YYYY-MM-DDThh:mm:ss.sss[ZONE] (default UTC)
+  --from-file FILE               to the offsets in a CSV file
+  --dry-run                      only print the new offsets
+  --execute                      store the new offsets
+  --export                       print the new offsets as CSV
+` + commonHelp
+
+func runShareGroups(ctx context.Context, c *command) error {
+	actions := c.among("list describe delete reset-offsets delete-offsets")
+	if len(actions) != 1 {
+		return usagef("Command must include exactly one action: --list, --describe, --delete, " +
+			"--reset-offsets, --delete-offsets.")
+	}
+	allowed := map[string]string{
+		"list": "state", "delete": "group all-groups", "delete-offsets": "group topic",
+		"describe": "group all-groups offsets members state verbose",
+		"reset-offsets": "group all-groups topic all-topics dry-run execute export " +
+			resetScenarios,
+	}
+	return runOfType(ctx, c, "share", actions[0], allowed[actions[0]],
+		func(ctx context.Context, c *command) error {
+			switch actions[0] {
+			case "list":
+				return listOfType(ctx, c, "share", "Stable", "Dead", "Empty")
+			case "delete":
+				return deleteOfType(ctx, c, "share")
+			case "delete-offsets":
+				return deleteShareOffsets(ctx, c)
+			case "reset-offsets":
+				return resetShareOffsets(ctx, c)
+			}
+			return describeEach(ctx, c, "share", describeShareGroup)
+		})
+}
+
+func (g *group) describeShare(
+	ctx context.Context,
+) (d kmsg.ShareGroupDescribeResponseGroup, err error) {
+	err = g.do(ctx, func(to endpoint) error {
+		req := kmsg.ShareGroupDescribeRequest{GroupIDs: []string{g.id}}
+		resp, err := req.RequestWith(ctx, to)
+		if err != nil || len(resp.Groups) == 0 {
+			return cmp.Or(err, errIncomplete)
+		}
+		d = resp.Groups[0]
+		return codeError(d.ErrorCode, d.ErrorMessage)
+	})
+	return d, err
+}
+
+type shareOffset struct {
+	kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition
+	topicID [16]byte
+}
+
+// shareOffsets returns the stored state of every partition that the group has been assigned.
+func (g *group) shareOffsets(ctx context.Context) (map[partition]shareOffset, error) {
+	req := kmsg.DescribeShareGroupOffsetsRequest{
+		Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: g.id}},
+	}
+	offsets := map[partition]shareOffset{}
+	return offsets, g.do(ctx, func(to endpoint) error {
+		resp, err := req.RequestWith(ctx, to)
+		if err != nil || len(resp.Groups) == 0 {
+			return cmp.Or(err, errIncomplete)
+		}
+		err = codeError(resp.Groups[0].ErrorCode, resp.Groups[0].ErrorMessage)
+		for _, t := range resp.Groups[0].Topics {
+			for _, p := range t.Partitions {
+				err = cmp.Or(err, codeError(p.ErrorCode, p.ErrorMessage))
+				offsets[partition{t.Topic, p.Partition}] = shareOffset{p, t.TopicID}
+			}
+		}
+		return err
+	})
+}
+
+func describeShareGroup(ctx context.Context, c *command, g *group) error {
+	d, err := g.describeShare(ctx)
+	if err != nil {
+		return err
+	}
+	if d.GroupState == "Empty" && len(c.among("state members")) > 0 {
+		c.notef("\nShare group '%s' has no active members.", g.id)
+	}
+	switch verbose := c.has("verbose"); {
+	case c.has("state"):
+		c.printf("\n")
+		c.printTable(" ", []column{
+			{"GROUP", 15},
+			{"COORDINATOR (ID)", 25},
+			{"STATE", 15},
+			{"GROUP-EPOCH", widthIf(verbose, 12)},
+			{"ASSIGNMENT-EPOCH", widthIf(verbose, 17)},
+			{"#MEMBERS", 0},
+		}, [][]any{{
+			g.id, fmt.Sprintf("%s  (%d)", g.address, g.node), d.GroupState, d.GroupEpoch,
+			d.AssignmentEpoch, len(d.Members),
+		}})
+	case !c.has("members"):
+		return printShareLag(ctx, c, g)
+	case len(d.Members) > 0:
+		var rows [][]any
+		for _, m := range d.Members {
+			var assigned []partition
+			for _, t := range m.Assignment.TopicPartitions {
+				assigned = append(assigned, partitionsIn(t.Topic, t.Partitions)...)
+			}
+			rows = append(rows, []any{
+				g.id, m.MemberID, m.ClientHost, m.ClientID, len(assigned), m.MemberEpoch,
+				formatAssignment(assigned),
+			})
+		}
+		c.printf("\n")
+		c.printTable(" ", []column{
+			{"GROUP", 15},
+			{"CONSUMER-ID", 15},
+			{"HOST", 15},
+			{"CLIENT-ID", 15},
+			{"#PARTITIONS", 12},
+			{"MEMBER-EPOCH", widthIf(verbose, 13)},
+			{"ASSIGNMENT", 0},
+		}, rows)
+	}
+	return nil
+}
+
+func printShareLag(ctx context.Context, c *command, g *group) error {
+	offsets, err := g.shareOffsets(ctx)
+	if err != nil {
+		return err
+	}
+	if len(offsets) == 0 {
+		c.printf("\nShare group '%s' has no offset information.\n", g.id)
+		return nil
+	}
+	c.printf("\n")
+	c.printTable(" ", []column{
+		{"GROUP", 15},
+		{"TOPIC", 15},
+		{"PARTITION", 10},
+		{"LEADER-EPOCH", widthIf(c.has("verbose"), 13)},
+		{"START-OFFSET", 13},
+		{"LAG", 0},
+	}, mapSlice(sortedPartitions(offsets), func(p partition) []any {
+		at := offsets[p]
+		return []any{
+			g.id, p.topic, p.index, orDash(at.LeaderEpoch, at.LeaderEpoch >= 0),
+			orDash(at.StartOffset, at.StartOffset >= 0), orDash(at.Lag, at.Lag >= 0),
+		}
+	}))
+	return nil
+}
+
+func resetShareOffsets(ctx context.Context, c *command) error {
+	if len(c.among("dry-run execute")) == 0 {
+		return usagef("Option [reset-offsets] takes the option: [execute] or [dry-run]")
+	}
+	return resetGroups(ctx, c, "share", func(g *group, timestamp int64) (resetPlan, error) {
+		switch d, err := g.describeShare(ctx); {
+		case err != nil && !errors.Is(err, kerr.GroupIDNotFound):
+			return nil, err
+		case len(d.Members) > 0:
+			return nil, usagef("Share group '%s' is not empty.", g.id)
+		}
+		plan, err := planReset(ctx, c, g.id, timestamp, func() (resetPlan, error) {
+			offsets, err := g.shareOffsets(ctx)
+			current := resetPlan{}
+			for p, at := range offsets {
+				current[p] = position{at.StartOffset, -1}
+			}
+			return current, err
+		})
+		if err == nil && c.has("execute") && len(plan) > 0 {
+			err = g.alterShareOffsets(ctx, plan)
+		}
+		return plan, err
+	})
+}
+
+func (g *group) alterShareOffsets(ctx context.Context, plan resetPlan) error {
+	req := kmsg.AlterShareGroupOffsetsRequest{GroupID: g.id}
+	for topic, indexes := range byTopic(sortedPartitions(plan)) {
+		t := kmsg.AlterShareGroupOffsetsRequestTopic{Topic: topic}
+		for _, i := range indexes {
+			t.Partitions = append(t.Partitions, kmsg.AlterShareGroupOffsetsRequestTopicPartition{
+				Partition: i, StartOffset: plan[partition{topic, i}].offset,
+			})
+		}
+		req.Topics = append(req.Topics, t)
+	}
+	return g.do(ctx, func(to endpoint) error {
+		resp, err := req.RequestWith(ctx, to)
+		if err != nil {
+			return err
+		}
+		err = codeError(resp.ErrorCode, resp.ErrorMessage)
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				err = cmp.Or(err, codeError(p.ErrorCode, p.ErrorMessage))
+			}
+		}
+		return err
+	})
+}
+
+func deleteShareOffsets(ctx context.Context, c *command) error {
+	if len(c.values("group")) != 1 || !c.has("topic") {
+		return usagef("Option [delete-offsets] takes one [group] and at least one [topic]")
+	}
+	req := kmsg.DeleteShareGroupOffsetsRequest{GroupID: c.value("group")}
+	topics := slices.Compact(slices.Sorted(slices.Values(c.values("topic"))))
+	for _, topic := range topics {
+		req.Topics = append(req.Topics, kmsg.DeleteShareGroupOffsetsRequestTopic{Topic: topic})
+	}
+	results := map[string]error{}
+	err := c.group(req.GroupID).do(ctx, func(to endpoint) error {
+		resp, err := req.RequestWith(ctx, to)
+		if err != nil {
+			return err
+		}
+		for _, t := range resp.Topics {
+			results[t.Topic] = codeError(t.ErrorCode, t.ErrorMessage)
+		}
+		return codeError(resp.ErrorCode, resp.ErrorMessage)
+	})
+	if isBrokerError(err) {
+		c.printf("\nError: %v\n", err)
+		for _, topic := range topics {
+			results[topic] = err
+		}
+	} else if err != nil {
+		return err
+	}
+	c.printf("\n")
+	columns := []column{{"TOPIC", 15}, {"STATUS", 0}}
+	c.printTable(" ", columns, mapSlice(topics, func(t string) []any {
+		if err := results[t]; err != nil {
+			return []any{t, "Error: " + err.Error()}
+		}
+		return []any{t, "Successful"}
+	}))
+	return nil
+}

@@ -1,0 +1,187 @@
+package tools
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const streamsGroupsHelp = `Usage: kafka-streams-groups --bootstrap-server HOST:PORT ACTION [OPTION]...
+
+Actions:
+  --list                         print the names of streams groups
+  --describe                     print lag, members or state
+  --delete                       delete inactive groups, but not their topics
+
+Options:
+  --group GROUP...               the group to act on
+  --all-groups                   every streams group
+  --state [STATES]               print the state; with --list, also a filter
+  --offsets                      with --describe: print the lag (the default)
+  --members                      with --describe: print members and tasks
+  --verbose                      with --describe: print more columns
+  --timeout MS                   how long to wait for the broker
+
+To reset or delete the offsets of an inactive group, use kafka-consumer-groups.
+` + commonHelp
+
+func runStreamsGroups(ctx context.Context, c *command) error {
+	actions := c.among("list describe delete")
+	if len(actions) != 1 {
+		return usagef("Command must include exactly one action: --list, --describe, --delete.")
+	}
+	allowed := map[string]string{
+		"list": "state", "delete": "group all-groups",
+		"describe": "group all-groups offsets members state verbose",
+	}
+	return runOfType(ctx, c, "streams", actions[0], allowed[actions[0]],
+		func(ctx context.Context, c *command) error {
+			switch actions[0] {
+			case "list":
+				return listOfType(ctx, c, "streams",
+					"Stable", "Dead", "Empty", "Assigning", "Reconciling", "NotReady")
+			case "delete":
+				return deleteOfType(ctx, c, "streams")
+			}
+			return describeEach(ctx, c, "streams", describeStreamsGroup)
+		})
+}
+
+func describeStreamsGroup(ctx context.Context, c *command, g *group) error {
+	var d kmsg.StreamsGroupDescribeResponseGroup
+	err := g.do(ctx, func(to endpoint) error {
+		req := kmsg.StreamsGroupDescribeRequest{Groups: []string{g.id}}
+		resp, err := req.RequestWith(ctx, to)
+		if err != nil || len(resp.Groups) == 0 {
+			return cmp.Or(err, errIncomplete)
+		}
+		d = resp.Groups[0]
+		return codeError(d.ErrorCode, d.ErrorMessage)
+	})
+	if err != nil {
+		return err
+	}
+	if d.State == "Empty" {
+		c.notef("Streams group '%s' has no active members.", g.id)
+	}
+	switch verbose := c.has("verbose"); {
+	case c.has("state"):
+		c.printTable(" ", []column{
+			{"GROUP", 15},
+			{"COORDINATOR (ID)", 25},
+			{"ASSIGNOR", 15},
+			{"STATE", 25},
+			{"GROUP-EPOCH", widthIf(verbose, 15)},
+			{"TARGET-ASSIGNMENT-EPOCH", widthIf(verbose, 25)},
+			{"#MEMBERS", 0},
+		}, [][]any{{
+			g.id, fmt.Sprintf("%s (%d)", g.address, g.node), *cmp.Or(d.AssignorName, new("")),
+			d.State, d.Epoch, d.AssignmentEpoch, len(d.Members),
+		}})
+	case len(d.Members) == 0:
+	case c.has("members"):
+		printStreamsMembers(c, &d)
+	default:
+		return printStreamsLag(ctx, c, g, activePartitions(&d))
+	}
+	return nil
+}
+
+func printStreamsMembers(c *command, d *kmsg.StreamsGroupDescribeResponseGroup) {
+	var rows [][]any
+	verbose := c.has("verbose")
+	for _, m := range d.Members {
+		tasks, protocol := formatTasks("", m.Assignment), "streams"
+		if verbose {
+			tasks += formatTasks("TARGET-", m.TargetAssignment)
+		}
+		if m.IsClassic {
+			protocol = "classic"
+		}
+		rows = append(rows, []any{
+			d.Group, d.AssignmentEpoch, m.TopologyEpoch, m.MemberID, protocol, m.MemberEpoch,
+			m.ProcessID, m.ClientID, tasks,
+		})
+	}
+	c.printTable(" ", []column{
+		{"GROUP", 15},
+		{"TARGET-ASSIGNMENT-EPOCH", widthIf(verbose, 25)},
+		{"TOPOLOGY-EPOCH", widthIf(verbose, 14)},
+		{"MEMBER", 15},
+		{"MEMBER-PROTOCOL", widthIf(verbose, 15)},
+		{"MEMBER-EPOCH", widthIf(verbose, 15)},
+		{"PROCESS", 15},
+		{"CLIENT-ID", 15},
+		{"ASSIGNMENTS", 0},
+	}, rows)
+}
+
+func formatTasks(prefix string, a kmsg.StreamsAssignment) string {
+	var b strings.Builder
+	for i, tasks := range [][]kmsg.TaskIDs{a.ActiveTasks, a.StandbyTasks, a.WarmupTasks} {
+		if len(tasks) > 0 {
+			b.WriteString(prefix + []string{"ACTIVE: ", "STANDBY: ", "WARMUP: "}[i])
+		}
+		for _, t := range tasks {
+			fmt.Fprintf(&b, "%s:[%s]; ", t.SubtopologyID, joinIDs(t.Partitions))
+		}
+	}
+	return b.String()
+}
+
+// activePartitions returns the partitions that the members' active tasks read.
+func activePartitions(d *kmsg.StreamsGroupDescribeResponseGroup) []partition {
+	if d.Topology == nil {
+		return nil
+	}
+	sources, partitions := map[string][]string{}, map[partition]bool{}
+	for _, s := range d.Topology.Subtopologies {
+		sources[s.SubtopologyID] = slices.Concat(s.SourceTopics,
+			mapSlice(s.RepartitionSourceTopics, func(t kmsg.TopicInfo) string { return t.Topic }))
+	}
+	for _, m := range d.Members {
+		for _, tasks := range m.Assignment.ActiveTasks {
+			for _, topic := range sources[tasks.SubtopologyID] {
+				for _, index := range tasks.Partitions {
+					partitions[partition{topic, index}] = true
+				}
+			}
+		}
+	}
+	return sortedPartitions(partitions)
+}
+
+func printStreamsLag(ctx context.Context, c *command, g *group, partitions []partition) error {
+	committed, err := g.committed(ctx, kmsg.OffsetFetchRequest{})
+	starts, startErr := c.listOffsets(ctx, partitions, earliest, readUncommitted)
+	ends, endErr := c.listOffsets(ctx, partitions, latest, readUncommitted)
+	if err := cmp.Or(err, startErr, endErr); err != nil || len(ends) == 0 {
+		return err
+	}
+	var rows [][]any
+	for _, p := range sortedPartitions(ends) {
+		at, known := committed[p]
+		if !known {
+			at = position{starts[p], -1}
+		}
+		rows = append(rows, []any{
+			g.id, p.topic, p.index, orDash(at.offset, known), orDash(at.epoch, at.epoch >= 0),
+			ends[p], ends[p] - at.offset,
+		})
+	}
+	extra := widthIf(c.has("verbose"), 15)
+	c.printTable(" ", []column{
+		{"GROUP", 15},
+		{"TOPIC", 15},
+		{"PARTITION", 10},
+		{"CURRENT-OFFSET", extra},
+		{"LEADER-EPOCH", extra},
+		{"LOG-END-OFFSET", extra},
+		{"OFFSET-LAG", max(extra, 0)},
+	}, rows)
+	return nil
+}

@@ -1,7 +1,9 @@
 package config
 
 import (
+	"math"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -38,6 +40,23 @@ type ShareGroup struct {
 	ReadCommitted, RenewAcknowledge          bool
 	DeadLetterTopic                          string // "" for none
 	DeadLetterCopyRecord                     bool
+}
+
+// ResetAgeMs returns the duration of an AutoOffsetReset by_duration, and reports whether it is one.
+func (g *ShareGroup) ResetAgeMs() (millis int64, ok bool) {
+	text, ok := strings.CutPrefix(strings.ToUpper(g.AutoOffsetReset), "BY_DURATION:P")
+	if !ok {
+		return 0, false
+	}
+	text = strings.NewReplacer("T", "", ",", ".").Replace(text)
+	var seconds float64
+	for i, unit := range []float64{24 * 3600, 3600, 60, 1} {
+		if number, rest, found := strings.Cut(text, "DHMS"[i:i+1]); found {
+			n, _ := strconv.ParseFloat(number, 64) // the syntax has been checked
+			seconds, text = seconds+n*unit, rest
+		}
+	}
+	return int64(min(math.Round(seconds*1000), 1<<62)), true
 }
 
 // StreamsGroup holds the settings of a streams group (KIP-1071).

@@ -26,3 +26,15 @@ func TestGroupOverridesAreCappedAndDefaultsAreTheBrokers(t *testing.T) {
 		t.Errorf("streams: %+v", s)
 	}
 }
+
+func TestResetAge(t *testing.T) {
+	for text, want := range map[string]int64{
+		"latest": -1, "by_duration:PT0S": 0, "by_duration:pt1.5s": 1500, "by_duration:PT2M": 120000,
+		"by_duration:P1DT1H1M1S": 90061000, "by_duration:P99999999999999999999D": 1 << 62,
+	} {
+		got, ok := (&ShareGroup{AutoOffsetReset: text}).ResetAgeMs()
+		if ok != (want >= 0) || ok && got != want {
+			t.Errorf("%s: got %d, %v, want %d", text, got, ok, want)
+		}
+	}
+}

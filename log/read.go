@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"oncelog/internal/vfs"
+	"oncelog/protocol"
 )
 
 // A Slice is an immutable region of a segment's .log. It starts at a batch boundary, but a size
@@ -280,4 +281,26 @@ func (s *segment) positions(from, to int64, e extent) (begin, end int64, err err
 		err = errStale
 	}
 	return begin, end, err
+}
+
+// Headers calls visit with the header and the relative position of each complete batch in the
+// slice, until visit returns false. It does not read the records of large batches.
+func (s Slice) Headers(visit func(h protocol.BatchHeader, pos int) bool) error {
+	if s.Len == 0 {
+		return nil
+	}
+	block := blockPool.Get().(*[blockLen]byte)
+	defer blockPool.Put(block)
+	w := walker{f: s.handle.File, pos: s.Pos, end: s.Pos + int64(s.Len), buf: block[:]}
+	for {
+		h, pos, err := w.next()
+		switch {
+		case err == io.EOF, err == errPartial:
+			return nil
+		case err != nil:
+			return fmt.Errorf("%s: %w", s.handle.Name(), err)
+		case !visit(h, int(pos-s.Pos)):
+			return nil
+		}
+	}
 }

@@ -15,6 +15,10 @@ type Leader struct{ p *Partition }
 // Leader returns the leader's side of p.
 func (p *Partition) Leader() Leader { return Leader{p} }
 
+// Offsets returns the partition's offsets, and an error unless this node leads at the given epoch
+// (-1 for any).
+func (l Leader) Offsets(epoch int32) (Offsets, error) { return l.p.view.checkLeader(epoch) }
+
 // Assignment is the controller's state of a partition that this node leads.
 type Assignment struct {
 	LeaderEpoch    int32

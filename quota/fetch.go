@@ -7,7 +7,7 @@ import (
 	"oncelog/network"
 )
 
-// A Fetch is the quota of one Fetch request.
+// A Fetch is the quota of one Fetch or ShareFetch request.
 type Fetch struct {
 	m       *Manager
 	request *network.Request
@@ -55,6 +55,17 @@ func (f *Fetch) Charge(size int, now time.Time) (throttle time.Duration, send bo
 		f.request.Mute(throttle)
 	}
 	return throttle, send
+}
+
+// ChargeSent is like Charge for a response that cannot be withheld, because its records are locked
+// for the client.
+func (f *Fetch) ChargeSent(size int, now time.Time) time.Duration {
+	throttle := f.m.counters[fetchBytes].charge(f.bytes, now, float64(size))
+	if throttle > 0 {
+		f.m.metrics.throttled(fetchBytes, throttle)
+		f.request.Mute(throttle)
+	}
+	return throttle
 }
 
 // chargeResponse withholds a response that exceeds the limit. A response beyond the burst would be

@@ -18,11 +18,12 @@ cmd/broker         -> server inspect console tools config protocol internal/spel
 server             -> network telemetry txncoordinator groupcoordinator coordinator cluster
                       partition logdir controlmarkers config protocol internal/fetch
                       internal/loglevel internal/vfs security security/ quota replication
-                      membership peer reconcile server/internal/ sharecoordinator
+                      membership peer reconcile server/internal/ sharecoordinator sharepartition
 server/internal/groupapi -> server/internal/handler network groupcoordinator coordinator cluster
                       groupcoordinator/streamstopology
                       sharecoordinator
-server/internal/shareapi -> server/internal/handler network sharecoordinator
+server/internal/shareapi -> server/internal/handler network sharecoordinator sharepartition
+                      partition cluster quota security protocol internal/flex
 server/internal/handler  -> network coordinator replication cluster quota security security/access
                       config protocol
 inspect            -> cluster partition logdir log idempotence controlmarkers config protocol
@@ -45,6 +46,7 @@ groupcoordinator   -> groupcoordinator/ coordinator config internal/flex interna
                       sharecoordinator
 groupcoordinator/assignor ->
 groupcoordinator/streamstopology -> protocol internal/flex
+sharepartition     -> sharecoordinator partition protocol internal/loglimit
 sharecoordinator   -> coordinator protocol internal/flex
 coordinator        -> controlmarkers protocol
 reconcile          -> replication partition logdir cluster config

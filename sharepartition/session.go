@@ -1,0 +1,200 @@
+package sharepartition
+
+import (
+	"context"
+	"maps"
+	"math"
+	"slices"
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"oncelog/partition"
+)
+
+// The session epochs that do not continue a session.
+const (
+	OpeningEpoch = 0
+	ClosingEpoch = -1
+)
+
+// spareSlots is how many partitions a session may have beyond those of the cluster. It keeps
+// unknown ones, because this node's metadata may be behind the client's.
+const spareSlots = 256
+
+// A Session is the share session of one member on this node. It is safe for concurrent use.
+type Session struct {
+	host   *Host
+	group  *group
+	member string
+	ended  atomic.Bool // set under Host.mu
+
+	// Guarded by Host.mu.
+	epoch  int32 // of the next request
+	slots  map[TopicPartition]*Slot
+	order  []*Slot     // replaced, never modified
+	detach func() bool // from the connection
+}
+
+// A Slot is a partition of a session.
+type Slot struct {
+	TopicPartition
+	quiet atomic.Bool // the client has had a response without an error for it
+}
+
+// Report records whether a fetch of the partition has failed. It reports whether the response must
+// list the partition even without records: the first time, with an error, and once after an error.
+func (s *Slot) Report(failed bool) bool { return !s.quiet.Swap(!failed) || failed }
+
+// A Visit is the part of a request that concerns its session.
+type Visit struct {
+	Group, Member string
+	Epoch         int32
+	Add, Forget   []TopicPartition
+	// Connection ends a session that the request opens.
+	Connection context.Context
+}
+
+// Begin opens or continues a session, and returns it with its partitions, which the caller must not
+// modify. An error leaves everything as it was. After ClosingEpoch the caller must call End.
+//
+// A session that is opened again passes its locks on to the new one.
+func (h *Host) Begin(v Visit) (*Session, []*Slot, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	var old *Session
+	if g := h.groups[v.Group]; g != nil {
+		old = g.sessions[v.Member]
+	}
+	s := old
+	switch {
+	case v.Epoch == OpeningEpoch && (h.closed || old == nil && h.sessions >= h.options.MaxSessions):
+		return nil, nil, kerr.ShareSessionLimitReached
+	case v.Epoch == OpeningEpoch:
+		s, v.Forget = &Session{host: h, member: v.Member, slots: map[TopicPartition]*Slot{}}, nil
+	case s == nil:
+		return nil, nil, kerr.ShareSessionNotFound
+	case v.Epoch == ClosingEpoch:
+		return s, nil, nil
+	case v.Epoch != s.epoch:
+		return nil, nil, kerr.InvalidShareSessionEpoch
+	}
+	if err := s.updateLocked(v.Add, v.Forget); err != nil {
+		return nil, nil, err
+	}
+	s.epoch = s.epoch%math.MaxInt32 + 1
+	if s != old {
+		h.insertLocked(s, old, v)
+	}
+	return s, s.order, nil
+}
+
+func (h *Host) insertLocked(s, old *Session, v Visit) {
+	if s.group = h.groups[v.Group]; s.group == nil {
+		s.group = &group{v.Group, map[string]*Session{}, map[TopicPartition]*Partition{}}
+		h.groups[v.Group] = s.group
+	}
+	if old != nil {
+		old.removeLocked()
+	}
+	s.group.sessions[s.member] = s
+	h.sessions++
+	s.detach = context.AfterFunc(v.Connection, s.End)
+}
+
+func (s *Session) removeLocked() {
+	s.ended.Store(true)
+	s.detach()
+	delete(s.group.sessions, s.member)
+	s.host.sessions--
+}
+
+// updateLocked changes the session's partitions. add must have no duplicates.
+func (s *Session) updateLocked(add, forget []TopicPartition) error {
+	var added []*Slot
+	for _, tp := range add {
+		if s.slots[tp] == nil {
+			added = append(added, &Slot{TopicPartition: tp})
+		}
+	}
+	if len(added) == 0 && len(forget) == 0 {
+		return nil
+	}
+	if len(added) > 0 && len(s.slots)+len(added) > s.host.options.Partitions()+spareSlots {
+		return kerr.InvalidRequest
+	}
+	for _, slot := range added {
+		s.slots[slot.TopicPartition] = slot
+	}
+	for _, tp := range forget {
+		delete(s.slots, tp)
+	}
+	s.order = slices.DeleteFunc(slices.Concat(s.order, added),
+		func(slot *Slot) bool { return s.slots[slot.TopicPartition] == nil })
+	return nil
+}
+
+// End ends the session and releases its member's records. The last session of a group also drops
+// the group's share partitions, so that changed offsets take effect at the next fetch.
+func (s *Session) End() {
+	h, g := s.host, s.group
+	h.mu.Lock()
+	if s.ended.Load() {
+		h.mu.Unlock()
+		return
+	}
+	s.removeLocked()
+	h.pruneLocked(g)
+	partitions, last := slices.Collect(maps.Values(g.partitions)), len(g.sessions) == 0
+	for _, p := range partitions {
+		if last {
+			p.retiring.Store(true) // before another session can find it
+		}
+	}
+	h.mu.Unlock()
+	for _, p := range partitions {
+		p.abandon(s.member)
+	}
+}
+
+// Ended reports whether the session has ended or has been opened again.
+func (s *Session) Ended() bool { return s.ended.Load() }
+
+// Partition returns the group's share partition on a replica that this node leads. It starts to
+// load one that is not in memory.
+func (s *Session) Partition(replica *partition.Partition) (*Partition, error) {
+	o, err := replica.Leader().Offsets(-1)
+	if err != nil {
+		return nil, err
+	}
+	h, tp := s.host, topicPartitionOf(replica)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	previous := s.group.partitions[tp]
+	switch {
+	case s.ended.Load():
+		return nil, kerr.NotLeaderForPartition // makes the client try again
+	case previous.serves(replica, o.LeaderEpoch):
+		return previous, nil
+	}
+	p := newPartition(h, s.group.name, replica, o.LeaderEpoch)
+	s.group.partitions[tp] = p
+	go p.load(previous)
+	return p, nil
+}
+
+// Acknowledge applies well-formed acknowledgements to the group's share partition on a replica,
+// either all or none.
+func (s *Session) Acknowledge(
+	replica *partition.Partition, acks []Acknowledgement, settings *Settings,
+) Receipt {
+	o, err := replica.Leader().Offsets(-1)
+	if err != nil {
+		return Receipt{err: err}
+	}
+	p := s.host.current(s.group.name, replica, o.LeaderEpoch)
+	if p == nil {
+		return Receipt{err: kerr.UnknownTopicOrPartition}
+	}
+	return p.acknowledge(s.member, acks, settings)
+}

@@ -78,7 +78,7 @@ func TestApiVersionsListsTheTable(t *testing.T) {
 
 // unsupportedAPIs lists the keys that Apache Kafka serves and this broker does not.
 var unsupportedAPIs = []int16{
-	78, 79, 80, 81, 94,
+	80, 81, 94,
 }
 
 func TestApiVersionsMatchKafka(t *testing.T) {

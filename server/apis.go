@@ -69,6 +69,8 @@ func (h *handlers) apiTable() apiTable {
 		75: serve(h.metadata.handleDescribeTopicPartitions, 0, 0, blocks),
 		76: serve(h.groups.ShareGroupHeartbeat, 1, 1, 0),
 		77: serve(h.groups.ShareGroupDescribe, 1, 1, blocks),
+		78: serve(h.delivery.ShareFetch, 1, 2, 0),
+		79: serve(h.delivery.ShareAcknowledge, 1, 2, 0),
 		83: serve(h.shareState.InitializeShareGroupState, 0, 0, blocks),
 		84: serve(h.shareState.ReadShareGroupState, 0, 0, blocks),
 		85: serve(h.shareState.WriteShareGroupState, 0, 1, 0),

@@ -37,6 +37,8 @@ var dynamicSettings = []dynamicSetting{
 	{"compression.lz4.level", "3", topicField("CompressionLZ4Level"), "3"},
 	{"compression.type", "zstd", topicField("CompressionType"), "zstd"},
 	{"compression.zstd.level", "9", topicField("CompressionZstdLevel"), "9"},
+	{"errors.deadletterqueue.auto.create.topics.enable", "true", brokerSetting, "true"},
+	{"errors.deadletterqueue.topic.name.prefix", "dead.", brokerSetting, "dead."},
 	{"group.consumer.assignment.interval.ms", "7", func(s *Server, _ string) string {
 		return fieldOf(s.node.Config().Group(nil).Consumer, "AssignmentIntervalMs")
 	}, "7"},

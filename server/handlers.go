@@ -26,6 +26,7 @@ type handlers struct {
 	metadata   metadataHandler
 	groups     groupapi.Handler
 	shareState shareapi.Handler
+	delivery   shareapi.Delivery
 	txns       txnHandler
 	markers    markerWriter
 	admin      adminHandler

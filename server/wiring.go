@@ -18,6 +18,7 @@ import (
 	"oncelog/server/internal/groupapi"
 	"oncelog/server/internal/shareapi"
 	"oncelog/sharecoordinator"
+	"oncelog/sharepartition"
 	"oncelog/txncoordinator"
 )
 
@@ -83,11 +84,15 @@ func (s *Server) openCoordinators(context.Context) error {
 	s.creator = topicCreator{
 		Node: s.node, controller: ctrl, slots: make(chan struct{}, maxAutoCreations),
 	}
+	s.handlers.delivery = newDelivery(&s.creator, s.replicas, s.metrics, sharepartition.Options{
+		Persister: s.coordinators.persister, Logger: groupLog, Registerer: s.opts.Registry,
+	}, s.Request, s.peers)
 	return nil
 }
 
 // closeCoordinators stops the coordinators. Waiting requests fail with NOT_COORDINATOR.
 func (s *Server) closeCoordinators(context.Context) error {
+	s.handlers.delivery.Host.Close()
 	s.coordinators.groups.Close()
 	s.coordinators.groupEffects.Close()
 	s.coordinators.txns.Close()
@@ -122,6 +127,7 @@ func (s *Server) stopReconciler(context.Context) error {
 // are loading keep their offsets until they expire, as in Kafka.
 func (s *Server) topicsDeleted(names []string) {
 	s.metrics.forgetTopics(names)
+	s.handlers.delivery.Host.Sweep()
 	shares, _ := s.coordinators.shares.Shards()
 	for _, shard := range shares {
 		sharecoordinator.SubmitForgetDeletedTopics(shard)

@@ -86,6 +86,8 @@ var matrix = [...]row{
 	75: {rule: by(describeTopicPartitions)},
 	76: {rule: by(shareGroupHeartbeat)},
 	77: {rule: by(shareGroupDescribe)},
+	78: {rule: by(shareFetch)},
+	79: {rule: by(shareAcknowledge)},
 	83: {rule: onCluster(opClusterAction, denyShareState)}, // InitializeShareGroupState
 	84: {rule: onCluster(opClusterAction, denyShareState)}, // ReadShareGroupState
 	85: {rule: onCluster(opClusterAction, denyShareState)}, // WriteShareGroupState

@@ -1,0 +1,34 @@
+package server
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/partition"
+	"oncelog/server/internal/shareapi"
+	"oncelog/sharepartition"
+)
+
+// newDelivery completes o and returns the handler of ShareFetch and ShareAcknowledge. The caller
+// must close its host before the share coordinator. local serves a request in this process.
+func newDelivery(
+	creator *topicCreator, replicas *partition.LogDirs, m *metrics, o sharepartition.Options,
+	local func(context.Context, kmsg.Request) (kmsg.Response, error), peers *peers,
+) shareapi.Delivery {
+	n := creator.Node
+	send := func(ctx context.Context, node int32, req kmsg.Request) (kmsg.Response, error) {
+		if node == n.NodeID {
+			return local(ctx, req)
+		}
+		return peers.request(ctx, node, req)
+	}
+	o.DeadLetters = &shareapi.DeadLetters{Node: n, Create: creator.create, Send: send}
+	o.Settings = func(group string) sharepartition.Settings { return shareapi.Settings(n, group) }
+	o.MaxSessions = int(n.Limit("group.share.max.share.sessions"))
+	o.Partitions = func() int { return n.Image().NumPartitions() }
+	return shareapi.Delivery{
+		Node: n, Replicas: replicas, Host: sharepartition.NewHost(o),
+		Sent: func(topic string, bytes int) { m.topic(topic).bytesOut.Add(int64(bytes)) },
+	}
+}

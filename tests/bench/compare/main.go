@@ -117,7 +117,7 @@ func (o options) run(ctx context.Context) (err error) {
 // allLoads returns every load, in report order.
 func allLoads() []load {
 	return slices.Concat(produceLoads(), consumeLoads(), singleLoads(), latencyLoads(), txnLoads(),
-		offsetLoads(), javaLoads(), flushLoads(), groupLoads(), startLoads())
+		offsetLoads(), javaLoads(), flushLoads(), groupLoads(), shareLoads(), startLoads())
 }
 
 // selectLoads returns the loads whose names match -load.

@@ -154,7 +154,16 @@ func (g *consumerGroup) planDowngrade(now time.Time, v View, leaving []*consumer
 	}
 	d.protocolType, d.generation, d.since = consumerProtocol, g.epoch, millis(now)
 	d.protocol, d.leader = new(d.selectProtocol()), d.order[0].id
-	d.records = append(g.tombstones(), d.toStored(currentAssignment).record(g.id))
+	stored := d.toStored(currentAssignment)
+	if d.rebalance {
+		// A load makes the group stable, which would leave partitions without an owner. So the
+		// record has one more member, whose session expires and restarts the rebalance.
+		stored.members = append(stored.members, storedMember{
+			id: g.newMemberID(), sessionTimeoutMillis: g.m.settings.SessionTimeoutMinMillis,
+			subscription: stored.members[0].subscription, assignment: []byte{},
+		})
+	}
+	d.records = append(g.tombstones(), stored.record(g.id))
 	if sizeOf(d.records) > 2*maxBatchBytes {
 		return nil // the append would fail, and with it the removal of the members
 	}
@@ -169,10 +178,11 @@ func (d *downgrade) run(
 	return writeThen(now, to, d.records, func(now time.Time) coordinator.Output {
 		g, out := m.groups[d.from.id], coordinator.Output{Next: []coordinator.Step{next}}
 		m.recoverClassic(g, now, &out)
-		for i, mem := range g.order {
-			mem.protocols = d.order[i].protocols // the record has only the selected one
+		for i, mem := range d.order {
+			g.order[i].protocols = mem.protocols // the record has only the selected one
 		}
 		if d.rebalance {
+			m.removeMember(g, g.order[len(d.order)], &out)
 			m.prepareRebalance(g, now, "only classic members remain", &out)
 		}
 		return out

@@ -217,6 +217,8 @@ func checkRoundTrip(t *testing.T, r coordinator.Record) {
 			t.Fatal(err)
 		}
 		again = s.record(id)
+	case modernKeys[kind].kind == kindConsumer && r.Value != nil:
+		again.Key, again.Value = consumerRoundTrip(kind, r.Key, r.Value)
 	default:
 		return
 	}
@@ -228,7 +230,8 @@ func checkRoundTrip(t *testing.T, r coordinator.Record) {
 // FuzzReplay checks that every record is either rejected or leaves a valid machine.
 func FuzzReplay(f *testing.F) {
 	paths, _ := filepath.Glob(goldenDir + "/__consumer_offsets-*/*.log")
-	for _, p := range paths {
+	consumer, _ := filepath.Glob("testdata/consumer/*.segment")
+	for _, p := range append(paths, consumer...) {
 		src, _ := os.ReadFile(p)
 		for len(src) > 0 {
 			var b protocol.Batch

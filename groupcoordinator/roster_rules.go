@@ -26,7 +26,7 @@ func (g *roster[D, C, T]) stateName() string {
 
 func (g *roster[D, C, T]) timers() []*timer {
 	all := make([]*timer, 0, 2*len(g.members))
-	for _, mem := range g.members {
+	for _, mem := range g.sortedMembers() {
 		all = append(all, &mem.session, &mem.rebalance)
 	}
 	return all

@@ -18,18 +18,19 @@ import (
 // harness replaces the shard. It appends to an in-memory log, commits immediately, and keeps a
 // transcript of records and replies. It checks the invariants after each operation.
 type harness struct {
-	tb       testing.TB
-	m        *Machine
-	settings Settings
-	now      time.Time
-	view     fakeView
-	effects  []any // emitted, but not yet run
-	uuids    int
-	log      []logEntry
-	end      int64
-	tokens   map[coordinator.Token]string
-	failing  bool // the next append fails
-	out      strings.Builder
+	tb        testing.TB
+	m         *Machine
+	settings  Settings
+	now       time.Time
+	view      fakeView
+	effects   []any // emitted, but not yet run
+	persister fakePersister
+	uuids     int
+	log       []logEntry
+	end       int64
+	tokens    map[coordinator.Token]string
+	failing   bool // the next append fails
+	out       strings.Builder
 }
 
 type logEntry struct {
@@ -54,10 +55,11 @@ func newHarness(tb testing.TB) *harness {
 
 func (h *harness) machine() *Machine {
 	return New(7, 0, Options{
-		Settings: h.settings,
-		NewUUID:  func() string { h.uuids++; return fmt.Sprintf("u%d", h.uuids) },
-		View:     func() View { return h.view },
-		Logger:   slog.New(slog.NewTextHandler(io.Discard, nil)),
+		Settings:  h.settings,
+		NewUUID:   func() string { h.uuids++; return fmt.Sprintf("u%d", h.uuids) },
+		View:      func() View { return h.view },
+		Persister: &h.persister,
+		Logger:    slog.New(slog.NewTextHandler(io.Discard, nil)),
 	})
 }
 

@@ -90,7 +90,7 @@ func describeShareGroupOffsets(
 		}
 		for _, r := range removed {
 			resp.Groups = append(resp.Groups, kmsg.DescribeShareGroupOffsetsResponseGroup{
-				GroupID: r.entry.GroupID, ErrorCode: r.why.code, ErrorMessage: r.why.message,
+				GroupID: r.entry.GroupID, ErrorCode: r.why.code,
 			})
 		}
 	})

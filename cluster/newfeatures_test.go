@@ -7,13 +7,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func init() {
-	features = []Feature{
-		{GroupVersion, 0, 1}, {metadataVersion, 7, 33}, {ShareVersion, 0, 2},
-		{StreamsVersion, 0, 1}, {transactionVersion, 0, 2},
-	}
-}
-
 // earlierCluster returns a decider for the metadata of a release that lacked the groups' features.
 func earlierCluster(t *testing.T, brokers ...int32) *decider {
 	records := []record{clusterRecord{"c"}, featureRecord{metadataVersion, 33}}

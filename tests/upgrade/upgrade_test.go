@@ -175,6 +175,21 @@ func checkTransactions(t *testing.T, b *brokertest.Broker) {
 	}
 }
 
+// checkFeatures checks that the features which the earlier release lacked have been enabled.
+func checkFeatures(t *testing.T, cl *kgo.Client) {
+	req := kmsg.ApiVersionsRequest{ClientSoftwareName: "test", ClientSoftwareVersion: "1"}
+	resp, err := req.RequestWith(t.Context(), cl)
+	noError(t, err)
+	levels := map[string]int16{}
+	for _, f := range resp.FinalizedFeatures {
+		levels[f.Name] = f.MaxVersionLevel
+	}
+	if levels["group.version"] != 1 || levels["share.version"] != 2 ||
+		levels["streams.version"] != 1 {
+		t.Errorf("features %v", levels)
+	}
+}
+
 func TestEarlierReleasesAreServed(t *testing.T) {
 	t.Parallel()
 	fixtures, _ := filepath.Glob("testdata/*.zip")
@@ -190,6 +205,7 @@ func TestEarlierReleasesAreServed(t *testing.T) {
 				cl := client(t, b)
 				compare(t, dir, "data.txt", describeData(t, cl))
 				compare(t, dir, "settings.txt", describeSettings(t, cl))
+				checkFeatures(t, cl)
 				cl.Close()
 				end()
 				b.Restart()

@@ -84,7 +84,9 @@ func (c *client) settings(
 	} else if err == nil {
 		err = codeError(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
 	}
-	if err != nil {
+	if isAny(err, kerr.GroupAuthorizationFailed, kerr.TopicAuthorizationFailed) {
+		return nil, fmt.Errorf("this user lacks the right describe-configs on %s", visible(name))
+	} else if err != nil {
 		return nil, fmt.Errorf("reading the configs of %s: %w", visible(name), err)
 	}
 	values := map[string]string{}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"text/tabwriter"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -73,9 +72,12 @@ func (a Admin) Queue(ctx context.Context, name string) (*Queue, error) {
 // describeQueue is like describeShare, but explains why a name is not that of a share group.
 func (g *group) describeQueue(ctx context.Context) (kmsg.ShareGroupDescribeResponseGroup, error) {
 	d, err := g.describeShare(ctx)
-	if errors.Is(err, kerr.UnsupportedVersion) {
+	switch {
+	case errors.Is(err, kerr.UnsupportedVersion):
 		return d, errors.New("the cluster has no share groups: its share.version is 0")
-	} else if !errors.Is(err, kerr.GroupIDNotFound) {
+	case errors.Is(err, kerr.GroupAuthorizationFailed):
+		return d, fmt.Errorf("this user may not describe the group %s", visible(g.id))
+	case !errors.Is(err, kerr.GroupIDNotFound):
 		return d, err
 	}
 	groups, _ := g.client.groups(ctx, kmsg.ListGroupsRequest{})
@@ -146,11 +148,13 @@ func (q *Queue) countDead(ctx context.Context, c *client) (map[partition]int64, 
 
 // Print writes the queue for a person.
 func (q *Queue) Print(w io.Writer) {
-	letters := "It keeps no dead letters."
+	letters := ""
 	if q.DeadLetterTopic != "" {
-		letters = "Dead letters go to " + visible(q.DeadLetterTopic) + "."
+		letters = " Dead letters go to " + visible(q.DeadLetterTopic) + "."
+	} else if q.Problems == nil {
+		letters = " It keeps no dead letters."
 	}
-	fmt.Fprintf(w, "Share group %s has %s. %s\n\n",
+	fmt.Fprintf(w, "Share group %s has %s.%s\n\n",
 		visible(q.Group), count(q.Members, "member"), letters)
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	if len(q.Partitions) == 0 {
@@ -166,7 +170,7 @@ func (q *Queue) Print(w io.Writer) {
 		fmt.Fprintln(table)
 	}
 	table.Flush()
-	for _, problem := range slices.Compact(q.Problems) {
+	for _, problem := range q.Problems {
 		fmt.Fprintf(w, "Note: %s\n", visible(problem))
 	}
 }

@@ -184,7 +184,8 @@ func formatShareReply(reply any) (text string) {
 		}
 	case *kmsg.ShareGroupDescribeResponseGroup:
 		text = fmt.Sprintf("%s %s epoch=%d target=%d",
-			formatShareError(r.ErrorCode, r.ErrorMessage), r.GroupState, r.GroupEpoch, r.AssignmentEpoch)
+			formatShareError(r.ErrorCode, r.ErrorMessage), r.GroupState,
+			r.GroupEpoch, r.AssignmentEpoch)
 		for _, mem := range r.Members {
 			text += fmt.Sprintf("\n  %s epoch=%d %v", mem.MemberID, mem.MemberEpoch,
 				mem.SubscribedTopicNames)

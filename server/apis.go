@@ -2,10 +2,9 @@ package server
 
 // apiTable returns every API that the broker serves. Routing, ApiVersions, the request metrics and
 // docs/compatibility.md all derive from it. Each API also needs a row in the matrix of package
-// security/access.
+// security/access. A row is the key, the handler, the min and max version, and flags.
 func (h *handlers) apiTable() apiTable {
 	return apiTable{
-		// key: handler, min and max version, flags
 		0:  serve(h.produce.handleProduce, 3, 13, zeroCopy|advertiseV0),
 		1:  serve(h.fetch.handleFetch, 4, 18, 0),
 		2:  serve(h.replicas.handleListOffsets, 1, 11, 0),

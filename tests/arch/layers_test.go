@@ -85,7 +85,7 @@ var outside = map[string]string{
 	"tests":           "protocol topology security/sasl security/tlsconfig tests/",
 	"examples":        "topology",
 	"tests/assignors": "groupcoordinator/assignor",
-	"tests/sim":       "server network cluster",
+	"tests/sim":       "server network cluster tests/workload",
 }
 
 // testImports may be imported by any test file.

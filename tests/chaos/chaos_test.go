@@ -35,7 +35,7 @@ const (
 	progressLimit = 10 * time.Second
 )
 
-var settings = []string{
+var settings = append(workload.GroupSettings(),
 	"broker.session.timeout.ms=3000",
 	"broker.heartbeat.interval.ms=500",
 	"replica.lag.time.max.ms=4000",
@@ -45,8 +45,9 @@ var settings = []string{
 	"group.min.session.timeout.ms=1000",
 	"offsets.topic.num.partitions=6",
 	"transaction.state.log.num.partitions=6",
+	"share.coordinator.state.topic.num.partitions=6",
 	"log.segment.bytes=1048576",
-}
+)
 
 // A run is the cluster under test and its clients.
 type run struct {
@@ -110,7 +111,7 @@ func newRun(t *testing.T) *run {
 	t.Cleanup(cancel)
 	newLoad := func(prefix string) *workload.Load {
 		l := workload.New(ctx, workload.Options{
-			Brokers: brokers, Prefix: prefix, Seed: *seed, Strict: true,
+			Brokers: brokers, Prefix: prefix, Seed: *seed, Strict: true, Replicas: 3,
 			Timeout: 2 * time.Minute, SessionTimeout: 4 * time.Second, Pause: 20 * time.Millisecond,
 		})
 		created, err := r.admin.CreateTopics(ctx, workload.Partitions, 3, nil, l.Topics()...)

@@ -25,7 +25,8 @@
 // # Checks
 //
 // The clients and the exactly-once checks are those of package workload, once with franz-go and
-// once with Java. Producers may see only retriable errors. Before each of the other rounds, and
-// after the last, every client must make progress within ten seconds. In the end all replicas must
-// be in sync and hold the same batches, and no node may have logged an error.
+// once with Java, and its consumer, streams and share groups. Producers may see only retriable
+// errors. Before each of the other rounds, and after the last, every client must make progress
+// within ten seconds. In the end all replicas must be in sync and hold the same batches, and no
+// node may have logged an error.
 package chaos

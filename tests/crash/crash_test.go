@@ -19,15 +19,16 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(brokertest.Main(m.Run)) }
 
-var settings = []string{
+var settings = append(workload.GroupSettings(),
 	"group.initial.rebalance.delay.ms=0",
 	"group.min.session.timeout.ms=1000",
 	"transaction.abort.timed.out.transaction.cleanup.interval.ms=1000",
 	"offsets.topic.num.partitions=4",
 	"transaction.state.log.num.partitions=4",
+	"share.coordinator.state.topic.num.partitions=4",
 	"log.segment.bytes=1048576",
 	"log.recovery.max.bytes=20000", // advance the recovery points often
-}
+)
 
 // envUint returns the value of an environment variable, or fallback if it is unset.
 func envUint(t *testing.T, name string, fallback uint64) uint64 {
@@ -100,6 +101,7 @@ func TestExactlyOnceAcrossKills(t *testing.T) {
 	defer cancel()
 
 	l := newLoad(t, ctx, b, random)
+	l.Replicas = 1
 	l.Start()
 	for i := range n {
 		workload.Wait(ctx, time.Duration(50+random.IntN(testenv.Size(300, 700)))*time.Millisecond)

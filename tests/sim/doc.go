@@ -12,7 +12,8 @@
 // Three to five nodes form a cluster with three replicas and min.insync.replicas=2. For 20
 // simulated seconds, faults overlap while franz-go clients work: an idempotent producer, two
 // transactional producers that also create topics and commit offsets, a group that commits and
-// fetches offsets, and a consumer at each isolation level. Then the cluster must recover.
+// fetches offsets, and a consumer at each isolation level. A consumer, a streams and a share group
+// run beside them. Then the cluster must recover.
 //
 // # Faults
 //
@@ -36,6 +37,7 @@
 //   - A transaction's records and offsets are visible together or not at all, in accordance with
 //     what its producer was told.
 //   - An acknowledged group offset is never answered with an older one.
+//   - The checks of workload.Groups hold for the three groups.
 //   - Clients get only retriable and abortable errors.
 //   - After the last fault, every client makes progress, the ISRs become whole, and the last stable
 //     offsets reach the high watermarks.

@@ -73,7 +73,8 @@ func (m *nemesis) victim() *node {
 	}
 	t := &trap{sprung: make(chan *node, 1), key: pick(m.rng,
 		kmsg.Produce, kmsg.EndTxn, kmsg.EndTxn, kmsg.WriteTxnMarkers, kmsg.AddPartitionsToTxn,
-		kmsg.OffsetCommit, kmsg.TxnOffsetCommit, kmsg.AlterPartition, kmsg.CreateTopics)}
+		kmsg.OffsetCommit, kmsg.TxnOffsetCommit, kmsg.AlterPartition, kmsg.CreateTopics,
+		kmsg.ShareAcknowledge, kmsg.WriteShareGroupState, kmsg.ConsumerGroupHeartbeat)}
 	m.trap.Store(t)
 	select {
 	case n = <-t.sprung:

@@ -79,6 +79,8 @@ func (h *history) observe(req kmsg.Request) {
 			h.locked(func() { h.inits[*req.TransactionalID]++ })
 		}
 	case *kmsg.OffsetCommitRequest:
-		h.locked(func() { h.commits = append(h.commits, req.Topics[0].Partitions[0].Offset) })
+		if offset := req.Topics[0].Partitions[0].Offset; req.Group == committer {
+			h.locked(func() { h.commits = append(h.commits, offset) })
+		}
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/network"
+	"oncelog/tests/workload"
 )
 
 var (
@@ -62,6 +63,7 @@ type sim struct {
 	machines sync.WaitGroup
 	over     atomic.Bool // nodes stay down
 	trap     atomic.Pointer[trap]
+	groups   atomic.Pointer[workload.Groups]
 	history  history
 }
 
@@ -140,12 +142,17 @@ func (s *sim) configure(rng *rand.Rand) {
 	set := func(key string, value any) {
 		s.settings = append(s.settings, fmt.Sprintf("%s=%v", key, value))
 	}
-	for _, prefix := range []string{"offsets.topic", "transaction.state.log"} {
+	for _, prefix := range []string{
+		"offsets.topic", "transaction.state.log", "share.coordinator.state.topic",
+	} {
 		set(prefix+".num.partitions", 2)
 		set(prefix+".replication.factor", s.replicas())
 	}
 	set("min.insync.replicas", min(2, s.size))
 	set("transaction.state.log.min.isr", min(2, s.size))
+	set("share.coordinator.state.topic.min.isr", min(2, s.size))
+	set("share.coordinator.snapshot.update.records.per.snapshot", pick(rng, 3, 500))
+	s.settings = append(s.settings, workload.GroupSettings()...)
 	set("auto.create.topics.enable", false)
 	set("replica.selector.class", "org.apache.kafka.common.replica.RackAwareReplicaSelector")
 	set("queued.max.request.bytes", 1<<28)
@@ -209,6 +216,9 @@ func (s *sim) observe(p *process, r *network.Request) {
 		}
 	}
 	s.history.observe(r.Body)
+	if groups := s.groups.Load(); groups != nil {
+		groups.Observe(r.Body)
+	}
 }
 
 // failf reports a violation and ends the run.

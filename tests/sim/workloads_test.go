@@ -16,11 +16,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
+
+	"oncelog/tests/workload"
 )
 
 const (
 	firstTopic = "t0"
-	partitions = 3 // of each topic
+	committer  = "committer" // a worker and its group
+	partitions = 3           // of each topic
 	maxTopics  = 4
 )
 
@@ -29,6 +32,7 @@ type workloads struct {
 	*sim
 	workers  []*worker
 	readers  []*reader
+	hosts    int            // of clients
 	running  sync.WaitGroup // all clients
 	writing  atomic.Int32   // the number of workers that have not returned
 	draining atomic.Bool    // workers start nothing new
@@ -44,7 +48,8 @@ type worker struct {
 }
 
 func (w *workloads) newWorker(name string) *worker {
-	host := clientHost + len(w.workers) + len(w.readers)
+	host := clientHost + w.hosts
+	w.hosts++
 	w.trace.notef("host %d is %s", host, name)
 	return &worker{workloads: w, name: name, rng: w.stream(uint64(host)), stack: w.net.boot(host)}
 }
@@ -67,11 +72,29 @@ func (w *workloads) start(rng *rand.Rand) bool {
 		})
 	}
 	run("producer", (*worker).produce)
-	run("committer", (*worker).commitOffsets)
+	run(committer, (*worker).commitOffsets)
 	run("txn-a", func(w *worker) { (&transactor{worker: w}).run() })
 	old := oneIn(rng, 3)
 	run("txn-b", func(w *worker) { (&transactor{worker: w, oldProtocol: old}).run() })
+	w.startGroups()
 	return true
+}
+
+func (w *workloads) startGroups() {
+	o := workload.GroupOptions{
+		Topic: firstTopic, Replicas: int16(w.replicas()), Seed: w.seed, Pause: time.Second / 2,
+		Dialer: func(client string) workload.DialFunc { return w.newWorker(client).dial },
+		Fail:   w.failf,
+	}
+	for _, n := range w.nodes {
+		o.Brokers = append(o.Brokers, hostAddr(n.id, brokerPort).String())
+	}
+	groups := workload.StartGroups(w.ctx, o)
+	w.groups.Store(groups)
+	w.running.Go(func() {
+		<-w.ctx.Done()
+		groups.Close()
+	})
 }
 
 // pace waits before the next operation, and reports whether to start it.
@@ -291,15 +314,33 @@ func (r *reader) caughtUp(ends map[topicPartition]int64) (err error) {
 	return err
 }
 
+// offsets returns the offsets of the records that the reader has read, by partition.
+func (r *reader) offsets(topic string) map[int32][]int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	offsets := map[int32][]int64{}
+	for p := range int32(partitions) {
+		for _, record := range r.read[topicPartition{topic, p}] {
+			if !record.Attrs.IsControl() {
+				offsets[p] = append(offsets[p], record.Offset)
+			}
+		}
+	}
+	return offsets
+}
+
 // settle checks that the cluster recovers from the faults. It ends the workers, and returns the
 // high watermarks once no transaction is open and the readers have read everything.
 func (w *workloads) settle() (ends map[topicPartition]int64) {
-	calm := time.Now().UnixNano()
+	calm, groups := time.Now(), w.groups.Load()
 	w.eventually("every client makes progress", func() error {
 		for _, worker := range w.workers {
-			if worker.succeeded.Load() < calm {
+			if worker.succeeded.Load() < calm.UnixNano() {
 				return errors.New(worker.name + " does not")
 			}
+		}
+		if stalled := groups.Stalled(calm); len(stalled) > 0 {
+			return fmt.Errorf("the groups %v do not", stalled)
 		}
 		return nil
 	})
@@ -311,13 +352,19 @@ func (w *workloads) settle() (ends map[topicPartition]int64) {
 		return nil
 	})
 	w.eventually("the ISRs are whole", w.whole)
-	w.eventually("the last stable offsets reach the high watermarks", func() (err error) {
+	stable := func() (err error) {
 		ends, err = w.stableEnds()
 		return err
-	})
+	}
+	w.eventually("the last stable offsets reach the high watermarks", stable)
 	for _, r := range w.readers {
 		w.eventually("the readers catch up", func() error { return r.caughtUp(ends) })
 	}
+	committed := w.readers[0].offsets(firstTopic)
+	w.eventually("the share group catches up", func() error { return groups.CheckQueue(committed) })
+	groups.Close()
+	sleep(w.ctx, 5*time.Second) // the internal topics grow until sessions and locks have expired
+	w.eventually("the logs have their final ends", stable)
 	return ends
 }
 

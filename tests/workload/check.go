@@ -83,6 +83,9 @@ func (l *Load) Finish(t *testing.T) Contents {
 	l.writers.Wait()
 	l.awaitStable(t, l.in)
 	l.awaitCopied(t)
+	if l.groups != nil {
+		l.awaitQueue(t)
+	}
 	l.Close()
 	l.awaitStable(t, l.out)
 	c := l.Read(t)
@@ -106,6 +109,28 @@ func (l *Load) awaitCopied(t *testing.T) {
 	want, deadline := count(l.in), time.Now().Add(time.Minute)
 	for count(l.out) < want && time.Now().Before(deadline) { // check reports what is missing
 		Wait(l.ctx, 100*time.Millisecond)
+	}
+}
+
+// awaitQueue blocks until the share group has processed the input.
+func (l *Load) awaitQueue(t *testing.T) {
+	t.Helper()
+	records, err := l.Brokers.ReadTopic(l.ctx, l.in)
+	if err != nil {
+		t.Fatalf("read %s: %v", l.in, err)
+	}
+	committed := map[int32][]int64{}
+	for p, rs := range records {
+		for _, r := range rs {
+			committed[p] = append(committed[p], r.Offset)
+		}
+	}
+	for deadline := time.Now().Add(time.Minute); ; Wait(l.ctx, 100*time.Millisecond) {
+		if err = l.groups.CheckQueue(committed); err == nil {
+			return
+		} else if time.Now().After(deadline) || l.ctx.Err() != nil {
+			t.Fatal(err)
+		}
 	}
 }
 

@@ -9,4 +9,8 @@
 // [Load.Finish] checks that no acknowledged record is lost or duplicated, that no aborted record is
 // visible, that each transaction is atomic, and that nothing the reader saw has changed. The checks
 // do not depend on timing.
+//
+// [Groups] adds a consumer, a streams and a share group. It checks that no acknowledged offset is
+// lost, that a member cannot commit once another has its partition, and that every committed record
+// is processed and not delivered again after its acceptance.
 package workload

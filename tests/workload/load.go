@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -47,6 +48,9 @@ type Options struct {
 	Pause          time.Duration // between the transactions or batches of a writer
 	// Strict makes it a violation if a broker gives a producer an error that is not retriable.
 	Strict bool
+	// Replicas, if positive, makes Start run Groups on "in", with that replication factor, and
+	// half of the copiers use the consumer protocol. The brokers need GroupSettings.
+	Replicas int16
 }
 
 // Load runs the clients and records their history.
@@ -58,6 +62,7 @@ type Load struct {
 	writing, copying         context.Context // canceled to stop clients gracefully
 	endWriting, endCopying   context.CancelFunc
 	writers, copiers, follow sync.WaitGroup
+	groups                   *Groups // nil unless they run
 
 	mu sync.Mutex
 	// The history, guarded by mu.
@@ -112,6 +117,13 @@ func (l *Load) Start() {
 		})
 	}
 	l.follow.Go(l.followCommitted)
+	if l.Replicas > 0 {
+		l.groups = StartGroups(l.copying, GroupOptions{
+			Brokers: l.Brokers, Topic: l.in, Replicas: l.Replicas, Seed: l.Seed,
+			Pause: 50 * time.Millisecond, Fail: l.fault,
+			Dialer: func(string) DialFunc { return new(net.Dialer).DialContext },
+		})
+	}
 }
 
 // Close stops all clients and waits for them. Unless the load's context is done, they first finish
@@ -122,6 +134,9 @@ func (l *Load) Close() {
 	l.writers.Wait()
 	l.copiers.Wait()
 	l.follow.Wait()
+	if l.groups != nil {
+		l.groups.Close()
+	}
 }
 
 // Progress returns a function that lists the clients that have not made progress since this call.
@@ -129,8 +144,11 @@ func (l *Load) Close() {
 func (l *Load) Progress() (stalled func() []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	before := maps.Clone(l.steps)
+	before, began := maps.Clone(l.steps), time.Now()
 	return func() (names []string) {
+		if l.groups != nil {
+			names = l.groups.Stalled(began)
+		}
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		for name, n := range l.steps {
@@ -276,7 +294,11 @@ func (l *Load) producePlain() {
 
 // copySession copies the input to the output transactionally until an error occurs.
 func (l *Load) copySession(id string, random *rand.Rand) {
-	s, err := kgo.NewGroupTransactSession(append(l.Brokers.clientOptions(),
+	options := l.Brokers.clientOptions()
+	if l.Replicas > 0 && random.IntN(2) == 0 { // so the group migrates in both directions
+		options = append(options, kgo.ServerSideBalancer())
+	}
+	s, err := kgo.NewGroupTransactSession(append(options,
 		kgo.TransactionalID(id), kgo.TransactionTimeout(l.Timeout),
 		kgo.ConsumerGroup(l.Prefix+"copiers"), kgo.ConsumeTopics(l.in),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),

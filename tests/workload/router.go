@@ -1,0 +1,106 @@
+package workload
+
+import (
+	"context"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/protocol"
+)
+
+// routerTimeout bounds one request of a router.
+const routerTimeout = 2 * time.Second
+
+// A DialFunc opens a connection to a broker.
+type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
+
+// A router sends requests without retries, so that its caller knows what may have taken effect. It
+// is owned by one goroutine.
+type router struct {
+	ctx   context.Context
+	name  string
+	dial  DialFunc
+	seeds Brokers
+	turn  int
+	conns map[string]*protocol.Client // by address
+
+	coordinator string // the address; "" if it must be looked up
+}
+
+func send[R kmsg.Response](r *router, address string, req kmsg.Request) (resp R, err error) {
+	ctx, cancel := context.WithTimeout(r.ctx, routerTimeout)
+	defer cancel()
+	if r.conns[address] == nil {
+		conn, err := r.dial(ctx, "tcp", address)
+		if err != nil {
+			return resp, err
+		}
+		r.conns[address] = protocol.NewClient(conn, r.name)
+	}
+	answer, err := r.conns[address].Request(ctx, req)
+	if err != nil {
+		r.conns[address].Close()
+		delete(r.conns, address)
+		return resp, err
+	}
+	return answer.(R), nil
+}
+
+func sendToAny[R kmsg.Response](r *router, req kmsg.Request) (R, error) {
+	r.turn++
+	return send[R](r, r.seeds[r.turn%len(r.seeds)], req)
+}
+
+// sendToCoordinator returns the error of the transport, or else the one that code finds.
+func sendToCoordinator[R kmsg.Response](
+	r *router, group string, req kmsg.Request, code func(R) int16,
+) (resp R, err error) {
+	if r.coordinator == "" {
+		found, err := sendToAny[*kmsg.FindCoordinatorResponse](r,
+			&kmsg.FindCoordinatorRequest{Version: 3, CoordinatorKey: group})
+		if err != nil || found.ErrorCode != 0 {
+			return resp, kerr.CoordinatorNotAvailable
+		}
+		r.coordinator = hostPort(found.Host, found.Port)
+	}
+	if resp, err = send[R](r, r.coordinator, req); err == nil {
+		err = kerr.ErrorForCode(code(resp))
+	}
+	if err != nil {
+		r.coordinator = ""
+	}
+	return resp, err
+}
+
+// leaderOf returns the address of a partition's leader, or "".
+func (r *router) leaderOf(topic [16]byte, partition int32) string {
+	resp, err := sendToAny[*kmsg.MetadataResponse](r,
+		&kmsg.MetadataRequest{Version: 12, Topics: []kmsg.MetadataRequestTopic{{TopicID: topic}}})
+	if err != nil {
+		return ""
+	}
+	for _, p := range resp.Topics[0].Partitions {
+		for _, b := range resp.Brokers {
+			if p.Partition == partition && p.Leader == b.NodeID {
+				return hostPort(b.Host, b.Port)
+			}
+		}
+	}
+	return ""
+}
+
+func hostPort(host string, port int32) string {
+	return net.JoinHostPort(host, strconv.Itoa(int(port)))
+}
+
+func (r *router) close() {
+	for _, address := range slices.Sorted(maps.Keys(r.conns)) {
+		r.conns[address].Close()
+	}
+}

@@ -17,8 +17,7 @@ const (
 	// maxCreationRecords is the controller's limit for the topics, partitions and configs of one
 	// request.
 	maxCreationRecords = 10_000
-	// maxRemembered limits the creations that are in progress or have failed recently. Further ones
-	// wait for a later heartbeat.
+	// maxRemembered limits the failures that are kept. Further ones are only logged.
 	maxRemembered = 10_000
 )
 
@@ -92,7 +91,7 @@ func (c *creations) begin(
 		switch last, known := c.byName[t.Topic]; {
 		case last.failure != "":
 			failures = append(failures, last.failure)
-		case known, len(c.byName) >= maxRemembered:
+		case known:
 		case len(due) == 0 || records+size <= maxCreationRecords:
 			c.byName[t.Topic] = creation{}
 			due, records = append(due, t), records+size
@@ -115,8 +114,10 @@ func (c *creations) end(
 		switch t.ErrorCode {
 		case 0, kerr.TopicAlreadyExists.Code, kerr.RequestTimedOut.Code, kerr.NotController.Code:
 		default:
-			failure := fmt.Sprintf("%s (%.500s)", t.Topic, creationError(t))
-			c.byName[t.Topic] = creation{failure, time.Now().Add(backoff)}
+			if len(c.byName) < maxRemembered {
+				failure := fmt.Sprintf("%s (%.500s)", t.Topic, creationError(t))
+				c.byName[t.Topic] = creation{failure, time.Now().Add(backoff)}
+			}
 		}
 	}
 }

@@ -65,7 +65,6 @@ type StreamsGroup struct {
 	StandbyReplicas, InitialRebalanceDelayMs int32
 	TaskOffsetIntervalMs                     int32
 	AcceptableRecoveryLag                    int64
-	Assignor                                 string
 	RackAwareTags                            []string
 }
 
@@ -94,10 +93,6 @@ type groupSettings struct {
 
 func (s groupSettings) resolve() *Group {
 	policy := strings.ToLower(s.b.String("group.consumer.migration.policy"))
-	assignor := s.get("streams.assignor.name").text
-	if all := s.b.List("group.streams.assignors"); !slices.Contains(all, assignor) {
-		assignor = all[0]
-	}
 	return &Group{
 		Consumer: ConsumerGroup{
 			Membership:     s.membership("consumer"),
@@ -126,7 +121,6 @@ func (s groupSettings) resolve() *Group {
 			TaskOffsetIntervalMs: int32(max(s.internal("streams.task.offset.interval.ms"),
 				s.b.Int("group.streams.min.task.offset.interval.ms"))),
 			AcceptableRecoveryLag: s.internal("streams.acceptable.recovery.lag"),
-			Assignor:              assignor,
 			RackAwareTags:         s.get("streams.rack.aware.assignment.tags").list,
 		},
 	}

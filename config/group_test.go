@@ -22,7 +22,7 @@ func TestGroupOverridesAreCappedAndDefaultsAreTheBrokers(t *testing.T) {
 		s.RecordLockDurationMs != 30000 || s.AutoOffsetReset != "latest" {
 		t.Errorf("share: %+v", s)
 	}
-	if s := g.Streams; s.AcceptableRecoveryLag != 7 || s.Assignor != "sticky" {
+	if s := g.Streams; s.AcceptableRecoveryLag != 7 {
 		t.Errorf("streams: %+v", s)
 	}
 }

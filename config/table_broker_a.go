@@ -110,7 +110,7 @@ var brokerTableA = []Def{
 	{Name: "group.streams.acceptable.recovery.lag", Type: Long, Default: "10000", check: atLeast(0), ReadOnly: true, Internal: true, Use: Used, Doc: "Lag up to which a task of a streams group counts as caught up."},
 	{Name: "group.streams.assignment.interval.ms", Type: Int, Default: "1000", check: atLeast(0), Scope: ClusterWide, Use: Used, Doc: "Minimum time between two target assignments of a streams group."},
 	{Name: "group.streams.assignor.offload.enable", Type: Boolean, Default: "true", Scope: ClusterWide, Internal: true, Doc: "Compute assignments of streams groups on a background thread."},
-	{Name: "group.streams.assignors", Type: List, Default: "sticky", check: nonEmptyListOf(), ReadOnly: true, Use: Used, Doc: "Server-side assignors of streams groups."},
+	{Name: "group.streams.assignors", Type: List, Default: "sticky", check: nonEmptyListOf(), ReadOnly: true, Doc: "Server-side assignors of streams groups."},
 	{Name: "group.streams.heartbeat.interval.ms", Type: Int, Default: "5000", check: atLeast(1), ReadOnly: true, Use: Used, Doc: "How often members of streams groups should send heartbeats."},
 	{Name: "group.streams.initial.rebalance.delay.ms", Type: Int, Default: "3000", check: atLeast(0), ReadOnly: true, Use: Used, Doc: "How long the first rebalance of a streams group waits for more members."},
 	{Name: "group.streams.max.assignment.interval.ms", Type: Int, Default: "15000", check: atLeast(0), ReadOnly: true, Use: Used, Doc: "Maximum assignment interval that a streams group may set."},

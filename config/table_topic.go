@@ -62,7 +62,7 @@ var groupTable = []Def{
 	{Name: "share.session.timeout.ms", Type: Int, Default: "45000", check: atLeast(1), Broker: "group.share.session.timeout.ms", Doc: "A member of the share group that sends no heartbeat for this long is removed."},
 	{Name: "streams.acceptable.recovery.lag", Type: Long, Default: "10000", check: atLeast(0), Internal: true, Use: Used, Doc: "Lag up to which a task counts as caught up."},
 	{Name: "streams.assignment.interval.ms", Type: Int, Default: "1000", check: atLeast(0), Broker: "group.streams.assignment.interval.ms", Use: Used, Doc: "Minimum time between two target assignments of the streams group."},
-	{Name: "streams.assignor.name", Type: String, NullDefault: true, Broker: "group.streams.assignors", Use: Used, Doc: "Assignor of the streams group."},
+	{Name: "streams.assignor.name", Type: String, NullDefault: true, Broker: "group.streams.assignors", Doc: "Assignor of the streams group."},
 	{Name: "streams.assignor.offload.enable", Type: Boolean, Default: "true", Internal: true, Doc: "Compute assignments of the streams group on a background thread."},
 	{Name: "streams.heartbeat.interval.ms", Type: Int, Default: "5000", check: atLeast(1), Broker: "group.streams.heartbeat.interval.ms", Use: Used, Doc: "How often members of the streams group should send heartbeats."},
 	{Name: "streams.initial.rebalance.delay.ms", Type: Int, Default: "3000", check: atLeast(0), Broker: "group.streams.initial.rebalance.delay.ms", Use: Used, Doc: "How long the first rebalance of the streams group waits for more members."},

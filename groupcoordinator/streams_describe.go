@@ -28,14 +28,13 @@ func describeStreams(m *Machine, to coordinator.Token, id string) coordinator.Ou
 	if !ok {
 		return to.Fail(m.notFound(id, kindStreams))
 	}
-	v := m.view()
 	d := kmsg.NewStreamsGroupDescribeResponseGroup()
 	d.Group, d.State, d.Epoch, d.AssignmentEpoch = id, g.stateName(), g.epoch, g.targetEpoch
-	d.AssignorName = new(v.Config(id).Streams.Assignor)
+	d.AssignorName = new("sticky")
 	if t := g.topology; t != nil {
 		plan := new(streamstopology.Plan)
 		if t.Err == nil {
-			g.replan(v, t)
+			g.replan(m.view(), t)
 			plan = g.plan.Plan
 		}
 		d.Topology = t.Describe(plan)

@@ -169,8 +169,7 @@ func withRecords(n int32) shareEdit { return func(r *kmsg.ShareFetchRequest) { r
 
 func withWait(n int32) shareEdit { return func(r *kmsg.ShareFetchRequest) { r.MaxWaitMillis = n } }
 
-// poll sends a ShareFetch, and returns a function that awaits and formats its response.
-func (m *sharer) poll(edits ...shareEdit) func() string {
+func (m *sharer) fetchRequest(edits ...shareEdit) *kmsg.ShareFetchRequest {
 	req := &kmsg.ShareFetchRequest{
 		Version: 2, GroupID: new("g"), MemberID: &m.name, ShareSessionEpoch: m.epoch,
 		MaxWaitMillis: 5000, MinBytes: 1, MaxBytes: 1 << 20, MaxRecords: 500, BatchSize: 500,
@@ -180,6 +179,12 @@ func (m *sharer) poll(edits ...shareEdit) func() string {
 	for _, edit := range edits {
 		edit(req)
 	}
+	return req
+}
+
+// poll sends a ShareFetch, and returns a function that awaits and formats its response.
+func (m *sharer) poll(edits ...shareEdit) func() string {
+	req := m.fetchRequest(edits...)
 	correlation := m.send(req)
 	synctest.Wait()
 	return func() string {

@@ -1,7 +1,10 @@
 package server
 
 import (
+	"fmt"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/protocol"
+	"oncelog/security"
 )
 
 func TestShareSessionEpochs(t *testing.T) {
@@ -357,6 +361,58 @@ func TestShareFetchCountsAgainstTheFetchQuota(t *testing.T) {
 		q.is(m.ack("0-0:1"), "0")
 		if muted := time.Since(began); muted < 5*time.Second {
 			t.Errorf("muted for %v", muted)
+		}
+	})
+}
+
+// The right to describe shows the counts, and cannot be used to acknowledge.
+func TestQueueCountsNeedTheRightToDescribe(t *testing.T) {
+	s, _ := startGuarded(t, withAuthorizer)
+	grant(t, s, security.Anonymous, kmsg.ACLOperationCreate, "t")
+	m := &sharer{client: dial(t, s), name: "m"}
+	m.id = m.createTopic("t", 1)
+	equal(t, "no right", m.ack("", protocol.AskQueueCounts), "error 30")
+	acl := topicACL(security.Anonymous, kmsg.ACLOperationDescribe, "g")
+	acl.ResourceType = kmsg.ACLResourceTypeGroup
+	s.Request(t.Context(),
+		&kmsg.CreateACLsRequest{Version: 3, Creations: []kmsg.CreateACLsRequestCreation{acl}})
+	equal(t, "the group", m.ack("", protocol.AskQueueCounts), "29")
+	grant(t, s, security.Anonymous, kmsg.ACLOperationDescribe, "t")
+	equal(t, "both, but no state", m.ack("", protocol.AskQueueCounts), "42")
+	equal(t, "no query", m.ack("0-0:1"), "error 30")
+}
+
+// Members come and go, so the share partition is dropped and loaded while others fetch.
+func TestConcurrentMembersAcceptEachRecordOnce(t *testing.T) {
+	queueTest(t, []string{"share.delivery.count.limit=10"}, func(q *queue) {
+		const records = 300
+		q.fill(100, 100, 100)
+		var accepted [records]atomic.Int32
+		var members sync.WaitGroup
+		for i := range 3 {
+			m := q.member(fmt.Sprint(i))
+			members.Go(func() {
+				for {
+					req := m.at(0).fetchRequest(withRecords(7))
+					req.ShareAcquireMode = 1
+					got := do(m.client, req).Topics[0].Partitions[0].AcquiredRecords
+					if len(got) == 0 {
+						return
+					}
+					a := got[0] // the end of the session releases the others
+					if m.at(-1).ack(fmt.Sprintf("%d-%d:1", a.FirstOffset, a.LastOffset)) == "0" {
+						for o := a.FirstOffset; o <= a.LastOffset; o++ {
+							accepted[o].Add(1)
+						}
+					}
+				}
+			})
+		}
+		members.Wait()
+		for o := range accepted {
+			if n := accepted[o].Load(); n != 1 {
+				t.Fatalf("offset %d was accepted %d times", o, n)
+			}
 		}
 	})
 }

@@ -24,11 +24,12 @@ func newDelivery(
 		return peers.request(ctx, node, req)
 	}
 	o.DeadLetters = &shareapi.DeadLetters{Node: n, Create: creator.create, Send: send}
-	o.Settings = func(group string) sharepartition.Settings { return shareapi.Settings(n, group) }
+	groups := &shareapi.Configs{Node: n}
+	o.Settings = groups.Settings
 	o.MaxSessions = int(n.Limit("group.share.max.share.sessions"))
 	o.Partitions = func() int { return n.Image().NumPartitions() }
 	return shareapi.Delivery{
-		Node: n, Replicas: replicas, Host: sharepartition.NewHost(o),
+		Node: n, Replicas: replicas, Host: sharepartition.NewHost(o), Groups: groups,
 		Sent: func(topic string, bytes int) { m.topic(topic).bytesOut.Add(int64(bytes)) },
 	}
 }

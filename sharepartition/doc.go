@@ -19,7 +19,8 @@
 // # Invariants
 //
 //   - An acknowledgement takes effect, and is answered, only after it is stored. If the write
-//     fails, its records remain locked. So an accepted record is never delivered again.
+//     fails, its records remain locked. So an accepted record is not delivered again, except by
+//     a deposed leader that has not noticed yet. Its acknowledgements fail.
 //   - Locks are never stored. After a load, a delivery without an outcome has not happened, so no
 //     record is lost. The end of a lock takes effect at once, and is stored afterwards.
 //   - The start passes only records that are done, or that are no longer in the log.

@@ -23,7 +23,7 @@ server/internal/groupapi -> server/internal/handler network groupcoordinator coo
                       groupcoordinator/streamstopology
                       sharecoordinator
 server/internal/shareapi -> server/internal/handler network sharecoordinator sharepartition
-                      partition cluster quota security protocol internal/flex
+                      partition cluster quota security config protocol internal/flex
 server/internal/handler  -> network coordinator replication cluster quota security security/access
                       config protocol
 inspect            -> cluster partition logdir log idempotence controlmarkers config protocol

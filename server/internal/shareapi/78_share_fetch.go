@@ -122,7 +122,7 @@ func (f *shareFetch) begin(req *kmsg.ShareFetchRequest) (slots []*sharepartition
 			v.Forget = append(v.Forget, sharepartition.TopicPartition{TopicID: t.TopicID, Index: p})
 		}
 	}
-	f.settings = Settings(f.d.Node, v.Group)
+	f.settings = f.d.Groups.Settings(v.Group)
 	f.session, slots, err = f.d.Host.Begin(v)
 	return slots, err
 }

@@ -68,7 +68,7 @@ func (x *exchange) continueSession(req *kmsg.ShareAcknowledgeRequest) (err error
 	if req.ShareSessionEpoch == sharepartition.OpeningEpoch {
 		return kerr.InvalidShareSessionEpoch
 	}
-	x.settings = Settings(x.d.Node, *req.GroupID)
+	x.settings = x.d.Groups.Settings(*req.GroupID)
 	x.session, _, err = x.d.Host.Begin(sharepartition.Visit{
 		Group: *req.GroupID, Member: *req.MemberID, Epoch: req.ShareSessionEpoch,
 	})

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 	"unicode/utf16"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -26,34 +25,9 @@ type Delivery struct {
 	*handler.Node
 	Replicas *partition.LogDirs
 	Host     *sharepartition.Host
+	Groups   *Configs
 	// Sent counts the record bytes of a topic that leave in a response.
 	Sent func(topic string, bytes int)
-}
-
-// Settings returns the current configs of a share group.
-func Settings(n *handler.Node, group string) sharepartition.Settings {
-	im := n.Image()
-	g := &n.Config().Group(im.Config(kmsg.ConfigResourceTypeGroupConfig, group)).Share
-	s := sharepartition.Settings{
-		Limits: sharepartition.Limits{
-			LockDuration:  time.Duration(g.RecordLockDurationMs) * time.Millisecond,
-			DeliveryLimit: int16(g.DeliveryCountLimit),
-			MaxLocks:      int64(g.PartitionMaxRecordLocks),
-			Renewable:     g.RenewAcknowledge,
-			DeadLetters:   g.DeadLetterTopic != "" && im.Features()[cluster.ShareVersion] >= 2,
-		},
-		Isolation: partition.ReadUncommitted, Reset: partition.LatestTimestamp,
-		DeadLetterTopic: g.DeadLetterTopic, CopyDeadRecords: g.DeadLetterCopyRecord,
-	}
-	if g.ReadCommitted {
-		s.Isolation = partition.ReadCommitted
-	}
-	if age, ok := g.ResetAgeMs(); ok {
-		s.Reset = age
-	} else if g.AutoOffsetReset == "earliest" {
-		s.Reset = partition.EarliestTimestamp
-	}
-	return s
 }
 
 // An exchange is the state that ShareFetch and ShareAcknowledge have in common. Only one goroutine

@@ -86,13 +86,31 @@ func (l shareLoad) prepare(
 		starts.Partitions = append(starts.Partitions,
 			kmsg.AlterShareGroupOffsetsRequestTopicPartition{Partition: i})
 	}
-	resp, err := (&kmsg.AlterShareGroupOffsetsRequest{
+	return topics[topic].ID, alterShareOffsets(ctx, cl, &kmsg.AlterShareGroupOffsetsRequest{
 		GroupID: topic, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{starts},
-	}).RequestWith(ctx, cl)
-	if err != nil {
-		return id, err
+	})
+}
+
+// alterShareOffsets repeats req while the coordinators are loading.
+func alterShareOffsets(
+	ctx context.Context, cl *kgo.Client, req *kmsg.AlterShareGroupOffsetsRequest,
+) error {
+	for {
+		resp, err := req.RequestWith(ctx, cl)
+		if err == nil {
+			code := resp.ErrorCode
+			for _, t := range resp.Topics {
+				for _, p := range t.Partitions {
+					code = cmp.Or(code, p.ErrorCode)
+				}
+			}
+			err = kerr.ErrorForCode(code)
+		}
+		if !kerr.IsRetriable(err) {
+			return err
+		}
+		time.Sleep(100 * time.Millisecond)
 	}
-	return topics[topic].ID, kerr.ErrorForCode(resp.ErrorCode)
 }
 
 // consume fetches until no record is left. Like Java's consumer, it accepts the records of one

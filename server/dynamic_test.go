@@ -45,6 +45,9 @@ var dynamicSettings = []dynamicSetting{
 	{"group.streams.assignment.interval.ms", "7", func(s *Server, _ string) string {
 		return fieldOf(s.node.Config().Group(nil).Streams, "AssignmentIntervalMs")
 	}, "7"},
+	{"group.share.assignment.interval.ms", "7", func(s *Server, _ string) string {
+		return fieldOf(s.node.Config().Group(nil).Share, "AssignmentIntervalMs")
+	}, "7"},
 	{"log.cleaner.backoff.ms", "20000", brokerSetting, "20000"},
 	{"log.cleaner.dedupe.buffer.size", "200000000", brokerSetting, "200000000"},
 	{"log.cleaner.delete.retention.ms", "11", topicField("DeleteRetentionMs"), "11"},

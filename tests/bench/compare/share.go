@@ -109,7 +109,9 @@ func alterShareOffsets(
 		if !kerr.IsRetriable(err) {
 			return err
 		}
-		time.Sleep(100 * time.Millisecond)
+		if err := pause(ctx, 100*time.Millisecond); err != nil {
+			return err
+		}
 	}
 }
 

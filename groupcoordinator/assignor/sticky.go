@@ -17,10 +17,9 @@ type Task struct {
 
 // A TaskMember is a member of a streams group.
 type TaskMember struct {
-	ID, ProcessID string
-	// The tasks that the member has now, not its target. Warm-up tasks give no claim.
-	Active, Standby, Warmup Tasks
-	Offsets                 map[Task]int64 // the sums of changelog offsets that it reported
+	ID, ProcessID   string
+	Active, Standby Tasks          // what the member has now, not its target
+	Offsets         map[Task]int64 // the sums of changelog offsets that it reported
 }
 
 // A Subtopology has Tasks tasks. Only stateful ones get standbys.

@@ -128,10 +128,15 @@ public class Recorder {
     }
 
     byte[] heartbeat(ByteBufferAccessor body) {
-        var result = shard.consumerGroupHeartbeat(idle(AuthorizableRequestContext.class),
-            new ConsumerGroupHeartbeatRequestData(body, VERSION));
-        result.records().forEach(record -> shard.replay(++offset, -1, (short) -1, record));
-        return encode(result.response());
+        try {
+            var result = shard.consumerGroupHeartbeat(idle(AuthorizableRequestContext.class),
+                new ConsumerGroupHeartbeatRequestData(body, VERSION));
+            result.records().forEach(record -> shard.replay(++offset, -1, (short) -1, record));
+            return encode(result.response());
+        } catch (org.apache.kafka.common.errors.ApiException e) {
+            return encode(new ConsumerGroupHeartbeatResponseData()
+                .setErrorCode(Errors.forException(e).code()).setErrorMessage(e.getMessage()));
+        }
     }
 
     byte[] describe(ByteBufferAccessor body) {

@@ -21,12 +21,7 @@ import (
 func TestBrokerAssignsAsRecorded(t *testing.T) {
 	// In groups 1, 13 and 37, ties are broken by the history of the members.
 	r, seeds := startRecorder(t), []int{0, 1, 8, 13, 37}
-	b := brokertest.Start(t, "group.consumer.assignment.interval.ms=0",
-		"offsets.topic.num.partitions=1")
-	cl, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()))
-	must(t, err)
-	defer cl.Close()
-	coordinators := []coordinator{&broker{t, cl, map[string]bool{}}}
+	coordinators := []coordinator{startBroker(t)}
 	if r != nil {
 		coordinators = append(coordinators, r)
 		for seed := range 55 {
@@ -53,6 +48,15 @@ type broker struct {
 	t      *testing.T
 	client *kgo.Client
 	exists map[string]bool
+}
+
+func startBroker(t *testing.T) *broker {
+	b := brokertest.Start(t, "group.consumer.assignment.interval.ms=0",
+		"offsets.topic.num.partitions=1")
+	cl, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()))
+	must(t, err)
+	t.Cleanup(cl.Close)
+	return &broker{t, cl, map[string]bool{}}
 }
 
 // setTopic replaces a new topic's ID with the broker's, and waits until a group of the same
@@ -89,11 +93,12 @@ func (b *broker) request(req kmsg.Request) kmsg.Response {
 	defer cancel()
 	for {
 		resp, err := b.client.Request(ctx, req)
-		if beat, ok := resp.(*kmsg.ConsumerGroupHeartbeatResponse); ok && err == nil {
-			err = kerr.ErrorForCode(beat.ErrorCode)
+		if kerr.IsRetriable(err) {
+			continue
 		}
-		if !kerr.IsRetriable(err) {
-			must(b.t, err)
+		must(b.t, err)
+		beat, ok := resp.(*kmsg.ConsumerGroupHeartbeatResponse)
+		if !ok || !kerr.IsRetriable(kerr.ErrorForCode(beat.ErrorCode)) {
 			return resp
 		}
 	}

@@ -9,8 +9,9 @@
 //
 //	go test ./tests/assignors -skip Broker -libs /opt/kafka/libs
 //
-// To check the recorder against a new Kafka broker with group.consumer.assignment.interval.ms=0 and
-// offsets.topic.num.partitions=1:
+// With -libs, TestBrokerAnswersHeartbeatsAsTheRecorder also compares whole responses to random
+// heartbeats. To check the recorder itself, start a new Kafka broker with
+// group.consumer.assignment.interval.ms=0 and offsets.topic.num.partitions=1:
 //
-//	BOOTSTRAP=HOST:PORT go test ./tests/assignors -run Broker -libs /opt/kafka/libs
+//	BOOTSTRAP=HOST:PORT go test ./tests/assignors -run AsRecorded -libs /opt/kafka/libs
 package assignors

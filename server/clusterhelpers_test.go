@@ -295,6 +295,7 @@ func (c *testCluster) createTopic(name string, replicas [][]int32, configs ...st
 	if created.ErrorCode != 0 {
 		c.t.Fatalf("creating %s: %s", name, creationError(created))
 	}
+	time.Sleep(10 * time.Millisecond) // an announcement that overtook its entry is repeated
 	synctest.Wait()
 	return created.TopicID
 }

@@ -14,6 +14,7 @@ func denyShareState(req kmsg.Request, why *refusal) kmsg.Response {
 		in, out = in.FieldByName(list), out.FieldByName(list)
 		out.Set(reflect.MakeSlice(out.Type(), in.Len(), in.Len()))
 		for i := range in.Len() {
+			out.Index(i).Addr().Interface().(interface{ Default() }).Default()
 			fill(in.Index(i), out.Index(i))
 		}
 	}

@@ -20,8 +20,7 @@ server             -> network telemetry txncoordinator groupcoordinator coordina
                       internal/loglevel internal/vfs security security/ quota replication
                       membership peer reconcile server/internal/ sharecoordinator sharepartition
 server/internal/groupapi -> server/internal/handler network groupcoordinator coordinator cluster
-                      groupcoordinator/streamstopology
-                      sharecoordinator
+                      groupcoordinator/streamstopology sharecoordinator
 server/internal/shareapi -> server/internal/handler network sharecoordinator sharepartition
                       partition cluster quota security config protocol internal/flex
 server/internal/handler  -> network coordinator replication cluster quota security security/access

@@ -1,11 +1,11 @@
 package differential
 
-// alwaysRejected lists the APIs that never succeed on a single node without SASL, an authorizer or
-// delegation tokens.
+// alwaysRejected lists the APIs that never succeed on a single node without SASL, an authorizer,
+// delegation tokens or plugins.
 var alwaysRejected = []string{
 	"SASLHandshake", "SASLAuthenticate", "DescribeACLs", "CreateDelegationToken",
 	"RenewDelegationToken", "ExpireDelegationToken",
-	"DescribeDelegationToken", "UnregisterBroker",
+	"DescribeDelegationToken", "UnregisterBroker", "StreamsGroupTopologyDescriptionUpdate",
 }
 
 // reachableErrors lists the errors that a healthy single node can return, by API. The scripts must
@@ -25,6 +25,8 @@ var reachableErrors = map[string]string{
 		INVALID_REPLICA_ASSIGNMENT NO_REASSIGNMENT_IN_PROGRESS REQUEST_TIMED_OUT
 		UNKNOWN_TOPIC_OR_PARTITION`,
 	"AlterReplicaLogDirs": "INVALID_TOPIC_EXCEPTION LOG_DIR_NOT_FOUND",
+	"AlterShareGroupOffsets": `
+		GROUP_ID_NOT_FOUND INVALID_GROUP_ID NON_EMPTY_GROUP UNKNOWN_TOPIC_OR_PARTITION`,
 	"AlterUserSCRAMCredentials": `
 		DUPLICATE_RESOURCE RESOURCE_NOT_FOUND UNACCEPTABLE_CREDENTIAL UNSUPPORTED_SASL_MECHANISM`,
 	"ApiVersions": `
@@ -46,6 +48,10 @@ var reachableErrors = map[string]string{
 	"DeleteGroups": "GROUP_ID_NOT_FOUND NON_EMPTY_GROUP NOT_COORDINATOR",
 	"DeleteRecords": `
 		INVALID_TOPIC_EXCEPTION OFFSET_OUT_OF_RANGE POLICY_VIOLATION UNKNOWN_TOPIC_OR_PARTITION`,
+	"DeleteShareGroupOffsets": `
+		GROUP_ID_NOT_FOUND INVALID_GROUP_ID NON_EMPTY_GROUP UNKNOWN_TOPIC_OR_PARTITION`,
+	"DeleteShareGroupState": `
+		INVALID_REQUEST UNKNOWN_TOPIC_OR_PARTITION`,
 	"DeleteTopics": `
 		INVALID_REQUEST REQUEST_TIMED_OUT TOPIC_DELETION_DISABLED UNKNOWN_TOPIC_ID
 		UNKNOWN_TOPIC_OR_PARTITION`,
@@ -54,10 +60,11 @@ var reachableErrors = map[string]string{
 	"DescribeCluster":      "MISMATCHED_ENDPOINT_TYPE UNSUPPORTED_ENDPOINT_TYPE",
 	"DescribeConfigs": `
 		INVALID_REQUEST INVALID_TOPIC_EXCEPTION UNKNOWN_TOPIC_OR_PARTITION`,
-	"DescribeDelegationToken": "DELEGATION_TOKEN_REQUEST_NOT_ALLOWED",
-	"DescribeGroups":          "GROUP_ID_NOT_FOUND NOT_COORDINATOR",
-	"DescribeProducers":       "INVALID_TOPIC_EXCEPTION UNKNOWN_TOPIC_OR_PARTITION",
-	"DescribeQuorum":          "UNKNOWN_TOPIC_OR_PARTITION",
+	"DescribeDelegationToken":   "DELEGATION_TOKEN_REQUEST_NOT_ALLOWED",
+	"DescribeGroups":            "GROUP_ID_NOT_FOUND NOT_COORDINATOR",
+	"DescribeProducers":         "INVALID_TOPIC_EXCEPTION UNKNOWN_TOPIC_OR_PARTITION",
+	"DescribeQuorum":            "UNKNOWN_TOPIC_OR_PARTITION",
+	"DescribeShareGroupOffsets": "INVALID_GROUP_ID",
 	"DescribeTopicPartitions": `
 		INVALID_REQUEST INVALID_TOPIC_EXCEPTION UNKNOWN_TOPIC_OR_PARTITION`,
 	"DescribeTransactions": `
@@ -83,6 +90,8 @@ var reachableErrors = map[string]string{
 	"InitProducerID": `
 		CONCURRENT_TRANSACTIONS INVALID_PRODUCER_EPOCH INVALID_REQUEST INVALID_TRANSACTION_TIMEOUT
 		NOT_COORDINATOR PRODUCER_FENCED`,
+	"InitializeShareGroupState": `
+		FENCED_STATE_EPOCH INVALID_REQUEST UNKNOWN_TOPIC_OR_PARTITION`,
 	"JoinGroup": `
 		FENCED_INSTANCE_ID GROUP_MAX_SIZE_REACHED INCONSISTENT_GROUP_PROTOCOL INVALID_GROUP_ID
 		INVALID_SESSION_TIMEOUT MEMBER_ID_REQUIRED NOT_COORDINATOR REBALANCE_IN_PROGRESS
@@ -114,7 +123,10 @@ var reachableErrors = map[string]string{
 		MESSAGE_TOO_LARGE NOT_ENOUGH_REPLICAS OUT_OF_ORDER_SEQUENCE_NUMBER RECORD_LIST_TOO_LARGE
 		TRANSACTIONAL_ID_AUTHORIZATION_FAILED TRANSACTION_ABORTABLE UNKNOWN_TOPIC_ID
 		UNKNOWN_TOPIC_OR_PARTITION UNSUPPORTED_COMPRESSION_TYPE`,
-	"PushTelemetry":        "INVALID_REQUEST",
+	"PushTelemetry":       "INVALID_REQUEST",
+	"ReadShareGroupState": "FENCED_LEADER_EPOCH INVALID_REQUEST",
+	"ReadShareGroupStateSummary": `
+		INVALID_REQUEST UNKNOWN_TOPIC_OR_PARTITION`,
 	"RenewDelegationToken": "DELEGATION_TOKEN_REQUEST_NOT_ALLOWED",
 	"SASLAuthenticate":     "ILLEGAL_SASL_STATE",
 	"SASLHandshake":        "ILLEGAL_SASL_STATE",
@@ -124,6 +136,14 @@ var reachableErrors = map[string]string{
 	"ShareFetch": `
 		INVALID_REQUEST INVALID_SHARE_SESSION_EPOCH SHARE_SESSION_NOT_FOUND UNKNOWN_TOPIC_ID
 		UNKNOWN_TOPIC_OR_PARTITION`,
+	"ShareGroupDescribe": "GROUP_ID_NOT_FOUND INVALID_GROUP_ID",
+	"ShareGroupHeartbeat": `
+		FENCED_MEMBER_EPOCH GROUP_ID_NOT_FOUND INVALID_REQUEST UNKNOWN_MEMBER_ID`,
+	"StreamsGroupDescribe": "GROUP_ID_NOT_FOUND INVALID_GROUP_ID",
+	"StreamsGroupHeartbeat": `
+		FENCED_INSTANCE_ID FENCED_MEMBER_EPOCH GROUP_ID_NOT_FOUND INVALID_REQUEST
+		STREAMS_INVALID_TOPOLOGY UNKNOWN_MEMBER_ID UNRELEASED_INSTANCE_ID`,
+	"StreamsGroupTopologyDescriptionUpdate": "UNSUPPORTED_VERSION",
 	"SyncGroup": `
 		FENCED_INSTANCE_ID ILLEGAL_GENERATION INCONSISTENT_GROUP_PROTOCOL INVALID_GROUP_ID
 		NOT_COORDINATOR REBALANCE_IN_PROGRESS UNKNOWN_MEMBER_ID`,
@@ -134,6 +154,8 @@ var reachableErrors = map[string]string{
 		UNKNOWN_TOPIC_ID UNKNOWN_TOPIC_OR_PARTITION`,
 	"UnregisterBroker": "BROKER_ID_NOT_REGISTERED INVALID_REQUEST",
 	"UpdateFeatures":   "INVALID_UPDATE_VERSION",
+	"WriteShareGroupState": `
+		FENCED_LEADER_EPOCH FENCED_STATE_EPOCH INVALID_REQUEST`,
 	"WriteTxnMarkers": `
 		INVALID_PRODUCER_EPOCH TRANSACTION_COORDINATOR_FENCED UNKNOWN_SERVER_ERROR
 		UNKNOWN_TOPIC_OR_PARTITION`,

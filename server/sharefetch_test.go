@@ -351,6 +351,28 @@ func TestSharePartitionMovesWithItsLeader(t *testing.T) {
 	})
 }
 
+// The old leader has records that it never handed out, and does not know that it is deposed.
+func TestDeposedLeaderDeliversNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, "share.coordinator.state.topic.num.partitions=1")
+		id := c.createTopic("t", [][]int32{{1, 2, 3}})
+		q := &queue{client: c.client(1), server: c.nodes[1].Server, id: id}
+		q.initialize(0, 1, 0)
+		q.fill(2, 2, 2)
+		a, b := &sharer{c.client(1), id, "a", 0}, &sharer{c.client(2), id, "b", 0}
+		q.is(a.fetch(withRecords(2)), "p0 0-1x1 [0-1]")
+		time.Sleep(shareLease)
+		q.is(a.fetch(withRecords(2), withWait(0)), "p0 2-3x1 [2-3]") // waits for its lease
+
+		c.isolate(1)
+		c.await("a new leader", func() bool { return c.partition("t", 0).Leader == 2 })
+		q.is(b.fetch(withWait(30000)), "p0 0-5x1 [0-5]")
+		q.is(b.ack("0-5:1"), "0")
+		q.is(a.fetch(), "")
+		c.heal(1)
+	})
+}
+
 // The records are locked, so they must arrive although they exceed the quota.
 func TestShareFetchCountsAgainstTheFetchQuota(t *testing.T) {
 	queueTest(t, nil, func(q *queue) {

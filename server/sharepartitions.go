@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -9,6 +10,10 @@ import (
 	"oncelog/server/internal/shareapi"
 	"oncelog/sharepartition"
 )
+
+// shareLease is sharepartition.Options.Lease in a cluster. A share partition waits that long after
+// its load, and an unacknowledged stream of deliveries costs one write in that time.
+const shareLease = 100 * time.Millisecond
 
 // newDelivery completes o and returns the handler of ShareFetch and ShareAcknowledge. The caller
 // must close its host before the share coordinator. local serves a request in this process.
@@ -26,6 +31,9 @@ func newDelivery(
 	o.DeadLetters = &shareapi.DeadLetters{Node: n, Create: creator.create, Send: send}
 	groups := &shareapi.Configs{Node: n}
 	o.Settings = groups.Settings
+	if n.Barrier != nil {
+		o.Lease = shareLease
+	}
 	o.MaxSessions = int(n.Limit("group.share.max.share.sessions"))
 	o.Partitions = func() int { return n.Image().NumPartitions() }
 	return shareapi.Delivery{

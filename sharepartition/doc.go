@@ -19,8 +19,10 @@
 // # Invariants
 //
 //   - An acknowledgement takes effect, and is answered, only after it is stored. If the write
-//     fails, its records remain locked. So an accepted record is not delivered again, except by
-//     a deposed leader that has not noticed yet. Its acknowledgements fail.
+//     fails, its records remain locked. So an accepted record is not delivered again.
+//   - That includes a deposed leader that has not noticed yet. A request gets records only under a
+//     lease, which runs from the start of a successful write. A load fences such writes and then
+//     waits for a lease's length. Acknowledgements renew the lease, or else an empty write does.
 //   - Locks are never stored. After a load, a delivery without an outcome has not happened, so no
 //     record is lost. The end of a lock takes effect at once, and is stored afterwards.
 //   - The start passes only records that are done, or that are no longer in the log.

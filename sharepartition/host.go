@@ -48,6 +48,10 @@ type Options struct {
 	DeadLetters DeadLetterQueue
 	Settings    func(group string) Settings
 
+	// Lease is how long a successful write proves that no other node has finished a record of the
+	// share partition. It must be the same on all nodes of a cluster, and is zero on a single node.
+	Lease time.Duration
+
 	MaxSessions int
 	// Partitions returns the number of partitions in the cluster, which bounds a session's size.
 	Partitions func() int

@@ -197,12 +197,9 @@ func (m *machine) note(s *span, to state) {
 		sharecoordinator.StateBatch{First: s.first, Last: s.last, State: int8(to), Count: s.count})
 }
 
-// beginWrite returns the changes since the last write, or false if there are none. The caller must
-// call endWrite before it begins another. As in Kafka, the start is that from before the write.
-func (m *machine) beginWrite() (w sharecoordinator.State, ok bool) {
-	if len(m.changes) == 0 {
-		return w, false
-	}
+// beginWrite returns the changes since the last write. The caller must call endWrite before it
+// begins another. As in Kafka, the start is that from before the write.
+func (m *machine) beginWrite() (w sharecoordinator.State) {
 	m.writes++
 	var complete int64
 	for i := range m.spans {
@@ -212,7 +209,7 @@ func (m *machine) beginWrite() (w sharecoordinator.State, ok bool) {
 	}
 	w.StartOffset, w.CompleteCount = m.start, int32(min(complete, math.MaxInt32))
 	w.Batches, m.changes = m.changes, nil
-	return w, true
+	return w
 }
 
 // endWrite applies the acknowledgements of the write that has begun, or undoes them if it failed.

@@ -163,8 +163,8 @@ func (w *world) answer(member string) {
 // advanceWrite begins a write or ends it. A write that fails may be stored all the same.
 func (w *world) advanceWrite(succeeds bool) {
 	if w.writing == nil {
-		if s, ok := w.beginWrite(); ok {
-			w.writing, w.finishing, w.queued = &s, w.queued, nil
+		if len(w.changes) > 0 {
+			w.writing, w.finishing, w.queued = new(w.beginWrite()), w.queued, nil
 		}
 		return
 	}

@@ -34,7 +34,8 @@ type Partition struct {
 
 	loading, writing, burying bool // which goroutines are running
 
-	next     *write // completes with the machine's next write; nil if nobody waits for that
+	next     *write    // completes with the machine's next write; nil if nobody waits for that
+	leased   time.Time // requests that arrived before this may get records
 	timer    *time.Timer
 	wakeAt   time.Time // of timer, or zero if it is stopped
 	watchers []partition.Waiter
@@ -47,8 +48,8 @@ type write struct {
 	err  error // set before done is closed
 }
 
-// A Receipt is the outcome of acknowledgements, which may have to be stored first. The zero Receipt
-// is a success.
+// A Receipt is the outcome of acknowledgements or of a lease renewal, which may have to be stored
+// first. The zero Receipt is a success.
 type Receipt struct {
 	err   error
 	write *write
@@ -98,6 +99,13 @@ func (p *Partition) load(previous *Partition) {
 	}
 	settings := p.settings()
 	stored, err := p.read(&settings)
+	if lease := p.host.options.Lease; lease > 0 && err == nil {
+		// The read has fenced earlier leaders. Outlast their leases, also if their clocks are slow.
+		select {
+		case <-time.After(lease + lease/10):
+		case <-p.host.ctx.Done():
+		}
+	}
 	p.mu.Lock()
 	defer p.unlock()
 	p.loading = false
@@ -208,10 +216,21 @@ func (p *Partition) proceedLocked() {
 }
 
 func (p *Partition) flushLocked() {
-	if !p.writing && len(p.machine.changes) > 0 {
+	if !p.writing && p.dirtyLocked() {
 		p.writing = true
 		go p.writeLoop()
 	}
+}
+
+func (p *Partition) dirtyLocked() bool { return p.next != nil || len(p.machine.changes) > 0 }
+
+// writeLocked returns the receipt of the next write, and makes sure that there is one.
+func (p *Partition) writeLocked() Receipt {
+	if p.next == nil {
+		p.next = &write{done: make(chan struct{})}
+	}
+	p.flushLocked()
+	return Receipt{write: p.next}
 }
 
 // armLocked makes the lock timer fire at deadline, or before. A zero deadline changes nothing.
@@ -275,11 +294,7 @@ func (p *Partition) acknowledge(member string, acks []Acknowledgement, s *Settin
 	if !t.needsWrite() {
 		return Receipt{}
 	}
-	if p.next == nil {
-		p.next = &write{done: make(chan struct{})}
-	}
-	p.flushLocked()
-	return Receipt{write: p.next}
+	return p.writeLocked()
 }
 
 // writeLoop stores the machine's changes, one write at a time. Changes that are made during a write
@@ -287,12 +302,8 @@ func (p *Partition) acknowledge(member string, acks []Acknowledgement, s *Settin
 func (p *Partition) writeLoop() {
 	p.mu.Lock()
 	defer p.unlock()
-	for {
-		s, ok := p.machine.beginWrite()
-		if !ok {
-			p.writing = false
-			return
-		}
+	for p.dirtyLocked() {
+		s, began := p.machine.beginWrite(), time.Now()
 		s.StateEpoch, s.LeaderEpoch = p.stateEpoch, p.epoch
 		w := p.next
 		p.next = nil
@@ -300,7 +311,9 @@ func (p *Partition) writeLoop() {
 		err := p.store(s)
 		p.mu.Lock()
 		p.machine.endWrite(err)
-		if err != nil && err != kerr.CoordinatorNotAvailable {
+		if err == nil {
+			p.leased = began.Add(p.host.options.Lease)
+		} else if err != kerr.CoordinatorNotAvailable {
 			p.retireLocked(err) // the stored state has been replaced or deleted
 		}
 		p.proceedLocked()
@@ -309,6 +322,7 @@ func (p *Partition) writeLoop() {
 			close(w.done)
 		}
 	}
+	p.writing = false
 }
 
 func (p *Partition) store(s sharecoordinator.State) error {

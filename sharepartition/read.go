@@ -15,6 +15,7 @@ type Fetch struct {
 	Demand
 	Session  *Session
 	Settings *Settings
+	Received time.Time // when the request arrived
 	MaxBytes int
 	MinOne   bool // return the first batch even if it exceeds MaxBytes
 }
@@ -24,6 +25,7 @@ type Fetch struct {
 type Records struct {
 	partition.ReadResult
 	Acquired []Acquired
+	Renewal  Receipt // pending if there are records, but the lease has run out
 }
 
 // Count returns the number of acquired offsets.
@@ -76,6 +78,9 @@ func (p *Partition) tryAcquire(f *Fetch) (r Records, again bool, err error) {
 	from, ok, err := p.nextLocked(f.Settings)
 	if !ok || f.Session.Ended() { // its end has released the member's records, or waits for mu
 		return r, false, err
+	}
+	if p.host.options.Lease > 0 && !f.Received.Before(p.leased) {
+		return Records{Renewal: p.writeLocked()}, false, nil
 	}
 	r.ReadResult, err = p.replica.Read(partition.ReadRequest{
 		Offset: from, MaxBytes: f.MaxBytes, MinOne: f.MinOne, Isolation: f.Settings.Isolation,

@@ -121,10 +121,10 @@ func (b *bench) run(t *testing.T, d *datadriven.TestData) (out string) {
 	case "ack":
 		return b.runAck(d.CmdArgs[0].Key, d.CmdArgs[1:])
 	case "begin", "write":
-		w, ok := b.beginWrite()
-		if !ok {
+		if len(b.changes) == 0 {
 			return "nothing to write\n"
 		}
+		w := b.beginWrite()
 		if d.Cmd == "write" {
 			b.endWrite(nil)
 		}

@@ -150,9 +150,8 @@ func (m *shareMember) consume(leader string, partition int32) {
 	}
 }
 
-// process acknowledges the records that a fetch has acquired, and reports whether that succeeded. A
-// deposed leader may deliver a record that was accepted elsewhere, as in Kafka, but it must not let
-// the member accept it again.
+// process acknowledges the records that a fetch has acquired, and reports whether that succeeded.
+// No node may deliver a record that was accepted before the fetch began.
 func (m *shareMember) process(leader string, p *fetched, began int64) bool {
 	var batches []ackBatch
 	var accepted []position
@@ -166,8 +165,10 @@ func (m *shareMember) process(leader string, p *fetched, began int64) bool {
 				if isRecord[offset] {
 					ack = ackRelease
 					d := cmp.Or(m.queue[at], &delivery{})
-					if m.queue[at] = d; d.acceptedBy == leader && d.acceptedAt < began {
-						m.Fail("%s has delivered %+v after it was accepted there", leader, at)
+					m.queue[at] = d
+					if d.acceptedAt != 0 && d.acceptedAt < began {
+						m.Fail("%s has delivered %+v, which %s had accepted",
+							leader, at, d.acceptedBy)
 					}
 					if !abandon && (r.DeliveryCount > 2 || m.random.IntN(8) > 0) {
 						ack, d.processed, accepted = ackAccept, true, append(accepted, at)
@@ -189,8 +190,6 @@ func (m *shareMember) process(leader string, p *fetched, began int64) bool {
 		for _, at := range accepted {
 			if d := m.queue[at]; d.acceptedAt == 0 {
 				d.acceptedAt, d.acceptedBy = now, leader
-			} else if d.acceptedAt < began {
-				m.Fail("%+v was accepted at %s, and then again at %s", at, d.acceptedBy, leader)
 			}
 		}
 	})

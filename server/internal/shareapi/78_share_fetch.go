@@ -1,6 +1,7 @@
 package shareapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -50,6 +51,8 @@ type shareFetch struct {
 	deadline           time.Time
 	quota              *quota.Fetch // nil if the client has none
 	turns              []int        // the entries to fetch, in order
+
+	renewal sharepartition.Receipt // of a lease for which the last attempt has left records
 }
 
 // ShareFetch handles a ShareFetch request.
@@ -74,7 +77,7 @@ func (d *Delivery) ShareFetch(r *network.Request, req *kmsg.ShareFetchRequest) n
 	}
 	if !pending {
 		f.awaitReceipts(r.Context())
-		if f.attempt(f.minBytes) || req.MaxWaitMillis <= 0 {
+		if f.attempt(f.minBytes) || req.MaxWaitMillis <= 0 && !f.renewal.Pending() {
 			return network.Respond(f.finish())
 		}
 	}
@@ -170,11 +173,12 @@ func (f *shareFetch) prepare(req *kmsg.ShareFetchRequest, slots []*sharepartitio
 // attempt acquires records if minBytes can be read. It reports whether the response is due, which
 // it always is once there are records.
 func (f *shareFetch) attempt(minBytes int64) (due bool) {
+	f.renewal = sharepartition.Receipt{}
 	if minBytes > 1 && f.readable() < minBytes {
 		return f.hopeless()
 	}
 	fetch := sharepartition.Fetch{
-		Demand: f.demand, Session: f.session, Settings: &f.settings,
+		Demand: f.demand, Session: f.session, Settings: &f.settings, Received: f.request.Received,
 		MaxBytes: int(f.maxBytes), MinOne: true,
 	}
 	loaded := false
@@ -185,9 +189,10 @@ func (f *shareFetch) attempt(minBytes int64) (due bool) {
 			fetch.MaxBytes -= e.records.Slice.Len
 			fetch.MinOne = fetch.MinOne && e.records.Acquired == nil
 			loaded = loaded || f.minBytes <= 0 && e.share.Loaded()
+			f.renewal = cmp.Or(f.renewal, e.records.Renewal)
 		}
 	}
-	return !fetch.MinOne || loaded || f.hopeless()
+	return !fetch.MinOne || loaded && !f.renewal.Pending() || f.hopeless()
 }
 
 func (f *shareFetch) readable() (bytes int64) {
@@ -225,7 +230,9 @@ func (f *shareFetch) longPoll(ctx context.Context) {
 		select {
 		case <-w:
 		case <-timer.C:
-			f.attempt(0)
+			if !f.attempt(0) && f.renewal.Pending() && f.renewal.Wait(ctx) == nil {
+				f.attempt(0)
+			}
 			return
 		case <-ctx.Done():
 			return

@@ -1,7 +1,9 @@
 package inspect
 
 import (
+	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -36,5 +38,28 @@ func TestImportTakesOverGroupSettings(t *testing.T) {
 	got := fmt.Sprint(image.Config(kmsg.ConfigResourceTypeGroupConfig, "g"))
 	if got != "map[share.isolation.level:read_committed]" {
 		t.Errorf("settings %s\n%s", got, m.output)
+	}
+}
+
+// Share state is pruned by its coordinator. Compaction or retention would lose acknowledgements.
+func TestImportConfiguresShareState(t *testing.T) {
+	m := newImportFixture(t, "coordinators")
+	m.o.Partial, m.o.TopicConfigs = true, map[string]string{"retention.ms": "1000"}
+	m.o.Config = nodeConfig(t, "share.coordinator.state.topic.num.partitions=44")
+	if _, err := m.run(); !errors.Is(err, ErrImport) ||
+		!strings.Contains(err.Error(), "share.coordinator.state.topic.num.partitions is 44") {
+		t.Errorf("with too few partitions: %v", err)
+	}
+	m.o.Config = nodeConfig(t, "share.coordinator.state.topic.num.partitions=47",
+		"share.coordinator.state.topic.segment.bytes=2000000")
+	m.mustRun()
+	image, err := cluster.ReadImage(m.o.MetadataDir)
+	must(t, err)
+	got := fmt.Sprint(len(image.Topic(cluster.ShareGroupState).Partitions), " ",
+		formatConfigs(image.Config(kmsg.ConfigResourceTypeTopic, cluster.ShareGroupState)))
+	const want = "47 cleanup.policy=delete compression.type=producer retention.ms=-1 " +
+		"segment.bytes=2000000"
+	if got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }

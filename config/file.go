@@ -31,7 +31,7 @@ func (l *loader) readFile(name string, r rank) error {
 	if err != nil {
 		return err
 	}
-	text := decode(raw)
+	text := DecodeText(raw)
 	if strings.ContainsRune(text, 0) || strings.HasPrefix(text, `{\rtf`) {
 		return fmt.Errorf("%s is not plain text: save it as UTF-8 with a key=value on each line",
 			name)
@@ -205,7 +205,7 @@ func readBounded(name string, r io.Reader) ([]byte, error) {
 // ReadText reads a file of up to 4 MiB in UTF-8, UTF-16 or ISO 8859-1.
 func ReadText(name string) (string, error) {
 	raw, err := readBytes(name)
-	return decode(raw), err
+	return DecodeText(raw), err
 }
 
 func readProperties(name string) (map[string]string, error) {
@@ -220,9 +220,9 @@ func readProperties(name string) (map[string]string, error) {
 var windowsQuotes = strings.NewReplacer(
 	"\u0084", "„", "\u0091", "‘", "\u0092", "’", "\u0093", "“", "\u0094", "”")
 
-// decode converts raw to UTF-8 without a byte order mark. It detects UTF-16 and UTF-8, and falls
-// back to ISO 8859-1, Java's encoding for properties.
-func decode(raw []byte) string {
+// DecodeText converts raw to UTF-8 without a byte order mark. It detects UTF-16 and UTF-8, and
+// falls back to ISO 8859-1, Java's encoding for properties.
+func DecodeText(raw []byte) string {
 	if order := utf16Order(raw); order != nil {
 		units := make([]uint16, len(raw)/2)
 		for i := range units {

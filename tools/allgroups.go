@@ -89,8 +89,10 @@ func listOfType(ctx context.Context, c *command, kind string, validStates ...str
 	return nil
 }
 
-// deleteOfType deletes share or streams groups, and refuses those of another type.
-func deleteOfType(ctx context.Context, c *command, kind string) error {
+// deleteOfType deletes share or streams groups with remove, and refuses those of another type.
+func deleteOfType(
+	ctx context.Context, c *command, kind string, remove func(*group, context.Context) error,
+) error {
 	ids, err := selectGroups(ctx, c, kind)
 	if err != nil {
 		return err
@@ -99,7 +101,7 @@ func deleteOfType(ctx context.Context, c *command, kind string) error {
 	if err != nil {
 		return err
 	}
-	return deleteEach(ctx, c, kind, ids, func(id string) error {
+	return deleteEach(ctx, c, kind, ids, remove, func(id string) error {
 		i := slices.IndexFunc(groups, func(g kmsg.ListGroupsResponseGroup) bool {
 			return g.Group == id
 		})
@@ -118,11 +120,22 @@ func deleteOfType(ctx context.Context, c *command, kind string) error {
 	})
 }
 
-// runOfType connects and runs the action of the tool for share or streams groups.
-func runOfType(
-	ctx context.Context, c *command, kind, action, allowed string,
-	run func(context.Context, *command) error,
-) error {
+// A groupAction is one action of the tool for a type of group.
+type groupAction struct {
+	run     func(context.Context, *command) error
+	allowed string // the names of its options
+}
+
+const describeOptions = "group all-groups offsets members state verbose"
+
+// runOfType connects and runs the action that the command line selects.
+func runOfType(ctx context.Context, c *command, kind string, actions map[string]groupAction) error {
+	given := c.among(strings.Join(sortedKeys(actions), " "))
+	if len(given) != 1 {
+		return usagef("Command must include exactly one action: --list, --describe, --delete, " +
+			"--reset-offsets, --delete-offsets")
+	}
+	action := given[0]
 	wait := changeTimeout
 	if action == "list" || action == "describe" {
 		wait = queryTimeout
@@ -132,35 +145,42 @@ func runOfType(
 	}
 	p := c.properties("command-config", "")
 	c.override(p, "default.api.timeout.ms", "timeout")
-	err := cmp.Or(c.allowOnly(action, allowed+" timeout"), c.connectWith(p, "adminclient-1", wait))
+	err := cmp.Or(c.allowOnly(action, actions[action].allowed+" timeout"),
+		c.connectWith(p, "adminclient-1", wait))
 	if err != nil {
 		return err
 	}
-	if err = run(ctx, c); err == nil || isUsage(err) || ctx.Err() != nil {
+	if err = actions[action].run(ctx, c); err == nil || isUsage(err) || ctx.Err() != nil {
 		return err
 	}
-	c.printf("\nError: Executing %s group command failed due to %s\n", kind, withException(err))
-	if kind == "share" && isBrokerError(err) {
-		c.notef("%s", withException(err))
-		return nil // as in Kafka
+	cause := withException(err)
+	if kind != "share" && action == "reset-offsets" {
+		cause = err.Error()
 	}
-	return err
+	c.printf("\nError: Executing %s group command failed due to %s\n", kind, cause)
+	if kind == "streams" || !isBrokerError(err) {
+		return err
+	}
+	// Kafka exits with 0 here, and scripts under "set -e" depend on it.
+	c.notef("%s", withException(err))
+	return nil
 }
 
-// describeEach calls describe for each selected group of a type.
+// describeEach returns an action that calls describe for each selected group of a type.
 func describeEach(
-	ctx context.Context, c *command, kind string,
-	describe func(context.Context, *command, *group) error,
-) error {
-	if c.value("state") != "" {
-		return usagef("Option [describe] does not take a value for [state]")
-	}
-	if err := c.exclusive("members offsets state"); err != nil {
+	kind string, describe func(context.Context, *command, *group) error,
+) func(context.Context, *command) error {
+	return func(ctx context.Context, c *command) error {
+		if c.value("state") != "" {
+			return usagef("Option [describe] does not take a value for [state]")
+		}
+		if err := c.exclusive("members offsets state"); err != nil {
+			return err
+		}
+		ids, err := selectGroups(ctx, c, kind)
+		for i := 0; i < len(ids) && err == nil; i++ {
+			err = describe(ctx, c, c.group(ids[i]))
+		}
 		return err
 	}
-	ids, err := selectGroups(ctx, c, kind)
-	for i := 0; i < len(ids) && err == nil; i++ {
-		err = describe(ctx, c, c.group(ids[i]))
-	}
-	return err
 }

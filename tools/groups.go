@@ -34,63 +34,19 @@ Options:
 
 Options of --reset-offsets:
   --all-topics                   every partition with a committed offset
-  --to-earliest                  to the start of the log
-  --to-latest                    to the end of the log
-  --to-current                   to the committed offset
-  --to-offset LONG               to this offset
-  --shift-by LONG                by this many offsets, forward or back
-  --to-datetime TIME             to YYYY-MM-DDThh:mm:ss.sss[ZONE] (default UTC)
-  --by-duration DURATION         to this long ago, as PnDTnHnMnS
-  --from-file FILE               to the offsets in a CSV file
   --dry-run                      only print the new offsets (the default)
-  --execute                      commit the new offsets
-  --export                       print the new offsets as CSV
-` + commonHelp
+` + resetHelp + commonHelp
 
 func runGroups(ctx context.Context, c *command) error {
-	actions := c.among("list describe delete reset-offsets delete-offsets")
-	if len(actions) != 1 {
-		return usagef("Command must include exactly one action: --list, --describe, --delete, " +
-			"--reset-offsets, --delete-offsets")
-	}
+	describe := describeEach("consumer", describeGroup)
 	// Kafka accepts --all-groups and --all-topics where they are redundant.
-	run, wait, allowed := listGroups, queryTimeout, "state type all-groups all-topics"
-	switch actions[0] {
-	case "describe":
-		run, allowed = describeGroups, "group all-groups all-topics offsets members state verbose"
-	case "delete":
-		run, wait, allowed = deleteGroups, changeTimeout, "group all-groups all-topics"
-	case "delete-offsets":
-		run, wait, allowed = deleteOffsets, changeTimeout, "group topic"
-	case "reset-offsets":
-		run, wait = resetOffsets, changeTimeout
-		allowed = "group all-groups topic all-topics dry-run execute export " + resetScenarios
-	}
-	if !c.has("list") && len(c.among("group all-groups")) != 1 {
-		return usagef("Option [%s] takes one of these options: [all-groups], [group]", actions[0])
-	}
-	p := c.properties("command-config", "")
-	c.override(p, "default.api.timeout.ms", "timeout")
-	err := cmp.Or(c.allowOnly(actions[0], allowed+" timeout"),
-		c.connectWith(p, "adminclient-1", wait))
-	if err != nil {
-		return err
-	}
-	err = run(ctx, c)
-	if err == nil || isUsage(err) || ctx.Err() != nil {
-		return err
-	}
-	cause := withException(err)
-	if c.has("reset-offsets") {
-		cause = err.Error()
-	}
-	c.printf("\nError: Executing consumer group command failed due to %s\n", cause)
-	if !isBrokerError(err) {
-		return err
-	}
-	// Kafka exits with 0 here, and scripts under "set -e" depend on it.
-	c.notef("%s", withException(err))
-	return nil
+	return runOfType(ctx, c, "consumer", map[string]groupAction{
+		"list":           {listGroups, "state type all-groups all-topics"},
+		"describe":       {describe, describeOptions + " all-topics"},
+		"delete":         {deleteGroups, "group all-groups all-topics"},
+		"delete-offsets": {deleteTopicOffsets, "group topic"},
+		"reset-offsets":  {resetOffsets, resetOptions + " topic all-topics"},
+	})
 }
 
 // isBrokerError reports whether err carries an error code from a broker's response.
@@ -206,23 +162,24 @@ func deleteGroups(ctx context.Context, c *command) error {
 	if err != nil {
 		return err
 	}
-	return deleteEach(ctx, c, "consumer", ids, func(string) error { return nil })
+	return deleteEach(ctx, c, "consumer", ids, (*group).delete, func(string) error { return nil })
 }
 
-// deleteEach deletes the groups that check does not refuse, and prints the results.
+// deleteEach calls remove for the groups that check does not refuse, and prints the results.
 func deleteEach(
-	ctx context.Context, c *command, kind string, ids []string, check func(id string) error,
+	ctx context.Context, c *command, kind string, ids []string,
+	remove func(*group, context.Context) error, check func(id string) error,
 ) error {
 	var deleted, failed []string
 	for _, id := range ids {
 		err := check(id)
 		refused := err != nil
 		if !refused {
-			err = c.group(id).delete(ctx)
+			err = remove(c.group(id), ctx)
 		}
 		switch {
 		case err == nil:
-			deleted = append(deleted, "'"+id+"'")
+			deleted = append(deleted, id)
 		case refused || isBrokerError(err):
 			failed = append(failed, fmt.Sprintf("* Group '%s' could not be deleted due to: %s\n",
 				id, withException(err)))
@@ -231,16 +188,18 @@ func deleteEach(
 		}
 	}
 	if failed == nil {
-		c.printf("Deletion of requested %s groups (%s) was successful.\n",
-			kind, strings.Join(deleted, ", "))
+		c.printf("Deletion of requested %s groups (%s) was successful.\n", kind, quoteAll(deleted))
 		return nil
 	}
 	c.printf("\nError: Deletion of some %s groups failed:\n%s", kind, strings.Join(failed, ""))
 	if deleted != nil {
-		c.printf("\nThese %s groups were deleted successfully: %s\n",
-			kind, strings.Join(deleted, ", "))
+		c.printf("\nThese %s groups were deleted successfully: %s\n", kind, quoteAll(deleted))
 	}
 	return nil
+}
+
+func quoteAll(ids []string) string {
+	return strings.Join(mapSlice(ids, func(id string) string { return "'" + id + "'" }), ", ")
 }
 
 func (g *group) delete(ctx context.Context) error {
@@ -266,14 +225,23 @@ func topicArgument(ctx context.Context, c *command, arg string) ([]partition, er
 	return partitionsOf(meta.Topics...), codeError(meta.Topics[0].ErrorCode, nil)
 }
 
-func deleteOffsets(ctx context.Context, c *command) error {
+func deleteTopicOffsets(ctx context.Context, c *command) error {
 	if len(c.values("group")) != 1 || !c.has("topic") {
 		return usagef("Option [delete-offsets] takes one [group] and at least one [topic]")
 	}
+	return deleteOffsets(ctx, c, nil)
+}
+
+// topicArguments returns the values of --topic, which kafka-streams-groups calls --input-topic.
+func topicArguments(c *command) []string {
+	return append(c.values("topic"), c.values("input-topic")...)
+}
+
+// deleteOffsets deletes the group's offsets for the partitions and for the topic arguments.
+func deleteOffsets(ctx context.Context, c *command, partitions []partition) error {
 	req := kmsg.OffsetDeleteRequest{Group: c.value("group")}
 	results := map[partition]error{}
-	var partitions []partition
-	for _, arg := range c.values("topic") {
+	for _, arg := range topicArguments(c) {
 		named, err := topicArgument(ctx, c, arg)
 		if isBrokerError(err) {
 			results[partition{arg, -1}] = err

@@ -105,10 +105,6 @@ func orDash(value any, known bool) any {
 	return "-"
 }
 
-func describeGroups(ctx context.Context, c *command) error {
-	return describeEach(ctx, c, "consumer", describeGroup)
-}
-
 func describeGroup(ctx context.Context, c *command, g *group) error {
 	d, err := g.describe(ctx)
 	switch {

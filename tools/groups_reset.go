@@ -1,7 +1,6 @@
 package tools
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/csv"
@@ -17,10 +16,27 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/config"
 )
 
-const resetScenarios = "to-offset shift-by to-earliest to-latest to-current to-datetime " +
-	"by-duration from-file"
+const (
+	resetScenarios = "to-offset shift-by to-earliest to-latest to-current to-datetime " +
+		"by-duration from-file"
+	resetOptions = "group all-groups dry-run execute export " + resetScenarios
+)
+
+const resetHelp = `  --execute                      commit the new offsets
+  --export                       print the new offsets as CSV
+  --to-earliest                  to the start of the log
+  --to-latest                    to the end of the log
+  --to-current                   to the committed offset
+  --to-offset LONG               to this offset
+  --shift-by LONG                by this many offsets, forward or back
+  --to-datetime TIME             to YYYY-MM-DDThh:mm:ss.sss[ZONE] (default UTC)
+  --by-duration DURATION         to this long ago, as PnDTnHnMnS
+  --from-file FILE               to the offsets in a CSV file
+`
 
 type resetPlan = map[partition]position
 
@@ -30,9 +46,7 @@ func resetOffsets(ctx context.Context, c *command) error {
 		case errors.Is(err, kerr.GroupIDNotFound):
 		case err != nil:
 			return nil, err
-		case d.state != "Empty" && d.state != "Dead":
-			c.printf("\nError: Assignments can only be reset if the group '%s' is inactive, but "+
-				"the current state is %s.\n", g.id, d.state)
+		case !checkInactive(c, g.id, d.state):
 			return nil, nil
 		}
 		plan, err := planReset(ctx, c, g.id, timestamp, func() (resetPlan, error) {
@@ -45,21 +59,41 @@ func resetOffsets(ctx context.Context, c *command) error {
 	})
 }
 
+// checkInactive reports whether a group's state allows a reset, and prints an error otherwise.
+func checkInactive(c *command, id, state string) bool {
+	inactive := state == "Empty" || state == "Dead"
+	if !inactive {
+		c.printf("\nError: Assignments can only be reset if the group '%s' is inactive, but "+
+			"the current state is %s.\n", id, state)
+	}
+	return inactive
+}
+
 // resetGroups calls reset for each selected group of a type, and prints the new offsets.
 func resetGroups(
 	ctx context.Context, c *command, kind string,
 	reset func(g *group, timestamp int64) (resetPlan, error),
 ) error {
+	all, named, columns := "all-topics", "topic", []column{
+		{"GROUP", 15}, {"TOPIC", 15}, {"PARTITION", 10}, {"NEW-OFFSET", 0},
+	}
+	if kind == "streams" {
+		all, named = "all-input-topics", "input-topic"
+		columns[0].width, columns[1].width, columns[3].width = 30, 30, 15
+	}
+	if kind != "consumer" && len(c.among("dry-run execute")) == 0 {
+		return usagef("Option [reset-offsets] takes the option: [execute] or [dry-run]")
+	}
 	if len(c.among(resetScenarios)) == 0 {
 		return usagef("Option '[reset-offsets]' requires one of the following scenarios: %s",
 			resetScenarios)
 	}
-	if len(c.among("all-topics topic from-file")) == 0 {
-		return usagef("One of the reset scopes should be defined: --all-topics, --topic.")
+	if len(c.among(all+" "+named+" from-file")) == 0 {
+		return usagef("One of the reset scopes should be defined: --%s, --%s.", all, named)
 	}
 	timestamp, err := resetTime(c, time.Now())
 	err = cmp.Or(err, c.exclusive(resetScenarios), c.exclusive("dry-run execute"),
-		c.exclusive("all-topics topic"))
+		c.exclusive(all+" "+named))
 	if err != nil {
 		return err
 	}
@@ -82,12 +116,7 @@ func resetGroups(
 	}
 	if !c.has("export") {
 		c.printf("\n")
-		c.printTable(" ", []column{
-			{"GROUP", 15},
-			{"TOPIC", 15},
-			{"PARTITION", 10},
-			{"NEW-OFFSET", 0},
-		}, rows)
+		c.printTable(" ", columns, rows)
 		return nil
 	}
 	var lines [][]string
@@ -202,16 +231,16 @@ func resetScope(
 		if len(current) == 0 {
 			c.printf("\nError: No reset plan for group %s found.\n", id)
 		}
-		if c.has("topic") {
-			c.notef("Warning: --topic has no effect with --from-file.")
+		for _, option := range c.among("topic input-topic") {
+			c.notef("Warning: --%s has no effect with --from-file.", option)
 		}
 		return current, sortedPartitions(current), nil
 	}
 	current, err = stored()
-	if err != nil || c.has("all-topics") {
+	if err != nil || topicArguments(c) == nil {
 		return current, sortedPartitions(current), err
 	}
-	for _, arg := range c.values("topic") {
+	for _, arg := range topicArguments(c) {
 		named, err := topicArgument(ctx, c, arg)
 		if err != nil {
 			return nil, nil, err
@@ -227,7 +256,7 @@ func readResetFile(name, group string) (map[partition]position, error) {
 	if err != nil {
 		return nil, err
 	}
-	records, err := csv.NewReader(bytes.NewReader(text)).ReadAll()
+	records, err := csv.NewReader(strings.NewReader(config.DecodeText(text))).ReadAll()
 	if err != nil {
 		return nil, err
 	}

@@ -44,31 +44,21 @@ Options of --reset-offsets:
 ` + commonHelp
 
 func runShareGroups(ctx context.Context, c *command) error {
-	actions := c.among("list describe delete reset-offsets delete-offsets")
-	if len(actions) != 1 {
-		return usagef("Command must include exactly one action: --list, --describe, --delete, " +
-			"--reset-offsets, --delete-offsets.")
-	}
-	allowed := map[string]string{
-		"list": "state", "delete": "group all-groups", "delete-offsets": "group topic",
-		"describe": "group all-groups offsets members state verbose",
-		"reset-offsets": "group all-groups topic all-topics dry-run execute export " +
-			resetScenarios,
-	}
-	return runOfType(ctx, c, "share", actions[0], allowed[actions[0]],
-		func(ctx context.Context, c *command) error {
-			switch actions[0] {
-			case "list":
-				return listOfType(ctx, c, "share", "Stable", "Dead", "Empty")
-			case "delete":
-				return deleteOfType(ctx, c, "share")
-			case "delete-offsets":
-				return deleteShareOffsets(ctx, c)
-			case "reset-offsets":
-				return resetShareOffsets(ctx, c)
-			}
-			return describeEach(ctx, c, "share", describeShareGroup)
-		})
+	return runOfType(ctx, c, "share", map[string]groupAction{
+		"list":           {listShareGroups, "state"},
+		"describe":       {describeEach("share", describeShareGroup), describeOptions},
+		"delete":         {deleteShareGroups, "group all-groups"},
+		"delete-offsets": {deleteShareOffsets, "group topic"},
+		"reset-offsets":  {resetShareOffsets, resetOptions + " topic all-topics"},
+	})
+}
+
+func listShareGroups(ctx context.Context, c *command) error {
+	return listOfType(ctx, c, "share", "Stable", "Dead", "Empty")
+}
+
+func deleteShareGroups(ctx context.Context, c *command) error {
+	return deleteOfType(ctx, c, "share", (*group).delete)
 }
 
 func (g *group) describeShare(
@@ -191,9 +181,6 @@ func printShareLag(ctx context.Context, c *command, g *group) error {
 }
 
 func resetShareOffsets(ctx context.Context, c *command) error {
-	if len(c.among("dry-run execute")) == 0 {
-		return usagef("Option [reset-offsets] takes the option: [execute] or [dry-run]")
-	}
 	return resetGroups(ctx, c, "share", func(g *group, timestamp int64) (resetPlan, error) {
 		switch d, err := g.describeShare(ctx); {
 		case err != nil && !errors.Is(err, kerr.GroupIDNotFound):

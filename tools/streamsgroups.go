@@ -15,45 +15,49 @@ const streamsGroupsHelp = `Usage: kafka-streams-groups --bootstrap-server HOST:P
 Actions:
   --list                         print the names of streams groups
   --describe                     print lag, members or state
-  --delete                       delete inactive groups, but not their topics
+  --delete                       delete inactive groups
+  --delete-offsets               delete a group's offsets for input topics
+  --reset-offsets                move the input offsets of inactive groups
 
 Options:
   --group GROUP...               the group to act on
   --all-groups                   every streams group
+  --input-topic TOPIC...         a topic, or some of its partitions: t:0,1
+  --all-input-topics             every input partition with a committed offset
+  --delete-all-internal-topics   with --delete or --execute: also delete the
+                                 changelog and repartition topics
   --state [STATES]               print the state; with --list, also a filter
   --offsets                      with --describe: print the lag (the default)
   --members                      with --describe: print members and tasks
   --verbose                      with --describe: print more columns
   --timeout MS                   how long to wait for the broker
 
-To reset or delete the offsets of an inactive group, use kafka-consumer-groups.
-` + commonHelp
+Options of --reset-offsets:
+  --delete-internal-topic TOPIC...
+                                 with --execute: also delete this topic
+  --dry-run                      only print the new offsets
+` + resetHelp + commonHelp
 
 func runStreamsGroups(ctx context.Context, c *command) error {
-	actions := c.among("list describe delete")
-	if len(actions) != 1 {
-		return usagef("Command must include exactly one action: --list, --describe, --delete.")
-	}
-	allowed := map[string]string{
-		"list": "state", "delete": "group all-groups",
-		"describe": "group all-groups offsets members state verbose",
-	}
-	return runOfType(ctx, c, "streams", actions[0], allowed[actions[0]],
-		func(ctx context.Context, c *command) error {
-			switch actions[0] {
-			case "list":
-				return listOfType(ctx, c, "streams",
-					"Stable", "Dead", "Empty", "Assigning", "Reconciling", "NotReady")
-			case "delete":
-				return deleteOfType(ctx, c, "streams")
-			}
-			return describeEach(ctx, c, "streams", describeStreamsGroup)
-		})
+	return runOfType(ctx, c, "streams", map[string]groupAction{
+		"list":           {listStreamsGroups, "state"},
+		"describe":       {describeEach("streams", describeStreamsGroup), describeOptions},
+		"delete":         {deleteStreamsGroups, "group all-groups delete-all-internal-topics"},
+		"delete-offsets": {deleteStreamsOffsets, "group input-topic all-input-topics"},
+		"reset-offsets": {resetStreamsOffsets, resetOptions +
+			" input-topic all-input-topics delete-internal-topic delete-all-internal-topics"},
+	})
 }
 
-func describeStreamsGroup(ctx context.Context, c *command, g *group) error {
-	var d kmsg.StreamsGroupDescribeResponseGroup
-	err := g.do(ctx, func(to endpoint) error {
+func listStreamsGroups(ctx context.Context, c *command) error {
+	return listOfType(ctx, c, "streams",
+		"Stable", "Dead", "Empty", "Assigning", "Reconciling", "NotReady")
+}
+
+func (g *group) describeStreams(
+	ctx context.Context,
+) (d kmsg.StreamsGroupDescribeResponseGroup, err error) {
+	err = g.do(ctx, func(to endpoint) error {
 		req := kmsg.StreamsGroupDescribeRequest{Groups: []string{g.id}}
 		resp, err := req.RequestWith(ctx, to)
 		if err != nil || len(resp.Groups) == 0 {
@@ -62,6 +66,11 @@ func describeStreamsGroup(ctx context.Context, c *command, g *group) error {
 		d = resp.Groups[0]
 		return codeError(d.ErrorCode, d.ErrorMessage)
 	})
+	return d, err
+}
+
+func describeStreamsGroup(ctx context.Context, c *command, g *group) error {
+	d, err := g.describeStreams(ctx)
 	if err != nil {
 		return err
 	}

@@ -110,6 +110,20 @@ func TestLoginFilesAsPeopleSaveThem(t *testing.T) {
 	}
 }
 
+func TestResetFilesAsPeopleSaveThem(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const text = "\ufeffg,t,0,7\r\n\r\n"
+	wide, _ := binary.Append(nil, binary.LittleEndian, utf16.Encode([]rune(text)))
+	for _, raw := range [][]byte{[]byte(text), wide} {
+		if err := os.WriteFile("plan", raw, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := readResetFile("plan", "g"); got[partition{"t", 0}].offset != 7 {
+			t.Errorf("%q: got %v, %v", raw, got, err)
+		}
+	}
+}
+
 func TestLoginIsSuggestedIfTheBrokerHangsUp(t *testing.T) {
 	near, far := net.Pipe()
 	far.Close()

@@ -236,15 +236,22 @@ func deleteTopics(ctx context.Context, c *command) error {
 	if len(topics) == 0 {
 		return err
 	}
-	req := kmsg.DeleteTopicsRequest{
-		TopicNames: mapSlice(topics, topicName), TimeoutMillis: millis(c.timeout),
-	}
+	_, err = c.deleteTopics(ctx, mapSlice(topics, topicName))
+	return err
+}
+
+// deleteTopics returns the topics that the broker has not deleted, and the first error.
+func (c *client) deleteTopics(ctx context.Context, names []string) (failed []string, err error) {
+	req := kmsg.DeleteTopicsRequest{TopicNames: names, TimeoutMillis: millis(c.timeout)}
 	resp, err := req.RequestWith(ctx, c)
 	if err != nil {
-		return err
+		return names, err
 	}
 	for _, t := range resp.Topics {
-		err = cmp.Or(err, codeError(t.ErrorCode, t.ErrorMessage))
+		if t.ErrorCode != 0 {
+			failed = append(failed, orNull(t.Topic))
+			err = cmp.Or(err, codeError(t.ErrorCode, t.ErrorMessage))
+		}
 	}
-	return err
+	return failed, err
 }

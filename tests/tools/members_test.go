@@ -11,7 +11,8 @@ import (
 )
 
 // members are group members with fixed ids, for the transcripts. "join TYPE GROUP TOPIC" adds one
-// and waits for its assignment, and "leave" removes all.
+// and waits for its assignment, and "leave" removes all. The type "stateful" is a streams member
+// with internal topics.
 type members struct {
 	t      *testing.T
 	client *kgo.Client
@@ -104,6 +105,15 @@ func (m *member) request() kmsg.Request {
 				{SubtopologyID: "0", SourceTopics: topics},
 				{SubtopologyID: "1", SourceTopics: topics},
 			},
+		}
+		if subs := req.Topology.Subtopologies; m.kind == "stateful" {
+			repartition := m.group + "-key-repartition"
+			subs[0].RepartitionSinkTopics = []string{repartition}
+			subs[1].SourceTopics = nil
+			subs[1].RepartitionSourceTopics = []kmsg.TopicInfo{{Topic: repartition}}
+			subs[1].StateChangelogTopics = []kmsg.TopicInfo{
+				{Topic: m.group + "-store-changelog"}, {Topic: m.topic + "-changelog"},
+			}
 		}
 	}
 	return req

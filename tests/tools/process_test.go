@@ -230,3 +230,12 @@ func TestBrokerConfigsAreAltered(t *testing.T) {
 	s.expect("configs --describe --entity-type brokers | awk '/threads/ { print $1 }'",
 		"log.cleaner.threads=2\nlog.cleaner.threads=3\n")
 }
+
+func TestStreamsResetDeletesOnlyInternalTopics(t *testing.T) {
+	_, s := startBroker(t)
+	s.expect(`exec 3>&1 >/dev/null; topics --create --topic $P-in
+		groups --reset-offsets --group $P --topic $P-in --to-earliest --execute
+		streams_groups --reset-offsets --group $P --input-topic $P-in --to-earliest --execute \
+			--delete-internal-topic $P-in | grep -c 'not inferred as internal' >&3
+		topics --list | grep -c $P-in >&3`, "1\n1\n")
+}

@@ -227,7 +227,8 @@ func (c *client) Request(ctx context.Context, req kmsg.Request) (resp kmsg.Respo
 
 // isTransient reports whether an operation that failed with err may succeed when it is repeated.
 func isTransient(err error) bool {
-	return errors.As(err, new(networkError)) || errors.Is(err, kerr.ConcurrentTransactions) ||
+	return errors.As(err, new(networkError)) || isAny(err, kerr.ConcurrentTransactions,
+		kerr.ShareSessionNotFound, kerr.InvalidShareSessionEpoch) ||
 		kerr.IsRetriable(err) && !errors.Is(err, kerr.UnknownTopicOrPartition)
 }
 

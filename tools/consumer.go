@@ -3,8 +3,8 @@ package tools
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -64,6 +64,7 @@ type consumer struct {
 	formatter       *formatter
 	pattern         *config.Pattern // from --include, or nil
 	member          *member         // nil without a group
+	membership      membership      // the protocol of member
 	reset           string          // auto.offset.reset
 	autoCreate      bool
 	excludeInternal bool
@@ -126,15 +127,7 @@ func newConsumer(c *command) (*consumer, error) {
 	case id != "" && c.has("partition"):
 		p.failf("Options group and partition cannot be specified together.")
 	case id != "":
-		p.choice("group.protocol", "classic")
-		p.choice("partition.assignment.strategy", "org.apache.kafka.clients.consumer.RangeAssignor")
-		p.reject("group.instance.id")
-		r.member = &member{
-			session:        p.duration("session.timeout.ms", 45*time.Second),
-			heartbeat:      p.duration("heartbeat.interval.ms", 3*time.Second),
-			rebalance:      p.duration("max.poll.interval.ms", 5*time.Minute),
-			stopHeartbeats: func() {},
-		}
+		r.member, r.membership = newMember(p)
 	}
 	err := c.connectWith(p, "console-consumer", changeTimeout)
 	if r.member != nil {
@@ -203,7 +196,7 @@ func runConsumer(ctx context.Context, c *command) error {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*queryTimeout)
 		defer cancel()
 		err = cmp.Or(r.commit(ctx), err)
-		r.member.leave(ctx)
+		r.membership.leave(ctx)
 	}
 	c.notef("Processed a total of %d messages", r.count)
 	return err
@@ -243,10 +236,8 @@ func (r *consumer) refresh(ctx context.Context) error {
 	topics := slices.DeleteFunc(meta.Topics, func(t kmsg.MetadataResponseTopic) bool {
 		return r.pattern != nil && (!r.pattern.Match(*t.Topic) || t.IsInternal && r.excludeInternal)
 	})
-	for _, t := range topics {
-		if err := codeError(t.ErrorCode, nil); err != nil && !kerr.IsRetriable(err) {
-			return fmt.Errorf("topic '%s': %w", *t.Topic, err)
-		}
+	if err := checkTopics(topics); err != nil {
+		return err
 	}
 	partitions := partitionsOf(topics...)
 	if r.has("partition") {
@@ -261,7 +252,7 @@ func (r *consumer) refresh(ctx context.Context) error {
 		r.notef("Waiting for the topic or partition to be created.")
 	}
 	if r.member != nil {
-		return r.member.subscribe(ctx, mapSlice(topics, topicName))
+		return r.membership.subscribe(ctx, mapSlice(topics, topicName))
 	}
 	for _, p := range r.assigned {
 		if _, exists := slices.BinarySearchFunc(partitions, p, partition.compare); !exists {
@@ -272,29 +263,39 @@ func (r *consumer) refresh(ctx context.Context) error {
 	return nil
 }
 
+// checkTopics returns an error if waiting cannot make one of the topics readable.
+func checkTopics(topics []kmsg.MetadataResponseTopic) error {
+	for _, t := range topics {
+		if err := codeError(t.ErrorCode, nil); err != nil && !kerr.IsRetriable(err) {
+			return fmt.Errorf("topic '%s': %w", *t.Topic, err)
+		}
+	}
+	return nil
+}
+
 // maintainGroup commits periodically, and rejoins the group after a rebalance.
 func (r *consumer) maintainGroup(ctx context.Context) (err error) {
-	if r.member == nil {
+	if r.member == nil || r.member.current.Load() && time.Since(r.committed) < r.commitInterval {
 		return nil
 	}
-	current := r.member.current.Load()
-	if !current || time.Since(r.committed) >= r.commitInterval {
-		err = r.commit(ctx)
-	}
-	if current || err != nil {
+	if err := r.commit(ctx); err != nil || r.member.current.Load() {
 		return err
 	}
-	clear(r.positions)
-	if r.assigned, err = r.member.join(ctx); err != nil || len(r.assigned) == 0 {
+	if r.assigned, err = r.membership.join(ctx, r.positions); err != nil {
 		return err
+	}
+	added := r.withoutPosition()
+	if added == nil {
+		return nil
 	}
 	req := kmsg.OffsetFetchRequest{RequireStable: true}
-	for topic, indexes := range byTopic(r.assigned) {
+	for topic, indexes := range byTopic(added) {
 		req.Topics = append(req.Topics, kmsg.OffsetFetchRequestTopic{
 			Topic: topic, Partitions: indexes,
 		})
 	}
-	r.positions, err = r.member.committed(ctx, req)
+	committed, err := r.member.committed(ctx, req)
+	maps.Copy(r.positions, committed)
 	return err
 }
 
@@ -304,8 +305,9 @@ func (r *consumer) commit(ctx context.Context) error {
 		return err
 	}
 	r.committed = time.Now()
-	err := r.member.commit(ctx, r.member.memberID, r.member.generation, r.positions)
-	if mustRejoin(err) || errors.Is(err, kerr.UnknownTopicOrPartition) {
+	err := r.membership.save(ctx, r.positions)
+	if mustRejoin(err) || isFenced(err) ||
+		isAny(err, kerr.StaleMemberEpoch, kerr.UnknownTopicOrPartition) {
 		r.notef("Warning: offsets were not committed, so records may be read again: %v", err)
 		r.member.current.Store(false)
 		return nil
@@ -313,14 +315,18 @@ func (r *consumer) commit(ctx context.Context) error {
 	return err
 }
 
-// resetPositions applies auto.offset.reset to the partitions that have no position.
-func (r *consumer) resetPositions(ctx context.Context) error {
-	var missing []partition
+func (r *consumer) withoutPosition() (missing []partition) {
 	for _, p := range r.assigned {
 		if _, ok := r.positions[p]; !ok {
 			missing = append(missing, p)
 		}
 	}
+	return missing
+}
+
+// resetPositions applies auto.offset.reset to the partitions that have no position.
+func (r *consumer) resetPositions(ctx context.Context) error {
+	missing := r.withoutPosition()
 	timestamp := int64(latest)
 	switch {
 	case missing == nil:

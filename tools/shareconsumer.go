@@ -57,7 +57,8 @@ type shareConsumer struct {
 	verdict   int8
 	left      int64 // records to print; negative for no limit
 	count     int64
-	lastSeen  time.Time // of a record
+	lastSeen  time.Time     // of a record
+	patience  time.Duration // retryTimeout once the broker has responded
 
 	epoch     int32
 	nextBeat  time.Time
@@ -69,6 +70,7 @@ type shareConsumer struct {
 
 type shareSession struct {
 	epoch      int32
+	topicID    [16]byte
 	partitions []partition
 }
 
@@ -79,7 +81,8 @@ func runShareConsumer(ctx context.Context, c *command) error {
 	}
 	timeout := c.number("timeout-ms", -1)
 	if timeout >= 0 {
-		c.retryTimeout = min(c.retryTimeout, time.Duration(min(timeout, 1<<40))*time.Millisecond)
+		idle := time.Duration(min(timeout, 1<<40)) * time.Millisecond
+		c.retryTimeout, s.patience = min(c.retryTimeout, idle), max(changeTimeout, idle)
 	}
 	for err == nil && s.left != 0 {
 		if err = c.retry(ctx, func() error { return s.poll(ctx) }); err == nil && timeout >= 0 &&
@@ -109,7 +112,7 @@ func newShareConsumer(c *command) (*shareConsumer, error) {
 	}
 	s := &shareConsumer{
 		command: c, formatter: formatter, verdict: ackAccept, left: c.number("max-messages", -1),
-		lastSeen: time.Now(), sessions: map[string]*shareSession{},
+		lastSeen: time.Now(), patience: forever, sessions: map[string]*shareSession{},
 		request: kmsg.ShareFetchRequest{
 			GroupID: &id, MemberID: new(protocol.NewUUID().String()),
 			MaxWaitMillis: p.number("fetch.max.wait.ms", 500),
@@ -138,7 +141,10 @@ func (s *shareConsumer) poll(ctx context.Context) (failed error) {
 		if err != nil {
 			return err
 		}
-		s.topicID, c.retryTimeout = meta.Topics[0].TopicID, changeTimeout
+		if err := checkTopics(meta.Topics); err != nil {
+			return err
+		}
+		s.topicID, c.retryTimeout = meta.Topics[0].TopicID, s.patience
 		if err := s.heartbeat(ctx); err != nil {
 			return err
 		}
@@ -178,7 +184,7 @@ func (s *shareConsumer) heartbeat(ctx context.Context) error {
 			return err
 		}
 		err = codeError(resp.ErrorCode, resp.ErrorMessage)
-		if s.epoch > 0 && isAny(err, kerr.FencedMemberEpoch, kerr.UnknownMemberID) {
+		if s.epoch > 0 && isFenced(err) {
 			s.epoch, s.assigned = 0, nil
 			return nil
 		} else if err != nil {
@@ -202,8 +208,8 @@ func (s *shareConsumer) fetch(
 	ctx context.Context, address string, led []partition, req kmsg.ShareFetchRequest,
 ) error {
 	session := s.sessions[address]
-	if session == nil || !slices.Equal(session.partitions, led) {
-		session = &shareSession{partitions: led}
+	if session == nil || session.topicID != s.topicID || !slices.Equal(session.partitions, led) {
+		session = &shareSession{topicID: s.topicID, partitions: led}
 	}
 	if s.left > 0 {
 		req.MaxRecords = int32(min(int64(req.MaxRecords), s.left))

@@ -72,7 +72,10 @@ func TestUsageErrorsAreReportedBeforeConnecting(t *testing.T) {
 		{consumer + "--consumer.config sasl", "sasl.mechanism"},
 		{consumer + "--formatter my.Formatter", "my.Formatter"},
 		{consumer + "--value-deserializer my.Avro", "my.Avro"},
-		{consumer + "--group g --command-property group.protocol=consumer", "group.protocol"},
+		{consumer + "--group g --command-property group.protocol=share", "group.protocol"},
+		{consumer + "--group g --command-property group.remote.assignor=range", "cannot be set"},
+		{consumer + "--group g --command-property group.protocol=consumer " +
+			"--command-property session.timeout.ms=9000", "session.timeout.ms cannot be set"},
 		{reset + "--to-earliest --to-latest", "to-latest"},
 		{reset + "--by-duration PT", "PnDTnHnMnS"},
 	} {

@@ -87,18 +87,23 @@ func TestQueriesFailAndChangesRetryWithoutBroker(t *testing.T) {
 
 func TestProducerAndConsumerSurviveRestart(t *testing.T) {
 	brokertest.NeedOwn(t)
-	b, s := startBroker(t)
-	consumer := s.start("console-consumer", "--topic t --group g --from-beginning")
-	producer := s.start("console-producer", "--topic t")
-	fmt.Fprintln(producer.stdin, "before")
-	consumer.expect(consumer.stdout, "before")
-	b.Kill()
-	fmt.Fprintln(producer.stdin, "after")
-	b.Restart()
-	consumer.expect(consumer.stdout, "after")
-	producer.interrupt()
-	consumer.interrupt()
-	s.expect("groups --describe --group g | awk 'NR == 3 { print $4, $5, $7 }'", "2 2 -\n")
+	for _, protocol := range []string{"classic", "consumer"} {
+		t.Run(protocol, func(t *testing.T) {
+			b, s := startBroker(t, quickHeartbeats...)
+			consumer := s.start("console-consumer", "--topic t --group g --from-beginning "+
+				"--command-property group.protocol="+protocol)
+			producer := s.start("console-producer", "--topic t")
+			fmt.Fprintln(producer.stdin, "before")
+			consumer.expect(consumer.stdout, "before")
+			b.Kill()
+			fmt.Fprintln(producer.stdin, "after")
+			b.Restart()
+			consumer.expect(consumer.stdout, "after")
+			producer.interrupt()
+			consumer.interrupt()
+			s.expect("groups --describe --group g | awk 'NR == 3 { print $4, $5, $7 }'", "2 2 -\n")
+		})
+	}
 }
 
 // The console consumer leads the group, and franz-go decodes its assignments.

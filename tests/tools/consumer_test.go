@@ -1,0 +1,90 @@
+package tools
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"oncelog/tests/brokertest"
+)
+
+var quickHeartbeats = []string{
+	"group.consumer.min.heartbeat.interval.ms=50", "group.consumer.heartbeat.interval.ms=50",
+}
+
+const modern = " --command-property group.protocol=consumer"
+
+// A classic consumer joins one with the consumer protocol, and leaves again. The partition that
+// moves must continue at its committed offset, and the other at its position.
+func TestConsumerProtocolHandsOverPartitions(t *testing.T) {
+	brokertest.NeedOwn(t)
+	b, s := startBroker(t, quickHeartbeats...)
+	s.expect("topics --create --topic t --partitions 2 >/dev/null", "")
+	client := newClient(t, b, kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	produce := func(value string) {
+		must(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: []byte(value)},
+			&kgo.Record{Topic: "t", Partition: 1, Value: []byte(value)}).FirstErr())
+	}
+	const args = "--topic t --group g --from-beginning --command-property fetch.max.wait.ms=50 " +
+		"--command-property auto.commit.interval.ms=600000"
+	first := s.start("console-consumer",
+		args+modern+" --command-property group.remote.assignor=range")
+	produce("a")
+	first.expect(first.stdout, "a")
+	first.expect(first.stdout, "a")
+	s.expect("groups --list --type | awk 'NR > 1 { print $2 }'; "+
+		"groups --describe --group g --state | awk 'NR > 2 { print $4 }'", "Consumer\nrange\n")
+
+	second := s.start("console-consumer", args+" --command-property heartbeat.interval.ms=50 "+
+		"--command-property client.id=old")
+	const members = "groups --describe --group g --members --verbose | " +
+		"awk 'NF { print $4, $5, $10 }' | sort"
+	s.await(members, "CLIENT-ID #PARTITIONS UPGRADED\nconsole-consumer 1 true\nold 1 false\n")
+	produce("b")
+	first.expect(first.stdout, "b")
+	second.expect(second.stdout, "b")
+
+	second.interrupt()
+	s.await(members, "CLIENT-ID #PARTITIONS \nconsole-consumer 2 \n")
+	produce("c")
+	first.expect(first.stdout, "c")
+	first.expect(first.stdout, "c")
+	first.interrupt()
+	s.expect("groups --describe --group g | awk 'NR > 2 { print $4, $7 }'", "3 -\n3 -\n")
+}
+
+// Without commits, only the consumer's memory has the position of a partition that it keeps.
+func TestConsumerProtocolKeepsPositionsInARebalance(t *testing.T) {
+	brokertest.NeedOwn(t)
+	_, s := startBroker(t, quickHeartbeats...)
+	s.expect("echo a | producer --topic t1", "")
+	consumer := s.start("console-consumer", "--include 't.' --group g --from-beginning"+modern+
+		" --command-property enable.auto.commit=false --command-property metadata.max.age.ms=50")
+	consumer.expect(consumer.stdout, "a")
+	s.expect("echo b | producer --topic t2", "")
+	consumer.expect(consumer.stdout, "b")
+	s.expect("echo c | producer --topic t1", "")
+	consumer.expect(consumer.stdout, "c")
+	consumer.interrupt()
+	s.expect("consumer --topic t1 --group g --command-property group.remote.assignor=none"+modern+
+		" 2>&1 | grep -c UNSUPPORTED_ASSIGNOR", "1\n")
+}
+
+// The broker restarts while the consumer is blocked on its output, between two requests.
+func TestShareConsumerOpensANewSession(t *testing.T) {
+	brokertest.NeedOwn(t)
+	b, s := startQueue(t, "")
+	s.expect(`printf 'key\t%500000s\n' x | producer --topic $P --reader-property parse.key=true`,
+		"")
+	consumer := s.start("console-share-consumer",
+		"--topic $P --group $P --property print.key=true --property 'key.separator=\n'")
+	consumer.stdout.Buffer(nil, 1<<20)
+	consumer.expect(consumer.stdout, "key")
+	b.Kill()
+	b.Restart()
+	for _, line := range []string{" ", "key", " "} {
+		consumer.expect(consumer.stdout, line)
+	}
+	consumer.interrupt()
+	s.expect("share_consumer --topic 'a b' 2>&1 | grep -c InvalidTopic", "1\n")
+}

@@ -23,7 +23,7 @@ const (
 //
 // Invariant: a member receives a partition only while no other member holds it.
 type consumerGroup struct {
-	roster[consumerDetails, consumerCurrent, assignor.Assignment]
+	roster[consumerDetails, consumerCurrent, assignor.Target]
 
 	// Hard state.
 	resolved map[string]resolvedRegex // by expression

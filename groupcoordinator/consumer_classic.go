@@ -72,7 +72,7 @@ func (g *consumerGroup) joinClassic(now time.Time, j *joinRequest) coordinator.O
 	if !ok {
 		return j.to.Reply(joinError("", kerr.InconsistentGroupProtocol))
 	}
-	u.owned = ownedBy(u.view, &s)
+	u.owned, u.names = ownedBy(u.view, &s), slices.Clone(s.Topics)
 	u.details = consumerDetails{
 		rackID: s.Rack, clientID: j.client.ID, clientHost: j.client.Host,
 		topics: sortedSet(s.Topics), rebalanceTimeoutMillis: j.RebalanceTimeoutMillis,
@@ -174,7 +174,7 @@ func (g *consumerGroup) heartbeatClassic(
 	}
 	v := g.m.view()
 	g.renewSession(now, v, mem)
-	return g.advance(now, to, v, "", func(now time.Time) coordinator.Output {
+	return g.advance(now, to, v, assignor.Sender{}, func(now time.Time) coordinator.Output {
 		if mem.epoch < g.targetEpoch || mem.state == consumerUnrevoked ||
 			mem.state == consumerUnreleased && !g.awaitsRelease(mem) {
 			resp.ErrorCode = kerr.RebalanceInProgress.Code
@@ -188,7 +188,7 @@ func (g *consumerGroup) heartbeatClassic(
 
 // awaitsRelease reports whether another member still holds a part of the member's target.
 func (g *consumerGroup) awaitsRelease(mem *consumerMember) bool {
-	for id, partitions := range g.targets[mem.id] {
+	for id, partitions := range g.targets[mem.id].Assignment {
 		for _, p := range partitions {
 			if _, own := mem.current.assigned.find(id, p); !own && g.heldByOthers(mem, id, p) {
 				return true

@@ -35,7 +35,7 @@ func (m *Machine) ConsumerGroupDescribe(to coordinator.Token, id string) coordin
 			held[id] = sortedSet(append(held[id], revoking...))
 		}
 		described.Assignment.TopicPartitions = namedTopics(v, held)
-		described.TargetAssignment.TopicPartitions = namedTopics(v, g.targets[mem.id])
+		described.TargetAssignment.TopicPartitions = namedTopics(v, g.targets[mem.id].Assignment)
 		if !d.classic() {
 			described.MemberType = 1
 		}

@@ -14,6 +14,7 @@ import (
 
 	"oncelog/config"
 	"oncelog/coordinator"
+	"oncelog/groupcoordinator/assignor"
 )
 
 // ConsumerHeartbeat is a ConsumerGroupHeartbeat request with its sender.
@@ -135,7 +136,7 @@ func (g *consumerGroup) heartbeat(
 		d.rebalanceTimeoutMillis = h.RebalanceTimeoutMillis
 	}
 	if h.SubscribedTopicNames != nil {
-		d.topics = sortedSet(slices.Clone(h.SubscribedTopicNames))
+		u.names, d.topics = h.SubscribedTopicNames, sortedSet(slices.Clone(h.SubscribedTopicNames))
 	}
 	if h.SubscribedTopicRegex != nil {
 		d.regex = *h.SubscribedTopicRegex
@@ -235,6 +236,7 @@ type consumerUpdate struct {
 	memberID   string
 	instanceID *string // nil keeps the old one
 	details    consumerDetails
+	names      []string // details.topics as the request lists them, if it does
 	owned      ownedPartitions
 	old        *consumerMember // nil for a new member
 	replaces   bool            // old is a static member whose place the sender takes
@@ -266,11 +268,8 @@ func (g *consumerGroup) update(
 		u.group, _ = findModern[*consumerGroup](g.m, g.id)
 		u.member = u.group.members[u.memberID]
 		u.group.renewSession(now, u.view, u.member)
-		joining := ""
-		if u.old == nil || u.replaces {
-			joining = u.memberID
-		}
-		return u.group.advance(now, u.to, u.view, joining, reconcile)
+		from := assignor.Sender{ID: u.memberID, Joins: u.old == nil || u.replaces, Names: u.names}
+		return u.group.advance(now, u.to, u.view, from, reconcile)
 	})
 }
 

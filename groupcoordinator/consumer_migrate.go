@@ -68,7 +68,7 @@ func upgradeRecords(
 		p := consumerProgress{epoch: epoch, previousEpoch: epoch}
 		p.current.assigned = heldSince(a, epoch)
 		members = append(members, g.memberRecord(mem.id, mem.instanceID, d))
-		targets = append(targets, g.targetRecord(mem.id, a))
+		targets = append(targets, g.targetRecord(mem.id, assignor.Target{Assignment: a}))
 		currents = append(currents, g.progressRecord(mem.id, p))
 	}
 	members = append(members, g.epochRecord(epoch, g.m.hashes.metadataHash(v, g.topics())))
@@ -148,7 +148,7 @@ func (g *consumerGroup) planDowngrade(now time.Time, v View, leaving []*consumer
 				rebalanceTimeoutMillis: details.rebalanceTimeoutMillis,
 				sessionTimeoutMillis:   details.sessionTimeoutMillis,
 				protocols:              details.protocols,
-				assignment:             classicAssignment(v, details, g.targets[mem.id]),
+				assignment:             classicAssignment(v, details, g.targets[mem.id].Assignment),
 			})
 		}
 	}

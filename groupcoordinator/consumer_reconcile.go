@@ -109,7 +109,7 @@ func (g *consumerGroup) approachTarget(
 	v View, mem *consumerMember, owned ownedPartitions,
 ) consumerProgress {
 	// The target may be older than the subscription.
-	target := maps.Clone(g.targets[mem.id])
+	target := maps.Clone(g.targets[mem.id].Assignment)
 	maps.DeleteFunc(target, func(id [16]byte, _ []int32) bool {
 		return !g.subscribes(v, &mem.details, id)
 	})

@@ -123,16 +123,9 @@ func (*consumerGroup) writeDetails(w *flex.Writer, instanceID *string, d consume
 	})
 }
 
-func (*consumerGroup) readTarget(r *flex.Reader) assignor.Assignment {
-	a := readAssignment(r)
-	r.Tags(nil)
-	return a
-}
+func (*consumerGroup) readTarget(r *flex.Reader) assignor.Target { return readTarget(r) }
 
-func (*consumerGroup) writeTarget(w *flex.Writer, a assignor.Assignment) {
-	writeAssignment(w, a)
-	w.Tags()
-}
+func (*consumerGroup) writeTarget(w *flex.Writer, t assignor.Target) { writeTarget(w, t) }
 
 func (*consumerGroup) readCurrent(r *flex.Reader) consumerCurrent {
 	c := consumerCurrent{readHoldings(r), readHoldings(r)}

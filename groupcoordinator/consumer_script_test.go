@@ -157,7 +157,7 @@ func describeConsumerRecord(keyType int16, name string, value []byte) string {
 	case 6:
 		return "target epoch " + strconv.Itoa(int(g.targetEpoch))
 	case 7:
-		return "target " + describeTarget(g.targets[name])
+		return "target " + describeTarget(g.targets[name].Assignment)
 	case 8:
 		return describeConsumerProgress(g.members[name].progress)
 	default:
@@ -171,7 +171,7 @@ func describeConsumerGroup(group modernGroup) string {
 		uint16(g.hash), g.targetEpoch, max(g.targetTime-millis(startTime), -1), g.topics())
 	for _, mem := range g.sortedMembers() {
 		fmt.Fprintf(b, "  %s: %s; %s; target %s\n", mem.id, describeConsumer(mem),
-			describeConsumerProgress(mem.progress), describeTarget(g.targets[mem.id]))
+			describeConsumerProgress(mem.progress), describeTarget(g.targets[mem.id].Assignment))
 	}
 	for _, regex := range sortedKeys(g.resolved) {
 		fmt.Fprintf(b, "  %s matches %v\n", regex, g.resolved[regex].topics)

@@ -9,14 +9,14 @@ import (
 )
 
 // advance raises the group epoch if the subscribed topics have changed, computes the target if that
-// is due, and then runs next. joining is the member that has just been added, or "".
+// is due, and then runs next.
 func (g *consumerGroup) advance(
-	now time.Time, to coordinator.Token, v View, joining string, next coordinator.Step,
+	now time.Time, to coordinator.Token, v View, from assignor.Sender, next coordinator.Step,
 ) coordinator.Output {
 	if g.hashStale(v, g.topics) {
 		records := []coordinator.KeyValue{g.bumpRecord(v, g.topics())}
 		return writeThen(now, to, records, func(now time.Time) coordinator.Output {
-			return g.advance(now, to, v, joining, next)
+			return g.advance(now, to, v, from, next)
 		})
 	}
 	if g.epoch <= g.targetEpoch {
@@ -31,8 +31,8 @@ func (g *consumerGroup) advance(
 		assign = assignor.Range
 	}
 	members := g.sortedMembers()
-	targets := assign(g.assignorInput(v, members, joining))
-	return writeAllThen(now, to, g.targetRecords(now, members, targets, sameAssignment), next)
+	targets := assign(g.assignorInput(v, members, from))
+	return writeAllThen(now, to, g.targetRecords(now, members, targets, assignor.Target.Same), next)
 }
 
 // preferredAssignor returns the configured assignor with the most votes. The order of the
@@ -42,20 +42,21 @@ func preferredAssignor(votes counts[string], configured []string) string {
 }
 
 func (g *consumerGroup) assignorInput(
-	v View, members []*consumerMember, joining string,
+	v View, members []*consumerMember, from assignor.Sender,
 ) assignor.Group {
 	in := assignor.Group{
 		Members:     make([]assignor.Member, len(members)),
 		Topics:      map[assignor.TopicID]assignor.Topic{},
 		Homogeneous: g.homogeneous(),
-		Joining:     joining,
+		Names:       g.topics(),
+		Sender:      from,
 		Peak:        g.peak,
 	}
-	if joining == "" {
+	if !from.Joins {
 		in.Peak = max(g.peak, len(members))
 	}
 	ids := map[string]assignor.TopicID{}
-	for _, name := range g.topics() {
+	for _, name := range in.Names {
 		if t, ok := v.Topic(name); ok {
 			ids[name] = t.ID
 			in.Topics[t.ID] = assignor.Topic{ID: t.ID, Name: name, Partitions: t.Partitions}
@@ -72,7 +73,7 @@ func (g *consumerGroup) assignorInput(
 			}
 		}
 		in.Members[i] = assignor.Member{
-			ID: mem.id, InstanceID: mem.instanceID, Topics: topics, Assignment: g.targets[mem.id],
+			ID: mem.id, InstanceID: mem.instanceID, Topics: topics, Target: g.targets[mem.id],
 			Arrival: mem.arrival,
 		}
 	}

@@ -24,25 +24,22 @@ func sortedSet[T int32 | string](list []T) []T {
 
 func sameAssignment(a, b assignor.Assignment) bool { return maps.EqualFunc(a, b, slices.Equal) }
 
-// readAssignment reads a list of topics with their partitions. Kafka writes both in any order.
-func readAssignment(r *flex.Reader) assignor.Assignment {
-	var a assignor.Assignment
-	for range r.Count(18) {
-		id, partitions := r.ID(), r.Int32s()
-		if r.Tags(nil); len(partitions) > 0 {
-			if a == nil {
-				a = assignor.Assignment{}
-			}
-			a[id] = sortedSet(partitions)
-		}
-	}
-	return a
+// readTarget reads a value that is a list of topics with their partitions, both in any order.
+func readTarget(r *flex.Reader) assignor.Target {
+	listed := flex.ReadList(r.Count(18), func() assignor.TopicPartitions {
+		t := assignor.TopicPartitions{ID: r.ID(), Partitions: r.Int32s()}
+		r.Tags(nil)
+		return t
+	})
+	r.Tags(nil)
+	return assignor.NewTarget(listed)
 }
 
-func writeAssignment(w *flex.Writer, a assignor.Assignment) {
-	flex.WriteList(w, sortedTopicIDs(a), func(id [16]byte) {
-		w.ID(id)
-		w.Int32s(a[id])
+func writeTarget(w *flex.Writer, target assignor.Target) {
+	flex.WriteList(w, target.List(), func(t assignor.TopicPartitions) {
+		w.ID(t.ID)
+		w.Int32s(t.Partitions)
 		w.Tags()
 	})
+	w.Tags()
 }

@@ -158,14 +158,11 @@ func (g *shareGroup) readCurrent(r *flex.Reader) assignor.Assignment { return g.
 func (g *shareGroup) writeCurrent(w *flex.Writer, a assignor.Assignment) { g.writeTarget(w, a) }
 
 func (*shareGroup) readTarget(r *flex.Reader) assignor.Assignment {
-	a := readAssignment(r)
-	r.Tags(nil)
-	return a
+	return readTarget(r).Assignment
 }
 
 func (*shareGroup) writeTarget(w *flex.Writer, a assignor.Assignment) {
-	writeAssignment(w, a)
-	w.Tags()
+	writeTarget(w, assignor.Target{Assignment: a})
 }
 
 // ShareGroupDescribe replies with the *kmsg.ShareGroupDescribeResponseGroup of a share group.

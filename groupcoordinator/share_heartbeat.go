@@ -185,7 +185,7 @@ func (g *shareGroup) assign(now time.Time, b *shareBeat) []coordinator.KeyValue 
 	members := g.sortedMembers()
 	in.Members = make([]assignor.Member, len(members))
 	for i, mem := range members {
-		in.Members[i] = assignor.Member{ID: mem.id, Assignment: g.targets[mem.id]}
+		in.Members[i].ID, in.Members[i].Assignment = mem.id, g.targets[mem.id]
 		if i > 0 && in.Homogeneous {
 			continue
 		}

@@ -9,8 +9,8 @@ import (
 func BenchmarkAssignors(b *testing.B) {
 	for _, c := range []struct {
 		name   string
-		assign func(Group) []Assignment
-	}{{"range", Range}, {"uniform", Uniform}, {"simple", Simple}} {
+		assign func(Group) []Target
+	}{{"range", Range}, {"uniform", Uniform}, {"simple", simple}} {
 		for _, equal := range []bool{true, false} {
 			b.Run(fmt.Sprint(c.name, "/equal=", equal), func(b *testing.B) {
 				g := largeGroup(c.assign, equal)
@@ -36,12 +36,13 @@ func BenchmarkAssignors(b *testing.B) {
 }
 
 // largeGroup has ten topics. Unless subscriptions are equal, each member has five of them.
-func largeGroup(assign func(Group) []Assignment, equal bool) Group {
+func largeGroup(assign func(Group) []Target, equal bool) Group {
 	g := Group{Topics: map[TopicID]Topic{}, Assignable: Assignment{}, Homogeneous: equal}
 	members := make([]Member, 1000)
 	for t := range 10 {
 		id := TopicID{byte(t)}
 		g.Topics[id], g.Assignable[id] = Topic{id, fmt.Sprint(t), 1000}, count(1000)
+		g.Names = append(g.Names, fmt.Sprint(t))
 		for i := range members {
 			if members[i].ID = fmt.Sprint("member-", 1000+i); equal || (i+t)%10 < 5 {
 				members[i].Topics = append(members[i].Topics, id)
@@ -50,7 +51,7 @@ func largeGroup(assign func(Group) []Assignment, equal bool) Group {
 	}
 	g.Members = members[:900]
 	for i, a := range assign(g) {
-		members[i].Assignment = a
+		members[i].Target = a
 	}
 	g.Members = members
 	return g

@@ -11,23 +11,20 @@
 //
 // Racks play no part: none of Kafka's four assignors reads a member's rack or a replica's.
 //
-// Range gives Kafka's result. So does Uniform for differing subscriptions. There Kafka visits the
-// members in the order of a Java hash table, which follows from their IDs and from the order in
-// which its coordinator learnt of them (Member.Arrival, Group.Joining, Group.Peak). After a
-// failover that is the order of the log, in Kafka and here. The exception is a bucket with more
-// than eight IDs, which Java turns into a tree; random IDs do not get there.
+// Range and Uniform give Kafka's result. That of Uniform follows the order of Java's hash tables,
+// and so their history:
 //
-// For equal subscriptions, Uniform gives each member as many partitions as Kafka does. They are the
-// same ones too, unless the result depends on one of these, which are not part of the input:
+//   - of the members: their IDs, and the order in which the coordinator learnt of them
+//     (Member.Arrival, Group.Sender, Group.Peak). After a failover that is the order of the log, in
+//     Kafka and here;
+//   - of the topics: their names and IDs, and the order in a request (Group.Names, Group.Sender);
+//   - of a member's partitions: the order in the record of its target (Target), which earlier
+//     assignments have left.
 //
-//   - A member must give up partitions, and two of its topics, or two of its partitions of one
-//     topic, share a bucket. Their order is that in which earlier assignments inserted them. A
-//     table has at least 16 buckets, so partitions collide only in topics of more than 16.
-//   - Two subscribed topics share a bucket by name and by ID. Their order is the client's.
-//   - Subscribed topics that do not exist make the table of topics larger. That takes twelve names,
-//     and the size depends on the version of Java; this package follows Java 17.
-//
-// In tests/assignors, 3% of the assignments are such cases, and 0.6% differ from Kafka's.
+// The tables have the sizes of Java 17. Later versions give some sets half the buckets, and Kafka
+// itself then picks other partitions. Two orders are not copied, and may likewise change which
+// partitions move, but not how many: that in a bucket with more than eight keys, which Java splits
+// or turns into a tree, and that of a target which Range or a classic group has left.
 //
 // Simple and Sticky follow Kafka's rules and quotas, but break ties between partitions, processes
 // and tasks by name and number where Kafka follows hash order.

@@ -12,7 +12,7 @@ import (
 // play assigns after each event and prints the targets. An event is "ID:TOPICS" for a join,
 // "ID/INSTANCE:TOPICS" for that of a static member, or "-ID" for a leave. Topics a and b have three
 // partitions, and c has four.
-func play(assign func(Group) []Assignment, events ...string) {
+func play(assign func(Group) []Target, events ...string) {
 	g := Group{Topics: map[TopicID]Topic{}, Assignable: Assignment{}}
 	for name, n := range map[byte]int{'a': 3, 'b': 3, 'c': 4} {
 		id := TopicID{15: name}
@@ -33,8 +33,9 @@ func play(assign func(Group) []Assignment, events ...string) {
 		g.Homogeneous = !slices.ContainsFunc(g.Members,
 			func(m Member) bool { return !slices.Equal(m.Topics, g.Members[0].Topics) })
 		var words []string
-		for i, a := range assign(g) {
-			g.Members[i].Assignment, words = a, append(words, g.Members[i].ID)
+		for i, target := range assign(g) {
+			g.Members[i].Target, words = target, append(words, g.Members[i].ID)
+			a := target.Assignment
 			for _, id := range slices.SortedFunc(maps.Keys(a), compareIDs) {
 				words = append(words, fmt.Sprintf("%c%v", id[15], a[id]))
 			}

@@ -23,9 +23,9 @@ type Topic struct {
 type Member struct {
 	ID         string
 	InstanceID *string
-	Topics     []TopicID  // the subscribed topics that exist, each once, in any order
-	Assignment Assignment // the current target; it may name what no longer exists
-	Arrival    int        // higher for a member that the coordinator has learnt of later
+	Topics     []TopicID // the subscribed topics that exist, each once, in any order
+	Target               // the current one; it may name what no longer exists
+	Arrival    int       // higher for a member that the coordinator has learnt of later
 }
 
 // A Group is the input of Range, Uniform and Simple.
@@ -37,11 +37,18 @@ type Group struct {
 	Homogeneous bool
 	// Assignable lists the partitions that Simple may hand out: those with share state.
 	Assignable Assignment
-	// Joining is the ID of the member that joins with this heartbeat, if any. Peak is the most
-	// members that the coordinator has seen in the group before that. With Member.Arrival they
-	// only break ties as Kafka does.
-	Joining string
-	Peak    int
+
+	// The rest, like Member.Arrival, only breaks ties as Kafka does.
+	Names  []string // of the subscribed topics, also those that do not exist; sorted
+	Sender Sender
+	Peak   int // the most members that the coordinator has seen in the group, before Sender joined
+}
+
+// A Sender is the member whose request causes an assignment.
+type Sender struct {
+	ID    string
+	Joins bool
+	Names []string // the subscribed topics as the request lists them, if it does
 }
 
 // A plan is the assignment of one topic in the making. Members are known by their rank, which is
@@ -85,9 +92,14 @@ func (g Group) plan(id TopicID, subscribers []int32) plan {
 	return p
 }
 
+// ownedBy reports whether a partition exists and has the given owner.
+func (p *plan) ownedBy(partition, rank int32) bool {
+	return partition >= 0 && partition < p.Partitions && p.owners[partition] == rank
+}
+
 // claim makes a member the owner of a partition if that exists and has none.
 func (p *plan) claim(partition, rank int32) bool {
-	if partition < 0 || partition >= p.Partitions || p.owners[partition] != nobody {
+	if !p.ownedBy(partition, nobody) {
 		return false
 	}
 	p.owners[partition] = rank
@@ -128,17 +140,6 @@ func (p *plan) lists(scratch []int32, f func(rank int32, partitions []int32)) {
 		f(rank, rest[:n:n])
 		rest = rest[n:]
 	}
-}
-
-// result turns finished plans into the members' assignments.
-func (g Group) result(order []int32, plans []plan) []Assignment {
-	result, scratch := make([]Assignment, len(order)), make([]int32, len(order))
-	for i := range plans {
-		plans[i].lists(scratch, func(rank int32, partitions []int32) {
-			result[order[rank]].put(plans[i].ID, partitions)
-		})
-	}
-	return g.settle(result)
 }
 
 // settle gives each member whose assignment stays the same its old one, and each other member

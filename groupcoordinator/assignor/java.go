@@ -7,7 +7,6 @@ import (
 	"math/bits"
 	"slices"
 	"unicode/utf16"
-	"unicode/utf8"
 )
 
 // This file has the orders of Java's strings, UUIDs and hash tables that Kafka's results follow.
@@ -36,7 +35,7 @@ func compareIDs(a, b TopicID) int {
 
 func hashString(s string) (h uint32) {
 	for _, r := range s {
-		if r >= utf8.RuneSelf && utf16.RuneLen(r) == 2 {
+		if utf16.RuneLen(r) == 2 {
 			high, low := utf16.EncodeRune(r)
 			h, r = 31*h+uint32(high), low
 		}
@@ -49,6 +48,8 @@ func hashID(id TopicID) uint32 {
 	x := binary.BigEndian.Uint64(id[:]) ^ binary.BigEndian.Uint64(id[8:])
 	return uint32(x>>32) ^ uint32(x)
 }
+
+func hashInt(n int32) uint32 { return uint32(n) }
 
 // A table is the number of buckets of a HashMap or HashSet. Java walks it bucket by bucket, and
 // each bucket in the order of insertion.
@@ -66,12 +67,12 @@ func (t table) bucket(hash uint32) uint32 { return (hash ^ hash>>16) & uint32(t-
 
 // sortByBucket sorts s as a table of its elements is walked if they were inserted in their order.
 func sortByBucket[T any](s []T, t table, hash func(T) uint32) {
-	if len(s) < 2 {
-		return
-	}
-	keys := make([]uint64, len(s))
+	keys := make([]uint64, 0, 32) // on the stack
 	for i, element := range s {
-		keys[i] = uint64(t.bucket(hash(element)))<<32 | uint64(i)
+		keys = append(keys, uint64(t.bucket(hash(element)))<<32|uint64(i))
+	}
+	if slices.IsSorted(keys) {
+		return
 	}
 	slices.Sort(keys)
 	inserted := slices.Clone(s)
@@ -90,7 +91,7 @@ func (g Group) hashOrder() []int32 {
 	for i, m := range g.Members {
 		hash := hashString(m.ID)
 		slot := uint64(int32(hash)) * 0x9e3779b97f4a7c15 >> (64 - slotBits)
-		if m.ID == g.Joining {
+		if g.Sender.Joins && m.ID == g.Sender.ID {
 			slot = math.MaxUint32
 		}
 		keys[i] = uint64(buckets.bucket(hash))<<32 | slot

@@ -11,7 +11,7 @@ import (
 
 // walk takes random groups through joins, leaves and changes of topics and subscriptions. It calls
 // check with each input and result. Targets keep what is gone, as they do in a coordinator.
-func walk(t *testing.T, assign func(Group) []Assignment, check func(Group, []Assignment) error) {
+func walk(t *testing.T, assign func(Group) []Target, check func(Group, []Assignment) error) {
 	for seed := range uint64(60) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		g := Group{Topics: map[TopicID]Topic{}, Homogeneous: seed%2 == 0}
@@ -49,18 +49,34 @@ func walk(t *testing.T, assign func(Group) []Assignment, check func(Group, []Ass
 				}
 			}
 			before := fmt.Sprint(g.Members)
-			result := assign(g)
-			if fmt.Sprint(g.Members) != before || !reflect.DeepEqual(result, assign(g)) {
+			targets := assign(g)
+			result := assignments(targets)
+			if fmt.Sprint(g.Members) != before || !reflect.DeepEqual(targets, assign(g)) {
 				t.Fatalf("seed %d, step %d: not a pure function", seed, step)
 			}
 			if err := check(g, result); err != nil {
 				t.Fatalf("seed %d, step %d: %v\n%v\n%v", seed, step, err, g.Members, result)
 			}
 			for i := range g.Members {
-				g.Members[i].Assignment = result[i]
+				g.Members[i].Target = targets[i]
 			}
 		}
 	}
+}
+
+func assignments(targets []Target) (result []Assignment) {
+	for _, t := range targets {
+		result = append(result, t.Assignment)
+	}
+	return result
+}
+
+// simple is Simple in the form of the assignors of consumer groups.
+func simple(g Group) (targets []Target) {
+	for _, a := range Simple(g) {
+		targets = append(targets, Target{Assignment: a})
+	}
+	return targets
 }
 
 func size(a Assignment) (n int) {
@@ -106,12 +122,12 @@ func coveredOnce(g Group, result []Assignment) error {
 }
 
 // stable checks that assigning again moves nothing.
-func stable(g Group, result []Assignment, assign func(Group) []Assignment) error {
+func stable(g Group, result []Assignment, assign func(Group) []Target) error {
 	g.Members = slices.Clone(g.Members)
 	for i := range g.Members {
-		g.Members[i].Assignment = result[i]
+		g.Members[i].Target = Target{Assignment: result[i]}
 	}
-	if again := assign(g); !reflect.DeepEqual(again, result) {
+	if again := assignments(assign(g)); !reflect.DeepEqual(again, result) {
 		return fmt.Errorf("assigning again gives %v", again)
 	}
 	return nil
@@ -174,7 +190,7 @@ func overlap(g Group, m Member, a Assignment) (valid, kept int) {
 }
 
 func TestSimpleLeavesNoMemberOrPartitionOut(t *testing.T) {
-	walk(t, Simple, func(g Group, result []Assignment) error {
+	walk(t, simple, func(g Group, result []Assignment) error {
 		for i, m := range g.Members {
 			offered := 0
 			for _, id := range m.Topics {
@@ -195,7 +211,7 @@ func TestSimpleLeavesNoMemberOrPartitionOut(t *testing.T) {
 		if err := covered(g, result, assignable, len(g.Members)); err != nil {
 			return err
 		}
-		return stable(g, result, Simple)
+		return stable(g, result, simple)
 	})
 }
 
@@ -204,15 +220,32 @@ func TestPartitionWithTwoOwnersGetsOne(t *testing.T) {
 	id := TopicID{1}
 	g := Group{Topics: map[TopicID]Topic{id: {id, "t", 4}}, Assignable: Assignment{id: count(4)}}
 	for _, name := range []string{"a", "b"} {
-		g.Members = append(g.Members,
-			Member{ID: name, Topics: []TopicID{id}, Assignment: Assignment{id: {-1, 0, 0, 1, 9}}})
+		target := NewTarget([]TopicPartitions{{id, []int32{9, 0, -1, 0, 1}}})
+		g.Members = append(g.Members, Member{ID: name, Topics: []TopicID{id}, Target: target})
 	}
-	for _, assign := range []func(Group) []Assignment{Uniform, Simple} {
+	for _, assign := range []func(Group) []Target{Uniform, simple} {
 		for _, g.Homogeneous = range []bool{true, false} {
-			result := assign(g)
+			result := assignments(assign(g))
 			if err := coveredOnce(g, result); err != nil || size(result[0]) != 2 {
 				t.Errorf("%v: %v", result, err)
 			}
+		}
+	}
+}
+
+func TestTargetKeepsOnlyAProperOrder(t *testing.T) {
+	a, b := TopicID{1}, TopicID{2}
+	sorted := []TopicPartitions{{a, []int32{0}}, {b, []int32{1, 2}}}
+	proper := []TopicPartitions{{b, []int32{2, 1}}, {a, []int32{0}}}
+	for _, c := range []struct{ listed, want []TopicPartitions }{
+		{proper, proper},
+		{[]TopicPartitions{{b, []int32{2, 1, 2}}, {a, []int32{0}}}, sorted},
+		{[]TopicPartitions{{b, []int32{7}}, {b, []int32{2, 1}}, {a, []int32{0}}}, sorted},
+		{[]TopicPartitions{{b, []int32{2, 1}}, {a, []int32{0}}, {TopicID{3}, nil}}, sorted},
+	} {
+		got := NewTarget(c.listed)
+		if !reflect.DeepEqual(got.List(), c.want) || !got.Same(NewTarget(sorted)) {
+			t.Errorf("%v becomes %v", c.listed, got)
 		}
 	}
 }

@@ -6,7 +6,7 @@ import "slices"
 // one more where the division leaves a rest. Static members come first, by instance ID, then the
 // others by member ID. So members with equal subscriptions get the same numbers of topics of equal
 // size. The current assignment plays no part.
-func Range(g Group) []Assignment {
+func Range(g Group) []Target {
 	order := count(len(g.Members))
 	slices.SortStableFunc(order, func(i, j int32) int {
 		a, b := &g.Members[i], &g.Members[j]
@@ -20,17 +20,22 @@ func Range(g Group) []Assignment {
 		}
 		return compareStrings(a.ID, b.ID)
 	})
-	plans := g.plans(order)
-	for _, p := range plans {
+	result := make([]Assignment, len(order))
+	for _, p := range g.plans(order) {
 		each, extra := len(p.owners)/len(p.subscribers), len(p.owners)%len(p.subscribers)
-		long := extra * (each + 1) // partitions in the longer runs
-		for i := range p.owners {
-			if i < long {
-				p.owners[i] = p.subscribers[i/(each+1)]
-			} else {
-				p.owners[i] = p.subscribers[extra+(i-long)/each]
+		rest := count(len(p.owners))
+		for i, rank := range p.subscribers[:min(len(p.subscribers), len(rest))] {
+			n := each
+			if i < extra {
+				n++
 			}
+			result[order[rank]].put(p.ID, rest[:n])
+			rest = rest[n:]
 		}
 	}
-	return g.result(order, plans)
+	targets := make([]Target, len(order))
+	for i, a := range g.settle(result) {
+		targets[i].Assignment = a
+	}
+	return targets
 }

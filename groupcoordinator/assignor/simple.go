@@ -23,6 +23,9 @@ func Simple(g Group) []Assignment {
 	return g.settle(result)
 }
 
+// A slot is a partition: the index of its topic's plan, and its number.
+type slot struct{ plan, partition int32 }
+
 // A pool is the partitions of topics with the same subscribers, numbered in one sequence.
 type pool struct {
 	slots   []slot

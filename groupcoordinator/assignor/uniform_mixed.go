@@ -11,32 +11,17 @@ const maxRounds = 16
 // balanceMixed is Uniform for differing subscriptions. Members keep what they still subscribe to,
 // partitions without owner go to the least loaded subscribers, and then topic after topic evens out
 // its subscribers until nothing moves.
-func balanceMixed(g Group, order []int32, plans []plan) {
+func balanceMixed(g Group, order []int32, plans []plan) []Target {
 	// Topics with many partitions for each subscriber leave the least choice, so they go first.
 	slices.SortFunc(plans, func(a, b plan) int {
 		return cmp.Or(
 			cmp.Compare(len(b.owners)*len(a.subscribers), len(a.owners)*len(b.subscribers)),
 			cmp.Compare(len(a.subscribers), len(b.subscribers)), compareIDs(a.ID, b.ID))
 	})
-	index := make(map[TopicID]*plan, len(plans))
-	for i := range plans {
-		index[plans[i].ID] = &plans[i]
-	}
-	s := scale{load: make([]int32, len(order)), spare: make([][]int32, len(order)),
-		scratch: make([]int32, len(order))}
-	for rank, m := range order {
-		for id, partitions := range g.Members[m].Assignment {
-			p := index[id]
-			if p == nil {
-				continue
-			}
-			_, subscribed := slices.BinarySearch(p.subscribers, int32(rank))
-			for _, partition := range partitions {
-				if subscribed && p.claim(partition, int32(rank)) {
-					s.load[rank]++
-				}
-			}
-		}
+	s := scale{editor: newEditor(g, order, plans), load: make([]int32, len(order)),
+		spare: make([][]int32, len(order)), scratch: make([]int32, len(order))}
+	for rank := range order {
+		s.load[rank] = int32(s.keep(int32(rank)))
 	}
 	var shared []*plan
 	for i := range plans {
@@ -54,6 +39,7 @@ func balanceMixed(g Group, order []int32, plans []plan) {
 			lastMoved = turn
 		}
 	}
+	return s.finish()
 }
 
 // A scale weighs the subscribers of one topic at a time. They stand in a row, lightest first. The
@@ -61,6 +47,7 @@ func balanceMixed(g Group, order []int32, plans []plan) {
 // right to left. After a sweep an end has come one level nearer to the middle, and the members at
 // that level join it.
 type scale struct {
+	*editor
 	load    []int32   // partitions of all topics, by rank
 	spare   [][]int32 // the partitions of the topic that a member can still give, by rank
 	scratch []int32
@@ -131,7 +118,7 @@ func (s *scale) fill(p *plan) {
 	for partition, owner := range p.owners {
 		if owner == nobody {
 			rank := s.lightest()
-			p.owners[partition] = rank
+			s.move(p, int32(partition), rank)
 			s.load[rank]++
 		}
 	}
@@ -160,7 +147,7 @@ func (s *scale) level(p *plan) (moved bool) {
 			return moved
 		}
 		last := len(s.spare[from]) - 1
-		p.owners[s.spare[from][last]] = to
+		s.move(p, s.spare[from][last], to)
 		s.spare[from] = s.spare[from][:last]
 		s.load[from]--
 		s.load[to]++

@@ -19,8 +19,9 @@ import (
 // -libs, the broker's targets must be the recorder's instead: with Apache Kafka in BOOTSTRAP, that
 // checks the recorder.
 func TestBrokerAssignsAsRecorded(t *testing.T) {
-	// In groups 1, 13 and 37, ties are broken by the history of the members.
-	r, seeds := startRecorder(t), []int{0, 1, 8, 13, 37}
+	// In groups 1, 13 and 37, ties are broken by the history of the members. In 0, 6 and 24, the
+	// order in the records of the targets matters.
+	r, seeds := startRecorder(t), []int{0, 1, 6, 8, 13, 24, 37}
 	coordinators := []coordinator{startBroker(t)}
 	if r != nil {
 		coordinators = append(coordinators, r)
@@ -82,7 +83,10 @@ func (b *broker) setTopic(t *topic) {
 	m := &member{Member: assignor.Member{ID: "probe"}, topics: []*topic{t}}
 	probe := &client{b, b.t, &group{id: "probe", assignor: "range", members: []*member{m}},
 		map[*member]int32{}}
-	for probe.heartbeat(m); size(probe.targets()) != int(t.Partitions); probe.heartbeat(m) {
+	for probe.heartbeat(m); ; probe.heartbeat(m) {
+		if len(probe.targets()[0].Assignment[t.ID]) == int(t.Partitions) {
+			return
+		}
 		must(b.t, ctx.Err())
 	}
 }

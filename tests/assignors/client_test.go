@@ -52,16 +52,14 @@ func (c *client) heartbeat(m *member) {
 		req.RebalanceTimeoutMillis = 300_000
 		req.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 	}
-	for _, t := range m.topics {
-		req.SubscribedTopicNames = append(req.SubscribedTopicNames, t.Name)
-	}
+	req.SubscribedTopicNames = m.names()
 	resp := c.request(req).(*kmsg.ConsumerGroupHeartbeatResponse)
 	must(c.t, kerr.ErrorForCode(resp.ErrorCode))
 	c.epochs[m] = resp.MemberEpoch
 }
 
 // targets returns the coordinator's targets of the group's members.
-func (c *client) targets() []assignor.Assignment {
+func (c *client) targets() []assignor.Target {
 	req := kmsg.NewPtrConsumerGroupDescribeRequest()
 	req.Groups = []string{c.group.id}
 	described := c.request(req).(*kmsg.ConsumerGroupDescribeResponse).Groups[0]
@@ -69,14 +67,14 @@ func (c *client) targets() []assignor.Assignment {
 	if len(described.Members) != len(c.group.members) {
 		c.t.Fatalf("%s has %d members", c.group.id, len(described.Members))
 	}
-	targets := make([]assignor.Assignment, len(c.group.members))
+	targets := make([]assignor.Target, len(c.group.members))
 	for _, d := range described.Members {
 		target := assignor.Assignment{}
 		for _, t := range d.TargetAssignment.TopicPartitions {
 			target[t.TopicID] = slices.Sorted(slices.Values(t.Partitions))
 		}
 		is := func(m *member) bool { return m.ID == d.MemberID }
-		targets[slices.IndexFunc(c.group.members, is)] = target
+		targets[slices.IndexFunc(c.group.members, is)].Assignment = target
 	}
 	return targets
 }

@@ -122,7 +122,9 @@ func playSimple(seed int, r *recorder) (scores []score) {
 			after = r.simple(g, in)
 		}
 		scores = append(scores, rate(before, after))
-		g.adopt(ours)
+		for i, m := range g.members {
+			m.Assignment = ours[i]
+		}
 	}
 	return scores
 }
@@ -144,9 +146,13 @@ func (r *recorder) simple(g *group, in assignor.Group) []assignor.Assignment {
 		members = append(members,
 			map[string]any{"ID": m.ID, "Arrival": m.Arrival, "Topics": names, "Partitions": held})
 	}
+	joining := ""
+	if in.Sender.Joins {
+		joining = in.Sender.ID
+	}
 	var named []map[string][]int32
 	r.call("simple", map[string]any{"Members": members, "Homogeneous": in.Homogeneous,
-		"Joining": in.Joining, "Peak": in.Peak}, &named)
+		"Joining": joining, "Peak": in.Peak}, &named)
 	var result []assignor.Assignment
 	for i, partitions := range named {
 		result = append(result, assignor.Assignment{})

@@ -24,7 +24,7 @@ type group struct {
 	members  []*member // by ID
 	arrivals int
 	peak     int
-	joining  string
+	sender   assignor.Sender
 	watchers []watcher
 }
 
@@ -45,6 +45,13 @@ type member struct {
 	assignor.Member
 	rack   *string
 	topics []*topic
+}
+
+func (m *member) names() (names []string) {
+	for _, t := range m.topics {
+		names = append(names, t.Name)
+	}
+	return names
 }
 
 // newGroup returns an empty group. Most groups stay small; some get many topics, partitions or
@@ -126,16 +133,21 @@ func (g *group) resize(t *topic) {
 	g.tell(func(w watcher) { w.setTopic(t) })
 }
 
-// join adds a member. A static one may take over an assignment.
-func (g *group) join(instance *string, assignment assignor.Assignment) {
+// join adds a member. A static one may take over a target.
+func (g *group) join(instance *string, target assignor.Target) {
 	g.arrivals++
 	m := &member{topics: g.subscription(), Member: assignor.Member{
-		ID: g.name(), InstanceID: instance, Assignment: assignment, Arrival: g.arrivals}}
+		ID: g.name(), InstanceID: instance, Target: target, Arrival: g.arrivals}}
 	if rack := g.rand.IntN(4); rack < 3 {
 		m.rack = new(fmt.Sprint("rack", rack))
 	}
-	g.members, g.joining = append(g.members, m), m.ID
+	g.members = append(g.members, m)
 	slices.SortFunc(g.members, func(a, b *member) int { return cmp.Compare(a.ID, b.ID) })
+	g.heartbeat(m, true)
+}
+
+func (g *group) heartbeat(m *member, joins bool) {
+	g.sender = assignor.Sender{ID: m.ID, Joins: joins, Names: m.names()}
 	g.tell(func(w watcher) { w.heartbeat(m) })
 }
 
@@ -146,14 +158,14 @@ func (g *group) leave(m *member, epoch int32) {
 
 // change makes a random change. It reports whether a heartbeat followed, which assigns.
 func (g *group) change(growing bool) bool {
-	g.peak, g.joining = max(g.peak, len(g.members)), ""
+	g.peak = max(g.peak, len(g.members))
 	op := g.rand.IntN(20)
 	if op < 8 || growing || len(g.members) == 0 {
 		var instance *string
 		if g.rand.IntN(4) == 0 {
 			instance = new(g.name())
 		}
-		g.join(instance, nil)
+		g.join(instance, assignor.Target{})
 		return true
 	}
 	m := g.members[g.rand.IntN(len(g.members))]
@@ -166,14 +178,14 @@ func (g *group) change(growing bool) bool {
 		m = g.members[0]
 	case op < 15 && m.InstanceID != nil:
 		g.leave(m, -2)
-		g.join(m.InstanceID, m.Assignment)
+		g.join(m.InstanceID, m.Target)
 		return true
 	case op < 16 && (g.mixed || g.rand.IntN(4) == 0):
 		m.topics = g.someTopics()
 	default:
 		g.resize(g.topics[g.rand.IntN(len(g.topics))])
 	}
-	g.tell(func(w watcher) { w.heartbeat(m) })
+	g.heartbeat(m, false)
 	return true
 }
 
@@ -195,7 +207,7 @@ func (g *group) history() iter.Seq2[int, assignor.Group] {
 
 func (g *group) input() assignor.Group {
 	in := assignor.Group{Topics: map[assignor.TopicID]assignor.Topic{}, Homogeneous: true,
-		Joining: g.joining, Peak: g.peak}
+		Sender: g.sender, Peak: g.peak}
 	for _, t := range g.topics {
 		if t.Partitions > 0 {
 			in.Topics[t.ID] = assignor.Topic{ID: t.ID, Name: t.Name, Partitions: t.Partitions}
@@ -210,52 +222,37 @@ func (g *group) input() assignor.Group {
 			in.Homogeneous = in.Homogeneous && slices.Contains(g.members[0].topics, t)
 		}
 		in.Homogeneous = in.Homogeneous && len(m.topics) == len(g.members[0].topics)
-		in.Members = append(in.Members, m.Member)
+		in.Members, in.Names = append(in.Members, m.Member), append(in.Names, m.names()...)
 	}
+	slices.Sort(in.Names)
+	in.Names = slices.Compact(in.Names)
 	return in
 }
 
-func (g *group) assign(in assignor.Group) []assignor.Assignment {
+func (g *group) assign(in assignor.Group) []assignor.Target {
 	if g.assignor == "range" {
 		return assignor.Range(in)
 	}
 	return assignor.Uniform(in)
 }
 
-func (g *group) adopt(targets []assignor.Assignment) {
+func (g *group) adopt(targets []assignor.Target) {
 	for i, m := range g.members {
-		m.Assignment = targets[i]
+		m.Target = targets[i]
 	}
 }
 
 // owners returns for all partitions of all topics the index of their member plus one, or zero.
-func (g *group) owners(targets []assignor.Assignment) []byte {
+func (g *group) owners(targets []assignor.Target) []byte {
 	var owners []byte
 	for _, t := range g.topics {
 		start := len(owners)
 		owners = append(owners, make([]byte, t.Partitions)...)
 		for i, target := range targets {
-			for _, p := range target[t.ID] {
+			for _, p := range target.Assignment[t.ID] {
 				owners[start+int(p)] = byte(i + 1)
 			}
 		}
 	}
 	return owners
-}
-
-// targets is the inverse of owners.
-func (g *group) targets(owners []byte) []assignor.Assignment {
-	targets := make([]assignor.Assignment, len(g.members))
-	for i := range targets {
-		targets[i] = assignor.Assignment{}
-	}
-	for _, t := range g.topics {
-		for p, owner := range owners[:t.Partitions] {
-			if owner > 0 {
-				targets[owner-1][t.ID] = append(targets[owner-1][t.ID], int32(p))
-			}
-		}
-		owners = owners[t.Partitions:]
-	}
-	return targets
 }

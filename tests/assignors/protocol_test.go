@@ -21,13 +21,10 @@ func TestBrokerAnswersHeartbeatsAsTheRecorder(t *testing.T) {
 	b := startBroker(t)
 	r.reset()
 	topics := []*topic{{Name: "t", Partitions: 4}, {Name: "u", Partitions: 2}}
-	b.setTopic(topics[0])
-	for b.setTopic(topics[1]); idBucket(topics[0].ID, 16) == idBucket(topics[1].ID, 16); {
-		b.setTopic(&topic{Name: "u"}) // the order of colliding topics is open
-		b.setTopic(topics[1])
+	for _, topic := range topics {
+		b.setTopic(topic)
+		r.setTopic(topic)
 	}
-	r.setTopic(topics[0])
-	r.setTopic(topics[1])
 	for seed := range uint64(200) {
 		random, history := rand.New(rand.NewPCG(seed, 68)), []string{}
 		players := []*player{{id: "a"}, {id: "b"}, {id: "c", instance: new("i")},

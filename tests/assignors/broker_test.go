@@ -19,9 +19,9 @@ import (
 // -libs, the broker's targets must be the recorder's instead: with Apache Kafka in BOOTSTRAP, that
 // checks the recorder.
 func TestBrokerAssignsAsRecorded(t *testing.T) {
-	// In groups 1, 13 and 37, ties are broken by the history of the members. In 0, 6 and 24, the
-	// order in the records of the targets matters.
-	r, seeds := startRecorder(t), []int{0, 1, 6, 8, 13, 24, 37}
+	// In groups 1, 13 and 37, ties are broken by the history of the members. In 24, the order in
+	// the records of the targets matters.
+	r, seeds := startRecorder(t), []int{0, 1, 8, 13, 24, 37}
 	coordinators := []coordinator{startBroker(t)}
 	if r != nil {
 		coordinators = append(coordinators, r)

@@ -2,6 +2,8 @@ package server
 
 import (
 	"fmt"
+	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -159,4 +161,25 @@ func TestStreamsGroupsCanBeSwitchedOff(t *testing.T) {
 	check(c)
 	setLevel(1)
 	equal(t, "afterwards", formatStreamsBeat(do(c, streamsBeat("a", 2, 0, 1))), "epoch 2")
+}
+
+// A request repeats a group of 500 kB. Encoding that for each repetition would allocate 2 GB.
+func TestRepeatedStreamsGroupIsMeasuredOnce(t *testing.T) {
+	_, c, _ := startGroups(t, streamsAtOnce...)
+	join := streamsJoin("a")
+	for i := range 16 {
+		join.ClientTags = append(join.ClientTags, kmsg.StreamsGroupHeartbeatRequestClientTag{
+			Key: fmt.Sprint(i), Value: strings.Repeat("x", 32_000),
+		})
+	}
+	equal(t, "join", formatStreamsBeat(do(c, join)), "epoch 2 [0 1]")
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	names := slices.Repeat([]string{routedID}, 4000)
+	groups := do(c, &kmsg.StreamsGroupDescribeRequest{Groups: names}).Groups
+	runtime.ReadMemStats(&after)
+	equal(t, "errors", fmt.Sprint(groups[1].ErrorCode, groups[len(names)-1].ErrorCode), "0 42")
+	if n := after.TotalAlloc - before.TotalAlloc; n > 1<<30 {
+		t.Errorf("allocated %d MiB", n>>20)
+	}
 }

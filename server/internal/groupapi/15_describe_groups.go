@@ -1,7 +1,6 @@
 package groupapi
 
 import (
-	"context"
 	"math"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -24,47 +23,36 @@ import (
 func (h *Handler) DescribeGroups(
 	_ *network.Request, req *kmsg.DescribeGroupsRequest,
 ) network.Pending {
-	names, positions := handler.Distinct(req.Groups)
-	calls := make([]handler.Call[*kmsg.DescribeGroupsResponseGroup], len(names))
-	for i, name := range names {
-		if shard, err := h.groupShard(name); err != nil {
-			calls[i].Err = err
-		} else {
-			calls[i].Op = groupcoordinator.SubmitDescribeGroup(shard, name, req.Version)
+	type group = kmsg.DescribeGroupsResponseGroup
+	submit := func(name string) handler.Call[*group] {
+		shard, err := h.groupShard(name)
+		if err != nil {
+			return handler.Call[*group]{Err: err}
+		}
+		return handler.Call[*group]{
+			Op: groupcoordinator.SubmitDescribeGroup(shard, name, req.Version),
 		}
 	}
-	return handler.RespondAfterAll(calls, func(ctx context.Context) kmsg.Response {
+	finish := func(all []description[group]) kmsg.Response {
 		resp := req.ResponseKind().(*kmsg.DescribeGroupsResponse)
-		budget, described := new(network.ResponseBudget), 0 // described counts distinct names
-		for i, group := range req.Groups {
-			result := kmsg.NewDescribeGroupsResponseGroup()
-			g, err := calls[positions[i]].Await(ctx)
-			if err == nil {
-				result = *g
-				if positions[i] < described && !budget.Spend(sizeOfGroup(&result)) {
-					result, err = kmsg.NewDescribeGroupsResponseGroup(), handler.ErrResponseTooLarge
-					result.ErrorMessage = handler.ErrorMessage(err)
-				}
+		for _, d := range all {
+			g := kmsg.NewDescribeGroupsResponseGroup()
+			if d.err == nil {
+				g = *d.group
+			} else {
+				g.Group = d.name
+				g.ErrorCode, g.ErrorMessage = h.describeError(d.err)
 			}
-			described = max(described, positions[i]+1)
-			if err != nil {
-				result.Group, result.ErrorCode = group, h.CodeOf(err)
+			g.AuthorizedOperations = math.MinInt32
+			if req.IncludeAuthorizedOperations && g.ErrorCode == 0 {
+				g.AuthorizedOperations = groupOperations
 			}
-			result.AuthorizedOperations = math.MinInt32
-			if req.IncludeAuthorizedOperations && result.ErrorCode == 0 {
-				result.AuthorizedOperations = groupOperations
-			}
-			resp.Groups = append(resp.Groups, result)
+			resp.Groups = append(resp.Groups, g)
 		}
 		return resp
-	})
+	}
+	return describeGroups(req.Groups, submit, sizeOfGroup, finish)
 }
-
-// groupOperations is the bit set of the ACL operations on a group. Without an authorizer, all are
-// allowed.
-const groupOperations = 1<<kmsg.ACLOperationRead | 1<<kmsg.ACLOperationDelete |
-	1<<kmsg.ACLOperationDescribe | 1<<kmsg.ACLOperationDescribeConfigs |
-	1<<kmsg.ACLOperationAlterConfigs
 
 // sizeOfGroup estimates the encoded size of g.
 func sizeOfGroup(g *kmsg.DescribeGroupsResponseGroup) int {

@@ -5,9 +5,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
+	"oncelog/coordinator"
 	"oncelog/groupcoordinator"
 	"oncelog/network"
-	"oncelog/server/internal/handler"
 )
 
 // ConsumerGroupHeartbeat (68), versions 0 and 1.
@@ -30,13 +30,10 @@ import (
 func (h *Handler) ConsumerGroupHeartbeat(
 	r *network.Request, req *kmsg.ConsumerGroupHeartbeatRequest,
 ) network.Pending {
-	finish := func(resp *kmsg.ConsumerGroupHeartbeatResponse, err error) kmsg.Response {
-		if err != nil {
-			resp = &kmsg.ConsumerGroupHeartbeatResponse{ErrorCode: h.CodeOf(err)}
-		}
-		resp.Version = req.Version
-		return resp
-	}
+	type response = kmsg.ConsumerGroupHeartbeatResponse
+	finish := finisher(req, func(err error) *response {
+		return &response{ErrorCode: h.CodeOf(err)}
+	})
 	if !h.servesConsumerGroups() {
 		return network.Respond(finish(nil, kerr.UnsupportedVersion))
 	}
@@ -46,23 +43,13 @@ func (h *Handler) ConsumerGroupHeartbeat(
 	if invalid := beat.Check(h.Config().Group(nil).Consumer.Assignors); invalid != nil {
 		return network.Respond(finish(invalid, nil))
 	}
-	shard, err := h.groupShard(req.Group)
-	if err != nil {
-		return network.Respond(finish(nil, err))
+	submit := func(s *groupcoordinator.Shard) coordinator.Call[*response] {
+		return groupcoordinator.SubmitConsumerGroupHeartbeat(s, beat)
 	}
-	call := handler.Call[*kmsg.ConsumerGroupHeartbeatResponse]{
-		Op: groupcoordinator.SubmitConsumerGroupHeartbeat(shard, beat),
-	}
-	if h.Barrier != nil {
-		leadership := &handler.Confirmer{Node: h.Node}
-		call.Confirm = leadership.Later(cluster.ConsumerOffsets, shard.Partition, shard.Epoch)
-		call.Final = endsConsumer
-	}
-	return respondAfterWrite(h, call, finish)
+	return heartbeat(h, req.Group, submit, endsConsumer, finish)
 }
 
-// endsConsumer reports whether a client gives up after a response. A deposed coordinator must not
-// send such a response.
+// endsConsumer reports whether a client gives up after a response.
 func endsConsumer(resp *kmsg.ConsumerGroupHeartbeatResponse, err error) bool {
 	if err != nil {
 		return false

@@ -1,8 +1,6 @@
 package groupapi
 
 import (
-	"context"
-
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -24,41 +22,33 @@ import (
 func (h *Handler) ConsumerGroupDescribe(
 	_ *network.Request, req *kmsg.ConsumerGroupDescribeRequest,
 ) network.Pending {
-	names, positions := handler.Distinct(req.Groups)
-	calls := make([]handler.Call[*kmsg.ConsumerGroupDescribeResponseGroup], len(names))
+	type group = kmsg.ConsumerGroupDescribeResponseGroup
 	served := h.servesConsumerGroups()
-	for i, name := range names {
-		calls[i].Err = kerr.UnsupportedVersion
-		if served {
-			calls[i] = handler.Submit(
-				h.namedGroupShard, name, groupcoordinator.SubmitConsumerGroupDescribe, name)
+	submit := func(name string) handler.Call[*group] {
+		if !served {
+			return handler.Call[*group]{Err: kerr.UnsupportedVersion}
 		}
+		return handler.Submit(
+			h.namedGroupShard, name, groupcoordinator.SubmitConsumerGroupDescribe, name)
 	}
-	return handler.RespondAfterAll(calls, func(ctx context.Context) kmsg.Response {
+	finish := func(all []description[group]) kmsg.Response {
 		resp := req.ResponseKind().(*kmsg.ConsumerGroupDescribeResponse)
-		budget, described := new(network.ResponseBudget), 0 // described counts distinct names
-		sizes := make([]int, len(names))
-		for i, group := range req.Groups {
-			result, at := kmsg.NewConsumerGroupDescribeResponseGroup(), positions[i]
-			switch g, err := calls[at].Await(ctx); {
-			case err != nil:
-				result.Group, result.ErrorCode = group, h.CodeOf(err)
-			case at >= described:
-				result, sizes[at] = *g, sizeOfConsumerGroup(g)
-			case budget.Spend(sizes[at]):
-				result = *g
-			default:
-				result.Group, result.ErrorCode = group, h.CodeOf(handler.ErrResponseTooLarge)
-				result.ErrorMessage = handler.ErrorMessage(handler.ErrResponseTooLarge)
+		for _, d := range all {
+			g := kmsg.NewConsumerGroupDescribeResponseGroup()
+			if d.err == nil {
+				g = *d.group
+			} else {
+				g.Group = d.name
+				g.ErrorCode, g.ErrorMessage = h.describeError(d.err)
 			}
-			described = max(described, at+1)
-			if req.IncludeAuthorizedOperations && result.ErrorCode == 0 {
-				result.AuthorizedOperations = groupOperations
+			if req.IncludeAuthorizedOperations && g.ErrorCode == 0 {
+				g.AuthorizedOperations = groupOperations
 			}
-			resp.Groups = append(resp.Groups, result)
+			resp.Groups = append(resp.Groups, g)
 		}
 		return resp
-	})
+	}
+	return describeGroups(req.Groups, submit, sizeOfConsumerGroup, finish)
 }
 
 // sizeOfConsumerGroup estimates the encoded size of g.

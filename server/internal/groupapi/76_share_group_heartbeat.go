@@ -5,9 +5,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
+	"oncelog/coordinator"
 	"oncelog/groupcoordinator"
 	"oncelog/network"
-	"oncelog/server/internal/handler"
 )
 
 // ShareGroupHeartbeat (76), version 1.
@@ -24,36 +24,23 @@ import (
 func (h *Handler) ShareGroupHeartbeat(
 	r *network.Request, req *kmsg.ShareGroupHeartbeatRequest,
 ) network.Pending {
-	finish := func(resp *kmsg.ShareGroupHeartbeatResponse, err error) kmsg.Response {
-		if err != nil {
-			resp = &kmsg.ShareGroupHeartbeatResponse{ErrorCode: h.CodeOf(err)}
-		}
-		resp.Version = req.Version
-		return resp
-	}
+	type response = kmsg.ShareGroupHeartbeatResponse
+	finish := finisher(req, func(err error) *response {
+		return &response{ErrorCode: h.CodeOf(err)}
+	})
 	if !h.servesShareGroups() {
 		return network.Respond(finish(nil, kerr.UnsupportedVersion))
 	}
 	if invalid := groupcoordinator.CheckShareGroupHeartbeat(req); invalid != nil {
 		return network.Respond(finish(invalid, nil))
 	}
-	shard, err := h.groupShard(req.GroupID)
-	if err != nil {
-		return network.Respond(finish(nil, err))
+	submit := func(s *groupcoordinator.Shard) coordinator.Call[*response] {
+		return groupcoordinator.SubmitShareGroupHeartbeat(s, groupClient(r), req)
 	}
-	call := handler.Call[*kmsg.ShareGroupHeartbeatResponse]{
-		Op: groupcoordinator.SubmitShareGroupHeartbeat(shard, groupClient(r), req),
-	}
-	if h.Barrier != nil {
-		leadership := &handler.Confirmer{Node: h.Node}
-		call.Confirm = leadership.Later(cluster.ConsumerOffsets, shard.Partition, shard.Epoch)
-		call.Final = endsShareConsumer
-	}
-	return respondAfterWrite(h, call, finish)
+	return heartbeat(h, req.GroupID, submit, endsShareConsumer, finish)
 }
 
-// endsShareConsumer reports whether a client gives up after a response. A deposed coordinator must
-// not send such a response.
+// endsShareConsumer reports whether a client gives up after a response.
 func endsShareConsumer(resp *kmsg.ShareGroupHeartbeatResponse, err error) bool {
 	return err == nil && (resp.ErrorCode == kerr.GroupIDNotFound.Code ||
 		resp.ErrorCode == kerr.GroupMaxSizeReached.Code)

@@ -1,8 +1,6 @@
 package groupapi
 
 import (
-	"context"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/groupcoordinator"
@@ -20,37 +18,29 @@ import (
 func (h *Handler) ShareGroupDescribe(
 	_ *network.Request, req *kmsg.ShareGroupDescribeRequest,
 ) network.Pending {
-	names, positions := handler.Distinct(req.GroupIDs)
-	calls := make([]handler.Call[*kmsg.ShareGroupDescribeResponseGroup], len(names))
-	for i, name := range names {
-		calls[i] = handler.Submit(
+	type group = kmsg.ShareGroupDescribeResponseGroup
+	submit := func(name string) handler.Call[*group] {
+		return handler.Submit(
 			h.shareGroupShard, name, groupcoordinator.SubmitShareGroupDescribe, name)
 	}
-	return handler.RespondAfterAll(calls, func(ctx context.Context) kmsg.Response {
+	finish := func(all []description[group]) kmsg.Response {
 		resp := req.ResponseKind().(*kmsg.ShareGroupDescribeResponse)
-		budget, described := new(network.ResponseBudget), 0 // described counts distinct names
-		sizes := make([]int, len(names))
-		for i, group := range req.GroupIDs {
-			result, at := kmsg.NewShareGroupDescribeResponseGroup(), positions[i]
-			switch g, err := calls[at].Await(ctx); {
-			case err != nil:
-				result.GroupID, result.ErrorCode = group, h.CodeOf(err)
-			case at >= described:
-				result, sizes[at] = *g, sizeOfShareGroup(g)
-			case budget.Spend(sizes[at]):
-				result = *g
-			default:
-				result.GroupID, result.ErrorCode = group, h.CodeOf(handler.ErrResponseTooLarge)
-				result.ErrorMessage = handler.ErrorMessage(handler.ErrResponseTooLarge)
+		for _, d := range all {
+			g := kmsg.NewShareGroupDescribeResponseGroup()
+			if d.err == nil {
+				g = *d.group
+			} else {
+				g.GroupID = d.name
+				g.ErrorCode, g.ErrorMessage = h.describeError(d.err)
 			}
-			described = max(described, at+1)
-			if req.IncludeAuthorizedOperations && result.ErrorCode == 0 {
-				result.AuthorizedOperations = groupOperations
+			if req.IncludeAuthorizedOperations && g.ErrorCode == 0 {
+				g.AuthorizedOperations = groupOperations
 			}
-			resp.Groups = append(resp.Groups, result)
+			resp.Groups = append(resp.Groups, g)
 		}
 		return resp
-	})
+	}
+	return describeGroups(req.GroupIDs, submit, sizeOfShareGroup, finish)
 }
 
 // sizeOfShareGroup estimates the encoded size of g.

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
+	"oncelog/coordinator"
 	"oncelog/groupcoordinator"
 	"oncelog/groupcoordinator/streamstopology"
 	"oncelog/network"
@@ -28,20 +29,7 @@ func (h *Handler) StreamsGroupHeartbeat(
 	r *network.Request, req *kmsg.StreamsGroupHeartbeatRequest,
 ) network.Pending {
 	type result = groupcoordinator.StreamsHeartbeatResult
-	var call handler.Call[result]
-	var shard *groupcoordinator.Shard
-	if call.Err = h.checkStreamsHeartbeat(req); call.Err == nil {
-		shard, call.Err = h.groupShard(req.Group)
-	}
-	if call.Err == nil {
-		call.Op = groupcoordinator.SubmitStreamsGroupHeartbeat(shard, groupClient(r), req)
-	}
-	if call.Err == nil && h.Barrier != nil {
-		leadership := &handler.Confirmer{Node: h.Node}
-		call.Confirm = leadership.Later(cluster.ConsumerOffsets, shard.Partition, shard.Epoch)
-		call.Final = func(_ result, err error) bool { return err != nil && !kerr.IsRetriable(err) }
-	}
-	return respondAfterWrite(h, call, func(got result, err error) kmsg.Response {
+	finish := func(got result, err error) kmsg.Response {
 		if err != nil {
 			resp := kmsg.NewPtrStreamsGroupHeartbeatResponse()
 			resp.Version, resp.Status = req.Version, []streamstopology.Status{}
@@ -52,7 +40,15 @@ func (h *Handler) StreamsGroupHeartbeat(
 			h.createInternalTopics(r, got)
 		}
 		return got.Response
-	})
+	}
+	if err := h.checkStreamsHeartbeat(req); err != nil {
+		return network.Respond(finish(result{}, err))
+	}
+	submit := func(s *groupcoordinator.Shard) coordinator.Call[result] {
+		return groupcoordinator.SubmitStreamsGroupHeartbeat(s, groupClient(r), req)
+	}
+	final := func(_ result, err error) bool { return err != nil && !kerr.IsRetriable(err) }
+	return heartbeat(h, req.Group, submit, final, finish)
 }
 
 // streamsEnabled returns an error if streams groups are switched off.

@@ -1,8 +1,6 @@
 package groupapi
 
 import (
-	"context"
-
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -26,47 +24,42 @@ const noDescriptionStored = 1
 func (h *Handler) StreamsGroupDescribe(
 	_ *network.Request, req *kmsg.StreamsGroupDescribeRequest,
 ) network.Pending {
-	names, positions := handler.Distinct(req.Groups)
-	calls := make([]handler.Call[*kmsg.StreamsGroupDescribeResponseGroup], len(names))
+	type group = kmsg.StreamsGroupDescribeResponseGroup
 	disabled := h.streamsEnabled()
-	for i, name := range names {
-		if calls[i].Err = disabled; disabled == nil {
-			calls[i] = handler.Submit(h.namedGroupShard, name,
-				groupcoordinator.SubmitStreamsGroupDescribe, name)
+	submit := func(name string) handler.Call[*group] {
+		if disabled != nil {
+			return handler.Call[*group]{Err: disabled}
 		}
+		return handler.Submit(
+			h.namedGroupShard, name, groupcoordinator.SubmitStreamsGroupDescribe, name)
 	}
-	return handler.RespondAfterAll(calls, func(ctx context.Context) kmsg.Response {
+	finish := func(all []description[group]) kmsg.Response {
 		resp := req.ResponseKind().(*kmsg.StreamsGroupDescribeResponse)
-		var named []kmsg.StreamsGroupDescribeResponseGroup
-		budget, described := new(network.ResponseBudget), 0 // described counts distinct names
-		for i, group := range req.Groups {
-			g, err := calls[positions[i]].Await(ctx)
-			if err == nil && positions[i] < described && !budget.Spend(sizeOfStreamsGroup(g)) {
-				err = handler.ErrResponseTooLarge
-			}
-			described = max(described, positions[i]+1)
-			result := kmsg.NewStreamsGroupDescribeResponseGroup()
-			if err != nil {
-				result.Group = group
-				result.ErrorCode, result.ErrorMessage = h.CodeOf(err), handler.ErrorMessage(err)
+		var named []group
+		for _, d := range all {
+			g := kmsg.NewStreamsGroupDescribeResponseGroup()
+			if d.err != nil {
+				g.Group = d.name
+				g.ErrorCode, g.ErrorMessage = h.CodeOf(d.err), handler.ErrorMessage(d.err)
 			} else {
-				result = *g
+				g = *d.group
 				if req.IncludeAuthorizedOperations {
-					result.AuthorizedOperations = groupOperations
+					g.AuthorizedOperations = groupOperations
 				}
 				if req.IncludeTopologyDescription {
-					result.TopologyDescriptionStatus = noDescriptionStored
+					g.TopologyDescriptionStatus = noDescriptionStored
 				}
 			}
-			if err == kerr.InvalidGroupID {
-				resp.Groups = append(resp.Groups, result)
+			if d.err == kerr.InvalidGroupID {
+				resp.Groups = append(resp.Groups, g)
 			} else {
-				named = append(named, result)
+				named = append(named, g)
 			}
 		}
 		resp.Groups = append(resp.Groups, named...)
 		return resp
-	})
+	}
+	return describeGroups(req.Groups, submit, sizeOfStreamsGroup, finish)
 }
 
 // sizeOfStreamsGroup returns the encoded size of g.

@@ -5,7 +5,6 @@ import (
 
 	"oncelog/groupcoordinator"
 	"oncelog/network"
-	"oncelog/server/internal/handler"
 )
 
 // AlterShareGroupOffsets (91), version 0.
@@ -20,19 +19,10 @@ import (
 func (h *Handler) AlterShareGroupOffsets(
 	_ *network.Request, req *kmsg.AlterShareGroupOffsetsRequest,
 ) network.Pending {
-	finish := func(resp *kmsg.AlterShareGroupOffsetsResponse, err error) kmsg.Response {
-		if resp == nil {
-			resp = &kmsg.AlterShareGroupOffsetsResponse{}
-			resp.ErrorCode, resp.ErrorMessage = h.shareError(err)
-		}
-		resp.Version = req.Version
-		return resp
-	}
-	shard, err := h.shareGroupShard(req.GroupID)
-	if err != nil || len(req.Topics) == 0 {
-		return network.Respond(finish(nil, err))
-	}
-	return handler.Call[*kmsg.AlterShareGroupOffsetsResponse]{
-		Op: groupcoordinator.SubmitAlterShareGroupOffsets(shard, req),
-	}.Respond(finish)
+	type response = kmsg.AlterShareGroupOffsetsResponse
+	return changeShareOffsets(h, req, req.GroupID, len(req.Topics),
+		groupcoordinator.SubmitAlterShareGroupOffsets,
+		func(code int16, message *string) *response {
+			return &response{ErrorCode: code, ErrorMessage: message}
+		})
 }

@@ -5,7 +5,6 @@ import (
 
 	"oncelog/groupcoordinator"
 	"oncelog/network"
-	"oncelog/server/internal/handler"
 )
 
 // DeleteShareGroupOffsets (92), version 0.
@@ -18,19 +17,10 @@ import (
 func (h *Handler) DeleteShareGroupOffsets(
 	_ *network.Request, req *kmsg.DeleteShareGroupOffsetsRequest,
 ) network.Pending {
-	finish := func(resp *kmsg.DeleteShareGroupOffsetsResponse, err error) kmsg.Response {
-		if resp == nil {
-			resp = &kmsg.DeleteShareGroupOffsetsResponse{}
-			resp.ErrorCode, resp.ErrorMessage = h.shareError(err)
-		}
-		resp.Version = req.Version
-		return resp
-	}
-	shard, err := h.shareGroupShard(req.GroupID)
-	if err != nil || len(req.Topics) == 0 {
-		return network.Respond(finish(nil, err))
-	}
-	return handler.Call[*kmsg.DeleteShareGroupOffsetsResponse]{
-		Op: groupcoordinator.SubmitDeleteShareGroupOffsets(shard, req),
-	}.Respond(finish)
+	type response = kmsg.DeleteShareGroupOffsetsResponse
+	return changeShareOffsets(h, req, req.GroupID, len(req.Topics),
+		groupcoordinator.SubmitDeleteShareGroupOffsets,
+		func(code int16, message *string) *response {
+			return &response{ErrorCode: code, ErrorMessage: message}
+		})
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/cluster"
 	"oncelog/coordinator"
 	"oncelog/groupcoordinator"
 	"oncelog/network"
@@ -60,4 +61,57 @@ func respondAfterWrite[T any](
 		defer cancel()
 		return finish(c.Await(ctx))
 	})
+}
+
+// heartbeat submits the heartbeat of a consumer, share or streams group. final reports whether a
+// client gives up after a result. A deposed coordinator must not send such a result.
+func heartbeat[T any](
+	h *Handler, group string, submit func(*groupcoordinator.Shard) coordinator.Call[T],
+	final func(T, error) bool, finish func(T, error) kmsg.Response,
+) network.Pending {
+	shard, err := h.groupShard(group)
+	if err != nil {
+		return handler.Call[T]{Err: err}.Respond(finish)
+	}
+	call := handler.Call[T]{Op: submit(shard), Final: final}
+	if h.Barrier != nil {
+		leadership := &handler.Confirmer{Node: h.Node}
+		call.Confirm = leadership.Later(cluster.ConsumerOffsets, shard.Partition, shard.Epoch)
+	}
+	return respondAfterWrite(h, call, finish)
+}
+
+// changeShareOffsets submits a request that changes some topics of a share group. bare returns a
+// response without topics.
+func changeShareOffsets[Req kmsg.Request, Resp responsePointer](
+	h *Handler, req Req, group string, topics int,
+	submit func(*groupcoordinator.Shard, Req) coordinator.Call[Resp],
+	bare func(code int16, message *string) Resp,
+) network.Pending {
+	shard, err := h.shareGroupShard(group)
+	call := handler.Call[Resp]{Err: err}
+	if err == nil && topics > 0 {
+		call.Op = submit(shard, req)
+	}
+	return call.Respond(finisher(req, func(err error) Resp { return bare(h.shareError(err)) }))
+}
+
+type responsePointer interface {
+	comparable
+	kmsg.Response
+}
+
+// finisher returns the function that completes the response to req. It calls otherwise if the
+// operation has returned none.
+func finisher[R responsePointer](
+	req kmsg.Request, otherwise func(error) R,
+) func(R, error) kmsg.Response {
+	return func(resp R, err error) kmsg.Response {
+		var none R
+		if resp == none {
+			resp = otherwise(err)
+		}
+		resp.SetVersion(req.GetVersion())
+		return resp
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -54,6 +55,8 @@ func CheckStreamsHeartbeat(r *kmsg.StreamsGroupHeartbeatRequest) error {
 func streamsHeartbeatFault(r *kmsg.StreamsGroupHeartbeatRequest) string {
 	join := r.MemberEpoch == joinEpoch
 	notEmpty := func(list []kmsg.TaskIDs) bool { return list == nil || len(list) > 0 }
+	const maxID = streamstopology.MaxIDBytes
+	longID := func(t kmsg.TaskIDs) bool { return len(t.SubtopologyID) > maxID }
 	switch {
 	case blank(r.MemberID):
 		return "MemberId can't be empty."
@@ -83,6 +86,8 @@ func streamsHeartbeatFault(r *kmsg.StreamsGroupHeartbeatRequest) string {
 		return "If one task-type is non-null, all must be non-null."
 	case !join && r.Topology != nil:
 		return "Topology can only be provided when (re-)joining."
+	case slices.ContainsFunc(slices.Concat(r.ActiveTasks, r.StandbyTasks, r.WarmupTasks), longID):
+		return fmt.Sprintf("SubtopologyId can't be longer than %d bytes.", maxID)
 	}
 	return ""
 }

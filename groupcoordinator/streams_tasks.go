@@ -107,8 +107,12 @@ func (o *ownedTasks) any(match func(assignor.Task, taskRole) bool) bool {
 	return o[0] == nil
 }
 
-func (o *ownedTasks) overlaps(s taskSet) bool {
-	return len(s) > 0 && o.any(func(t assignor.Task, r taskRole) bool { return s[t].role == r })
+// withholds reports whether the member may own a task that it must revoke, in any role but the one
+// that it keeps. A member that has missed a response reports an earlier role.
+func (o *ownedTasks) withholds(c streamsTasks) bool {
+	return len(c.revoking) > 0 && o.any(func(t assignor.Task, r taskRole) bool {
+		return c.revoking[t].role != 0 && c.assigned[t].role != r
+	})
 }
 
 func (o *ownedTasks) within(s taskSet) bool {
@@ -153,7 +157,7 @@ func (g *streamsGroup) reconcile(
 	revokeEpoch := mem.epoch
 	switch {
 	case mem.state == streamsStable && mem.epoch == g.targetEpoch,
-		owned.overlaps(mem.current.revoking):
+		owned.withholds(mem.current):
 		return mem.progress, false
 	case mem.state == streamsUnrevoked:
 		revokeEpoch++ // acknowledges the last revocation, if another one follows
@@ -164,7 +168,7 @@ func (g *streamsGroup) reconcile(
 		epoch: g.targetEpoch, previousEpoch: mem.epoch, state: streamsStable,
 		current: streamsTasks{assigned: kept},
 	}
-	if owned.overlaps(revoked) {
+	if owned.withholds(streamsTasks{kept, revoked}) {
 		next.epoch, next.state, next.current.revoking = revokeEpoch, streamsUnrevoked, revoked
 		return next, true
 	}

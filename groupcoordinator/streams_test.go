@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 
 	"oncelog/coordinator"
 	"oncelog/groupcoordinator/assignor"
+	"oncelog/groupcoordinator/streamstopology"
 	"oncelog/internal/flex"
 )
 
@@ -263,5 +265,24 @@ func TestWarmupTasksChangeRoles(t *testing.T) {
 		"epoch 1 after 0 state 1 {0:2 standby 0:1 warmup 0:03} since [1]",
 	}; !slices.Equal(steps, want) {
 		t.Errorf("got %q", steps)
+	}
+}
+
+// TestStreamsIDsAreLimited sends each id at its limit and one byte longer.
+func TestStreamsIDsAreLimited(t *testing.T) {
+	for _, extra := range []int{0, 1} {
+		id := strings.Repeat("x", streamstopology.MaxIDBytes+extra)
+		named := parseStreamsHeartbeat(args{})
+		named.Topology.Subtopologies = []streamstopology.Subtopology{
+			{SubtopologyID: id, SourceTopics: []string{"t"}},
+		}
+		for field, r := range map[string]*kmsg.StreamsGroupHeartbeatRequest{
+			"topology": named,
+			"task":     parseStreamsHeartbeat(args{"epoch": "2", "active": id + ":0"}),
+		} {
+			if err := CheckStreamsHeartbeat(r); (err != nil) != (extra > 0) {
+				t.Errorf("an id of %d bytes in the %s: %v", len(id), field, err)
+			}
+		}
 	}
 }

@@ -21,6 +21,9 @@ type (
 // maxParts limits the sum of a topology's subtopologies, topics, configs and copartition entries.
 const maxParts = 50_000
 
+// MaxIDBytes limits the id of a subtopology, which is hashed once for each task.
+const MaxIDBytes = 255
+
 // A rejection is an error code with the exact message for the client.
 type rejection struct {
 	code    *kerr.Error
@@ -104,6 +107,9 @@ func Check(d *Definition) error {
 	seen := make(map[string]bool, len(d.Subtopologies))
 	for i := range d.Subtopologies {
 		s := &d.Subtopologies[i]
+		if len(s.SubtopologyID) > MaxIDBytes {
+			return invalid("SubtopologyId can't be longer than %d bytes.", MaxIDBytes)
+		}
 		if seen[s.SubtopologyID] {
 			return invalid("Subtopology %s is defined more than once.", s.SubtopologyID)
 		}

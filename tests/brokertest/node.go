@@ -32,6 +32,9 @@ func (n *Node) ControllerAddr() string { return n.controller }
 // last line for a key wins, so they also override listeners, voters and the node id.
 func (n *Node) Set(settings ...string) { n.settings = append(n.settings, settings...) }
 
+// SetBinary makes the node run another binary, such as an earlier release, from its next start.
+func (n *Node) SetBinary(file string) { n.binary = file }
+
 // Advertise sets the addresses under which clients and other nodes reach the node, such as those of
 // proxies. client goes into advertised.listeners, and controller into the controller.quorum.voters
 // of every node that starts afterwards.

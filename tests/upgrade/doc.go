@@ -8,5 +8,9 @@
 //
 // testdata/users holds directories with users, of an earlier release and of Apache Kafka.
 //
+// TestRollingUpgrade builds a release from git, and upgrades a cluster of it under load:
+//
+//	go test ./tests/upgrade -run TestRollingUpgrade -roll-from 31603f7
+//
 // ONCELOG_FLIPS sets the number of bit flips that TestBitFlips tries.
 package upgrade

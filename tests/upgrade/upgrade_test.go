@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -175,19 +176,27 @@ func checkTransactions(t *testing.T, b *brokertest.Broker) {
 	}
 }
 
-// checkFeatures checks that the features which the earlier release lacked have been enabled.
-func checkFeatures(t *testing.T, cl *kgo.Client) {
-	req := kmsg.ApiVersionsRequest{ClientSoftwareName: "test", ClientSoftwareVersion: "1"}
-	resp, err := req.RequestWith(t.Context(), cl)
+func featureLevels(t *testing.T, from kmsg.Requestor) map[string]int16 {
+	req := kmsg.NewPtrApiVersionsRequest()
+	req.ClientSoftwareName, req.ClientSoftwareVersion = "test", "1"
+	resp, err := req.RequestWith(t.Context(), from)
 	noError(t, err)
+	noError(t, kerr.ErrorForCode(resp.ErrorCode))
 	levels := map[string]int16{}
 	for _, f := range resp.FinalizedFeatures {
 		levels[f.Name] = f.MaxVersionLevel
 	}
+	return levels
+}
+
+// checkFeatures returns an error unless the features that earlier releases lack are enabled.
+func checkFeatures(t *testing.T, from kmsg.Requestor) error {
+	levels := featureLevels(t, from)
 	if levels["group.version"] != 1 || levels["share.version"] != 2 ||
 		levels["streams.version"] != 1 {
-		t.Errorf("features %v", levels)
+		return fmt.Errorf("features %v", levels)
 	}
+	return nil
 }
 
 func TestEarlierReleasesAreServed(t *testing.T) {
@@ -205,7 +214,7 @@ func TestEarlierReleasesAreServed(t *testing.T) {
 				cl := client(t, b)
 				compare(t, dir, "data.txt", describeData(t, cl))
 				compare(t, dir, "settings.txt", describeSettings(t, cl))
-				checkFeatures(t, cl)
+				noError(t, checkFeatures(t, cl))
 				cl.Close()
 				end()
 				b.Restart()

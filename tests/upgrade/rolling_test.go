@@ -1,0 +1,159 @@
+package upgrade
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"maps"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/tests/brokertest"
+	"oncelog/tests/workload"
+)
+
+var rollFrom = flag.String("roll-from", "", "commit of the release that TestRollingUpgrade starts")
+
+// buildRelease builds the broker of a commit.
+func buildRelease(t *testing.T, commit string) string {
+	dir := t.TempDir()
+	for _, args := range [][]string{
+		{"git", "-C", "../..", "archive", "-o", filepath.Join(dir, "tree.tar"), commit},
+		{"tar", "-C", dir, "-xf", filepath.Join(dir, "tree.tar")},
+		{"go", "-C", dir, "build", "-trimpath", "-o", "broker", "./cmd/broker"},
+	} {
+		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
+			t.Fatalf("%v: %v\n%s", args, err, out)
+		}
+	}
+	return filepath.Join(dir, "broker")
+}
+
+// TestRollingUpgrade restarts three nodes one by one, while transactions and a classic group run.
+// The new features must wait for the last node. Groups of all types then run beside the first load.
+func TestRollingUpgrade(t *testing.T) {
+	if *rollFrom == "" {
+		t.Skip("needs -roll-from")
+	}
+	earlier := buildRelease(t, *rollFrom)
+	for name, place := range map[string]int{"controller first": 0, "controller last": 2} {
+		t.Run(name, func(t *testing.T) {
+			r := startRoll(t, earlier)
+			old := r.startLoad("old-", 0)
+			order := slices.Clone(r.Nodes)
+			active := r.controller() - 1
+			order[place], order[active] = order[active], order[place]
+			first := func() kmsg.Requestor { return client(t, &order[0].Broker).SeedBrokers()[0] }
+			before := featureLevels(t, first())
+			for _, n := range order {
+				if now := featureLevels(t, first()); len(now) == 0 || !maps.Equal(now, before) {
+					t.Fatalf("features %v before the upgrade of node %d", now, n.ID())
+				}
+				n.Stop()
+				n.SetBinary(brokertest.Binary(t))
+				n.Restart()
+				r.await(r.healthy)
+				r.awaitProgress(old)
+			}
+			for _, n := range r.Nodes {
+				cl := client(t, &n.Broker)
+				r.await(func() error { return checkFeatures(t, cl.SeedBrokers()[0]) })
+			}
+			fresh := r.startLoad("new-", 3)
+			for _, l := range []*workload.Load{old, fresh} {
+				l.Finish(t)
+				t.Log(l.Prefix, l.Summary())
+			}
+		})
+	}
+}
+
+// A roll is a cluster during its upgrade.
+type roll struct {
+	*brokertest.Cluster
+	t      *testing.T
+	ctx    context.Context
+	client *kgo.Client
+}
+
+func startRoll(t *testing.T, binary string) *roll {
+	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
+	t.Cleanup(cancel)
+	r := &roll{t: t, ctx: ctx, Cluster: brokertest.NewCluster(t, 3, workload.GroupSettings()...)}
+	for _, n := range r.Nodes {
+		n.SetBinary(binary)
+		n.Set("min.insync.replicas=2", "group.initial.rebalance.delay.ms=0",
+			"offsets.topic.num.partitions=6", "transaction.state.log.num.partitions=6",
+			"share.coordinator.state.topic.num.partitions=6")
+	}
+	r.Start()
+	r.client = workload.Brokers(r.Addrs()).NewClient()
+	t.Cleanup(r.client.Close)
+	return r
+}
+
+// startLoad blocks until the clients of a new load make progress. With replicas, it has groups of
+// all types.
+func (r *roll) startLoad(prefix string, replicas int16) *workload.Load {
+	l := workload.New(r.ctx, workload.Options{
+		Brokers: r.Addrs(), Prefix: prefix, Strict: true, Replicas: replicas,
+		Timeout: 2 * time.Minute, SessionTimeout: 6 * time.Second, Pause: 20 * time.Millisecond,
+	})
+	admin := kadm.NewClient(r.client)
+	created, err := admin.CreateTopics(r.ctx, workload.Partitions, 3, nil, l.Topics()...)
+	noError(r.t, errors.Join(err, created.Error()))
+	r.t.Cleanup(l.Close)
+	l.Start()
+	r.awaitProgress(l)
+	return l
+}
+
+func (r *roll) await(check func() error) {
+	r.t.Helper()
+	for err := check(); err != nil; err = check() {
+		if workload.Wait(r.ctx, 100*time.Millisecond); r.ctx.Err() != nil {
+			r.t.Fatal(err)
+		}
+	}
+}
+
+func (r *roll) awaitProgress(l *workload.Load) {
+	r.t.Helper()
+	stalled := l.Progress()
+	r.await(func() error {
+		if names := stalled(); len(names) > 0 {
+			return fmt.Errorf("no progress of %v", names)
+		}
+		return nil
+	})
+}
+
+// healthy runs the command with which the manual waits between two restarts.
+func (r *roll) healthy() error {
+	out, err := exec.CommandContext(r.ctx, brokertest.Binary(r.t),
+		"cluster", "--bootstrap-server", strings.Join(r.Addrs(), ",")).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("%w\n%s", err, out)
+	}
+	return nil
+}
+
+// controller returns the id of the active controller.
+func (r *roll) controller() int32 {
+	req := kmsg.DescribeQuorumRequest{Topics: []kmsg.DescribeQuorumRequestTopic{{
+		Topic:      "__cluster_metadata",
+		Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1),
+	}}}
+	resp, err := req.RequestWith(r.ctx, r.client)
+	noError(r.t, err)
+	return resp.Topics[0].Partitions[0].LeaderID
+}

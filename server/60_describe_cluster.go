@@ -6,6 +6,7 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/network"
+	"oncelog/protocol/report"
 	"oncelog/server/internal/handler"
 )
 
@@ -17,6 +18,7 @@ import (
 //     MISMATCHED_ENDPOINT_TYPE, and an unknown one UNSUPPORTED_ENDPOINT_TYPE. An error has cluster
 //     ID "" and controller -1.
 //   - Without an authorizer, all cluster operations are authorized.
+//   - A request with the tagged field of package report gets that report instead.
 //
 // Version notes: v1 adds the endpoint type (KIP-919). v2 lists fenced brokers on request
 // (KIP-1073).
@@ -35,6 +37,9 @@ const clusterOperations = 1<<kmsg.ACLOperationCreate | 1<<kmsg.ACLOperationAlter
 func (h *metadataHandler) handleDescribeCluster(
 	r *network.Request, req *kmsg.DescribeClusterRequest,
 ) network.Pending {
+	if report.Asked(req) {
+		return h.handleReport(r, req)
+	}
 	resp := req.ResponseKind().(*kmsg.DescribeClusterResponse)
 	if err := checkEndpointType(r, req.EndpointType); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = handler.ErrorCode(err), handler.ErrorMessage(err)

@@ -5,6 +5,7 @@ import (
 	"oncelog/internal/loglevel"
 	"oncelog/internal/vfs"
 	"oncelog/partition"
+	"oncelog/protocol/report"
 	"oncelog/server/internal/groupapi"
 	"oncelog/server/internal/handler"
 	"oncelog/server/internal/shareapi"
@@ -47,6 +48,7 @@ type metadataHandler struct {
 	*handler.Node
 	creator      *topicCreator
 	coordinators *coordinators
+	reports      map[report.Kind]reporter
 }
 
 // An adminHandler serves the APIs that manage topics, configs and other cluster metadata.

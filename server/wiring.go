@@ -30,7 +30,7 @@ func (s *Server) wireHandlers(context.Context) error {
 	h.produce = produceHandler{n, s.replicas, verifier, s.metrics}
 	h.fetch = fetchHandler{n, s.replicas, s.sessions, s.metrics}
 	h.replicas = replicaHandler{n, s.replicas}
-	h.metadata = metadataHandler{n, &s.creator, &s.coordinators}
+	h.metadata = metadataHandler{n, &s.creator, &s.coordinators, nil}
 	h.groups = groupapi.Handler{
 		Node: n, Groups: s.coordinators.groups, CreateTopics: s.creator.createForStreams,
 		VerifyOffsets: func(req *kmsg.TxnOffsetCommitRequest, i int32) (any, error) {
@@ -46,6 +46,7 @@ func (s *Server) wireHandlers(context.Context) error {
 	h.markers = s.markers
 	h.logDirs = logDirHandler{n, s.replicas, s.mover, s.opts.FS}
 	h.telemetry = telemetryHandler{n, s.telemetry}
+	h.metadata.reports = h.reportTable()
 	return nil
 }
 

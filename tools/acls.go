@@ -290,7 +290,7 @@ func formatEntries(acls []security.ACL) string {
 }
 
 func addACLs(ctx context.Context, c *command, acls []security.ACL) error {
-	existing, err := Admin{c.client}.describe(ctx, filterOf(acls[0]))
+	existing, err := Admin{client: c.client}.describe(ctx, filterOf(acls[0]))
 	if err != nil {
 		return err
 	}
@@ -308,7 +308,7 @@ func addACLs(ctx context.Context, c *command, acls []security.ACL) error {
 	}
 	c.printf("Adding ACLs for resource `%s`: \n %s\n\n",
 		formatPattern(added[0]), formatEntries(added))
-	return Admin{c.client}.CreateACLs(ctx, added)
+	return Admin{client: c.client}.CreateACLs(ctx, added)
 }
 
 func removeACLs(ctx context.Context, c *command, acls []security.ACL) error {
@@ -323,7 +323,7 @@ func removeACLs(ctx context.Context, c *command, acls []security.ACL) error {
 			return err
 		}
 	}
-	return Admin{c.client}.DeleteACLs(ctx, acls)
+	return Admin{client: c.client}.DeleteACLs(ctx, acls)
 }
 
 // confirmed reads an answer from standard input.
@@ -349,11 +349,11 @@ func (c *command) confirmed(ctx context.Context) (bool, error) {
 func listACLs(ctx context.Context, c *command, patterns []security.ACL) (err error) {
 	var acls []security.ACL
 	if patterns == nil {
-		acls, err = Admin{c.client}.ACLs(ctx)
+		acls, err = Admin{client: c.client}.ACLs(ctx)
 	}
 	for i := 0; i < len(patterns) && err == nil; i++ {
 		var found []security.ACL
-		found, err = Admin{c.client}.describe(ctx, filterOf(patterns[i]))
+		found, err = Admin{client: c.client}.describe(ctx, filterOf(patterns[i]))
 		acls = append(acls, found...)
 	}
 	if err != nil {

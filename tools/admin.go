@@ -14,17 +14,23 @@ import (
 )
 
 // Admin manages the users, ACLs and nodes of a running cluster. It is owned by one goroutine.
-type Admin struct{ client *client }
+type Admin struct {
+	client  *client
+	cluster *Cluster
+}
 
 // NewAdmin takes a client's properties. It connects on first use.
 func NewAdmin(values map[string]string) (Admin, error) {
 	p := &properties{values: maps.Clone(values)}
-	a := Admin{newClient(p, "oncelog-admin", queryTimeout)}
-	return a, p.err
+	c := newClient(p, "oncelog-admin", queryTimeout)
+	return Admin{c, &Cluster{settings: c.fork()}}, p.err
 }
 
 // Close closes the connections.
-func (a Admin) Close() { a.client.close() }
+func (a Admin) Close() {
+	a.client.close()
+	a.cluster.close()
+}
 
 // Users returns the names of the SCRAM users.
 func (a Admin) Users(ctx context.Context) (names []string, err error) {

@@ -39,6 +39,8 @@ type client struct {
 	backoff      time.Duration
 	onSlow       func(error) // if not nil, called when an operation has failed for queryTimeout
 
+	fixedVersions bool // requests keep the version that the caller has set
+
 	conns   map[string]*conn // by address
 	brokers map[int32]string // addresses, from the latest metadata
 	leaders map[partition]int32
@@ -186,7 +188,11 @@ func (e endpoint) Request(ctx context.Context, req kmsg.Request) (kmsg.Response,
 	if err != nil {
 		return nil, err
 	}
-	if err := conn.negotiate(req); err != nil {
+	settle := conn.negotiate
+	if e.client.fixedVersions {
+		settle = conn.supports
+	}
+	if err := settle(req); err != nil {
 		return nil, err
 	}
 	timeout := e.client.timeout

@@ -14,11 +14,12 @@ import (
 // continues the previous one. A commit that changes the table explains why.
 const layerTable = `
 cmd/broker         -> server inspect console tools config protocol internal/spelling internal/vfs
-                      security security/ cluster
+                      security security/ cluster survey protocol/report
 server             -> network telemetry txncoordinator groupcoordinator coordinator cluster
                       partition logdir controlmarkers config protocol internal/fetch
                       internal/loglevel internal/vfs security security/ quota replication
                       membership peer reconcile server/internal/ sharecoordinator sharepartition
+                      protocol/report
 server/internal/groupapi -> server/internal/handler network groupcoordinator coordinator cluster
                       groupcoordinator/streamstopology sharecoordinator
 server/internal/shareapi -> server/internal/handler network sharecoordinator sharepartition
@@ -28,9 +29,11 @@ server/internal/handler  -> network coordinator replication cluster quota securi
 inspect            -> cluster partition logdir log idempotence controlmarkers config protocol
                       internal/vfs security
 console            -> protocol internal/loglimit
+survey             -> protocol protocol/report
+survey/surveytest  -> survey server tools cluster config internal/vfs
 tools              -> config protocol internal/spelling security security/sasl security/tlsconfig
 security/access    -> security network cluster config protocol internal/loglimit
-                      groupcoordinator/streamstopology
+                      groupcoordinator/streamstopology protocol/report
 security/login     -> security security/sasl security/tlsconfig network cluster config protocol
 security/setup     -> tools network cluster logdir security security/tlsconfig config protocol
                       internal/spelling internal/vfs
@@ -63,6 +66,7 @@ idempotence        -> controlmarkers protocol
 controlmarkers     -> protocol
 config             -> internal/spelling
 protocol           ->
+protocol/report    ->
 internal/fetch     -> network partition protocol
 internal/flex      ->
 internal/loglevel  ->

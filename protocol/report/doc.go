@@ -1,0 +1,11 @@
+// Package report carries what Kafka's APIs do not tell, such as who is connected to a node. A
+// report is a DescribeCluster request and response with one more tagged field, which holds JSON:
+//
+//	request tag 100:   {"kind": "clients", "name": base64}
+//	response tag 100:  the type that is declared with the kind
+//
+// A report describes the node that answers, and needs DESCRIBE on the cluster. Errors use the
+// response's own code and message. Apache Kafka skips the tag and describes the cluster.
+//
+// The types are a wire format between releases: add fields, and never rename or reuse one.
+package report

@@ -1,0 +1,177 @@
+package surveytest
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/cluster"
+	"oncelog/config"
+	"oncelog/internal/vfs"
+	"oncelog/server"
+	"oncelog/survey"
+	"oncelog/tools"
+)
+
+// A Cluster is a survey.Cluster that enters at node 1, in process and with all rights.
+type Cluster struct {
+	Servers []*server.Server // node i is at index i-1
+	Addrs   []string         // of their client listeners
+
+	stops []func()
+}
+
+// Start runs a single node until the test ends. Settings are "key=value".
+func Start(t testing.TB, settings ...string) *Cluster { return start(t, 1, settings) }
+
+// StartThree runs a cluster of three nodes until the test ends.
+func StartThree(t testing.TB, settings ...string) *Cluster { return start(t, 3, settings) }
+
+// Request implements survey.Cluster.
+func (c *Cluster) Request(
+	ctx context.Context, node int32, req kmsg.Request,
+) (kmsg.Response, error) {
+	if node == survey.AnyNode || node == 1 {
+		return c.Servers[0].Request(ctx, req)
+	}
+	return c.Servers[0].RequestAt(ctx, node, req)
+}
+
+// OverSockets returns the cluster as the commands see it.
+func (c *Cluster) OverSockets(t testing.TB) survey.Cluster {
+	admin, err := tools.NewAdmin(map[string]string{"bootstrap.servers": strings.Join(c.Addrs, ",")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(admin.Close)
+	return admin.Cluster()
+}
+
+// Stop stops a node without waiting for a controlled shutdown.
+func (c *Cluster) Stop(node int32) { c.stops[node-1]() }
+
+func start(t testing.TB, n int, settings []string) *Cluster {
+	t.Helper()
+	c, sockets := new(Cluster), map[string]net.Listener{}
+	reserve := func() string {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { l.Close() })
+		sockets[l.Addr().String()] = l
+		return l.Addr().String()
+	}
+	var listeners, voters []string
+	for i := range n {
+		c.Addrs = append(c.Addrs, reserve())
+		listeners = append(listeners, "listeners=PLAINTEXT://"+c.Addrs[i])
+		if n > 1 {
+			address := reserve()
+			listeners[i] += ",CONTROLLER://" + address
+			voters = append(voters, fmt.Sprintf("%d@%s", i+1, address))
+		}
+	}
+	common := []string{
+		"log.dirs=/data", "group.initial.rebalance.delay.ms=0",
+		"offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3",
+	}
+	if n > 1 {
+		common = append(common, "controller.listener.names=CONTROLLER",
+			"process.roles=broker,controller",
+			"controller.quorum.voters="+strings.Join(voters, ","))
+	}
+	for i := range n {
+		own := append([]string{fmt.Sprint("node.id=", i+1), listeners[i]}, common...)
+		c.Servers = append(c.Servers, newServer(t, sockets, append(own, settings...)))
+	}
+	c.run(t)
+	return c
+}
+
+func newServer(t testing.TB, sockets map[string]net.Listener, settings []string) *server.Server {
+	t.Helper()
+	cfg, _, err := config.Load(config.LoadOptions{Set: settings})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, err := server.New(server.Options{
+		Config: cfg, FS: vfs.NewMem(), Logger: slog.New(slog.DiscardHandler),
+		Listen: func(ctx context.Context, network, address string) (net.Listener, error) {
+			if l := sockets[address]; l != nil {
+				return l, nil
+			}
+			return new(net.ListenConfig).Listen(ctx, network, address)
+		},
+		RaftStores: func(string, *slog.Logger) (cluster.Stores, error) {
+			store := raft.NewInmemStore()
+			return cluster.Stores{
+				Log: store, Stable: store, Snapshots: raft.NewInmemSnapshotStore(),
+				Close: func() error { return nil },
+			}, nil
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// run starts the servers together, and returns when each one lists all as unfenced.
+func (c *Cluster) run(t testing.TB) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	c.stops = make([]func(), len(c.Servers))
+	t.Cleanup(func() {
+		var wg sync.WaitGroup
+		for _, stop := range c.stops {
+			if stop != nil {
+				wg.Go(stop)
+			}
+		}
+		wg.Wait()
+	})
+	var wg sync.WaitGroup
+	for i, s := range c.Servers {
+		wg.Go(func() {
+			if err := s.Start(ctx); err != nil {
+				t.Errorf("node %d: %v", i+1, err)
+				return
+			}
+			c.stops[i] = sync.OnceFunc(func() {
+				ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
+				defer cancel()
+				s.Stop(ctx)
+			})
+			if err := awaitBrokers(ctx, s, len(c.Servers)); err != nil {
+				t.Errorf("node %d: %v", i+1, err)
+			}
+		})
+	}
+	if wg.Wait(); t.Failed() {
+		t.FailNow()
+	}
+}
+
+func awaitBrokers(ctx context.Context, s *server.Server, n int) error {
+	for {
+		resp, err := kmsg.NewPtrDescribeClusterRequest().RequestWith(ctx, s)
+		if err != nil || len(resp.Brokers) == n {
+			return err
+		}
+		select {
+		case <-time.After(5 * time.Millisecond):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}

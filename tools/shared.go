@@ -1,0 +1,92 @@
+package tools
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// A Cluster sends requests to the nodes of a cluster by their ids. It is a survey.Cluster, and safe
+// for concurrent use. Each request in progress has connections of its own, which later ones reuse.
+type Cluster struct {
+	settings *client // never connects
+
+	mu   sync.Mutex
+	idle []*client
+}
+
+// Cluster returns a's cluster for concurrent use. Its requests must end before Close.
+func (a Admin) Cluster() *Cluster { return a.cluster }
+
+// Request sends req at the version set in it. A negative node stands for any bootstrap server, and
+// only then a request that failed in the network is repeated.
+func (c *Cluster) Request(
+	ctx context.Context, node int32, req kmsg.Request,
+) (kmsg.Response, error) {
+	client := c.take()
+	defer c.put(client)
+	if node < 0 {
+		return client.Request(ctx, req)
+	}
+	if client.brokers[node] == "" {
+		list := &kmsg.MetadataRequest{Version: 9, Topics: []kmsg.MetadataRequestTopic{}}
+		if _, err := client.metadata(ctx, list); err != nil {
+			return nil, err
+		}
+	}
+	address := client.brokers[node]
+	if address == "" {
+		return nil, fmt.Errorf("node %d is fenced or not in the cluster", node)
+	}
+	resp, err := client.at(address).Request(ctx, req)
+	if err != nil {
+		client.brokers = nil // the node may have moved
+	}
+	return resp, err
+}
+
+func (c *Cluster) take() *client {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if last := len(c.idle) - 1; last >= 0 {
+		client := c.idle[last]
+		c.idle = c.idle[:last]
+		return client
+	}
+	client := c.settings.fork()
+	client.fixedVersions = true
+	return client
+}
+
+func (c *Cluster) put(client *client) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.idle = append(c.idle, client)
+}
+
+func (c *Cluster) close() {
+	c.mu.Lock()
+	idle := c.idle
+	c.idle = nil
+	c.mu.Unlock()
+	for _, client := range idle {
+		client.close()
+	}
+}
+
+// supports returns an error unless the broker serves req at its version.
+func (c *conn) supports(req kmsg.Request) error {
+	version := req.GetVersion()
+	for _, api := range c.apis {
+		if api.ApiKey == req.Key() && api.MinVersion <= version && version <= api.MaxVersion {
+			return nil
+		}
+	}
+	return failure{
+		fmt.Sprintf("The broker does not support %s v%d", kmsg.NameForKey(req.Key()), version),
+		kerr.UnsupportedVersion,
+	}
+}

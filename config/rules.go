@@ -5,6 +5,7 @@ package config
 import (
 	"fmt"
 	"net"
+	"net/url"
 	"regexp"
 	"slices"
 	"strconv"
@@ -222,6 +223,21 @@ func splitVoter(s string) (id int32, endpoint string, ok bool) {
 	n, err := strconv.ParseInt(before, 10, 32)
 	_, _, ok = splitEndpoint(endpoint)
 	return int32(n), endpoint, ok && err == nil && n >= 0
+}
+
+var collectorURL = rule{
+	allowed: "=an http or https URL without a password, env, or nothing",
+	check: func(name string, v value) error {
+		u, err := url.Parse(v.text)
+		switch {
+		case v.text == "" || v.text == "env":
+		case err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https":
+			return invalid(name, v.text, "Expected a URL such as http://collector:4318")
+		case u.User != nil:
+			return invalid(name, u.Redacted(), "Put credentials in OTEL_EXPORTER_OTLP_HEADERS")
+		}
+		return nil
+	},
 }
 
 var hostPort = rule{

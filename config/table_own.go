@@ -22,7 +22,11 @@ var ownTable = []Def{
 	{Name: "max.unauthenticated.connections", Type: Int, Default: "4096", check: atLeast(1), ReadOnly: true, Own: true, Use: Used, Doc: "Maximum number of connections that have not finished the TLS handshake and the login."},
 	{Name: "sasl.oauthbearer.allow.unsecured", Type: Boolean, Default: "false", ReadOnly: true, Own: true, Use: Used, Doc: "Accept unsigned OAUTHBEARER tokens, with which anyone can claim any name."},
 	{Name: "sasl.oauthbearer.required.scope", Type: List, check: listOf(), ReadOnly: true, Own: true, Use: Used, Doc: "Scopes that an OAUTHBEARER token must all have."},
+	{Name: "slow.request.ms", Type: Int, Default: "500", check: atLeast(0), ReadOnly: true, Own: true, Use: Used, Doc: "Time from which a request is counted and traced as slow, without the wait of a long poll or a rebalance."},
 	{Name: "ssl.keystore.key.location", Type: String, Scope: PerBroker, Own: true, Use: Used, Doc: "PEM file with the private key, if ssl.keystore.location has only the certificates."},
+	{Name: "tracing.endpoint", Type: String, check: collectorURL, ReadOnly: true, Own: true, Use: Used, Doc: "URL of the OTLP/HTTP collector for traces of slow requests, or env for the one in OTEL_EXPORTER_OTLP_ENDPOINT; empty turns tracing off."},
+	{Name: "tracing.max.per.second", Type: Int, Default: "10", check: atLeast(1), ReadOnly: true, Own: true, Use: Used, Doc: "Maximum number of slow requests that are traced in a second."},
+	{Name: "tracing.sample.rate", Type: Double, Default: "1.0", check: between(0, 1), ReadOnly: true, Own: true, Use: Used, Doc: "Fraction of the slow requests that are traced."},
 }
 
 // authorizerTable defines the keys that Kafka passes to its authorizer without knowing them.

@@ -5,6 +5,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"time"
 
 	"oncelog/internal/vfs"
 )
@@ -17,6 +18,8 @@ import (
 type FileCache struct {
 	fs  vfs.FS
 	max int
+
+	observeSync func(time.Duration) // may be nil
 
 	mu struct {
 		sync.Mutex
@@ -39,6 +42,9 @@ func NewFileCache(fsys vfs.FS, max int) *FileCache {
 	c.mu.kept = map[*handle]struct{}{}
 	return c
 }
+
+// ObserveSyncs reports the duration of each fsync to f. It must be called before the first use.
+func (c *FileCache) ObserveSyncs(f func(time.Duration)) { c.observeSync = f }
 
 func (c *FileCache) open(x *file, flag int) (*handle, error) {
 	for {

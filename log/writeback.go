@@ -1,5 +1,7 @@
 package log
 
+import "time"
+
 // The kernel reliably reports a failed writeback only to descriptors that were open when it
 // happened, and to each only once. So a file with unsynced writes stays open until it has been
 // synced, and the first error of a sync is remembered beyond the life of the descriptor.
@@ -26,6 +28,9 @@ func (h *handle) Truncate(size int64) error {
 func (h *handle) Sync() error {
 	return h.writeBack(func() error {
 		h.dirty.Store(false)
+		if observe := h.file.segment.log.files.observeSync; observe != nil {
+			defer func(began time.Time) { observe(time.Since(began)) }(time.Now())
+		}
 		return h.File.Sync()
 	})
 }

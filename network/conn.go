@@ -62,6 +62,8 @@ type conn struct {
 	// out is owned by the reader while inflight is zero, and by the writer otherwise.
 	out FrameWriter
 
+	intendedUntil time.Time // end of the last wait that the client asked for; owned by the writer
+
 	inflight   atomic.Int32 // exchanges queued or held by the writer
 	unanswered atomic.Int32 // requests decoded, and without a response so far
 	lastActive atomic.Int64 // clock time of the last transfer, or of the start of a write
@@ -281,6 +283,7 @@ func (c *conn) respond(x *exchange) error {
 		c.frames.free(x.frame)
 		x.frame = frame{}
 	}
+	x.request.timing = timing{queued: true, handled: time.Since(x.request.Received)}
 	c.inflight.Add(1)
 	select {
 	case c.queue <- *x:
@@ -313,12 +316,15 @@ func (c *conn) writeLoop() {
 
 // complete waits for the response of x and encodes it. It flushes unless more are queued.
 func (c *conn) complete(x *exchange) error {
-	err := c.ctx.Err()
-	if err == nil && x.pending.wait != nil {
-		if err = c.out.flush(); err == nil {
-			c.await(x)
-			err = c.ctx.Err()
-		}
+	err, waits := c.ctx.Err(), x.pending.wait != nil
+	if err == nil && waits {
+		err = c.out.flush()
+	}
+	c.noteDequeued(x.request)
+	if err == nil && waits {
+		c.await(x)
+		c.noteAwaited(x.request)
+		err = c.ctx.Err()
 	}
 	if err != nil {
 		c.release(x)
@@ -339,6 +345,7 @@ func (c *conn) encode(x *exchange) (err error) {
 			err = errDisconnect
 		}
 	}()
+	x.request.response = x.pending.response
 	c.handler.Completed(x.request)
 	if x.pending.response != nil {
 		if err := c.out.writeResponse(&x.request.Header, x.pending.response); err != nil {

@@ -20,7 +20,7 @@ type Handler interface {
 	InternalError(r *Request) kmsg.Response
 
 	// Completed is called before the response to r is written to a connection. It must not use
-	// r.Body.
+	// the byte slices in r.Body.
 	Completed(r *Request)
 }
 

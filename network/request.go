@@ -49,6 +49,9 @@ type Request struct {
 
 	shared *shared
 	conn   *conn // nil for a request from Service.Call
+
+	timing   timing
+	response kmsg.Response
 }
 
 // Forwarded returns the request that r carries for a client of another node (KIP-590). It has no

@@ -66,6 +66,8 @@ type Options struct {
 	// an estimate of work, so only the ratio has a meaning. total grows until every log directory
 	// has been listed.
 	Progress func(done, total int64)
+	// ObserveSync, if not nil, is called with the duration of each fsync of a partition's file.
+	ObserveSync func(time.Duration)
 
 	dirs           int           // number of log directories; 0 outside OpenLogDirs
 	loading        *loadProgress // shared by all directories; nil outside OpenLogDirs

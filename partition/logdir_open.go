@@ -77,6 +77,7 @@ func newLogDir(o Options, lock *logdir.Lock, now time.Time) *LogDir {
 	}
 	s.env.dir = s
 	s.env.fileCache.KeepUnsynced(unsynced)
+	s.env.fileCache.ObserveSyncs(o.ObserveSync)
 	if o.Logger == nil {
 		s.env.logger = slog.New(slog.DiscardHandler)
 	}

@@ -16,6 +16,7 @@ import (
 	"oncelog/quota"
 	"oncelog/security/access"
 	"oncelog/server/internal/handler"
+	"oncelog/tracing"
 )
 
 // An api is one row of the API table. It is immutable while requests are served.
@@ -102,6 +103,7 @@ type dispatcher struct {
 	latency []prometheus.Observer // by API key
 	loggers *loglevel.Registry
 	quotas  *quota.Manager
+	tracer  *tracing.Tracer
 	ready   *atomic.Bool // all handlers are wired, and the image has the cluster's ACLs
 }
 
@@ -140,6 +142,7 @@ func (*dispatcher) InternalError(r *network.Request) kmsg.Response {
 func (d *dispatcher) Completed(r *network.Request) {
 	h, took := &r.Header, time.Since(r.Received)
 	d.latency[h.Key].Observe(took.Seconds())
+	d.tracer.Completed(r, took)
 	if d.loggers.Enabled(loglevel.Requests, slog.LevelDebug) {
 		d.loggers.Logger(loglevel.Requests).Debug("request", "api", kmsg.NameForKey(h.Key),
 			"version", h.Version, "correlation", h.CorrelationID, "clientId", h.ClientID,

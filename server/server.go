@@ -24,6 +24,7 @@ import (
 	"oncelog/security/login"
 	"oncelog/server/internal/handler"
 	"oncelog/telemetry"
+	"oncelog/tracing"
 	"oncelog/txncoordinator"
 )
 
@@ -57,6 +58,7 @@ type Server struct {
 	metrics    *metrics
 	sessions   *fetch.Sessions
 	telemetry  *telemetry.Receiver
+	tracer     *tracing.Tracer
 	apis       apiTable
 	network    *network.Service
 	failed     chan error      // capacity 1; holds the first fatal error
@@ -125,8 +127,12 @@ func New(o Options) (*Server, error) {
 	s.brokerEpoch.Store(-1)
 	s.node.Settings.Store(o.Config)
 	n.Quotas = newQuotas(n, o.Registry)
+	var err error
+	if s.tracer, err = newTracer(n, o.Registry); err != nil {
+		return nil, err
+	}
 	latency := newLatencyObservers(o.Registry, s.apis)
-	d := &dispatcher{s.apis, latency, loggers, n.Quotas, &s.ready}
+	d := &dispatcher{s.apis, latency, loggers, n.Quotas, s.tracer, &s.ready}
 	s.network = network.New(network.Options{
 		Handler: observed(d, o.Observe),
 		Stream: func(ctx context.Context, from *network.Session, conn net.Conn) {

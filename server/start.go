@@ -118,6 +118,7 @@ func (s *Server) Stop(ctx context.Context) error {
 		}
 	}
 	s.cancel()
+	s.tracer.Close()
 	return errors.Join(errs...)
 }
 
@@ -137,6 +138,7 @@ func (s *Server) openReplicas(context.Context) error {
 		Logger:      s.loggers.Logger(loglevel.Replicas),
 		Registerer:  s.opts.Registry,
 		Progress:    s.opts.Progress,
+		ObserveSync: registerDiskMetrics(s.opts),
 
 		DirectoryFailed: s.directoryFailed,
 		ReplicaFailed:   s.member.replicaFailed,

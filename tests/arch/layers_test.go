@@ -19,7 +19,7 @@ server             -> network telemetry txncoordinator groupcoordinator coordina
                       partition logdir controlmarkers config protocol internal/fetch
                       internal/loglevel internal/vfs security security/ quota replication
                       membership peer reconcile server/internal/ sharecoordinator sharepartition
-                      protocol/report
+                      protocol/report tracing
 server/internal/groupapi -> server/internal/handler network groupcoordinator coordinator cluster
                       groupcoordinator/streamstopology sharecoordinator
 server/internal/shareapi -> server/internal/handler network sharecoordinator sharepartition
@@ -43,6 +43,7 @@ security           ->
 quota              -> network cluster config protocol
 network            -> protocol internal/loglimit
 telemetry          -> cluster config protocol
+tracing            -> network config internal/loglimit
 txncoordinator     -> coordinator controlmarkers protocol internal/timerheap
 groupcoordinator   -> groupcoordinator/ coordinator config internal/flex internal/timerheap
                       sharecoordinator

@@ -1,0 +1,147 @@
+package tracing
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"oncelog/config"
+)
+
+const (
+	envPrefix      = "OTEL_EXPORTER_OTLP_"
+	tracesPath     = "v1/traces"
+	defaultTimeout = 10 * time.Second
+)
+
+// A collector is where traces go, and how. It is immutable.
+type collector struct {
+	url      string
+	headers  http.Header
+	client   *http.Client
+	resource message // describes this node
+}
+
+// environment reads OpenTelemetry's variables. Errors never quote a value, which may be a secret.
+type environment func(string) string
+
+// option returns the exporter's variable for traces, or else the one for all signals.
+func (env environment) option(name string) string {
+	return cmp.Or(env(envPrefix+"TRACES_"+name), env(envPrefix+name))
+}
+
+func newCollector(cfg *config.Broker, env environment) (*collector, error) {
+	address, err := env.endpoint(cfg.String("tracing.endpoint"))
+	if err != nil {
+		return nil, err
+	}
+	timeout := defaultTimeout
+	if text := env.option("TIMEOUT"); text != "" {
+		millis, err := strconv.ParseInt(text, 10, 32)
+		if timeout = time.Duration(millis) * time.Millisecond; err != nil || millis <= 0 {
+			return nil, errors.New(envPrefix + "TIMEOUT must be a positive number of milliseconds")
+		}
+	}
+	secure, tlsErr := env.tls()
+	headers, headersErr := pairs(envPrefix+"HEADERS", env.option("HEADERS"))
+	resource, resourceErr := env.resource(cfg)
+	if err := cmp.Or(tlsErr, headersErr, resourceErr); err != nil {
+		return nil, err
+	}
+	c := &collector{url: address, headers: http.Header{}, resource: resource, client: &http.Client{
+		Timeout:   timeout,
+		Transport: &http.Transport{TLSClientConfig: secure, Proxy: http.ProxyFromEnvironment},
+		// A redirect would take the headers to another host.
+		CheckRedirect: func(*http.Request, []*http.Request) error {
+			return http.ErrUseLastResponse
+		},
+	}}
+	for name, value := range headers {
+		c.headers.Set(name, value)
+	}
+	c.headers.Set("Content-Type", "application/x-protobuf")
+	return c, nil
+}
+
+// endpoint returns the URL to post to. As in the SDKs, only the variable for traces is taken as is.
+func (env environment) endpoint(setting string) (string, error) {
+	exact := false
+	if setting == "env" {
+		setting, exact = env.option("ENDPOINT"), env(envPrefix+"TRACES_ENDPOINT") != ""
+		if env.option("PROTOCOL") == "grpc" {
+			return "", errors.New(envPrefix + "PROTOCOL is grpc, but traces are sent over HTTP: " +
+				"set tracing.endpoint to the collector's HTTP port, usually 4318")
+		}
+	}
+	u, err := url.Parse(setting)
+	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+		return "", errors.New("tracing.endpoint=env needs a URL such as http://collector:4318 in " +
+			envPrefix + "ENDPOINT")
+	}
+	if !exact && !strings.HasSuffix(u.Path, "/"+tracesPath) {
+		u = u.JoinPath(tracesPath)
+	}
+	return u.String(), nil
+}
+
+func (env environment) tls() (*tls.Config, error) {
+	c := new(tls.Config)
+	if name := env.option("CERTIFICATE"); name != "" {
+		pem, err := os.ReadFile(name)
+		if c.RootCAs = x509.NewCertPool(); err == nil && !c.RootCAs.AppendCertsFromPEM(pem) {
+			err = fmt.Errorf("%s holds no PEM certificate", name)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%sCERTIFICATE: %w", envPrefix, err)
+		}
+	}
+	if name := env.option("CLIENT_CERTIFICATE"); name != "" {
+		pair, err := tls.LoadX509KeyPair(name, cmp.Or(env.option("CLIENT_KEY"), name))
+		if err != nil {
+			return nil, fmt.Errorf("%sCLIENT_CERTIFICATE and CLIENT_KEY: %w", envPrefix, err)
+		}
+		c.Certificates = []tls.Certificate{pair}
+	}
+	return c, nil
+}
+
+func (env environment) resource(cfg *config.Broker) (resource message, err error) {
+	given, err := pairs("OTEL_RESOURCE_ATTRIBUTES", env("OTEL_RESOURCE_ATTRIBUTES"))
+	host, _ := os.Hostname()
+	all := map[string]string{
+		"host.name": host, "service.instance.id": strconv.FormatInt(cfg.Int("node.id"), 10),
+	}
+	maps.Copy(all, given)
+	all["service.name"] = cmp.Or(env("OTEL_SERVICE_NAME"), all["service.name"], "oncelog")
+	for _, key := range slices.Sorted(maps.Keys(all)) {
+		resource = resource.textAttribute(resourceAttributes, key, all[key])
+	}
+	return resource, err
+}
+
+// pairs parses a list such as "a=1,b=x%20y".
+func pairs(variable, list string) (map[string]string, error) {
+	parsed := map[string]string{}
+	for pair := range strings.SplitSeq(list, ",") {
+		if strings.TrimSpace(pair) == "" {
+			continue
+		}
+		key, value, found := strings.Cut(pair, "=")
+		value, err := url.PathUnescape(strings.TrimSpace(value))
+		if key = strings.TrimSpace(key); !found || key == "" || err != nil {
+			return nil, fmt.Errorf("%s must be a list of name=value, with %% as %%25", variable)
+		}
+		parsed[key] = value
+	}
+	return parsed, nil
+}

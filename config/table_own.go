@@ -6,6 +6,7 @@ var ownTable = []Def{
 	{Name: "connections.max.login.ms", Type: Int, Default: "30000", check: atLeast(1), ReadOnly: true, Own: true, Use: Used, Doc: "How long a new connection may take for the TLS handshake and the login."},
 	{Name: "create.topics", Type: String, ReadOnly: true, Own: true, Use: Used, Doc: "Topics to create at startup unless they exist, each as name:partitions:replicas[:cleanup.policy]."},
 	{Name: "create.topics.separator", Type: String, Default: ",", ReadOnly: true, Own: true, Use: Used, Doc: "Separator between the entries of create.topics, in addition to white space."},
+	{Name: "http.console.enable", Type: Boolean, Default: "true", ReadOnly: true, Own: true, Use: Used, Doc: "Whether the HTTP port serves the console under /ui/; metrics and probes do not depend on it."},
 	{Name: "http.listener", Type: String, Default: "127.0.0.1:9644", check: hostPort, ReadOnly: true, Own: true, Use: Used, Doc: "Address of the console, /metrics, /healthz and /readyz, as host:port; empty turns them off."},
 	{Name: "http.security.protocol", Type: String, Default: "PLAINTEXT", check: oneOf(securityProtocols...), ReadOnly: true, Own: true, Use: Used, Doc: "Whether the HTTP port requires TLS and a password; its settings take the prefix listener.name.http."},
 	{Name: "java.security.auth.login.config", Type: String, ReadOnly: true, Own: true, Use: Used, Doc: "JAAS file for the mechanisms that have no sasl.jaas.config."},

@@ -16,6 +16,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/console/ui"
+	"oncelog/survey"
 )
 
 const (
@@ -59,6 +62,12 @@ type Options struct {
 	// without Authenticate, and state is nil without TLS.
 	Authorize    func(user string, state *tls.ConnectionState, source netip.Addr) bool
 	FailureDelay time.Duration // how long the answer to a wrong password waits
+
+	// As turns on the pages under /ui/. It returns the cluster as a principal may use it.
+	As func(principal string, source netip.Addr) survey.Cluster
+	// Identify returns the principal of a client that has passed the checks, or "" if the client
+	// has not logged in. user is verified only with Authenticate.
+	Identify func(user string, state *tls.ConnectionState) string
 }
 
 // Console is the HTTP server.
@@ -71,6 +80,7 @@ type Console struct {
 	nodeID   int32 // -1 on a single node
 	log      *slog.Logger
 	tls      *tls.Config
+	site     *ui.Site // nil if the pages are off
 	server   *http.Server
 	listener net.Listener
 	served   chan struct{} // closed when the serving goroutine returns
@@ -95,6 +105,9 @@ func New(o Options) *Console {
 	if c.pending == nil {
 		c.pending = func() error { return nil }
 	}
+	if o.As != nil {
+		c.site = newSite(o)
+	}
 	own := prometheus.NewRegistry()
 	lag := newLagCollector(o.Request, c.log)
 	if o.RequestAt != nil {
@@ -102,8 +115,9 @@ func New(o Options) *Console {
 	}
 	own.MustRegister(lag)
 	gate := newGate(o, c.pending, own, c.log)
+	routes := c.routes(prometheus.Gatherers{o.Gatherer, own})
 	c.server = &http.Server{
-		Handler:        gate.protect(c.routes(prometheus.Gatherers{o.Gatherer, own})),
+		Handler:        gate.protect(withCaller(o, routes)),
 		ConnContext:    withCertificateRule,
 		ConnState:      newConnections(maxConnections).track,
 		MaxHeaderBytes: maxHeaderBytes,
@@ -126,6 +140,7 @@ func (c *Console) routes(g prometheus.Gatherer) http.Handler {
 	mux.HandleFunc("GET /readyz", c.ready)
 	mux.HandleFunc("GET /v1/status/ready", c.ready) // the path that Redpanda health checks use
 	mux.HandleFunc("GET /{$}", c.index)
+	mux.HandleFunc(ui.Root, c.pages)
 	return mux
 }
 

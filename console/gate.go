@@ -58,7 +58,7 @@ func newGate(
 func (g *gate) protect(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ContentLength != 0 {
-			// No route reads a body. Waiting for one would only hold the connection.
+			// Waiting for a body that the handler has not read would only hold the connection.
 			w.Header().Set("Connection", "close")
 			defer http.NewResponseController(w).SetReadDeadline(time.Now())
 		}
@@ -94,9 +94,7 @@ func (g *gate) decide(r *http.Request) (status int, reason string) {
 	default:
 		status, reason = g.login(r.Context(), source, user, password)
 	}
-	ip, _ := netip.ParseAddr(host)
-	if status == http.StatusOK && g.authorize != nil &&
-		!g.authorize(user, r.TLS, ip.Unmap().WithZone("")) {
+	if status == http.StatusOK && g.authorize != nil && !g.authorize(user, r.TLS, sourceOf(r)) {
 		status, reason = http.StatusForbidden, "the permission DESCRIBE on the cluster is required"
 	}
 	if status != http.StatusOK {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"os"
 	"slices"
 	"strings"
@@ -14,11 +15,13 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/config"
 	"oncelog/console"
 	"oncelog/security/setup"
 	"oncelog/server"
+	"oncelog/survey"
 )
 
 const (
@@ -92,22 +95,34 @@ func (n *node) openConsole(ctx context.Context, pending func() error) error {
 		Request:      n.server.Request,
 		Gatherer:     n.registry,
 		Logger:       n.log,
+		NodeID:       n.cfg.NodeID(),
 		Pending:      pending,
 		AnyPort:      !n.cfg.IsGiven("http.listener"),
 		FailureDelay: time.Duration(delayMillis) * time.Millisecond,
 	}
 	if n.cfg.Clustered() {
-		o.NodeID, o.RequestAt = n.cfg.NodeID(), n.server.RequestAt
+		o.RequestAt = n.server.RequestAt
+	}
+	if n.cfg.Bool("http.console.enable") && !n.cfg.AuthorizerEnabled() {
+		o.As = func(string, netip.Addr) survey.Cluster { return survey.ClusterFunc(n.request) }
 	}
 	o.Version, _ = buildVersion()
 	secured := n.server.HTTPSecurity()
 	o.TLS, o.Authenticate, o.Authorize = secured.TLS, secured.Authenticate, secured.Authorize
+	o.Identify = secured.Identify
 	c := console.New(o)
 	err := c.Start(ctx)
 	if err == nil {
 		n.console = c
 	}
 	return err
+}
+
+func (n *node) request(ctx context.Context, to int32, req kmsg.Request) (kmsg.Response, error) {
+	if to == survey.AnyNode || to == n.cfg.NodeID() {
+		return n.server.Request(ctx, req)
+	}
+	return n.server.RequestAt(ctx, to, req)
 }
 
 // stopConsole does nothing unless the console is open.

@@ -37,6 +37,7 @@ type HTTP struct {
 	TLS          *tls.Config
 	Authenticate func(ctx context.Context, user, password string) (bool, error)
 	Authorize    func(user string, state *tls.ConnectionState, source netip.Addr) bool
+	Identify     func(user string, state *tls.ConnectionState) (principal string)
 }
 
 // HTTP returns the checks of the HTTP port. If the port asks for a password or a certificate,
@@ -49,10 +50,18 @@ func (ls *Listeners) HTTP(allows func(*network.Session) bool) (h HTTP) {
 	switch {
 	case l.UsesSASL():
 		h.Authenticate = sasl.NewPasswords(ls.credentials, ls.sasl...).Check
+		h.Identify = func(user string, _ *tls.ConnectionState) string { return userPrefix + user }
 		h.Authorize = func(user string, _ *tls.ConnectionState, source netip.Addr) bool {
 			return allows(&network.Session{Principal: userPrefix + user, IP: source})
 		}
 	case l.UsesTLS():
+		h.Identify = func(_ string, state *tls.ConnectionState) string {
+			principal, err := server.Principal(*state)
+			if err != nil || len(state.VerifiedChains) == 0 {
+				return ""
+			}
+			return principal
+		}
 		h.Authorize = func(_ string, state *tls.ConnectionState, source netip.Addr) bool {
 			if ls.http.Load().String("ssl.client.auth") == "none" &&
 				len(state.VerifiedChains) == 0 {

@@ -28,7 +28,10 @@ server/internal/handler  -> network coordinator replication cluster quota securi
                       config protocol
 inspect            -> cluster partition logdir log idempotence controlmarkers config protocol
                       internal/vfs security
-console            -> protocol internal/loglimit
+console/internal/  -> console/ui survey protocol protocol/report config
+console/ui         -> survey
+console/ui/uitest  -> console/ui survey survey/surveytest
+console            -> console/ui console/internal/ survey protocol internal/loglimit
 survey             -> protocol protocol/report
 survey/surveytest  -> survey server tools cluster config internal/vfs
 tools              -> config protocol internal/spelling security security/sasl security/tlsconfig
@@ -137,6 +140,9 @@ func isTestSupport(dir string) bool { return path.Base(dir) == path.Base(path.Di
 
 func allowedImports(dir string) (allowed []string, known bool) {
 	if list, ok := layers[dir]; ok {
+		return list, true
+	}
+	if list, ok := layers[path.Dir(dir)+"/"]; ok {
 		return list, true
 	}
 	if list, ok := layers[path.Dir(dir)]; ok && isTestSupport(dir) {

@@ -1,0 +1,13 @@
+package console
+
+import (
+	"oncelog/console/internal/clusterpages"
+	"oncelog/console/ui"
+)
+
+func newSite(o Options) *ui.Site {
+	s := ui.NewSite()
+	s.NodeID, s.Version = o.NodeID, o.Version
+	clusterpages.Register(s, o.Gatherer)
+	return s
+}

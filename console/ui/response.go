@@ -1,0 +1,135 @@
+package ui
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	g "maragu.dev/gomponents"
+	h "maragu.dev/gomponents/html"
+)
+
+const securityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; " +
+	"connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
+
+type response struct {
+	status int
+	kind   string
+	body   []byte
+}
+
+func (r response) write(w http.ResponseWriter) {
+	header := w.Header()
+	if r.kind != "" {
+		header.Set("Content-Type", r.kind)
+	}
+	header.Set("Content-Security-Policy", securityPolicy)
+	header.Set("X-Content-Type-Options", "nosniff")
+	header.Set("Referrer-Policy", "strict-origin") // no-referrer would hide a POST's origin
+	header.Set("Cache-Control", "no-store")
+	w.WriteHeader(r.status)
+	w.Write(r.body)
+}
+
+func jsonResponse(status int, data any) response {
+	body, err := json.Marshal(data)
+	if err != nil {
+		return jsonResponse(http.StatusInternalServerError, problem{err.Error()})
+	}
+	return response{status, "application/json", append(body, '\n')}
+}
+
+func htmlResponse(status int, document g.Node) response {
+	var body bytes.Buffer
+	document.Render(&body) // a buffer does not fail
+	return response{status, "text/html; charset=utf-8", body.Bytes()}
+}
+
+// problem is the JSON form of an error.
+type problem struct {
+	Error string `json:"error"`
+}
+
+type statusError struct {
+	status int
+	error
+}
+
+func (e statusError) Unwrap() error { return e.error }
+
+// Errorf returns an error that is served with an HTTP status.
+func Errorf(status int, format string, args ...any) error {
+	return statusError{status, fmt.Errorf(format, args...)}
+}
+
+func statusOf(err error) int {
+	if e, ok := errors.AsType[statusError](err); ok {
+		return e.status
+	}
+	e, ok := errors.AsType[*kerr.Error](err)
+	switch {
+	case errors.Is(err, context.DeadlineExceeded):
+		return http.StatusGatewayTimeout
+	case !ok, e == kerr.UnknownServerError:
+		return http.StatusInternalServerError
+	case strings.HasSuffix(e.Message, "_AUTHORIZATION_FAILED"):
+		return http.StatusForbidden
+	case e == kerr.UnknownTopicOrPartition, e == kerr.UnknownTopicID, e == kerr.GroupIDNotFound,
+		e == kerr.TransactionalIDNotFound:
+		return http.StatusNotFound
+	case e.Retriable:
+		return http.StatusServiceUnavailable
+	}
+	return http.StatusBadRequest
+}
+
+func (r *Request) failure(err error) response {
+	status := statusOf(err)
+	if r.WantsJSON() {
+		return jsonResponse(status, problem{err.Error()})
+	}
+	title := "That did not work"
+	switch status {
+	case http.StatusNotFound:
+		title = "Not found"
+	case http.StatusForbidden:
+		title = "Not allowed"
+	}
+	return htmlResponse(status, r.layout(View{Title: title, Body: g.Group{
+		Notice(Bad, g.Text(Sentence(err.Error()))),
+		h.P(h.A(h.Href(r.section().path), g.Text("Back to "+r.section().label))),
+	}}))
+}
+
+// Sentence gives a message, such as an error's, a capital letter and a full stop.
+func Sentence(message string) string {
+	message = shorten(visible(strings.ReplaceAll(message, "\n", "; ")), 2000)
+	// A first word such as a setting's name keeps its case.
+	if word, _, _ := strings.Cut(message, " "); word != "" && !strings.ContainsAny(word, "._-=") {
+		first, size := utf8.DecodeRuneInString(message)
+		message = string(unicode.ToUpper(first)) + message[size:]
+	}
+	return strings.TrimSuffix(message, ".") + "."
+}
+
+// Refuse answers a request that may not use the console. A browser gets a page with the reason and
+// the help, which holds nothing about the cluster.
+func Refuse(w http.ResponseWriter, hr *http.Request, reason string, help ...g.Node) {
+	if serveAsset(w, hr) {
+		return
+	}
+	if !strings.Contains(hr.Header.Get("Accept"), "text/html") {
+		jsonResponse(http.StatusForbidden, problem{reason}).write(w)
+		return
+	}
+	const title = "The console needs a login"
+	htmlResponse(http.StatusForbidden, document(title,
+		h.Main(h.Class("alone"), h.H1(g.Text(title)), g.Group(help)))).write(w)
+}

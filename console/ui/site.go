@@ -1,0 +1,242 @@
+package ui
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+)
+
+const (
+	// Root is the path of the first page. All others are below it.
+	Root = "/ui/"
+	// TokenHeader carries the caller's token: in every response, and in a script's POST.
+	TokenHeader = "Oncelog-Token"
+
+	tokenField   = "_token"
+	pageField    = "_page" // the page that a form is on
+	noticeCookie = "oncelog_notice"
+
+	maxBodyBytes = 4 << 20
+	maxWorking   = 8 // requests at work; others wait for a turn
+	turnTimeout  = 10 * time.Second
+	workTimeout  = 30 * time.Second
+)
+
+// A Site serves the pages and actions that are registered with it. Its requests must have passed
+// WithCaller.
+type Site struct {
+	NodeID  int32 // of the node that serves it
+	Version string
+
+	pages   map[string]page
+	actions map[string]func(*Request) (Done, error)
+	key     string        // signs tokens; a restart invalidates them
+	working chan struct{} // one element for each request at work
+}
+
+// A page loads its data, and returns it with the function that renders it.
+type page func(*Request) (data any, render func() View, err error)
+
+// NewSite returns a site without pages.
+func NewSite() *Site {
+	return &Site{
+		pages: map[string]page{}, actions: map[string]func(*Request) (Done, error){},
+		key: rand.Text(), working: make(chan struct{}, maxWorking),
+	}
+}
+
+// Get registers a page. If render is nil, it is served only as JSON.
+func Get[T any](
+	s *Site, path string, load func(*Request) (T, error), render func(*Request, T) View,
+) {
+	s.pages[path] = func(r *Request) (any, func() View, error) {
+		data, err := load(r)
+		if render == nil {
+			return data, nil, err
+		}
+		return data, func() View { return render(r, data) }, err
+	}
+}
+
+// Post registers an action. If it fails, a browser gets the page of the form again, with the error
+// and the values that were entered.
+func Post(s *Site, path string, act func(*Request) (Done, error)) { s.actions[path] = act }
+
+// Done is the result of an action.
+type Done struct {
+	Message string `json:"message"`        // a sentence, shown on the next page
+	Next    string `json:"next,omitempty"` // the next page; "" for that of the form
+	Data    any    `json:"data,omitempty"`
+}
+
+// Has reports whether a page is registered at path.
+func (s *Site) Has(path string) bool { return s.pages[path] != nil }
+
+// Token returns the value with which a caller proves that a POST is not forged by another site.
+func (s *Site) Token(c Caller) string {
+	mac := hmac.New(sha256.New, []byte(s.key))
+	mac.Write([]byte(c.Principal))
+	return base64.RawURLEncoding.EncodeToString(mac.Sum(nil))
+}
+
+func (s *Site) ServeHTTP(w http.ResponseWriter, hr *http.Request) {
+	if serveAsset(w, hr) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(hr.Context(), workTimeout)
+	defer cancel()
+	hr.Body = http.MaxBytesReader(w, hr.Body, maxBodyBytes)
+	r := s.newRequest(hr.WithContext(ctx), hr.URL)
+	w.Header().Set(TokenHeader, s.Token(r.Caller))
+	// The turn ends before the response is written, so a peer that does not read holds none.
+	s.inTurn(w, r).write(w)
+}
+
+func (s *Site) inTurn(w http.ResponseWriter, r *Request) response {
+	select {
+	case s.working <- struct{}{}:
+		defer func() { <-s.working }()
+	case <-time.After(turnTimeout):
+		w.Header().Set("Retry-After", "1")
+		return r.failure(Errorf(http.StatusServiceUnavailable, "the console is busy; try again"))
+	}
+	path, method := r.url.Path, r.HTTP.Method
+	switch {
+	case method == http.MethodPost && s.actions[path] != nil:
+		return s.act(w, r)
+	case (method == http.MethodGet || method == http.MethodHead) && s.Has(path):
+		r.takeNotice(w)
+		return s.show(r, http.StatusOK)
+	case s.actions[path] != nil:
+		w.Header().Set("Allow", "POST")
+		return r.failure(Errorf(http.StatusMethodNotAllowed, "this address takes only POST"))
+	case s.Has(path):
+		w.Header().Set("Allow", "GET, HEAD")
+		return r.failure(Errorf(http.StatusMethodNotAllowed, "this address takes only GET"))
+	}
+	return r.failure(Errorf(http.StatusNotFound, "there is no such page"))
+}
+
+func (s *Site) show(r *Request, status int) response {
+	data, render, err := s.pages[r.url.Path](r)
+	switch {
+	case err != nil:
+		return r.failure(err)
+	case render == nil || r.WantsJSON():
+		return jsonResponse(status, data)
+	}
+	return htmlResponse(status, r.layout(render()))
+}
+
+func (s *Site) act(w http.ResponseWriter, r *Request) response {
+	if new(http.CrossOriginProtection).Check(r.HTTP) != nil {
+		return r.failure(Errorf(http.StatusForbidden, "another site may not change anything here"))
+	}
+	if err := r.readBody(); err != nil {
+		return r.failure(err)
+	}
+	done, err := Done{}, s.checkToken(r)
+	if err == nil {
+		done, err = s.actions[r.url.Path](r)
+	}
+	back, parseErr := url.Parse(r.form.Get(pageField))
+	if parseErr != nil || !s.Has(back.Path) {
+		back = &url.URL{Path: Root}
+	}
+	switch {
+	case err == nil && r.WantsJSON():
+		return jsonResponse(http.StatusOK, done)
+	case err == nil:
+		if done.Next == "" {
+			done.Next = (&url.URL{Path: back.Path, RawQuery: back.RawQuery}).String()
+		}
+		setNotice(w, done.Message)
+		w.Header().Set("Location", done.Next)
+		return response{status: http.StatusSeeOther}
+	case r.WantsJSON() || !r.form.Has(pageField) || !s.Has(back.Path):
+		return r.failure(err)
+	}
+	again := s.newRequest(r.HTTP, back)
+	again.failed, again.failedWith = r, err
+	return s.show(again, statusOf(err))
+}
+
+func (s *Site) checkToken(r *Request) error {
+	want := []byte(s.Token(r.Caller))
+	switch {
+	case hmac.Equal([]byte(r.HTTP.Header.Get(TokenHeader)), want),
+		hmac.Equal([]byte(r.form.Get(tokenField)), want):
+		return nil
+	case r.form.Has(tokenField):
+		r.stale = true
+		return Errorf(http.StatusForbidden,
+			"nothing was changed, because the form is older than the broker's start; try again")
+	}
+	return Errorf(http.StatusForbidden,
+		"a change needs the header %s, with its value from the response to any GET",
+		TokenHeader)
+}
+
+// setNotice leaves a message for the next page.
+func setNotice(w http.ResponseWriter, message string) {
+	http.SetCookie(w, &http.Cookie{
+		Name: noticeCookie, Path: Root, MaxAge: 30, HttpOnly: true,
+		SameSite: http.SameSiteStrictMode,
+		Value:    base64.RawURLEncoding.EncodeToString([]byte(shorten(visible(message), 500))),
+	})
+}
+
+func (r *Request) takeNotice(w http.ResponseWriter) {
+	if c, err := r.HTTP.Cookie(noticeCookie); err == nil && !r.WantsJSON() {
+		text, _ := base64.RawURLEncoding.DecodeString(c.Value)
+		r.notice = string(text)
+		http.SetCookie(w, &http.Cookie{Name: noticeCookie, Path: Root, MaxAge: -1})
+	}
+}
+
+// readBody reads a form, or a JSON object whose members stand for its fields.
+func (r *Request) readBody() (err error) {
+	switch hr, kind := r.HTTP, r.HTTP.Header.Get("Content-Type"); {
+	case strings.HasPrefix(kind, "application/json"):
+		r.form, err = jsonFields(json.NewDecoder(hr.Body))
+	case strings.HasPrefix(kind, "multipart/form-data"):
+		err = hr.ParseMultipartForm(maxBodyBytes) // so no part goes to a temporary file
+		r.form = hr.PostForm
+	default:
+		err = hr.ParseForm()
+		r.form = hr.PostForm
+	}
+	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return Errorf(http.StatusRequestEntityTooLarge,
+			"the request is larger than %d MiB", maxBodyBytes>>20)
+	} else if err != nil {
+		return Errorf(http.StatusBadRequest, "the request's body is malformed: %w", err)
+	}
+	return nil
+}
+
+func jsonFields(d *json.Decoder) (url.Values, error) {
+	var members map[string]json.RawMessage
+	if err := d.Decode(&members); err != nil {
+		return nil, err
+	}
+	fields := url.Values{}
+	for name, raw := range members {
+		var text string
+		if json.Unmarshal(raw, &text) != nil {
+			text = string(raw)
+		}
+		if string(raw) != "false" && string(raw) != "null" { // like a box that is not checked
+			fields.Set(name, text)
+		}
+	}
+	return fields, nil
+}

@@ -1,0 +1,2 @@
+// Package uitest serves pages from a broker in the test's process.
+package uitest

@@ -48,6 +48,7 @@ type conn struct {
 	uncounted bool // guarded by connSet.mu; see connSet.start
 
 	// Owned by the reader.
+	current    *Session // for new requests: &session, or its copy after a re-authentication
 	frames     frameReader
 	queue      chan exchange // nil until the writer starts
 	writerDone chan struct{}
@@ -82,7 +83,7 @@ func newConn(s *shared, l *Listener, socket net.Conn) *conn {
 	c.session = Session{Listener: l, LocalAddr: socket.LocalAddr(), RemoteAddr: socket.RemoteAddr()}
 	c.ip, _ = SplitAddr(socket.RemoteAddr())
 	c.session.IP, _ = netip.ParseAddr(c.ip)
-	c.session.Principal = anonymous
+	c.session.Principal, c.current = anonymous, &c.session
 	c.ctx, c.cancel = context.WithCancel(s.ctx)
 	c.frames = frameReader{
 		conn:      socket,
@@ -217,7 +218,7 @@ func (c *conn) serve(fr frame) error {
 
 func (c *conn) newRequest(size int) *Request {
 	return &Request{
-		Session: &c.session, Size: size, Received: time.Now(), shared: c.shared, conn: c,
+		Session: c.current, Size: size, Received: time.Now(), shared: c.shared, conn: c,
 	}
 }
 
@@ -228,7 +229,7 @@ func (c *conn) route(r *Request, frame []byte) (Route, []byte, error) {
 		return Route{}, nil, protocolErrorf("unreadable request header: %v", err)
 	}
 	r.Header = header
-	route, err := c.handler.Route(&c.session, header.Key, header.Version)
+	route, err := c.handler.Route(r.Session, header.Key, header.Version)
 	if err != nil {
 		return Route{}, nil, protocolErrorf("%v", err)
 	}

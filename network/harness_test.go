@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -136,6 +137,11 @@ func (h *harness) Handle(r *Request) Pending {
 	case "mute later":
 		return Await(wait).Then(func(kmsg.Response) kmsg.Response {
 			r.Mute(time.Minute)
+			return resp
+		})
+	case "tell token later":
+		return Await(wait).Then(func(kmsg.Response) kmsg.Response {
+			h.logs <- fmt.Sprint("token ", r.Session.DelegationToken)
 			return resp
 		})
 	case "stream":

@@ -140,10 +140,12 @@ func (c *conn) acknowledged(step LoginStep) LoginStep {
 }
 
 func (c *conn) startSession(id *Identity, again bool) {
-	if !again {
-		c.session.Principal = id.Principal
+	if again {
+		c.current = new(*c.current) // the waits of earlier requests still read the old one
+	} else {
+		c.current.Principal = id.Principal
 	}
-	c.session.DelegationToken, c.sasl.expires = id.DelegationToken, 0
+	c.current.DelegationToken, c.sasl.expires = id.DelegationToken, 0
 	if id.Lifetime > 0 {
 		c.sasl.expires = c.clock.now() + id.Lifetime
 	}

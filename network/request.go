@@ -18,17 +18,19 @@ const anonymous = "User:ANONYMOUS"
 type Session struct {
 	Listener *Listener
 
-	// LocalAddr and RemoteAddr are nil for a request from [Service.Call].
+	// LocalAddr and RemoteAddr are nil for a request from [Service.Call]. One from
+	// [Service.CallAs] has at most RemoteAddr, with port 0.
 	LocalAddr, RemoteAddr net.Addr
 	IP                    netip.Addr // of the client; zero if it has none
 
-	// Principal is the client's identity, such as "User:alice". Waits read it too, so it must not
-	// change after the first login.
+	// Principal is the client's identity, such as "User:alice". Waits read these fields too, so
+	// they must not change after the first login. A later one gives later requests a new Session.
 	Principal       string
-	Mechanism       string // of SASL, if any; it does not change either
+	Mechanism       string // of SASL, if any
 	DelegationToken bool   // the client logged in with a delegation token
 
 	inProcess, forwarded bool
+	caller               context.Context // of [Service.CallAs]; otherwise nil
 
 	// SoftwareName and SoftwareVersion are empty until the client sends them in ApiVersions
 	// (KIP-511). Only Route and Handle may access them.
@@ -73,6 +75,8 @@ func (s *Session) IsForwarded() bool { return s.forwarded }
 func (r *Request) Context() context.Context {
 	if r.conn != nil {
 		return r.conn.ctx
+	} else if r.Session.caller != nil {
+		return r.Session.caller
 	}
 	return r.shared.ctx
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"runtime/debug"
 	"sync"
 	"time"
@@ -162,13 +163,35 @@ func (s *Service) Stats() Stats {
 func (s *Service) Call(
 	ctx context.Context, l *Listener, req kmsg.Request,
 ) (resp kmsg.Response, err error) {
+	return s.call(ctx, &Session{Listener: l, Principal: anonymous, inProcess: true}, "oncelog", req)
+}
+
+// CallAs is like Call, but for a client that was authenticated elsewhere. Its request is not
+// trusted.
+func (s *Service) CallAs(
+	ctx context.Context, l *Listener, principal string, from netip.Addr, clientID string,
+	req kmsg.Request,
+) (kmsg.Response, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(s.ctx, cancel)()
+	session := &Session{Listener: l, Principal: principal, IP: from, caller: ctx}
+	if from.IsValid() {
+		session.RemoteAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, 0))
+	}
+	return s.call(ctx, session, clientID, req)
+}
+
+func (s *Service) call(
+	ctx context.Context, session *Session, clientID string, req kmsg.Request,
+) (resp kmsg.Response, err error) {
 	key, version, name := req.Key(), req.GetVersion(), kmsg.NameForKey(req.Key())
 	r := &Request{
 		Header: protocol.RequestHeader{
-			Key: key, Version: version, ClientID: "oncelog", HasClientID: true,
+			Key: key, Version: version, ClientID: clientID, HasClientID: true,
 		},
 		Body:     req,
-		Session:  &Session{Listener: l, Principal: anonymous, inProcess: true},
+		Session:  session,
 		Received: time.Now(),
 		shared:   &s.shared,
 	}

@@ -121,7 +121,7 @@ func (h *adminHandler) controllerListeners(
 		}
 		result := kmsg.NewDescribeQuorumResponseNodeListener()
 		host, port := network.SplitAddr(l.Addr())
-		if ip := net.ParseIP(host); ip != nil && ip.IsUnspecified() && r.Session.RemoteAddr != nil {
+		if ip := net.ParseIP(host); ip != nil && ip.IsUnspecified() && r.Session.LocalAddr != nil {
 			host, _ = network.SplitAddr(r.Session.LocalAddr)
 		}
 		result.Name, result.Host, result.Port = l.Name, host, uint16(port)

@@ -17,11 +17,15 @@ import (
 // DescribeQuorum the controller first confirms that it is still the active one.
 //
 // Where we differ: the broker that received the request authorizes and audits it, not the
-// controller.
+// controller. A tagged field carries any request of a console user to any node, which authorizes
+// it; see relay.go.
 
 func (h *controllerHandler) handleEnvelope(
 	r *network.Request, req *kmsg.EnvelopeRequest,
 ) network.Pending {
+	if membership.IsRelayed(req) {
+		return network.Respond(h.relay.serve(r.Context(), req))
+	}
 	inner, err := h.openEnvelope(r, req)
 	if err != nil {
 		return network.Respond(&kmsg.EnvelopeResponse{ErrorCode: handler.ErrorCode(err)})

@@ -82,14 +82,14 @@ func (t apiTable) all(yield func(*api) bool) {
 	}
 }
 
-// guardAPIs returns the server's guard, after placing it in front of the APIs that need it.
-func (s *Server) guardAPIs() *access.Guard {
+// guard returns a new guard, after placing it in front of the APIs that need it.
+func (t apiTable) guard(o Options, n *handler.Node, loggers *loglevel.Registry) *access.Guard {
 	g := access.New(access.Options{
-		Config: s.opts.Config, Image: s.node.Image, Registerer: s.opts.Registry,
-		DecisionLog: s.loggers.Logger(loglevel.Authorizer),
-		AuditLog:    s.loggers.Logger(loglevel.Audit),
+		Config: o.Config, Image: n.Image, Registerer: o.Registry,
+		DecisionLog: loggers.Logger(loglevel.Authorizer),
+		AuditLog:    loggers.Logger(loglevel.Audit),
 	})
-	for a := range s.apis.all {
+	for a := range t.all {
 		if g.Guards(a.key) {
 			a.guard = g
 		}

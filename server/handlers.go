@@ -61,8 +61,9 @@ type adminHandler struct {
 // A controllerHandler serves the requests of other nodes. Only the active controller decides them,
 // and other voters return NOT_CONTROLLER.
 type controllerHandler struct {
-	ctrl *cluster.Controller
-	apis apiTable
+	ctrl  *cluster.Controller
+	apis  apiTable
+	relay *relay // set by New
 }
 
 // A logDirHandler describes log directories and moves replicas between them.

@@ -16,11 +16,12 @@ import (
 type peers struct {
 	dialer *peer.Dialer
 	pool   *peer.Pool
+	users  *peer.Pool // for relayed requests, which must not use up the connections of heartbeats
 	image  func() *cluster.Image
 }
 
 func newPeers(d *peer.Dialer, image func() *cluster.Image) *peers {
-	return &peers{d, peer.NewPool(d), image}
+	return &peers{d, peer.NewPool(d), peer.NewPool(d), image}
 }
 
 // request sends req to a broker. Concurrent requests arrive in any order.

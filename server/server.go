@@ -123,7 +123,7 @@ func New(o Options) (*Server, error) {
 	s.peers = newPeers(&peer.Dialer{
 		Dial: o.Dial, Config: n.Config, ClientID: "broker-" + strconv.Itoa(int(n.NodeID)),
 	}, n.Image)
-	n.Guard = s.guardAPIs()
+	n.Guard = s.apis.guard(o, n, loggers)
 	s.brokerEpoch.Store(-1)
 	s.node.Settings.Store(o.Config)
 	n.Quotas = newQuotas(n, o.Registry)
@@ -145,6 +145,7 @@ func New(o Options) (*Server, error) {
 		Logger:          loggers.Logger(loglevel.Network),
 		Registerer:      o.Registry,
 	})
+	s.handlers.controller.relay = &relay{n, s.network, s.peers, s.apis, &s.ready}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.failure, s.setFailure = context.WithCancelCause(context.Background())
 	if o.Config.Clustered() {

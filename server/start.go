@@ -181,13 +181,14 @@ func (s *Server) openMetadata(context.Context) error {
 		ctrl.link = s.member.connect(s.ctrl)
 	}
 	h.admin = adminHandler{s.node, ctrl, s.loggers}
-	h.controller = controllerHandler{s.ctrl, s.apis}
+	h.controller.ctrl, h.controller.apis = s.ctrl, s.apis
 	h.versions = versionsHandler{s.node, s.apis}
 	return err
 }
 
 func (s *Server) closeMetadata(context.Context) error {
 	s.peers.pool.Close()
+	s.peers.users.Close()
 	return s.ctrl.Close()
 }
 

@@ -131,7 +131,7 @@ func (n *Node) Endpoint(r *network.Request, b *cluster.Broker) (host string, por
 }
 
 func (n *Node) localEndpoint(r *network.Request, name string) (host string, port int32) {
-	if r.Session.RemoteAddr != nil {
+	if r.Session.LocalAddr != nil {
 		return network.SplitAddr(r.Session.LocalAddr)
 	}
 	for _, l := range n.Listeners {

@@ -1,0 +1,134 @@
+package report
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// Merge returns the sum of several parts of one client, such as its connections or what each node
+// knows of it, with all lists in order. It does not modify the parts.
+func Merge(parts ...Client) Client {
+	parts = slices.Clone(parts)
+	slices.SortStableFunc(parts, func(a, b Client) int { return b.LastSeen.Compare(a.LastSeen) })
+	first := parts[0]
+	c := Client{
+		Key: first.Key, Principal: first.Principal, Host: first.Host, Listener: first.Listener,
+		ID: first.ID, IsNode: first.IsNode, Since: first.Since, LastSeen: first.LastSeen,
+		Dialed: first.Dialed,
+	}
+	for i := range parts {
+		c.add(&parts[i])
+	}
+	c.APIs = fold(c.APIs, func(a, b APIUse) int { return cmp.Compare(a.Name, b.Name) }, sumAPI)
+	c.Topics = fold(c.Topics, func(a, b TopicUse) int { return cmp.Compare(a.Name, b.Name) },
+		sumTopic)
+	c.Partitions = fold(c.Partitions, func(a, b PartitionUse) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	}, sumPartition)
+	c.Groups, c.Transactions = foldNames(c.Groups), foldNames(c.Transactions)
+	c.Problems = fold(c.Problems, compareCauses, sumProblem)
+	slices.SortStableFunc(c.Problems, func(a, b Problem) int { return b.Last.Compare(a.Last) })
+	return c
+}
+
+// add adds a part that was not seen later than those before it.
+func (c *Client) add(p *Client) {
+	if c.Library == "" {
+		c.Library, c.Version = p.Library, p.Version
+	}
+	if c.Advertised == nil && p.Advertised != nil {
+		c.Advertised, c.Dialed = p.Advertised, p.Dialed
+	}
+	c.Since, c.Incomplete = earlier(c.Since, p.Since), c.Incomplete || p.Incomplete
+	c.Open += p.Open
+	c.Closed += p.Closed
+	c.BytesIn += p.BytesIn
+	c.BytesOut += p.BytesOut
+	c.MetadataOnly += p.MetadataOnly
+	c.APIs = append(c.APIs, p.APIs...)
+	c.Topics = append(c.Topics, p.Topics...)
+	c.Partitions = append(c.Partitions, p.Partitions...)
+	c.Groups = append(c.Groups, p.Groups...)
+	c.Transactions = append(c.Transactions, p.Transactions...)
+	c.Problems = append(c.Problems, p.Problems...)
+}
+
+// fold sorts list in place, and replaces equal elements with their sum.
+func fold[T any](list []T, compare func(a, b T) int, sum func(a, b T) T) []T {
+	slices.SortFunc(list, compare)
+	kept := list[:0]
+	for _, e := range list {
+		if last := len(kept) - 1; last >= 0 && compare(kept[last], e) == 0 {
+			kept[last] = sum(kept[last], e)
+		} else {
+			kept = append(kept, e)
+		}
+	}
+	return kept
+}
+
+func foldNames(list []NameUse) []NameUse {
+	return fold(list, func(a, b NameUse) int { return cmp.Compare(a.Name, b.Name) },
+		func(a, b NameUse) NameUse { return NameUse{a.Name, later(a.Last, b.Last)} })
+}
+
+func sumAPI(a, b APIUse) APIUse {
+	if b.Last.After(a.Last) {
+		a, b = b, a
+	}
+	a.Count += b.Count
+	return a
+}
+
+func sumTopic(a, b TopicUse) TopicUse {
+	if b.LastFetch.After(a.LastFetch) {
+		a.LastFetch, a.ReadCommitted = b.LastFetch, b.ReadCommitted
+	}
+	if b.LastLookup.After(a.LastLookup) {
+		a.LastLookup, a.Lookup = b.LastLookup, b.Lookup
+	}
+	a.LastProduce = later(a.LastProduce, b.LastProduce)
+	a.ProducedBytes += b.ProducedBytes
+	a.FetchedBytes += b.FetchedBytes
+	return a
+}
+
+func sumPartition(a, b PartitionUse) PartitionUse {
+	if b.Last.After(a.Last) {
+		a, b = b, a
+	}
+	if a.Offset == b.Offset {
+		a.Served += b.Served
+	}
+	return a
+}
+
+func compareCauses(a, b Problem) int {
+	return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.API, b.API),
+		cmp.Compare(a.Code, b.Code), cmp.Compare(a.Operation, b.Operation),
+		cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Group, b.Group),
+		cmp.Compare(a.TransactionalID, b.TransactionalID))
+}
+
+func sumProblem(a, b Problem) Problem {
+	if b.Last.After(a.Last) {
+		a, b = b, a
+	}
+	a.Count, a.First = a.Count+b.Count, earlier(a.First, b.First)
+	return a
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
+
+func earlier(a, b time.Time) time.Time {
+	if b.Before(a) {
+		return b
+	}
+	return a
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/prose"
 	"oncelog/protocol"
 )
 
@@ -85,9 +86,10 @@ func (c *client) settings(
 		err = codeError(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
 	}
 	if isAny(err, kerr.GroupAuthorizationFailed, kerr.TopicAuthorizationFailed) {
-		return nil, fmt.Errorf("this user lacks the right describe-configs on %s", visible(name))
+		return nil, fmt.Errorf("this user lacks the right describe-configs on %s",
+			prose.Visible(name))
 	} else if err != nil {
-		return nil, fmt.Errorf("reading the configs of %s: %w", visible(name), err)
+		return nil, fmt.Errorf("reading the configs of %s: %w", prose.Visible(name), err)
 	}
 	values := map[string]string{}
 	for _, config := range resp.Resources[0].Configs {

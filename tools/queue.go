@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/prose"
 	"oncelog/internal/spelling"
 	"oncelog/protocol"
 )
@@ -76,7 +77,7 @@ func (g *group) describeQueue(ctx context.Context) (kmsg.ShareGroupDescribeRespo
 	case errors.Is(err, kerr.UnsupportedVersion):
 		return d, errors.New("the cluster has no share groups: its share.version is 0")
 	case errors.Is(err, kerr.GroupAuthorizationFailed):
-		return d, fmt.Errorf("this user may not describe the group %s", visible(g.id))
+		return d, fmt.Errorf("this user may not describe the group %s", prose.Visible(g.id))
 	case !errors.Is(err, kerr.GroupIDNotFound):
 		return d, err
 	}
@@ -84,10 +85,10 @@ func (g *group) describeQueue(ctx context.Context) (kmsg.ShareGroupDescribeRespo
 	var names []string
 	for _, other := range groups {
 		if other.GroupType == "share" {
-			names = append(names, visible(other.Group))
+			names = append(names, prose.Visible(other.Group))
 		} else if other.Group == g.id {
 			return d, fmt.Errorf("%s is a %s group, and only a share group is a queue",
-				visible(g.id), visible(other.GroupType))
+				prose.Visible(g.id), prose.Visible(other.GroupType))
 		}
 	}
 	return d, fmt.Errorf("there is no share group %q%s", g.id, spelling.Hint(g.id, names))
@@ -150,12 +151,12 @@ func (q *Queue) countDead(ctx context.Context, c *client) (map[partition]int64, 
 func (q *Queue) Print(w io.Writer) {
 	letters := ""
 	if q.DeadLetterTopic != "" {
-		letters = " Dead letters go to " + visible(q.DeadLetterTopic) + "."
+		letters = " Dead letters go to " + prose.Visible(q.DeadLetterTopic) + "."
 	} else if q.Problems == nil {
 		letters = " It keeps no dead letters."
 	}
 	fmt.Fprintf(w, "Share group %s has %s.%s\n\n",
-		visible(q.Group), count(q.Members, "member"), letters)
+		prose.Visible(q.Group), prose.Count(q.Members, "member"), letters)
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	if len(q.Partitions) == 0 {
 		fmt.Fprintln(w, "It has not read any topic yet.")
@@ -163,7 +164,7 @@ func (q *Queue) Print(w io.Writer) {
 		fmt.Fprintln(table, "TOPIC\tPARTITION\tSTART\tWAITING\tLOCKED\tRETRIED\tDEAD")
 	}
 	for _, p := range q.Partitions {
-		fmt.Fprintf(table, "%s\t%d", visible(p.Topic), p.Partition)
+		fmt.Fprintf(table, "%s\t%d", prose.Visible(p.Topic), p.Partition)
 		for _, n := range []int64{p.Start, p.Waiting, p.Locked, p.Retried, p.Dead} {
 			fmt.Fprintf(table, "\t%v", orDash(n, n >= 0))
 		}
@@ -171,6 +172,6 @@ func (q *Queue) Print(w io.Writer) {
 	}
 	table.Flush()
 	for _, problem := range q.Problems {
-		fmt.Fprintf(w, "Note: %s\n", visible(problem))
+		fmt.Fprintf(w, "Note: %s\n", prose.Visible(problem))
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/prose"
 	"oncelog/protocol"
 )
 
@@ -71,7 +72,7 @@ func (a Admin) Redrive(ctx context.Context, name string, o RedriveOptions, out i
 		return err
 	} else if d.topic == "" {
 		return fmt.Errorf("%s keeps no dead letters: its errors.deadletterqueue.topic.name is not "+
-			"set", visible(name))
+			"set", prose.Visible(name))
 	}
 	r := &redrive{
 		deadLetters: d, RedriveOptions: o, out: out,
@@ -146,7 +147,7 @@ func (r *redrive) checkSources(ctx context.Context) error {
 			return err
 		case read[topic] == nil:
 			return fmt.Errorf("letters name the topic %s, which %s does not read: pass --force to "+
-				"write to it", topic, visible(r.group))
+				"write to it", topic, prose.Visible(r.group))
 		case strings.Contains(settings["cleanup.policy"], "compact"):
 			return fmt.Errorf("%s is compacted, so an old record would replace newer ones with "+
 				"its key: pass --force to accept that", topic)
@@ -162,7 +163,7 @@ func (r *redrive) takeOver(ctx context.Context) (err error) {
 	}
 	id := r.group + "-redrive"
 	if r.txn, err = r.client.transactor(ctx, id); err != nil {
-		return fmt.Errorf("transactional id %s: %w", visible(id), err)
+		return fmt.Errorf("transactional id %s: %w", prose.Visible(id), err)
 	}
 	if err := r.load(ctx, readUncommitted); err != nil {
 		return err
@@ -229,7 +230,7 @@ func (r *redrive) skipDelivered(ctx context.Context, box *mailbox) error {
 	n := len(box.letters)
 	box.letters = slices.DeleteFunc(box.letters, func(l letter) bool { return l.at < next })
 	fmt.Fprintf(r.out, "An interrupted run has already delivered %s.\n",
-		count(n-len(box.letters), "letter"))
+		prose.Count(n-len(box.letters), "letter"))
 	return r.save(ctx, box, progress{Next: next})
 }
 
@@ -376,17 +377,17 @@ func (r *redrive) report(err error) {
 		put, skipped, see = "Would put", "Would skip", "would see"
 	}
 	for _, p := range sortedPartitions(r.sent) {
-		fmt.Fprintf(r.out, "%s %s back into %s.\n", put, count(r.sent[p], "letter"), p)
+		fmt.Fprintf(r.out, "%s %s back into %s.\n", put, prose.Count(r.sent[p], "letter"), p)
 	}
 	for _, sentence := range sortedKeys(r.lost) {
 		offsets := r.lost[sentence]
 		fmt.Fprintf(r.out, "%s %s of %s: offset %s.\n",
-			skipped, count(len(offsets), "letter"), sentence, abridge(offsets))
+			skipped, prose.Count(len(offsets), "letter"), sentence, prose.Abridge(offsets))
 	}
 	if len(r.sent) > 0 {
 		fmt.Fprintf(r.out, "Other groups that read %s %s these records again, too.\n",
-			abridge(sortedKeys(byTopic(sortedPartitions(r.sent)))), see)
+			prose.Abridge(sortedKeys(byTopic(sortedPartitions(r.sent)))), see)
 	} else if len(r.lost) == 0 && err == nil {
-		fmt.Fprintf(r.out, "%s has no dead letters to put back.\n", visible(r.group))
+		fmt.Fprintf(r.out, "%s has no dead letters to put back.\n", prose.Visible(r.group))
 	}
 }

@@ -12,7 +12,8 @@ import (
 // A Cluster sends requests to the nodes of a cluster by their ids. It is a survey.Cluster, and safe
 // for concurrent use. Each request in progress has connections of its own, which later ones reuse.
 type Cluster struct {
-	settings *client // never connects
+	settings   *client // never connects
+	anyVersion bool    // send the highest version that both sides have
 
 	mu   sync.Mutex
 	idle []*client
@@ -57,7 +58,7 @@ func (c *Cluster) take() *client {
 		return client
 	}
 	client := c.settings.fork()
-	client.fixedVersions = true
+	client.fixedVersions = !c.anyVersion
 	return client
 }
 

@@ -28,13 +28,15 @@ server/internal/handler  -> network coordinator replication cluster quota securi
                       config protocol
 inspect            -> cluster partition logdir log idempotence controlmarkers config protocol
                       internal/vfs security
-console/internal/  -> console/ui survey protocol protocol/report config
+console/internal/  -> console/ui survey survey/health protocol protocol/report config
 console/ui         -> survey
 console/ui/uitest  -> console/ui survey survey/surveytest
 console            -> console/ui console/internal/ survey protocol internal/loglimit
 survey             -> protocol protocol/report
 survey/surveytest  -> survey server tools cluster config internal/vfs
+survey/health      -> survey internal/prose
 tools              -> config protocol internal/spelling security security/sasl security/tlsconfig
+                      survey/health internal/prose
 security/access    -> security network cluster config protocol internal/loglimit
                       groupcoordinator/streamstopology protocol/report
 security/login     -> security security/sasl security/tlsconfig network cluster config protocol
@@ -75,6 +77,7 @@ internal/fetch     -> network partition protocol
 internal/flex      ->
 internal/loglevel  ->
 internal/loglimit  ->
+internal/prose     ->
 internal/spelling  ->
 internal/testenv   ->
 internal/timerheap ->

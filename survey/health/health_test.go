@@ -1,4 +1,4 @@
-package tools
+package health
 
 import (
 	"context"
@@ -8,36 +8,38 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/survey"
 )
 
 // threeNodes returns a healthy cluster without topics, whose controller is node 1.
-func threeNodes() *survey {
-	s := &survey{
+func threeNodes() *answers {
+	s := &answers{
 		clusterID: "c", quorum: quorumState{LeaderID: 1}, topics: 1, probes: map[int32]*probe{},
-		partitions: map[partition]partitionState{}, minISR: map[string]int{"t": 2},
+		partitions: map[survey.TopicPartition]partitionState{}, minISR: map[string]int{"t": 2},
 	}
 	for _, id := range []int32{1, 2, 3} {
 		s.brokers = append(s.brokers,
 			kmsg.DescribeClusterResponseBroker{NodeID: id, Host: "h", Port: 9091 + id})
 		s.quorum.CurrentVoters = append(s.quorum.CurrentVoters,
 			replicaState{ReplicaID: id, LogEndOffset: 101 - int64(id)})
-		s.probes[id] = &probe{ends: map[partition]int64{}}
+		s.probes[id] = &probe{ends: map[survey.TopicPartition]int64{}}
 	}
 	return s
 }
 
-func (s *survey) add(p partitionState) partition {
-	at := partition{"t", int32(len(s.partitions))}
+func (s *answers) add(p partitionState) survey.TopicPartition {
+	at := key("t", int32(len(s.partitions)))
 	s.partitions[at] = p
 	return at
 }
 
-func (s *survey) fence(id int32) {
+func (s *answers) fence(id int32) {
 	s.brokers[id-1].IsFenced = true
 	delete(s.probes, id)
 }
 
-func printed(s *survey) string {
+func printed(s *answers) string {
 	var b strings.Builder
 	s.diagnose().Print(&b)
 	return b.String()
@@ -95,13 +97,13 @@ Under-replicated: 6 partitions
 }
 
 func TestOnlyAWholeClusterIsHealthy(t *testing.T) {
-	for want, harm := range map[string]func(*survey){
-		"c is healthy":             func(*survey) {},
-		"Node 2 is fenced":         func(s *survey) { s.fence(2) },
-		"There is no controller":   func(s *survey) { s.quorumErr = errIncomplete },
-		"Node 3 is not registered": func(s *survey) { s.brokers = s.brokers[:2] },
-		"from here: refused":       func(s *survey) { s.probes[2].err = errors.New("refused") },
-		"answer at h:9093":         func(s *survey) { s.probes[2].err = context.DeadlineExceeded },
+	for want, harm := range map[string]func(*answers){
+		"c is healthy":             func(*answers) {},
+		"Node 2 is fenced":         func(s *answers) { s.fence(2) },
+		"There is no controller":   func(s *answers) { s.quorumErr = errIncomplete },
+		"Node 3 is not registered": func(s *answers) { s.brokers = s.brokers[:2] },
+		"from here: refused":       func(s *answers) { s.probes[2].err = errors.New("refused") },
+		"answer at h:9093":         func(s *answers) { s.probes[2].err = context.DeadlineExceeded },
 	} {
 		s := threeNodes()
 		harm(s)
@@ -130,7 +132,7 @@ func TestReplaceNeedsAStoppedNodeWithoutTheOnlyCopy(t *testing.T) {
 	s := threeNodes()
 	check := func(id int32, force bool, want string) {
 		t.Helper()
-		err := s.diagnose().checkReplace(id, ReplaceOptions{Force: force})
+		err := s.diagnose().CheckReplace(id, ReplaceOptions{Force: force})
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("node %d: got %v, want %q", id, err, want)
 		}

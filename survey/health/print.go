@@ -1,13 +1,14 @@
-package tools
+package health
 
 import (
 	"cmp"
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
 	"strings"
 	"text/tabwriter"
+
+	"oncelog/internal/prose"
 )
 
 // Print writes the nodes and the problems for a person. Partitions with the same state and causes
@@ -17,8 +18,9 @@ func (s *Status) Print(w io.Writer) {
 	if !s.Healthy {
 		verdict = "not healthy"
 	}
-	fmt.Fprintf(w, "Cluster %s is %s: %s, %s, %s.\n\n", visible(s.ClusterID), verdict,
-		count(len(s.Nodes), "node"), count(s.Topics, "topic"), count(s.Partitions, "partition"))
+	fmt.Fprintf(w, "Cluster %s is %s: %s, %s, %s.\n\n", prose.Visible(s.ClusterID), verdict,
+		prose.Count(len(s.Nodes), "node"), prose.Count(s.Topics, "topic"),
+		prose.Count(s.Partitions, "partition"))
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "NODE\tADDRESS\tRACK\tSTATE\tMETADATA\tLEADERS\tPREFERRED\tREPLICAS")
 	for _, n := range s.Nodes {
@@ -29,21 +31,40 @@ func (s *Status) Print(w io.Writer) {
 			metadata = fmt.Sprint(n.MetadataLag, " behind")
 		}
 		fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\t%d\t%d\t%d\n",
-			n.ID, visible(cmp.Or(n.Address, "-")), visible(cmp.Or(n.Rack, "-")), n.State, metadata,
-			n.Leaders, n.Preferred, n.Replicas)
+			n.ID, prose.Visible(cmp.Or(n.Address, "-")), prose.Visible(cmp.Or(n.Rack, "-")),
+			n.State, metadata, n.Leaders, n.Preferred, n.Replicas)
 	}
 	table.Flush()
 	if len(s.Problems) > 0 {
 		fmt.Fprintln(w)
 	}
 	for _, problem := range s.Problems {
-		fmt.Fprintf(w, "%s%s.\n", strings.ToUpper(problem[:1]), visible(problem[1:]))
+		fmt.Fprintf(w, "%s%s.\n", strings.ToUpper(problem[:1]), prose.Visible(problem[1:]))
 	}
-	for _, state := range []string{offline, underMinISR, underReplicated} {
-		for _, alike := range s.groups(state) {
-			printTrouble(w, alike)
+	for _, t := range s.Troubles() {
+		fmt.Fprintf(w, "\n%s: %s\n    %s\n", t.Title, prose.Count(len(t.Partitions), "partition"),
+			prose.Abridge(t.Partitions))
+		for _, cause := range t.Causes {
+			fmt.Fprintf(w, "    %s\n", cause)
 		}
 	}
+}
+
+// A Trouble is what several partitions have in common, in words.
+type Trouble struct {
+	State      string   `json:"state"`
+	Title      string   `json:"title"`
+	Causes     []string `json:"causes"`
+	Partitions []string `json:"partitions"`
+}
+
+// Troubles groups the troubled partitions by their state and causes, worst first.
+func (s *Status) Troubles() []Trouble {
+	troubles := []Trouble{}
+	for _, state := range []string{Offline, UnderMinISR, UnderReplicated} {
+		troubles = append(troubles, mapSlice(s.groups(state), troubleOf)...)
+	}
+	return troubles
 }
 
 // groups returns the partitions in a state, grouped by their causes.
@@ -66,45 +87,48 @@ func (s *Status) groups(state string) (groups [][]PartitionStatus) {
 }
 
 var stateTitles = map[string]string{
-	offline:         "Offline, no reads or writes",
-	underMinISR:     "Under min ISR, no writes with acks=all",
-	underReplicated: "Under-replicated",
+	Offline:         "Offline, no reads or writes",
+	UnderMinISR:     "Under min ISR, no writes with acks=all",
+	UnderReplicated: "Under-replicated",
 }
 
 var reasonTexts = map[string]string{
-	nodeFenced:       "is fenced",
-	nodeUnreachable:  "cannot be reached",
-	nodeUnregistered: "is not registered",
+	Fenced:           "is fenced",
+	Unreachable:      "cannot be reached",
+	Unregistered:     "is not registered",
 	reasonStorage:    "has a storage error; see its log",
 	reasonCatchingUp: "is catching up",
 	reasonNoLeader:   "is up, but may lack acknowledged records",
 }
 
-func printTrouble(w io.Writer, alike []PartitionStatus) {
+func troubleOf(alike []PartitionStatus) Trouble {
 	first := alike[0]
-	fmt.Fprintf(w, "\n%s: %s\n    %s\n", stateTitles[first.State], count(len(alike), "partition"),
-		abridge(mapSlice(alike, PartitionStatus.name)))
+	t := Trouble{
+		State: first.State, Title: stateTitles[first.State],
+		Partitions: mapSlice(alike, PartitionStatus.name),
+	}
 	for i, cause := range first.Causes {
-		fmt.Fprintf(w, "    node %d %s", cause.Node, reasonTexts[cause.Reason])
+		text := fmt.Sprintf("node %d %s", cause.Node, reasonTexts[cause.Reason])
 		var behind int64
 		for _, p := range alike {
 			behind += max(p.Causes[i].Behind, 0)
 		}
 		if behind > 0 {
-			fmt.Fprintf(w, ", %s behind", count(behind, "offset"))
+			text += ", " + prose.Count(behind, "offset") + " behind"
 		}
-		fmt.Fprintln(w)
+		t.Causes = append(t.Causes, text)
 	}
 	if text := candidates(first); text != "" {
-		fmt.Fprintf(w, "    %s\n", text)
+		t.Causes = append(t.Causes, text)
 	}
+	return t
 }
 
 // candidates says which nodes an offline partition waits for.
 func candidates(p PartitionStatus) string {
 	sorted := func(ids []int32) string { return joinIDs(slices.Sorted(slices.Values(ids))) }
 	switch {
-	case p.State != offline:
+	case p.State != Offline:
 		return ""
 	case len(p.Eligible)+len(p.ISR) > 0:
 		return "eligible to lead: " + sorted(slices.Concat(p.ISR, p.Eligible))
@@ -114,32 +138,14 @@ func candidates(p PartitionStatus) string {
 	return "no replica is known to be complete"
 }
 
-func count[N int | int64](n N, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return fmt.Sprint(n, " ", noun)
+func joinIDs(ids []int32) string {
+	return strings.Join(mapSlice(ids, func(id int32) string { return fmt.Sprint(id) }), ",")
 }
 
-// abridge lists the first few names.
-func abridge(names []string) string {
-	const shown = 4
-	text := strings.Join(mapSlice(names[:min(len(names), shown)], visible), ", ")
-	if len(names) > shown {
-		text += fmt.Sprintf(" and %d more", len(names)-shown)
+func mapSlice[T, U any](in []T, f func(T) U) []U {
+	out := make([]U, len(in))
+	for i, v := range in {
+		out[i] = f(v)
 	}
-	return text
-}
-
-// visible escapes the characters that a terminal would act on or hide.
-func visible(s string) string {
-	var b strings.Builder
-	for _, r := range s {
-		if strconv.IsPrint(r) {
-			b.WriteRune(r)
-		} else {
-			b.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))
-		}
-	}
-	return b.String()
+	return out
 }

@@ -1,11 +1,15 @@
-package tools
+package health
 
 import (
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"net"
 	"slices"
+
+	"oncelog/survey"
 )
 
 // Status is the health of a cluster. Its JSON form is the output of "cluster --json".
@@ -56,10 +60,10 @@ type Cause struct {
 
 // The states of a node and the further reasons of a Cause.
 const (
-	nodeUp           = "up"
-	nodeFenced       = "fenced"
-	nodeUnreachable  = "unreachable"
-	nodeUnregistered = "unregistered"
+	Up           = "up"
+	Fenced       = "fenced"
+	Unreachable  = "unreachable"
+	Unregistered = "unregistered"
 
 	reasonStorage    = "storage-failed"
 	reasonCatchingUp = "catching-up"
@@ -68,14 +72,14 @@ const (
 
 // The states of a partition in trouble.
 const (
-	offline         = "offline"
-	underMinISR     = "under-min-isr"
-	underReplicated = "under-replicated"
+	Offline         = "offline"
+	UnderMinISR     = "under-min-isr"
+	UnderReplicated = "under-replicated"
 )
 
-func (p PartitionStatus) name() string { return partition{p.Topic, p.Partition}.String() }
+func (p PartitionStatus) name() string { return fmt.Sprint(p.Topic, "-", p.Partition) }
 
-func (s *survey) diagnose() *Status {
+func (s *answers) diagnose() *Status {
 	status := &Status{
 		ClusterID: s.clusterID, Controller: -1, Topics: s.topics, Partitions: len(s.partitions),
 		Problems: []string{}, Troubled: []PartitionStatus{},
@@ -87,7 +91,7 @@ func (s *survey) diagnose() *Status {
 			"there is no controller, which takes a majority of the nodes; this view may be old")
 	}
 	nodes := s.nodes()
-	for _, p := range sortedPartitions(s.partitions) {
+	for _, p := range slices.SortedFunc(maps.Keys(s.partitions), survey.TopicPartition.Compare) {
 		state := s.partitions[p]
 		for i, id := range state.Replicas {
 			n := nodes.get(id)
@@ -119,26 +123,26 @@ type nodeSet map[int32]*NodeStatus
 // get adds a node that only the quorum or a replica list names.
 func (nodes nodeSet) get(id int32) *NodeStatus {
 	if nodes[id] == nil {
-		nodes[id] = &NodeStatus{ID: id, State: nodeUnregistered, MetadataLag: -1}
+		nodes[id] = &NodeStatus{ID: id, State: Unregistered, MetadataLag: -1}
 	}
 	return nodes[id]
 }
 
-func (s *survey) nodes() nodeSet {
+func (s *answers) nodes() nodeSet {
 	nodes := nodeSet{}
 	for _, b := range s.brokers {
 		n := nodes.get(b.NodeID)
-		n.Address = hostPort(b.Host, b.Port)
+		n.Address = net.JoinHostPort(b.Host, fmt.Sprint(b.Port))
 		if b.Rack != nil {
 			n.Rack = *b.Rack
 		}
 		switch {
 		case b.IsFenced:
-			n.State = nodeFenced
+			n.State = Fenced
 		case s.probes[b.NodeID].err != nil:
-			n.State = nodeUnreachable
+			n.State = Unreachable
 		default:
-			n.State = nodeUp
+			n.State = Up
 		}
 	}
 	for _, v := range s.quorum.CurrentVoters {
@@ -150,17 +154,17 @@ func (s *survey) nodes() nodeSet {
 	return nodes
 }
 
-func (s *survey) problemsOf(n NodeStatus) (problems []string) {
+func (s *answers) problemsOf(n NodeStatus) (problems []string) {
 	add := func(format string, args ...any) {
 		problems = append(problems, fmt.Sprint("node ", n.ID, " ")+fmt.Sprintf(format, args...))
 	}
 	switch p := s.probes[n.ID]; {
-	case n.State == nodeFenced:
+	case n.State == Fenced:
 		add("is fenced: it is stopped, starting, or cut off from the controller")
-	case n.State == nodeUnregistered:
+	case n.State == Unregistered:
 		add("is not registered: start it")
 	case errors.Is(p.err, context.DeadlineExceeded):
-		add("does not answer at %s within %v", n.Address, queryTimeout)
+		add("does not answer at %s within %v", n.Address, timeout)
 	case p.err != nil:
 		add("cannot be reached from here: %v", p.err)
 	default:
@@ -171,19 +175,19 @@ func (s *survey) problemsOf(n NodeStatus) (problems []string) {
 	return problems
 }
 
-func (s *survey) explain(p partition, nodes nodeSet) PartitionStatus {
+func (s *answers) explain(p survey.TopicPartition, nodes nodeSet) PartitionStatus {
 	state := s.partitions[p]
 	list := func(ids []int32) []int32 { return append([]int32{}, ids...) } // never null in JSON
 	status := PartitionStatus{
-		Topic: p.topic, Partition: p.index, State: underReplicated, Leader: state.LeaderID,
+		Topic: p.Topic, Partition: p.Partition, State: UnderReplicated, Leader: state.LeaderID,
 		Replicas: list(state.Replicas), ISR: list(state.ISR), Causes: []Cause{},
-		MinISR:   min(s.minISR[p.topic], len(state.Replicas)),
+		MinISR:   min(s.minISR[p.Topic], len(state.Replicas)),
 		Eligible: list(state.EligibleLeaderReplicas), LastKnown: list(state.LastKnownELR),
 	}
 	if state.LeaderID < 0 {
-		status.State = offline
+		status.State = Offline
 	} else if len(state.ISR) < status.MinISR {
-		status.State = underMinISR
+		status.State = UnderMinISR
 	}
 	for _, id := range slices.Sorted(slices.Values(state.Replicas)) {
 		if state.LeaderID >= 0 && slices.Contains(state.ISR, id) {
@@ -192,7 +196,7 @@ func (s *survey) explain(p partition, nodes nodeSet) PartitionStatus {
 		cause := Cause{Node: id, Reason: nodes[id].State, Behind: -1}
 		end, known := s.end(id, p)
 		switch {
-		case cause.Reason != nodeUp:
+		case cause.Reason != Up:
 		case end == storageFailed || slices.Contains(state.OfflineReplicas, id):
 			cause.Reason = reasonStorage
 		case state.LeaderID < 0:
@@ -209,7 +213,7 @@ func (s *survey) explain(p partition, nodes nodeSet) PartitionStatus {
 }
 
 // end returns the log end that a node reported for p.
-func (s *survey) end(node int32, p partition) (end int64, known bool) {
+func (s *answers) end(node int32, p survey.TopicPartition) (end int64, known bool) {
 	if probe := s.probes[node]; probe != nil {
 		end, known = probe.ends[p]
 	}

@@ -1,0 +1,38 @@
+package prose
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// Count returns a number with its noun, such as "1 topic" or "2 topics".
+func Count[N int | int64](n N, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprint(n, " ", noun)
+}
+
+// Abridge lists the first few names.
+func Abridge(names []string) string {
+	const shown = 4
+	text := Visible(strings.Join(names[:min(len(names), shown)], ", "))
+	if len(names) > shown {
+		text += fmt.Sprintf(" and %d more", len(names)-shown)
+	}
+	return text
+}
+
+// Visible escapes the characters that a terminal would act on or hide.
+func Visible(s string) string {
+	var b strings.Builder
+	for _, r := range s {
+		if strconv.IsPrint(r) {
+			b.WriteRune(r)
+		} else {
+			b.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))
+		}
+	}
+	return b.String()
+}

@@ -1,0 +1,260 @@
+package health
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/survey"
+)
+
+const (
+	// timeout limits the wait for a node, so that a health check fails within its own time limit.
+	timeout         = 3 * time.Second
+	electionBackoff = 100 * time.Millisecond
+	// debuggingReplica is the replica id with which ListOffsets returns the log end of any replica.
+	debuggingReplica = -2
+	latest           = -1
+)
+
+var errIncomplete = errors.New("the broker's response is incomplete")
+
+type (
+	partitionState = kmsg.DescribeTopicPartitionsResponseTopicPartition
+	quorumState    = kmsg.DescribeQuorumResponseTopicPartition
+	replicaState   = kmsg.DescribeQuorumResponseTopicPartitionReplicaState
+)
+
+func key(topic string, index int32) survey.TopicPartition {
+	return survey.TopicPartition{Topic: topic, Partition: index}
+}
+
+func orEmpty(s *string) string { return *cmp.Or(s, new("")) }
+
+// answers holds what the brokers answered about the cluster. diagnose turns it into a Status.
+type answers struct {
+	clusterID  string
+	brokers    []kmsg.DescribeClusterResponseBroker // including fenced ones
+	quorum     quorumState
+	quorumErr  error
+	topics     int
+	partitions map[survey.TopicPartition]partitionState
+	minISR     map[string]int // of the topics that have a partition in trouble
+	probes     map[int32]*probe
+}
+
+// A probe holds the answers of one unfenced broker.
+type probe struct {
+	err        error
+	failedDirs []string
+	ends       map[survey.TopicPartition]int64 // log end offsets of the partitions in trouble
+}
+
+// Examine returns the health of a cluster. It fails only if the first node cannot describe the
+// cluster; any other that does not answer is part of the result.
+func Examine(ctx context.Context, cluster survey.Cluster) (*Status, error) {
+	c := survey.At(cluster, survey.AnyNode)
+	req := kmsg.NewDescribeClusterRequest()
+	req.Version, req.IncludeFencedBrokers = 2, true
+	resp, err := req.RequestWith(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	if err := survey.CodeError(resp.ErrorCode, resp.ErrorMessage); err != nil {
+		return nil, err
+	}
+	s := &answers{clusterID: resp.ClusterID, brokers: resp.Brokers, probes: map[int32]*probe{}}
+	if err := s.readPartitions(ctx, c); err != nil {
+		return nil, err
+	}
+	if err := s.readMinISR(ctx, c); err != nil {
+		return nil, err
+	}
+	// All at once, so that silent nodes cost one timeout together.
+	limited, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var probing sync.WaitGroup
+	for _, b := range s.brokers {
+		if b.IsFenced {
+			continue
+		}
+		p := new(probe)
+		s.probes[b.NodeID] = p
+		probing.Go(func() {
+			p.err = p.ask(limited, survey.At(cluster, b.NodeID), s.troubledOn(b.NodeID))
+			if p.err != nil && limited.Err() != nil {
+				p.err = limited.Err()
+			}
+		})
+	}
+	s.quorum, s.quorumErr = describeQuorum(limited, c)
+	probing.Wait()
+	if errors.Is(s.quorumErr, kerr.ClusterAuthorizationFailed) {
+		return nil, fmt.Errorf("the user needs the right to describe the cluster: %w", s.quorumErr)
+	}
+	return s.diagnose(), ctx.Err()
+}
+
+// readPartitions describes all partitions, page by page.
+func (s *answers) readPartitions(ctx context.Context, c kmsg.Requestor) error {
+	s.partitions = map[survey.TopicPartition]partitionState{}
+	topics := map[string]bool{}
+	req := kmsg.NewDescribeTopicPartitionsRequest()
+	for {
+		resp, err := req.RequestWith(ctx, c)
+		if err != nil {
+			return err
+		}
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				topics[orEmpty(t.Topic)] = true
+				s.partitions[key(orEmpty(t.Topic), p.Partition)] = p
+			}
+		}
+		if s.topics = len(topics); resp.NextCursor == nil {
+			return nil
+		}
+		next := key(resp.NextCursor.Topic, resp.NextCursor.Partition)
+		if at := req.Cursor; at != nil && next.Compare(key(at.Topic, at.Partition)) <= 0 {
+			return errIncomplete
+		}
+		req.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{
+			Topic: next.Topic, Partition: next.Partition,
+		}
+	}
+}
+
+func inTrouble(p partitionState) bool { return p.LeaderID < 0 || len(p.ISR) < len(p.Replicas) }
+
+// readMinISR leaves out the topics whose configs the user may not read.
+func (s *answers) readMinISR(ctx context.Context, c kmsg.Requestor) error {
+	s.minISR = map[string]int{}
+	topics := map[string]bool{}
+	for p, state := range s.partitions {
+		if inTrouble(state) {
+			topics[p.Topic] = true
+		}
+	}
+	for names := range slices.Chunk(slices.Collect(maps.Keys(topics)), 1000) {
+		req := kmsg.DescribeConfigsRequest{Version: 4}
+		for _, name := range names {
+			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{
+				ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name,
+				ConfigNames: []string{"min.insync.replicas"},
+			})
+		}
+		resp, err := req.RequestWith(ctx, c)
+		if err != nil {
+			return err
+		}
+		for _, r := range resp.Resources {
+			for _, entry := range r.Configs {
+				s.minISR[r.ResourceName], _ = strconv.Atoi(orEmpty(entry.Value))
+			}
+		}
+	}
+	return nil
+}
+
+// troubledOn returns the partitions in trouble that have a replica on a node.
+func (s *answers) troubledOn(node int32) (troubled []survey.TopicPartition) {
+	for p, state := range s.partitions {
+		if inTrouble(state) && slices.Contains(state.Replicas, node) {
+			troubled = append(troubled, p)
+		}
+	}
+	return troubled
+}
+
+func (p *probe) ask(
+	ctx context.Context, to kmsg.Requestor, troubled []survey.TopicPartition,
+) error {
+	// An empty list of topics returns only the directories.
+	req := kmsg.DescribeLogDirsRequest{Version: 2, Topics: []kmsg.DescribeLogDirsRequestTopic{}}
+	dirs, err := req.RequestWith(ctx, to)
+	if err != nil {
+		return err
+	}
+	for _, d := range dirs.Dirs {
+		if d.ErrorCode != 0 {
+			p.failedDirs = append(p.failedDirs, d.Dir)
+		}
+	}
+	if len(troubled) == 0 {
+		return nil
+	}
+	ends := kmsg.ListOffsetsRequest{Version: 6, ReplicaID: debuggingReplica}
+	slices.SortFunc(troubled, survey.TopicPartition.Compare)
+	for i, at := range troubled {
+		if i == 0 || at.Topic != troubled[i-1].Topic {
+			ends.Topics = append(ends.Topics, kmsg.ListOffsetsRequestTopic{Topic: at.Topic})
+		}
+		t := &ends.Topics[len(ends.Topics)-1]
+		t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{
+			Partition: at.Partition, CurrentLeaderEpoch: -1, Timestamp: latest,
+		})
+	}
+	resp, err := ends.RequestWith(ctx, to)
+	if err != nil {
+		return err
+	}
+	p.ends = map[survey.TopicPartition]int64{}
+	for _, t := range resp.Topics {
+		for _, r := range t.Partitions {
+			switch r.ErrorCode {
+			case 0:
+				p.ends[key(t.Topic, r.Partition)] = r.Offset
+			case kerr.KafkaStorageError.Code:
+				p.ends[key(t.Topic, r.Partition)] = storageFailed
+			}
+		}
+	}
+	return nil
+}
+
+// storageFailed stands for the log end of a replica that a storage error took offline.
+const storageFailed = -1
+
+func leaderIndex(q quorumState) int {
+	return slices.IndexFunc(q.CurrentVoters, func(r replicaState) bool {
+		return r.ReplicaID == q.LeaderID
+	})
+}
+
+// describeQuorum returns a quorum that has a leader. It waits for an election until ctx is done.
+func describeQuorum(ctx context.Context, c kmsg.Requestor) (q quorumState, err error) {
+	req := kmsg.DescribeQuorumRequest{Version: 1, Topics: []kmsg.DescribeQuorumRequestTopic{{
+		Topic:      "__cluster_metadata",
+		Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{Partition: 0}},
+	}}}
+	for {
+		resp, err := req.RequestWith(ctx, c)
+		if err != nil {
+			return q, err
+		}
+		if len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
+			err = cmp.Or(kerr.ErrorForCode(resp.ErrorCode), errIncomplete)
+		} else if q = resp.Topics[0].Partitions[0]; q.ErrorCode == 0 && leaderIndex(q) < 0 {
+			err = kerr.LeaderNotAvailable
+		} else {
+			err = kerr.ErrorForCode(q.ErrorCode)
+		}
+		if !kerr.IsRetriable(err) {
+			return q, err
+		}
+		select {
+		case <-time.After(electionBackoff):
+		case <-ctx.Done():
+			return q, err
+		}
+	}
+}

@@ -33,6 +33,7 @@ console/ui         -> survey
 console/ui/uitest  -> console/ui survey survey/surveytest
 console            -> console/ui console/internal/ survey protocol internal/loglimit
 survey             -> protocol protocol/report
+schema             -> config
 survey/surveytest  -> survey server tools cluster config internal/vfs
 survey/health      -> survey internal/prose
 tools              -> config protocol internal/spelling security security/sasl security/tlsconfig

@@ -40,6 +40,7 @@ type conn struct {
 	socket  net.Conn
 	raw     syscall.RawConn // nil unless socket is TCP
 	session Session
+	watcher Watcher
 	remote  string
 	ip      string
 	ctx     context.Context // canceled when the connection ends
@@ -84,6 +85,9 @@ func newConn(s *shared, l *Listener, socket net.Conn) *conn {
 	c.ip, _ = SplitAddr(socket.RemoteAddr())
 	c.session.IP, _ = netip.ParseAddr(c.ip)
 	c.session.Principal, c.current = anonymous, &c.session
+	if c.watcher = (noWatcher{}); s.watch != nil {
+		c.watcher = s.watch(&c.session)
+	}
 	c.ctx, c.cancel = context.WithCancel(s.ctx)
 	c.frames = frameReader{
 		conn:      socket,
@@ -124,6 +128,7 @@ func (c *conn) run() {
 		c.tls.CloseWrite()
 	}
 	c.close()
+	c.watcher.Closed()
 }
 
 func (c *conn) close() {
@@ -137,6 +142,7 @@ func (c *conn) logClose(err error) {
 		return
 	}
 	c.metrics.protocolErrors.Inc()
+	c.watcher.Unreadable(err.Error())
 	c.logger.Log(c.shared.ctx, c.logLimiter.Level(c.ip+err.Error()), "connection closed",
 		"listener", c.session.Listener.Name, "client", c.remote, "reason", err.Error())
 }
@@ -251,6 +257,7 @@ func (c *conn) decode(x *exchange, route Route, body []byte) (err error) {
 
 func (c *conn) handle(x *exchange) {
 	defer c.recoverHandler(x)
+	c.watcher.Began(x.request)
 	x.pending = c.handler.Handle(x.request)
 }
 
@@ -346,7 +353,10 @@ func (c *conn) encode(x *exchange) (err error) {
 			err = errDisconnect
 		}
 	}()
-	x.request.response = x.pending.response
+	if x.pending.response != nil {
+		x.request.response = x.pending.response
+	}
+	c.watcher.Completed(x.request)
 	c.handler.Completed(x.request)
 	if x.pending.response != nil {
 		if err := c.out.writeResponse(&x.request.Header, x.pending.response); err != nil {
@@ -377,6 +387,7 @@ func (c *conn) noteWritten(n int) {
 	c.lastActive.Store(int64(c.clock.now()))
 	if n > 0 {
 		c.metrics.bytesWritten.Add(float64(n))
+		c.watcher.Wrote(n)
 	}
 }
 

@@ -39,6 +39,7 @@ func (c *conn) authenticate() error {
 	switch {
 	case err == nil:
 		c.metrics.logins.WithLabelValues(l.Name, "success").Inc()
+		c.watcher.LoggedIn(&c.session)
 		if c.newcomer = nil; c.tls == nil {
 			c.frames.conn = c.socket
 		}
@@ -87,6 +88,7 @@ func (c *conn) noteLoginFailure(err error) {
 	c.failed = true
 	listener, reason := c.session.Listener.Name, err.Error()
 	c.metrics.logins.WithLabelValues(listener, "failure").Inc()
+	c.watcher.LoginFailed(reason)
 	c.logger.Log(c.shared.ctx, c.loginLimiter.Level(c.source(), listener),
 		"authentication failed",
 		"listener", listener, "client", c.remote,

@@ -9,6 +9,7 @@ func (r *Request) Mute(d time.Duration) {
 	if c == nil || d <= 0 {
 		return
 	}
+	c.watcher.Muted(r, d)
 	until := int64(c.clock.now() + d)
 	for {
 		old := c.mutedUntil.Load()

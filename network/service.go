@@ -40,6 +40,9 @@ type Options struct {
 	// once the service drains.
 	Stream func(context.Context, *Session, net.Conn)
 
+	// Watch, if not nil, returns the watcher of a new connection.
+	Watch func(*Session) Watcher
+
 	Login          LoginOptions
 	ConnectionRate ConnectionRate // nil means no limit
 
@@ -62,6 +65,7 @@ type Service struct {
 type shared struct {
 	handler         Handler
 	stream          func(context.Context, *Session, net.Conn)
+	watch           func(*Session) Watcher
 	conns           *connSet
 	maxRequestBytes int64
 	memory          *memoryPool // bytes of all requests
@@ -84,6 +88,7 @@ func New(o Options) *Service {
 	s := &Service{cancel: cancel, shared: shared{
 		handler:         o.Handler,
 		stream:          o.Stream,
+		watch:           o.Watch,
 		maxRequestBytes: o.MaxRequestBytes,
 		memory:          newMemoryPool(requestMemory(o.MaxQueuedBytes, o.MaxRequestBytes)),
 		admission:       newMemoryPool(maxAdmittedBytes),

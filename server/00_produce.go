@@ -128,6 +128,7 @@ func (p *produceOp) respond() network.Pending {
 	case p.req.Acks != 0:
 		return network.Respond(&p.resp)
 	case p.failed:
+		p.request.NoteUnsent(&p.resp)
 		return network.Disconnect()
 	default:
 		return network.Pending{}

@@ -34,6 +34,7 @@ type handlers struct {
 	controller controllerHandler
 	logDirs    logDirHandler
 	telemetry  telemetryHandler
+	clients    clientsHandler // set by New
 	versions   versionsHandler
 }
 

@@ -121,7 +121,7 @@ func New(o Options) (*Server, error) {
 		s.handlers.addClusterAPIs(s.apis)
 	}
 	s.peers = newPeers(&peer.Dialer{
-		Dial: o.Dial, Config: n.Config, ClientID: "broker-" + strconv.Itoa(int(n.NodeID)),
+		Dial: o.Dial, Config: n.Config, ClientID: nodeClientPrefix + strconv.Itoa(int(n.NodeID)),
 	}, n.Image)
 	n.Guard = s.apis.guard(o, n, loggers)
 	s.brokerEpoch.Store(-1)
@@ -133,11 +133,13 @@ func New(o Options) (*Server, error) {
 	}
 	latency := newLatencyObservers(o.Registry, s.apis)
 	d := &dispatcher{s.apis, latency, loggers, n.Quotas, s.tracer, &s.ready}
+	s.handlers.clients = newClientsHandler(n)
 	s.network = network.New(network.Options{
 		Handler: observed(d, o.Observe),
 		Stream: func(ctx context.Context, from *network.Session, conn net.Conn) {
 			acceptVoter(ctx, n, from, conn)
 		},
+		Watch:           s.handlers.clients.tracker.Watch,
 		ConnectionRate:  n.Quotas,
 		MaxRequestBytes: o.Config.Int("socket.request.max.bytes"),
 		MaxQueuedBytes:  o.Config.Int("queued.max.request.bytes"),

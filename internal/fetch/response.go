@@ -78,6 +78,9 @@ type Response struct {
 	pollTimer *time.Timer // see PollTimer
 }
 
+// Results returns Entries, for those who see the response as an interface.
+func (resp *Response) Results() []Entry { return resp.Entries }
+
 // ReleaseRecords unpins the segment files of all results.
 func (resp *Response) ReleaseRecords() {
 	for i := range resp.Entries {

@@ -70,7 +70,9 @@ func fold[T any](list []T, compare func(a, b T) int, sum func(a, b T) T) []T {
 
 func foldNames(list []NameUse) []NameUse {
 	return fold(list, func(a, b NameUse) int { return cmp.Compare(a.Name, b.Name) },
-		func(a, b NameUse) NameUse { return NameUse{a.Name, later(a.Last, b.Last)} })
+		func(a, b NameUse) NameUse {
+			return NameUse{a.Name, later(a.Last, b.Last), a.Sought && b.Sought}
+		})
 }
 
 func sumAPI(a, b APIUse) APIUse {

@@ -97,6 +97,9 @@ type PartitionUse struct {
 type NameUse struct {
 	Name string    `json:"name"`
 	Last time.Time `json:"last"`
+	// Sought means that it was named only in FindCoordinator. Tools do that for whatever they show,
+	// so a node reports such a name only for a client that has done nothing else there.
+	Sought bool `json:"sought,omitempty"`
 }
 
 // A ProblemKind determines which fields of a Problem are set.

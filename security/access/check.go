@@ -88,6 +88,7 @@ func (c check) require(op kmsg.ACLOperation, res security.Resource) *refusal {
 		}
 		return nil
 	}
+	c.r.NoteDenied(op, res.Type, res.Name)
 	c.g.denials.WithLabelValues(kmsg.NameForKey(c.r.Header.Key)).Inc()
 	c.g.decisions.limited(slog.LevelInfo, clientOf(c.r), [2]any{op, res}, "access denied",
 		explain(d, op, res)...)

@@ -15,7 +15,8 @@ import (
 const layerTable = `
 cmd/broker         -> server inspect console tools config protocol internal/spelling internal/vfs
                       security security/ cluster survey protocol/report
-server             -> network telemetry txncoordinator groupcoordinator coordinator cluster
+server             -> activity
+                      network telemetry txncoordinator groupcoordinator coordinator cluster
                       partition logdir controlmarkers config protocol internal/fetch
                       internal/loglevel internal/vfs security security/ quota replication
                       membership peer reconcile server/internal/ sharecoordinator sharepartition
@@ -46,6 +47,7 @@ security/setup     -> tools network cluster logdir security security/tlsconfig c
 security/sasl      -> security/tlsconfig config protocol
 security/tlsconfig -> config
 security           ->
+activity           -> network internal/fetch protocol/report
 quota              -> network cluster config protocol
 network            -> protocol internal/loglimit
 telemetry          -> cluster config protocol

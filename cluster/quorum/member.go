@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -47,8 +48,9 @@ type Member struct {
 	raft        *raft.Raft
 	transport   *transport
 	streams     *streams
-	commits     map[int32]chan commit   // by follower; capacity 1, a new commit replaces the old
-	confirming  map[int32]chan struct{} // by follower; semaphore of maxConfirmations
+	commits     map[int32]chan commit    // by follower; capacity 1, a new commit replaces the old
+	confirming  map[int32]chan struct{}  // by follower; semaphore of maxConfirmations
+	offered     map[int32]*atomic.Uint64 // by follower; the last term in which Resign chose it
 	started     chan struct{}
 	warnings    loglimit.Limiter
 	ctx         context.Context
@@ -75,7 +77,7 @@ func Open(o Options) (*Member, error) {
 	m := &Member{
 		opts: o, self: self, incarnation: protocol.NewUUID(),
 		commits: map[int32]chan commit{}, confirming: map[int32]chan struct{}{},
-		started:  make(chan struct{}),
+		offered: map[int32]*atomic.Uint64{}, started: make(chan struct{}),
 		warnings: loglimit.Limiter{Window: time.Minute},
 		watches:  map[int32]*watch{}, progress: map[int32]Progress{}, changed: make(chan struct{}),
 	}
@@ -85,6 +87,7 @@ func Open(o Options) (*Member, error) {
 		if id != o.NodeID {
 			m.commits[id] = make(chan commit, 1)
 			m.confirming[id] = make(chan struct{}, maxConfirmations)
+			m.offered[id] = new(atomic.Uint64)
 		}
 	}
 	if err := m.openRaft(); err != nil {
@@ -253,10 +256,14 @@ func (m *Member) ClusterID() string {
 
 // Resign hands the leadership to a running voter, if this node leads. It blocks for at most an
 // election timeout.
+//
+// It tries each voter once a term. A second transfer to a stalled voter can block inside raft for
+// ever, and raft then rejects all writes whenever this node leads.
 func (m *Member) Resign() {
-	members := m.members()
+	members, term := m.members(), m.raft.CurrentTerm()
 	for _, id := range m.self.Voters {
-		if directory, ok := members[id]; ok && id != m.self.NodeID && m.Peer(id).Reachable {
+		if directory, ok := members[id]; ok && id != m.self.NodeID && m.Peer(id).Reachable &&
+			m.offered[id].Swap(term) != term {
 			m.raft.LeadershipTransferToServer(serverID(id), address(id, directory)).Error()
 			return
 		}

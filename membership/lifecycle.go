@@ -26,7 +26,7 @@ const (
 	formingTimeout = 2 * time.Second
 )
 
-// LifecycleOptions configure a [Lifecycle]. All are required.
+// LifecycleOptions configure a [Lifecycle]. All but Registered are required.
 type LifecycleOptions struct {
 	Link         *Link
 	Registration cluster.Registration // Incarnation is set by Register
@@ -35,6 +35,8 @@ type LifecycleOptions struct {
 	// Applied returns the index of the image that is in effect on this broker, and a channel that
 	// is closed when that changes.
 	Applied func() (int64, <-chan struct{})
+	// Registered, if not nil, receives the first broker epoch as soon as the controller grants it.
+	Registered func(epoch int64)
 	// LogDirs returns the log directories that are usable now.
 	LogDirs func() [][16]byte
 	Logger  *slog.Logger
@@ -59,6 +61,9 @@ func Register(ctx context.Context, o LifecycleOptions) (*Lifecycle, error) {
 	lc := &Lifecycle{opts: o, wake: make(chan struct{}, 1), released: make(chan struct{})}
 	if err := lc.register(ctx); err != nil {
 		return nil, err
+	}
+	if o.Registered != nil {
+		o.Registered(o.Epoch.Load())
 	}
 	if err := o.Link.awaitIndex(ctx, o.Epoch.Load()); err != nil {
 		return nil, err

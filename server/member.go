@@ -102,11 +102,10 @@ func (m *member) register(
 		Link: m.link, Registration: r, Epoch: m.epoch,
 		Interval: m.Duration("broker.heartbeat.interval.ms"),
 		Applied:  reconciler.Progress, LogDirs: replicas.IDs,
-		Logger: m.loggers.Logger(loglevel.Metadata),
+		// The image may take long. A kill meanwhile must not look like a loss of records.
+		Registered: replicas.Registered,
+		Logger:     m.loggers.Logger(loglevel.Metadata),
 	})
-	if err == nil {
-		replicas.Registered(m.epoch.Load())
-	}
 	m.lifecycle.Store(lc)
 	m.Synced.Store(err == nil)
 	return err

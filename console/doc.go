@@ -1,8 +1,9 @@
-// Package console is the broker's HTTP server for Prometheus metrics and health probes. It queries
-// the broker with Kafka requests, like any client, and reads the broker's own metrics from a
-// prometheus.Gatherer.
+// Package console is the broker's HTTP server for the console's pages, Prometheus metrics and
+// health probes. It queries the broker with Kafka requests, like any client, and reads the broker's
+// own metrics from a prometheus.Gatherer.
 //
-//	GET /                 a status page with links to the other endpoints
+//	GET /                 a status page, which leads a browser on to /ui/
+//	    /ui/              the pages and their actions; see package ui
 //	GET /metrics          all metrics; consumer group lag is computed during the scrape
 //	GET /healthz          200 while the process runs
 //	GET /readyz           200 if the broker is unfenced and has a controller, else 503 and why
@@ -15,7 +16,8 @@
 // once. It reads end offsets and batches from the partitions' leaders.
 //
 // If the options ask for a password or a client certificate, every path needs it, except for the
-// three probes.
+// three probes. The pages are served only to a client that has logged in or is local (access.go),
+// and they act with that client's rights.
 //
 // Start and Stop must be called from one goroutine. Handlers run concurrently, and the lag
 // collector serializes scrapes.

@@ -43,9 +43,17 @@ func (c *Console) index(w http.ResponseWriter, r *http.Request) {
 			nodes = append(nodes, node)
 		}
 	}
+	link := ""
+	if c.site != nil {
+		link = `<p><a href="ui/">Open the console</a></p>`
+		if mayUsePages(r) {
+			w.Header().Set("Refresh", "0; url=ui/") // browsers obey it, and the status stays 200
+		}
+	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'")
 	strings.NewReplacer(
+		"{console}", link,
 		"{state}", html.EscapeString(state),
 		"{brokers}", html.EscapeString(strings.Join(brokers, ",")),
 		"{nodes}", strings.Join(nodes, ", "),

@@ -8,6 +8,6 @@ import (
 func newSite(o Options) *ui.Site {
 	s := ui.NewSite()
 	s.NodeID, s.Version = o.NodeID, o.Version
-	clusterpages.Register(s, o.Gatherer)
+	clusterpages.Register(s)
 	return s
 }

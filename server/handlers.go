@@ -36,6 +36,7 @@ type handlers struct {
 	telemetry  telemetryHandler
 	clients    clientsHandler // set by New
 	versions   versionsHandler
+	traffic    trafficReporter
 }
 
 // A replicaHandler serves the APIs that need only local replicas.

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/fetch"
+	"oncelog/protocol/report"
 )
 
 // metrics holds the counters of Produce and Fetch. Updating them needs no label lookup and no
@@ -21,8 +22,9 @@ type metrics struct {
 	produceErrors errorCounters
 	fetchErrors   errorCounters
 
-	mu     sync.RWMutex
-	topics map[string]*topicCounters // guarded by mu
+	mu      sync.RWMutex
+	topics  map[string]*topicCounters // guarded by mu
+	deleted report.Traffic            // the sum of the deleted topics' counters; guarded by mu
 }
 
 // topicCounters count the traffic of one topic.
@@ -156,6 +158,9 @@ func (m *metrics) forgetTopics(names []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, name := range names {
+		if c := m.topics[name]; c != nil {
+			c.addTo(&m.deleted)
+		}
 		delete(m.topics, name)
 	}
 }

@@ -20,6 +20,7 @@ type reporter func(ctx context.Context, r *network.Request, name string) (any, e
 func (h *handlers) reportTable() map[report.Kind]reporter {
 	return map[report.Kind]reporter{
 		report.KindClients: h.clients.report,
+		report.KindTraffic: h.reportTraffic,
 	}
 }
 

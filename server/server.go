@@ -148,6 +148,7 @@ func New(o Options) (*Server, error) {
 		Registerer:      o.Registry,
 	})
 	s.handlers.controller.relay = &relay{n, s.network, s.peers, s.apis, &s.ready}
+	s.handlers.traffic = trafficReporter{latency, s.network}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.failure, s.setFailure = context.WithCancelCause(context.Background())
 	if o.Config.Clustered() {

@@ -15,7 +15,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/config"
 	"oncelog/console"
@@ -103,8 +102,10 @@ func (n *node) openConsole(ctx context.Context, pending func() error) error {
 	if n.cfg.Clustered() {
 		o.RequestAt = n.server.RequestAt
 	}
-	if n.cfg.Bool("http.console.enable") && !n.cfg.AuthorizerEnabled() {
-		o.As = func(string, netip.Addr) survey.Cluster { return survey.ClusterFunc(n.request) }
+	if n.cfg.Bool("http.console.enable") {
+		o.As = func(principal string, source netip.Addr) survey.Cluster {
+			return n.server.As(principal, source)
+		}
 	}
 	o.Version, _ = buildVersion()
 	secured := n.server.HTTPSecurity()
@@ -116,13 +117,6 @@ func (n *node) openConsole(ctx context.Context, pending func() error) error {
 		n.console = c
 	}
 	return err
-}
-
-func (n *node) request(ctx context.Context, to int32, req kmsg.Request) (kmsg.Response, error) {
-	if to == survey.AnyNode || to == n.cfg.NodeID() {
-		return n.server.Request(ctx, req)
-	}
-	return n.server.RequestAt(ctx, to, req)
 }
 
 // stopConsole does nothing unless the console is open.

@@ -15,5 +15,6 @@
 //   - Request bodies, the number of requests at work and their duration are bounded. Nothing runs
 //     between requests.
 //
-// A Site is immutable once it serves. A Request is owned by its handler's goroutine.
+// A Site is safe for concurrent use once its pages are registered.
+// A Request is owned by its handler's goroutine.
 package ui

@@ -66,7 +66,7 @@ func hidden(name, value string) g.Node {
 // justFailed reports whether the page is shown again because action failed. A request without the
 // token may be forged, so its values are not offered for sending.
 func (r *Request) justFailed(action string) bool {
-	return r.failed != nil && !r.failed.stale && r.failed.url.RequestURI() == action
+	return r.failed != nil && !r.failed.stale && r.failed.With() == action
 }
 
 func (r *Request) post(action string, fields []Field, buttons ...g.Node) g.Node {

@@ -128,6 +128,9 @@ var assetVersion = sync.OnceValue(func() string {
 
 func assetURL(name string) string { return assetPath + name + "?v=" + assetVersion() }
 
+// Script runs one of the assets once the page is parsed.
+func Script(name string) g.Node { return h.Script(h.Src(assetURL(name)), h.Defer()) }
+
 // serveAsset reports whether r was for an asset.
 func serveAsset(w http.ResponseWriter, r *http.Request) bool {
 	name, ok := strings.CutPrefix(r.URL.Path, assetPath)

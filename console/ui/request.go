@@ -63,6 +63,12 @@ func (s *Site) newRequest(hr *http.Request, u *url.URL) *Request {
 	kept, _ := url.ParseQuery(query.Get(keepParam))
 	maps.Copy(kept, query)
 	kept.Del(keepParam)
+	if long, ok := s.long.lookup(kept.Get(shortcutParam)); ok {
+		query = kept
+		kept, _ = url.ParseQuery(long)
+		maps.Copy(kept, query)
+		kept.Del(shortcutParam)
+	}
 	caller := CallerOf(hr)
 	return &Request{
 		HTTP: hr, Caller: caller, Cluster: caller.Cluster, NodeID: s.NodeID, Now: time.Now(),

@@ -52,6 +52,12 @@ func htmlResponse(status int, document g.Node) response {
 	return response{status, "text/html; charset=utf-8", body.Bytes()}
 }
 
+func (r *Request) html(status int, v View) response {
+	page := htmlResponse(status, r.layout(v))
+	page.body = r.site.long.shortenAll(page.body)
+	return page
+}
+
 // problem is the JSON form of an error.
 type problem struct {
 	Error string `json:"error"`
@@ -102,10 +108,15 @@ func (r *Request) failure(err error) response {
 	case http.StatusForbidden:
 		title = "Not allowed"
 	}
-	return htmlResponse(status, r.layout(View{Title: title, Body: g.Group{
+	return r.html(status, View{Title: title, Body: g.Group{
 		Notice(Bad, g.Text(Sentence(err.Error()))),
-		h.P(h.A(h.Href(r.section().path), g.Text("Back to "+r.section().label))),
-	}}))
+		g.If(status == http.StatusForbidden, h.P(
+			g.Text("The console acts as "), h.Code(Name(r.Caller.Principal)), g.Text("."),
+			g.If(!r.Caller.LoggedIn, g.Text(" To log in as a user with more rights, set "+
+				"http.security.protocol to SASL_SSL or SASL_PLAINTEXT.")))),
+		g.If(r.section().path != r.url.Path,
+			h.P(h.A(h.Href(r.section().path), g.Text("Back to "+r.section().label)))),
+	}})
 }
 
 // Sentence gives a message, such as an error's, a capital letter and a full stop.

@@ -38,6 +38,7 @@ type Site struct {
 
 	pages   map[string]page
 	actions map[string]func(*Request) (Done, error)
+	long    shortcuts
 	key     string        // signs tokens; a restart invalidates them
 	working chan struct{} // one element for each request at work
 }
@@ -50,6 +51,7 @@ func NewSite() *Site {
 	return &Site{
 		pages: map[string]page{}, actions: map[string]func(*Request) (Done, error){},
 		key: rand.Text(), working: make(chan struct{}, maxWorking),
+		long: shortcuts{queries: map[string]string{}},
 	}
 }
 
@@ -110,6 +112,8 @@ func (s *Site) inTurn(w http.ResponseWriter, r *Request) response {
 	}
 	path, method := r.url.Path, r.HTTP.Method
 	switch {
+	case r.query.Has(shortcutParam):
+		return r.failure(Errorf(http.StatusGone, "this link has expired; reload the page it is on"))
 	case method == http.MethodPost && s.actions[path] != nil:
 		return s.act(w, r)
 	case (method == http.MethodGet || method == http.MethodHead) && s.Has(path):
@@ -133,7 +137,7 @@ func (s *Site) show(r *Request, status int) response {
 	case render == nil || r.WantsJSON():
 		return jsonResponse(status, data)
 	}
-	return htmlResponse(status, r.layout(render()))
+	return r.html(status, render())
 }
 
 func (s *Site) act(w http.ResponseWriter, r *Request) response {
@@ -159,7 +163,7 @@ func (s *Site) act(w http.ResponseWriter, r *Request) response {
 			done.Next = (&url.URL{Path: back.Path, RawQuery: back.RawQuery}).String()
 		}
 		setNotice(w, done.Message)
-		w.Header().Set("Location", done.Next)
+		w.Header().Set("Location", s.long.shorten(done.Next))
 		return response{status: http.StatusSeeOther}
 	case r.WantsJSON() || !r.form.Has(pageField) || !s.Has(back.Path):
 		return r.failure(err)

@@ -5,11 +5,15 @@ package security
 import (
 	"crypto/tls"
 	"crypto/x509/pkix"
+	"fmt"
 	"io"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"oncelog/security/tlsconfig"
 )
@@ -91,4 +95,53 @@ func TestHTTPProbesNeedNoCertificate(t *testing.T) {
 		b.expectHTTP(config, "/readyz", "", "", c.probe)
 		b.expectHTTP(config, "/metrics", "", "", c.metrics)
 	}
+}
+
+func TestConsoleActsUnderTheUsersRights(t *testing.T) {
+	b := startSASLBroker(t, "file:"+newTokenIssuer(t).file, "http.security.protocol=SASL_PLAINTEXT",
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"super.users=User:pat")
+	orPanic(b.admin.CreateTopic(t.Context(), 1, 1, nil, "hidden"))
+	b.expectHTTP(nil, "/ui/", "", "", 401)
+	b.expectHTTP(nil, "/ui/", "sam", "c4nary-sam", 403)
+	orPanic(b.admin.CreateACLs(t.Context(), kadm.NewACLs().Allow("User:sam").AllowHosts().
+		Clusters().Operations(kadm.OpDescribe)))
+	for user, want := range map[string]struct{ topics, status int }{
+		"pat": {1, 200}, "sam": {0, 403},
+	} {
+		req := orPanic(http.NewRequest("GET", b.URL()+"/ui/?format=json", nil))
+		req.SetBasicAuth(user, "c4nary-"+user)
+		page := orPanic(http.DefaultClient.Do(req))
+		defer page.Body.Close()
+		body := string(orPanic(io.ReadAll(page.Body)))
+		req.Method, req.URL.Path = "POST", "/ui/nodes/elect"
+		req.Header.Set("Oncelog-Token", page.Header.Get("Oncelog-Token"))
+		change := orPanic(http.DefaultClient.Do(req))
+		defer change.Body.Close()
+		if !strings.Contains(body, fmt.Sprintf(`"topics":%d,`, want.topics)) ||
+			change.StatusCode != want.status {
+			t.Errorf("%s sees %s, and a change has status %d", user, body, change.StatusCode)
+		}
+	}
+	b.Stop()
+	if !regexp.MustCompile(`audit principal=User:sam .*oncelog-console.*AUTHORIZATION_FAILED`).
+		MatchString(b.Log()) {
+		t.Error(b.Log())
+	}
+}
+
+func TestConsoleKnowsCertificatesAndCanBeOff(t *testing.T) {
+	settings, ca, leaf := httpsSettings("SSL", "requested")
+	b := startSASLBroker(t, "file:"+newTokenIssuer(t).file, settings...)
+	config := &tls.Config{RootCAs: ca.Pool()}
+	if page := b.expectHTTP(config, "/ui/", "root", "x", 200); strings.Contains(page, "User:") {
+		t.Error(page)
+	}
+	config = &tls.Config{RootCAs: ca.Pool(), Certificates: []tls.Certificate{leaf.Certificate}}
+	if page := b.expectHTTP(config, "/ui/", "", "", 200); !strings.Contains(page, "User:CN=node") {
+		t.Error(page)
+	}
+	b = startSASLBroker(t, "file:"+newTokenIssuer(t).file, "http.console.enable=false")
+	b.expectHTTP(nil, "/ui/", "", "", 404)
+	b.expectHTTP(nil, "/metrics", "", "", 200)
 }

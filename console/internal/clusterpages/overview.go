@@ -1,38 +1,216 @@
 package clusterpages
 
 import (
-	"net"
-	"strconv"
+	"context"
+	"fmt"
+	"strings"
+	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	g "maragu.dev/gomponents"
+	h "maragu.dev/gomponents/html"
 
 	"oncelog/console/ui"
 	"oncelog/survey"
+	"oncelog/survey/health"
+)
+
+const (
+	nodesPath   = "/ui/nodes"
+	trafficPath = "/ui/traffic"
+
+	// longOpen is the age from which a transaction is a concern: the clients' default timeout.
+	longOpen = time.Minute
+	// lowDiskPercent is the share of free space below which a disk is a concern.
+	lowDiskPercent = 5
 )
 
 // Register adds the pages to s.
-func Register(s *ui.Site, _ prometheus.Gatherer) {
+func Register(s *ui.Site) {
 	ui.Get(s, ui.Root, loadOverview, renderOverview)
+	ui.Get(s, trafficPath, loadTraffic, nil)
+	ui.Get(s, nodesPath, loadNodes, renderNodes)
+	ui.Post(s, nodesPath+"/elect", electPreferred)
 }
 
-func loadOverview(r *ui.Request) (ui.List[survey.Node], error) {
-	nodes, err := survey.Nodes(r.Context(), r.Cluster)
-	return ui.Paginate(r, nodes, ui.Listing[survey.Node]{
-		Text: func(n survey.Node) string { return n.Host },
-	}), err
+type overview struct {
+	ClusterID        string    `json:"clusterId"`
+	Bootstrap        string    `json:"bootstrapServers"`
+	Concerns         []concern `json:"concerns"`
+	Nodes            int       `json:"nodes"`
+	NodesUp          int       `json:"nodesUp"`
+	Topics           int       `json:"topics"` // including the internal ones
+	Partitions       int       `json:"partitions"`
+	Groups           int       `json:"groups"`
+	OpenTransactions int       `json:"openTransactions"`
+	Disks            []disk    `json:"disks"`
 }
 
-func renderOverview(r *ui.Request, nodes ui.List[survey.Node]) ui.View {
-	return ui.View{Title: "Overview", Body: ui.Table[survey.Node]{
-		Label: "Nodes",
-		Columns: []ui.Column[survey.Node]{
-			{Title: "Address", Cell: func(n survey.Node) g.Node {
-				return ui.Name(net.JoinHostPort(n.Host, strconv.Itoa(int(n.Port))))
-			}},
-			{Title: "Node", Numeric: true, Cell: func(n survey.Node) g.Node {
-				return ui.Number(n.ID)
-			}},
+// A concern is something that is wrong, with the page that shows it.
+type concern struct {
+	Severe bool   `json:"severe"` // clients are affected
+	Text   string `json:"text"`
+	Page   string `json:"page"`
+}
+
+type disk struct {
+	Node       int32  `json:"node"`
+	Dir        string `json:"dir"`
+	TotalBytes int64  `json:"totalBytes"`
+	FreeBytes  int64  `json:"freeBytes"`
+}
+
+// A census is what one node adds to the overview.
+type census struct {
+	groups, open, longOpen int
+	disks                  []disk
+}
+
+func loadOverview(r *ui.Request) (o overview, err error) {
+	status, err := health.Examine(r.Context(), r.Cluster)
+	if err != nil {
+		return o, err
+	}
+	o = overview{
+		ClusterID: status.ClusterID, Nodes: len(status.Nodes), Topics: status.Topics,
+		Partitions: status.Partitions, Concerns: concernsOf(status), Disks: []disk{},
+	}
+	up, addresses := map[int32]survey.Cluster{}, []string{}
+	for _, n := range status.Nodes {
+		if n.State == health.Up {
+			up[n.ID] = r.Cluster
+		}
+		if n.Address != "" {
+			addresses = append(addresses, n.Address)
+		}
+	}
+	o.NodesUp, o.Bootstrap = len(up), strings.Join(addresses, ",")
+	counts, silent := survey.Each(r.Context(), up, takeCensus)
+	old := 0
+	for _, n := range status.Nodes {
+		c := counts[n.ID]
+		o.Groups, o.OpenTransactions, old = o.Groups+c.groups, o.OpenTransactions+c.open,
+			old+c.longOpen
+		o.Disks = append(o.Disks, c.disks...)
+	}
+	add := func(page, format string, args ...any) {
+		o.Concerns = append(o.Concerns, concern{Text: fmt.Sprintf(format, args...), Page: page})
+	}
+	for _, s := range silent {
+		add(nodesPath, "the counts lack node %d: %s", s.Node, s.Reason)
+	}
+	if old > 0 {
+		add("/ui/transactions", "read_committed consumers wait for %s open for over a minute",
+			ui.Count(old, "transaction"))
+	}
+	for _, d := range o.Disks {
+		if d.FreeBytes < d.TotalBytes/100*lowDiskPercent {
+			add("/ui/disk", "node %d has less than %d%% of its disk left for %s",
+				d.Node, lowDiskPercent, d.Dir)
+		}
+	}
+	return o, nil
+}
+
+func concernsOf(status *health.Status) []concern {
+	concerns := []concern{}
+	for _, problem := range status.Problems {
+		concerns = append(concerns, concern{status.Controller < 0, problem, nodesPath})
+	}
+	troubles := status.Troubles()
+	for i, n := 0, 0; i < len(troubles); i++ { // one for each state
+		t := troubles[i]
+		if n += len(t.Partitions); i+1 == len(troubles) || troubles[i+1].State != t.State {
+			concerns = append(concerns, concern{
+				t.State != health.UnderReplicated, t.Title + ": " + ui.Count(n, "partition"),
+				nodesPath,
+			})
+			n = 0
+		}
+	}
+	return concerns
+}
+
+func takeCensus(ctx context.Context, node int32, cluster survey.Cluster) (c census, err error) {
+	at := survey.At(cluster, node)
+	groups, err := (&kmsg.ListGroupsRequest{Version: 4}).RequestWith(ctx, at)
+	if err != nil {
+		return c, err
+	}
+	c.groups = len(groups.Groups)
+	for age, n := range map[int64]*int{-1: &c.open, longOpen.Milliseconds(): &c.longOpen} {
+		open, err := (&kmsg.ListTransactionsRequest{
+			Version: 1, StateFilters: []string{"Ongoing"}, DurationFilterMillis: age,
+		}).RequestWith(ctx, at)
+		if err != nil {
+			return c, err
+		}
+		*n = len(open.TransactionStates)
+	}
+	// An empty list of topics returns only the directories.
+	dirs, err := (&kmsg.DescribeLogDirsRequest{
+		Version: 4, Topics: []kmsg.DescribeLogDirsRequestTopic{},
+	}).RequestWith(ctx, at)
+	if err != nil {
+		return c, err
+	}
+	for _, d := range dirs.Dirs {
+		if d.ErrorCode == 0 {
+			c.disks = append(c.disks, disk{node, d.Dir, d.TotalBytes, d.UsableBytes})
+		}
+	}
+	return c, kerr.ErrorForCode(groups.ErrorCode)
+}
+
+func renderOverview(r *ui.Request, o overview) ui.View {
+	count := func(label, page string, n int, more ...g.Node) g.Node {
+		return ui.Stat(label, h.A(h.Href(page), h.Aria("label", fmt.Sprint(n, " ", label)),
+			ui.Number(n)), g.Group(more))
+	}
+	return ui.View{
+		Title: "Overview",
+		Lead:  g.Group{g.Text("Cluster "), h.Code(ui.Name(o.ClusterID))},
+		Body: g.Group{
+			verdict(o.Concerns),
+			ui.Stats(
+				count("Nodes up", nodesPath, o.NodesUp, ui.Muted(fmt.Sprint(" of ", o.Nodes))),
+				count("Topics", "/ui/topics", o.Topics),
+				count("Partitions", nodesPath, o.Partitions),
+				count("Groups", "/ui/groups", o.Groups),
+				count("Open transactions", "/ui/transactions", o.OpenTransactions)),
+			charts(),
+			ui.Section("Connect",
+				h.P(ui.Muted("Give this to a Kafka client as bootstrap.servers.")),
+				ui.Command(o.Bootstrap)),
+			ui.Section("Disks", diskTable.Of(o.Disks)),
 		},
-	}.Paged(r, nodes)}
+	}
 }
+
+func verdict(concerns []concern) g.Node {
+	if len(concerns) == 0 {
+		return ui.Notice(ui.Good, h.Strong(g.Text("Healthy.")),
+			g.Text(" Every node is up, and every replica is in sync."))
+	}
+	tone, title := ui.Warn, "Needs attention"
+	for _, c := range concerns {
+		if c.Severe {
+			tone, title = ui.Bad, "Clients are affected"
+		}
+	}
+	return ui.Notice(tone, h.Strong(g.Text(title)), h.Ul(g.Map(concerns, func(c concern) g.Node {
+		text := ui.Sentence(c.Text)
+		return h.Li(h.A(h.Href(c.Page), g.Text(text)))
+	})))
+}
+
+var diskTable = ui.Table[disk]{Label: "Log directories", Columns: []ui.Column[disk]{
+	{Title: "Node", Cell: func(d disk) g.Node { return g.Textf("%d", d.Node) }},
+	{Title: "Log directory", Cell: func(d disk) g.Node { return ui.Name(d.Dir) }},
+	{Title: "Volume in use", Cell: func(d disk) g.Node {
+		return ui.Meter("Volume in use", d.TotalBytes-d.FreeBytes, d.TotalBytes)
+	}},
+	{Title: "Free", Numeric: true, Cell: func(d disk) g.Node { return ui.Bytes(d.FreeBytes) }},
+	{Title: "Size", Numeric: true, Cell: func(d disk) g.Node { return ui.Bytes(d.TotalBytes) }},
+}}

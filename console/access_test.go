@@ -1,0 +1,88 @@
+package console
+
+import (
+	"context"
+	"crypto/tls"
+	"net/http/httptest"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/survey"
+)
+
+// pageOptions returns options whose cluster fails with an error that names its user.
+func pageOptions() Options {
+	return Options{
+		Request: new(fakeBroker).request, Gatherer: prometheus.NewRegistry(),
+		As: func(principal string, source netip.Addr) survey.Cluster {
+			return survey.ClusterFunc(
+				func(context.Context, int32, kmsg.Request) (kmsg.Response, error) {
+					return nil, survey.CodeError(kerr.InvalidRequest.Code,
+						new(principal+" at "+source.String()))
+				})
+		},
+	}
+}
+
+func visit(c *Console, peer, url string, header ...string) *httptest.ResponseRecorder {
+	r, w := httptest.NewRequest("GET", url, nil), httptest.NewRecorder()
+	r.RemoteAddr = peer + ":1"
+	r.Header.Set("Accept", "text/html")
+	for i := 0; i < len(header); i += 2 {
+		r.Header.Set(header[i], header[i+1])
+	}
+	c.server.Handler.ServeHTTP(w, r)
+	return w
+}
+
+func TestWithoutALoginOnlyLocalRequestsGetPages(t *testing.T) {
+	c := New(pageOptions())
+	for _, row := range [][]string{
+		{"User:ANONYMOUS at 127.0.0.1", "127.0.0.1", "localhost:9644"},
+		{"User:ANONYMOUS at 127.0.0.1", "[::ffff:127.0.0.1]", "App.Localhost."},
+		{"User:ANONYMOUS at ::1", "[::1]", "[::1]"},
+		{"User:ANONYMOUS at", "127.0.0.1", "127.0.0.1:1", "Authorization", "Basic cm9vdDp4"},
+		{"comes from 192.0.2.1", "192.0.2.1", "localhost"},
+		{"addressed to other.example", "127.0.0.1", "other.example:9644"},
+		{"addressed to localhost.example", "127.0.0.1", "localhost.example"},
+		{"addressed to 127.0.0.1.example", "127.0.0.1", "127.0.0.1.example"},
+		{"by a proxy", "127.0.0.1", "localhost", "X-Forwarded-For", "127.0.0.1"},
+		{"by a proxy", "127.0.0.1", "localhost", "forwarded", ""},
+		{"by a proxy", "127.0.0.1", "localhost", "X-Real-IP", "192.0.2.1"},
+	} {
+		get := func(path string) *httptest.ResponseRecorder {
+			return visit(c, row[1], "http://"+row[2]+path, row[3:]...)
+		}
+		local, page, front := strings.HasPrefix(row[0], "User:"), get("/ui/"), get("/")
+		if !strings.Contains(page.Body.String(), row[0]) || local == (page.Code == 403) ||
+			local == strings.Contains(page.Body.String(), "KAFKA_HTTP_SECURITY_PROTOCOL") ||
+			local == (page.Header().Get("Oncelog-Token") == "") {
+			t.Errorf("%q: status %d: %s", row, page.Code, page.Body)
+		}
+		if front.Code != 200 || local == (front.Header().Get("Refresh") == "") ||
+			get("/metrics").Code != 200 || get("/ui/assets/console.css").Code != 200 {
+			t.Errorf("%q: the other routes depend on it", row)
+		}
+	}
+}
+
+func TestPagesActAsTheUserWhoLoggedIn(t *testing.T) {
+	o := pageOptions()
+	o.Authenticate = func(_ context.Context, _, password string) (bool, error) {
+		return password == "x", nil
+	}
+	o.Identify = func(user string, _ *tls.ConnectionState) string { return "User:" + user }
+	c := New(o)
+	w := visit(c, "192.0.2.1", "/ui/", "Authorization", "Basic cm9vdDp4") // root:x
+	if !strings.Contains(w.Body.String(), "User:root at 192.0.2.1") {
+		t.Error(w.Code, w.Body)
+	}
+	if w := visit(c, "127.0.0.1", "http://localhost/ui/"); w.Code != 401 {
+		t.Error("a local request without the password has status", w.Code)
+	}
+}

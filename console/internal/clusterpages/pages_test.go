@@ -1,0 +1,85 @@
+package clusterpages
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"oncelog/console/ui"
+	"oncelog/console/ui/uitest"
+	"oncelog/protocol/report"
+	"oncelog/survey/surveytest"
+)
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// withOrders creates a topic, and returns a transactional producer for it.
+func withOrders(t *testing.T, addr string, replicas int16) *kgo.Client {
+	client, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.DefaultProduceTopic("orders"),
+		kgo.TransactionalID("x"))
+	check(t, err)
+	t.Cleanup(client.Close)
+	_, err = kadm.NewClient(client).CreateTopic(t.Context(), 3, replicas, nil, "orders")
+	check(t, err)
+	return client
+}
+
+func TestOverviewAndTrafficCount(t *testing.T) {
+	b := uitest.New(t, Register)
+	client := withOrders(t, b.Addr, 1)
+	check(t, client.BeginTransaction())
+	check(t, client.ProduceSync(t.Context(),
+		kgo.StringRecord("a"), kgo.StringRecord("b")).FirstErr())
+	var o overview
+	if b.JSON(ui.Root, &o); o.Bootstrap != b.Addr || o.NodesUp != 1 || o.OpenTransactions != 1 ||
+		o.Partitions < 3 || len(o.Disks) != 1 {
+		t.Errorf("%+v", o)
+	}
+	poll := func() report.Traffic {
+		var polled traffic
+		b.JSON(trafficPath, &polled)
+		return polled.Nodes[1]
+	}
+	before := poll()
+	_, err := kadm.NewClient(client).DeleteTopic(t.Context(), "orders")
+	check(t, err)
+	if after := poll(); before.RecordsIn != 2 || before.BytesIn == 0 || before.Connections == 0 ||
+		after.RecordsIn != 2 || len(after.ProduceLatency) == 0 {
+		t.Errorf("%+v, and without the topic %+v", before, after)
+	}
+}
+
+func TestALostNodeIsShownWithItsPartitions(t *testing.T) {
+	c := surveytest.StartThree(t)
+	b := uitest.Over(t, c, Register)
+	withOrders(t, c.Addrs[0], 1)
+	if page := b.Get(nodesPath); strings.Count(page, ">up<") != 3 {
+		t.Error(page)
+	}
+	if status, body := b.Post(nodesPath + "/elect"); !strings.Contains(body, "Moved 0 leaders") {
+		t.Error(status, body)
+	}
+	c.Stop(3)
+	var n nodes
+	for b.JSON(nodesPath, &n); n.Troubled.Total == 0; b.JSON(nodesPath, &n) {
+		if n.Healthy {
+			t.Fatalf("%+v", n.Status)
+		}
+	}
+	for path, want := range map[string]string{
+		ui.Root:     `href="/ui/nodes">Offline, no reads or writes: 1 partition.`,
+		nodesPath:   `href="/ui/topics/view?name=orders"`,
+		trafficPath: `"silent":[{"node":3`,
+	} {
+		if page := b.Get(path); !strings.Contains(page, want) {
+			t.Errorf("%s lacks %s: %s", path, want, page)
+		}
+	}
+}

@@ -1,0 +1,29 @@
+package report
+
+// KindTraffic is a node's [Traffic]. It takes no name, and is cheap enough to poll.
+const KindTraffic Kind = "traffic"
+
+// Traffic holds counts since the node's start. Records and bytes are those of clients, without
+// replication.
+type Traffic struct {
+	TimeMillis  int64 `json:"timeMs"` // on the node's clock
+	Connections int   `json:"connections"`
+
+	RecordsIn int64 `json:"recordsIn"`
+	BytesIn   int64 `json:"bytesIn"`
+	BytesOut  int64 `json:"bytesOut"`
+
+	Produces      uint64 `json:"produces"`
+	Fetches       uint64 `json:"fetches"`       // including those of followers and share groups
+	OtherRequests uint64 `json:"otherRequests"` // except DescribeCluster, which carries reports
+	ProduceErrors int64  `json:"produceErrors"` // partitions with an error in a response
+	FetchErrors   int64  `json:"fetchErrors"`
+
+	ProduceLatency []Bucket `json:"produceLatency"`
+}
+
+// A Bucket counts the requests that took at most Seconds.
+type Bucket struct {
+	Seconds float64 `json:"seconds"`
+	Count   uint64  `json:"count"`
+}

@@ -4,6 +4,8 @@ import (
 	"math"
 	"testing"
 	"testing/fstest"
+
+	"oncelog/internal/cgroup"
 )
 
 func TestMemoryLimitIsThatOfTheOwnCgroup(t *testing.T) {
@@ -43,7 +45,7 @@ func TestMemoryLimitIsThatOfTheOwnCgroup(t *testing.T) {
 		for name, text := range c.files {
 			root["sys/fs/cgroup/"+name] = &fstest.MapFile{Data: []byte(text + "\n")}
 		}
-		if got := cgroupMemory(root); got != c.want {
+		if got := cgroup.MemoryLimit(root); got != c.want {
 			t.Errorf("%s: %d, want %d", c.name, got, c.want)
 		}
 	}

@@ -49,7 +49,7 @@ security/tlsconfig -> config
 security           ->
 activity           -> network internal/fetch protocol/report
 quota              -> network cluster config protocol
-network            -> protocol internal/loglimit
+network            -> protocol internal/loglimit internal/cgroup
 telemetry          -> cluster config protocol
 tracing            -> network config internal/loglimit
 txncoordinator     -> coordinator controlmarkers protocol internal/timerheap
@@ -78,6 +78,7 @@ protocol           ->
 protocol/report    ->
 internal/fetch     -> network partition protocol
 internal/flex      ->
+internal/cgroup    ->
 internal/loglevel  ->
 internal/loglimit  ->
 internal/prose     ->

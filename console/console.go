@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/console/internal/profiles"
 	"oncelog/console/ui"
 	"oncelog/survey"
 )
@@ -81,6 +82,7 @@ type Console struct {
 	log      *slog.Logger
 	tls      *tls.Config
 	site     *ui.Site // nil if the pages are off
+	profiles *profiles.Handler
 	server   *http.Server
 	listener net.Listener
 	served   chan struct{} // closed when the serving goroutine returns
@@ -98,6 +100,8 @@ func New(o Options) *Console {
 		log:     o.Logger,
 		tls:     o.TLS,
 		served:  make(chan struct{}),
+
+		profiles: profiles.New(),
 	}
 	if c.log == nil {
 		c.log = slog.Default()
@@ -141,6 +145,7 @@ func (c *Console) routes(g prometheus.Gatherer) http.Handler {
 	mux.HandleFunc("GET /v1/status/ready", c.ready) // the path that Redpanda health checks use
 	mux.HandleFunc("GET /{$}", c.index)
 	mux.HandleFunc(ui.Root, c.pages)
+	mux.Handle("GET "+profiles.Root, c.profiles)
 	return mux
 }
 
@@ -191,6 +196,7 @@ func (c *Console) URL() string {
 
 // Stop closes the listener and blocks until active requests finish or ctx is done.
 func (c *Console) Stop(ctx context.Context) error {
+	c.profiles.Close()
 	err := c.server.Shutdown(ctx)
 	if err != nil {
 		err = errors.Join(err, c.server.Close())

@@ -2,6 +2,7 @@ package console
 
 import (
 	"oncelog/console/internal/clusterpages"
+	"oncelog/console/internal/doctorpages"
 	"oncelog/console/ui"
 )
 
@@ -9,5 +10,6 @@ func newSite(o Options) *ui.Site {
 	s := ui.NewSite()
 	s.NodeID, s.Version = o.NodeID, o.Version
 	clusterpages.Register(s)
+	doctorpages.Register(s)
 	return s
 }

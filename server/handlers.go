@@ -37,6 +37,7 @@ type handlers struct {
 	clients    clientsHandler // set by New
 	versions   versionsHandler
 	traffic    trafficReporter
+	host       hostReporter
 }
 
 // A replicaHandler serves the APIs that need only local replicas.

@@ -21,6 +21,7 @@ func (h *handlers) reportTable() map[report.Kind]reporter {
 	return map[report.Kind]reporter{
 		report.KindClients: h.clients.report,
 		report.KindTraffic: h.reportTraffic,
+		report.KindHost:    h.host.report,
 	}
 }
 

@@ -38,6 +38,7 @@ type Options struct {
 	RaftStores cluster.StoresFunc    // nil: on disk
 	Logger     *slog.Logger          // nil: slog.Default()
 	Registry   prometheus.Registerer // nil: metrics are not exported
+	Version    string                // of the release, for reports
 
 	// Progress, if not nil, is called while Start loads the logs; see partition.Options.
 	Progress func(done, total int64)

@@ -11,6 +11,7 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/config"
+	"oncelog/doctor/host"
 	"oncelog/groupcoordinator"
 	"oncelog/internal/loglevel"
 	"oncelog/network"
@@ -46,6 +47,7 @@ func (s *Server) wireHandlers(context.Context) error {
 	h.markers = s.markers
 	h.logDirs = logDirHandler{n, s.replicas, s.mover, s.opts.FS}
 	h.telemetry = telemetryHandler{n, s.telemetry}
+	h.host = hostReporter{n, &host.Prober{FS: s.opts.FS}, s.network, s.peers, s.opts.Version}
 	h.metadata.reports = h.reportTable()
 	return nil
 }

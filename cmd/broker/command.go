@@ -30,6 +30,7 @@ func commands() []command {
 	return []command{
 		serveCommand,
 		healthCommand,
+		doctorCommand(),
 		clusterCommand(),
 		clusterReplaceCommand(),
 		queueCommand(),

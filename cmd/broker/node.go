@@ -66,6 +66,7 @@ func newNode(
 		Config: cfg, Logger: logger, Registry: n.registry, Progress: progress,
 		Listen: sockets.Listen,
 	}
+	o.Version, _ = buildVersion()
 	if cfg.String("http.listener") != "" {
 		o.Joining = n.openConsole // a node that waits for its voters must pass a liveness probe
 	}

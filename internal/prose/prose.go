@@ -14,6 +14,18 @@ func Count[N int | int64](n N, noun string) string {
 	return fmt.Sprint(n, " ", noun)
 }
 
+// Bytes returns a size in binary units, such as "1.5 GiB".
+func Bytes(n int64) string {
+	if n < 1024 {
+		return fmt.Sprint(n, " B")
+	}
+	size, unit := float64(n)/1024, 0
+	for ; size >= 1023.95; unit++ {
+		size /= 1024
+	}
+	return fmt.Sprintf("%.1f %ciB", size, "KMGTPE"[unit])
+}
+
 // Abridge lists the first few names.
 func Abridge(names []string) string {
 	const shown = 4

@@ -14,13 +14,13 @@ import (
 // continues the previous one. A commit that changes the table explains why.
 const layerTable = `
 cmd/broker         -> server inspect console tools config protocol internal/spelling internal/vfs
-                      security security/ cluster survey protocol/report
+                      security security/ cluster survey protocol/report doctor doctor/host
 server             -> activity
                       network telemetry txncoordinator groupcoordinator coordinator cluster
                       partition logdir controlmarkers config protocol internal/fetch
                       internal/loglevel internal/vfs security security/ quota replication
                       membership peer reconcile server/internal/ sharecoordinator sharepartition
-                      protocol/report tracing
+                      protocol/report tracing doctor/host
 server/internal/groupapi -> server/internal/handler network groupcoordinator coordinator cluster
                       groupcoordinator/streamstopology sharecoordinator
 server/internal/shareapi -> server/internal/handler network sharecoordinator sharepartition
@@ -29,7 +29,7 @@ server/internal/handler  -> network coordinator replication cluster quota securi
                       config protocol
 inspect            -> cluster partition logdir log idempotence controlmarkers config protocol
                       internal/vfs security
-console/internal/  -> console/ui survey survey/health protocol protocol/report config
+console/internal/  -> console/ui survey survey/health protocol protocol/report config doctor
 console/ui         -> survey
 console/ui/uitest  -> console/ui survey survey/surveytest
 console            -> console/ui console/internal/ survey protocol internal/loglimit
@@ -37,6 +37,8 @@ survey             -> protocol protocol/report
 schema             -> config
 survey/surveytest  -> survey server tools cluster config internal/vfs
 survey/health      -> survey internal/prose
+doctor             -> survey protocol protocol/report internal/prose
+doctor/host        -> logdir config protocol/report internal/cgroup internal/vfs
 tools              -> config protocol internal/spelling security security/sasl security/tlsconfig
                       survey/health internal/prose
 security/access    -> security network cluster config protocol internal/loglimit

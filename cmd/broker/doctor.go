@@ -1,0 +1,74 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"net"
+
+	"oncelog/doctor"
+	"oncelog/doctor/host"
+	"oncelog/internal/vfs"
+	"oncelog/tools"
+)
+
+func doctorCommand() command {
+	return command{
+		name:    "doctor",
+		usage:   "[flags] [FILE]",
+		summary: "check addresses, disks, clocks, limits, memory and versions",
+		details: `Each check is ok, a warning or a failure, with its evidence and a remedy. The
+exit code is 1 after a failure. Advertised addresses are tried from this
+machine, so run it where the clients are. With a node's FILE and settings but
+no running broker, it checks those settings and this machine.
+
+Examples:
+    PROGRAM doctor --bootstrap-server kafka-1:9092
+    PROGRAM doctor server.properties --json`,
+		setup: setupDoctor,
+	}
+}
+
+func setupDoctor(p *process, fs *flag.FlagSet) func([]string) int {
+	var t target
+	t.define(fs)
+	asJSON := fs.Bool("json", false, "print one JSON object instead")
+	return func(args []string) int {
+		if err := t.takeFile(args); err != nil {
+			return p.usageError("%v", err)
+		}
+		facts, err := t.gatherFacts(p)
+		if err != nil {
+			return p.exit(err)
+		}
+		result := doctor.Judge(facts)
+		if *asJSON {
+			err = p.printJSON(result)
+		} else {
+			result.Print(p.stdout)
+		}
+		if err == nil && result.Status == doctor.Failure {
+			err = errors.New("a check has failed")
+		}
+		return p.exit(err)
+	}
+}
+
+func (t *target) gatherFacts(p *process) (facts doctor.Facts, err error) {
+	if !t.remote() {
+		if t.node, err = p.locateOwn(t.configFlags).load(nil); err != nil {
+			return facts, err
+		}
+		if cfg := t.node.Config; !t.node.Running() && !host.Foreign(cfg) {
+			prober := host.Prober{FS: vfs.OS}
+			h := prober.Describe(context.Background(), cfg, host.Listeners(cfg))
+			h.OpenFiles, h.ResidentBytes, h.SwappedBytes = 0, 0, 0 // they are this command's
+			return doctor.Facts{Stopped: true, Nodes: []doctor.Node{{Host: h}}}, nil
+		}
+	}
+	err = t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
+		facts, err = doctor.Gather(ctx, admin.Cluster(), new(net.Dialer).DialContext)
+		return err
+	})
+	return facts, err
+}

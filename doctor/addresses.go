@@ -1,0 +1,124 @@
+package doctor
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"oncelog/protocol/report"
+)
+
+const advertiseRemedy = "Set advertised.listeners to a name and port by which clients reach " +
+	"this node."
+
+func judgeAddresses(r *Result, f Facts) {
+	for _, a := range f.Attempts {
+		container := slices.ContainsFunc(f.Nodes,
+			func(n Node) bool { return n.Node == a.Node && n.Container })
+		judgeAttempt(r.on("address", a.Node), a, container, f.FromNode)
+	}
+	for _, n := range f.Nodes {
+		for _, l := range n.Listeners {
+			failed := slices.ContainsFunc(f.Attempts, func(a Attempt) bool {
+				return a.Node == n.Node && a.Name == l.Name && a.Outcome > Unconfirmed
+			})
+			if !failed {
+				judgeListener(r.on("address", n.Node), n, l, f.Stopped)
+			}
+		}
+	}
+}
+
+func judgeAttempt(v verdicts, a Attempt, container, fromNode bool) {
+	subject := fmt.Sprintf("%s advertises %s", a.Name, a.address())
+	evidence, remedy := "", advertiseRemedy
+	switch {
+	case a.Outcome <= Unconfirmed && a.Mismatch:
+		v.add(Warning, subject+", but its certificate does not name that host.",
+			"Issue a certificate with that name, or advertise one that it has. Clients that "+
+				"verify host names refuse this one.")
+		return
+	case a.Outcome == Confirmed:
+		v.ok(subject + ", and the node answers there.")
+		return
+	case a.Outcome == Unconfirmed:
+		v.ok(subject + ", which is reachable and asks for a client certificate.")
+		return
+	case a.Outcome == Unresolved && a.Resolves && container:
+		evidence = ", a name that resolves in the node's container, but not here."
+		remedy = "Add a listener for clients outside the container network, and advertise the " +
+			"host's name and the published port for it."
+	case a.Outcome == Unresolved && a.Resolves:
+		evidence = ", a name that resolves on the node, but not here."
+	case a.Outcome == Unresolved:
+		evidence = ", a name that does not resolve here: " + a.Error + "."
+	case a.Outcome == OtherNode:
+		evidence = ", but another node or cluster answers there."
+		remedy += " Each node needs its own address, so a load balancer cannot be advertised."
+	case a.Outcome == Foreign:
+		evidence = ", but what answers there is not this listener: " + a.Error + "."
+	case isLoopback(a.Host):
+		evidence = ", which leads each client to its own machine: " + a.Error + "."
+	case isLoopback(a.Bound):
+		evidence = ", but listens only on " + a.Bound + ": " + a.Error + "."
+		remedy = "Set listeners to an address that clients can reach, or to 0.0.0.0."
+	default:
+		evidence = ", which cannot be reached from here: " + a.Error + "."
+		remedy += " If it is right, check the firewall and the published port."
+	}
+	if a.Ours && !fromNode {
+		v.add(Failure, subject+evidence+" Clients here can bootstrap, and then fail.", remedy)
+		return
+	}
+	v.add(Warning, subject+evidence, "This is fine if the listener is meant for another network: "+
+		"run oncelog doctor where its clients are. Otherwise: "+remedy)
+}
+
+// judgeListener finds what is wrong for other machines, even if it works from here.
+func judgeListener(v verdicts, n Node, l report.HostListener, stopped bool) {
+	subject := fmt.Sprintf("%s advertises %s", l.Name, joinAddress(l.Host, l.Port))
+	switch {
+	case l.Host == "":
+		if stopped {
+			v.ok(l.Name + " has no advertised host, so the node chooses one that it listens on.")
+		}
+	case isLoopback(l.Host) && !isLoopback(l.Bound):
+		v.add(Warning, subject+", but also listens on other addresses. A client on another "+
+			"machine or in another container can bootstrap, and is then sent to itself.",
+			"This is fine if all its clients run on this host. Otherwise: "+advertiseRemedy)
+	case n.Container && l.Host == n.Name && isContainerID(l.Host) && !l.Internal:
+		v.add(Warning, subject+", the id of its container. That name resolves only inside the "+
+			"container network, and changes with each new container.", advertiseRemedy)
+	case stopped && !l.Resolves:
+		v.add(Warning, subject+", a name that does not resolve here.", advertiseRemedy)
+	case stopped:
+		v.ok(subject + ". Start the broker to have it tried.")
+	}
+}
+
+func isLoopback(host string) bool {
+	ip, _ := netip.ParseAddr(host)
+	return ip.IsLoopback() || strings.EqualFold(host, "localhost")
+}
+
+func isContainerID(name string) bool {
+	return len(name) == 12 && strings.Trim(name, "0123456789abcdef") == ""
+}
+
+func judgeLinks(v verdicts, n Node) {
+	reached := 0
+	for _, l := range n.Links {
+		if l.Error == "" {
+			reached++
+			continue
+		}
+		v.add(Failure, fmt.Sprintf("It cannot use the listener %s of node %d at %s: %s.",
+			l.Listener, l.Node, l.Address, l.Error),
+			"If that node runs, check its address in advertised.listeners and "+
+				"controller.quorum.voters, the firewall, and the nodes' certificates and logins.")
+	}
+	if reached > 0 && reached == len(n.Links) {
+		v.ok("It reaches the broker and controller listeners of the other nodes.")
+	}
+}

@@ -1,0 +1,151 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/protocol/report"
+	"oncelog/survey"
+)
+
+// Facts are everything that Judge looks at.
+type Facts struct {
+	Stopped  bool // no broker runs, so there is only one node's machine and settings
+	FromNode bool // gathered by a broker, whose view of an address need not be a client's
+
+	Nodes    []Node // sorted by ID
+	Silent   []survey.Silence
+	Attempts []Attempt
+	Features []Feature
+	Clients  []survey.Client // nil if no node has listed them
+}
+
+// A Node is a node's report, and how far its clock is ahead of ours.
+type Node struct {
+	report.Host
+	Skew, SkewError time.Duration // the true skew is within SkewError of Skew
+}
+
+// A Feature is a feature's level in the cluster, and the highest that the release has.
+type Feature struct {
+	Name       string
+	Level, Max int16
+}
+
+// Gather asks every node. It fails only if the one that c enters at gives no report.
+func Gather(ctx context.Context, c survey.Cluster, n Network) (f Facts, err error) {
+	brokers, err := survey.Nodes(ctx, c)
+	if err != nil {
+		return f, err
+	}
+	// This one answers even if all advertised addresses are wrong.
+	entry, err := askNode(ctx, c, survey.AnyNode)
+	if err != nil {
+		return f, err
+	}
+	clients := make(chan []survey.Client, 1)
+	go func() {
+		var known []survey.Client
+		if list, err := survey.ListClients(ctx, c, ""); err == nil {
+			known = list.Clients
+		}
+		clients <- known
+	}()
+	others := map[int32]survey.Node{}
+	for _, b := range brokers {
+		if b.ID != entry.Node {
+			others[b.ID] = b
+		}
+	}
+	nodes, silent := survey.Each(ctx, others,
+		func(ctx context.Context, id int32, b survey.Node) (Node, error) {
+			if b.Fenced {
+				return Node{}, errors.New("it is fenced: stopped, starting or cut off")
+			}
+			node, err := askNode(ctx, c, id)
+			if err == nil && (node.Node != id || node.ClusterID != entry.ClusterID) {
+				err = fmt.Errorf("its address leads to node %d of cluster %s",
+					node.Node, node.ClusterID)
+			}
+			return node, err
+		})
+	nodes[entry.Node], f.Silent = entry, silent
+	for _, id := range slices.Sorted(maps.Keys(nodes)) {
+		f.Nodes = append(f.Nodes, nodes[id])
+	}
+	f.Attempts = n.tryAll(ctx, entry.ClusterID, advertised(brokers, nodes, entry))
+	f.Clients = <-clients
+	f.Features, err = askFeatures(ctx, c)
+	return f, err
+}
+
+// askNode estimates the skew as NTP does.
+func askNode(ctx context.Context, c survey.Cluster, id int32) (Node, error) {
+	sent := time.Now()
+	h, err := survey.Report[report.Host](ctx, c, id, report.KindHost, "")
+	margin := max(time.Since(sent)-h.Ended.Sub(h.Began), 0) / 2
+	return Node{Host: h, Skew: h.Began.Sub(sent) - margin, SkewError: margin}, err
+}
+
+func askFeatures(ctx context.Context, c survey.Cluster) (features []Feature, err error) {
+	resp, err := versionsRequest(4).RequestWith(ctx, survey.At(c, survey.AnyNode))
+	if err != nil {
+		return nil, err
+	}
+	levels := map[string]int16{}
+	for _, f := range resp.FinalizedFeatures {
+		levels[f.Name] = f.MaxVersionLevel
+	}
+	for _, f := range resp.SupportedFeatures {
+		features = append(features, Feature{f.Name, levels[f.Name], f.MaxVersion})
+	}
+	return features, survey.CodeError(resp.ErrorCode, nil)
+}
+
+func versionsRequest(version int16) *kmsg.ApiVersionsRequest {
+	req := kmsg.NewPtrApiVersionsRequest()
+	req.Version, req.ClientSoftwareName, req.ClientSoftwareVersion = version, clientID, "1"
+	return req
+}
+
+// advertised returns the addresses to try: those that the caller was given, and those of the other
+// listeners for clients.
+func advertised(brokers []survey.Node, nodes map[int32]Node, entry Node) (all []Attempt) {
+	ours := entry.listenerOf(brokers)
+	for _, b := range brokers {
+		if b.Fenced {
+			continue
+		}
+		given := ours
+		given.Resolves = false // unknown for a silent node
+		var others []Attempt
+		for _, l := range nodes[b.ID].Listeners {
+			if l.Name == ours.Name {
+				given = l
+			} else if l.Host != "" && !l.Internal {
+				others = append(others, Attempt{Node: b.ID, HostListener: l})
+			}
+		}
+		given.Host, given.Port = b.Host, b.Port
+		all = append(append(all, Attempt{Node: b.ID, HostListener: given, Ours: true}), others...)
+	}
+	return all
+}
+
+// listenerOf returns the listener of n by which a list of brokers was asked for.
+func (n Node) listenerOf(brokers []survey.Node) (found report.HostListener) {
+	for _, b := range brokers {
+		for _, l := range n.Listeners {
+			if b.ID == n.Node && l.Port == b.Port && (l.Host == b.Host || l.Host == "") {
+				return l
+			}
+		}
+	}
+	return found
+}

@@ -1,0 +1,109 @@
+package host
+
+import (
+	"crypto/rand"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"oncelog/config"
+	"oncelog/internal/vfs"
+	"oncelog/logdir"
+	"oncelog/protocol/report"
+)
+
+const (
+	probeInterval = 10 * time.Second
+	probeBytes    = 4 << 10
+	maxSyncs      = 8
+	// probeTime is shared by all directories. Each still gets one fsync.
+	probeTime = time.Second
+)
+
+// Foreign reports whether the node's data belongs to another user. This process can then tell
+// neither whether the node runs, nor whether it could write.
+func Foreign(cfg *config.Broker) bool {
+	f, err := os.OpenFile(filepath.Join(cfg.LogDirs()[0], logdir.LockFile), os.O_RDWR, 0)
+	if err == nil {
+		f.Close()
+	}
+	return errors.Is(err, fs.ErrPermission)
+}
+
+// probe returns recent facts about the directories. The caller must not modify them.
+func (p *Prober) probe(cfg *config.Broker) []report.HostDir {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.dirs != nil && time.Since(p.probedAt) < probeInterval {
+		return p.dirs
+	}
+	paths := slices.Clone(cfg.LogDirs())
+	if dir := cfg.String("metadata.log.dir"); dir != "" && !slices.Contains(paths, dir) {
+		paths = append(paths, dir)
+	}
+	p.dirs = nil
+	for _, path := range paths {
+		p.dirs = append(p.dirs, probeDir(p.FS, path, probeTime/time.Duration(len(paths))))
+	}
+	p.probedAt = time.Now()
+	return p.dirs
+}
+
+func probeDir(fsys vfs.FS, path string, limit time.Duration) report.HostDir {
+	d := report.HostDir{Path: path}
+	entries, err := fsys.ReadDir(path)
+	for _, e := range entries {
+		if _, _, suffix, ok := logdir.ParseDirName(e.Name()); ok && suffix == "" && e.IsDir() {
+			d.Partitions++
+		}
+	}
+	// The first start creates a missing directory, on the volume of its nearest ancestor.
+	for errors.Is(err, fs.ErrNotExist) && path != filepath.Dir(path) {
+		path = filepath.Dir(path)
+		_, err = fsys.Stat(path)
+	}
+	if err == nil {
+		d.TotalBytes, d.FreeBytes, err = fsys.Usage(path)
+	}
+	if err == nil {
+		if fsys == vfs.OS {
+			describeVolume(path, &d)
+		}
+		d.SyncMicros, err = timeSyncs(fsys, path, limit)
+	}
+	if err != nil {
+		d.Error = err.Error()
+	}
+	return d
+}
+
+// timeSyncs appends and syncs, as a log does.
+func timeSyncs(fsys vfs.FS, dir string, limit time.Duration) (micros []int64, err error) {
+	name := filepath.Join(dir, ".doctor-"+rand.Text())
+	f, err := fsys.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	if err := fsys.Remove(name); err != nil {
+		return nil, err
+	}
+	block := make([]byte, probeBytes)
+	rand.Read(block) // a file system may skip zeros
+	began := time.Now()
+	for len(micros) == 0 || len(micros) < maxSyncs && time.Since(began) < limit {
+		if _, err := f.Write(block); err != nil {
+			return nil, err
+		}
+		before := time.Now()
+		if err := f.Sync(); err != nil {
+			return nil, err
+		}
+		micros = append(micros, time.Since(before).Microseconds())
+	}
+	slices.Sort(micros)
+	return micros, nil
+}

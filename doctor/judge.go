@@ -1,0 +1,148 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"oncelog/internal/prose"
+)
+
+// A Status is the verdict of a check.
+type Status string
+
+// The verdicts.
+const (
+	OK      Status = "ok"
+	Warning Status = "warning"
+	Failure Status = "failure"
+)
+
+// AllNodes is the node of a finding about the whole cluster.
+const AllNodes int32 = -1
+
+// A Finding is the result of one check.
+type Finding struct {
+	Check    string `json:"check"` // one of checks
+	Node     int32  `json:"node"`
+	Status   Status `json:"status"`
+	Evidence string `json:"evidence"`
+	Remedy   string `json:"remedy,omitempty"`
+}
+
+// checks are in the order of the output.
+var checks = []string{
+	"nodes", "address", "links", "disk", "budget", "fsync", "clock", "files", "cpu", "memory",
+	"versions", "features", "clients",
+}
+
+// A Result has the findings, the worst first.
+type Result struct {
+	Status   Status    `json:"status"` // the worst
+	Summary  string    `json:"summary"`
+	Findings []Finding `json:"findings"`
+}
+
+// A verdicts collects the findings of one check on one node.
+type verdicts struct {
+	result *Result
+	check  string
+	node   int32
+}
+
+func (r *Result) on(check string, node int32) verdicts { return verdicts{r, check, node} }
+
+func (v verdicts) add(s Status, evidence, remedy string) {
+	v.result.Findings = append(v.result.Findings, Finding{v.check, v.node, s, evidence, remedy})
+}
+
+func (v verdicts) ok(evidence string) { v.add(OK, evidence, "") }
+
+// Judge returns the findings for f.
+func Judge(f Facts) Result {
+	r := &Result{Status: OK}
+	for _, s := range f.Silent {
+		r.on("nodes", s.Node).add(Failure, "The node is not checked, because "+
+			strings.TrimSuffix(s.Reason, ".")+".",
+			"Start it, or mend its address. oncelog cluster shows what depends on it.")
+	}
+	judgeAddresses(r, f)
+	for _, n := range f.Nodes {
+		judgeLinks(r.on("links", n.Node), n)
+		for _, d := range n.Dirs {
+			judgeDisk(r.on("disk", n.Node), d)
+			judgeSyncs(r.on("fsync", n.Node), d)
+		}
+		judgeClock(r.on("clock", n.Node), n, f.Stopped)
+		judgeFiles(r.on("files", n.Node), n)
+		judgeCPU(r.on("cpu", n.Node), n)
+		judgeMemory(r.on("memory", n.Node), n)
+	}
+	if !f.Stopped {
+		judgeVersions(r.on("versions", AllNodes), f.Nodes)
+		judgeFeatures(r.on("features", AllNodes), f.Features)
+		judgeClients(r.on("clients", AllNodes), f.Clients)
+	}
+	r.summarize(f.Stopped)
+	return *r
+}
+
+func (r *Result) summarize(stopped bool) {
+	order := []Status{Failure, Warning, OK}
+	slices.SortStableFunc(r.Findings, func(a, b Finding) int {
+		return cmp.Or(slices.Index(order, a.Status)-slices.Index(order, b.Status),
+			slices.Index(checks, a.Check)-slices.Index(checks, b.Check),
+			cmp.Compare(a.Node, b.Node))
+	})
+	counts := map[Status]int{}
+	for _, f := range r.Findings {
+		r.Status = r.Findings[0].Status
+		counts[f.Status]++
+	}
+	r.Summary = fmt.Sprintf("%s, %s, %d ok.", prose.Count(counts[Failure], "failure"),
+		prose.Count(counts[Warning], "warning"), counts[OK])
+	if stopped {
+		r.Summary += " The broker is not running, so only its settings and this machine, " +
+			"with this shell's limits, are checked."
+	}
+}
+
+// Print writes r for a terminal. The worst findings come last, next to the prompt.
+func (r Result) Print(w io.Writer) {
+	for _, status := range []Status{OK, Warning, Failure} {
+		for _, f := range r.Findings {
+			if f.Status != status {
+				continue
+			}
+			node := "all"
+			if f.Node != AllNodes {
+				node = fmt.Sprint("node ", f.Node)
+			}
+			if status != OK {
+				fmt.Fprintln(w)
+			}
+			head := fmt.Sprintf("%-8s %-9s %-7s ", f.Status, f.Check, node)
+			printWrapped(w, head, f.Evidence)
+			if f.Remedy != "" {
+				printWrapped(w, strings.Repeat(" ", len(head)), "Remedy: "+f.Remedy)
+			}
+		}
+	}
+	fmt.Fprintln(w)
+	printWrapped(w, "", r.Summary)
+}
+
+func printWrapped(w io.Writer, head, text string) {
+	const width = 100
+	line := head
+	for word := range strings.FieldsSeq(prose.Visible(text)) {
+		if len(line) > len(head) && len(line)+len(word) > width {
+			fmt.Fprintln(w, strings.TrimRight(line, " "))
+			line = strings.Repeat(" ", len(head))
+		}
+		line += word + " "
+	}
+	fmt.Fprintln(w, strings.TrimRight(line, " "))
+}

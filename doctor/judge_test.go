@@ -1,0 +1,130 @@
+package doctor
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"oncelog/protocol/report"
+	"oncelog/survey"
+)
+
+func healthy() Facts {
+	l := report.HostListener{Name: "OUT", Bound: "::", Host: "kafka-1", Port: 9092, Resolves: true}
+	node := func(id int32) Node {
+		return Node{Host: report.Host{
+			Node: id, Version: "1.0", Synchronized: new(true), Listeners: []report.HostListener{l},
+			Links: []report.HostLink{{Node: 3 - id}},
+			Dirs: []report.HostDir{{
+				Path: "/data", FileSystem: "xfs", Partitions: 10, TotalBytes: 100 << 30,
+				FreeBytes: 50 << 30, Inodes: 1000, FreeInodes: 500, SyncMicros: []int64{1, 2, 9e6},
+			}},
+			MaxFiles: 10000, OpenFiles: 100, Connections: 10, CPUQuota: 2, Periods: 1000,
+			MemoryBytes: 8 << 30, AvailableBytes: 4 << 30, ResidentBytes: 100 << 20,
+		}}
+	}
+	return Facts{
+		Nodes:    []Node{node(1), node(2)},
+		Attempts: []Attempt{{Node: 1, HostListener: l, Ours: true}},
+		Features: []Feature{{"share.version", 2, 2}}, Clients: []survey.Client{{}},
+	}
+}
+
+// scene points into healthy facts.
+type scene struct {
+	*Facts
+	n *Node
+	d *report.HostDir
+	l *report.HostListener
+	a *Attempt
+}
+
+// Each fault yields one finding, or none if the expected text is empty.
+var faults = []struct {
+	want  string
+	stage func(s scene)
+}{
+	{"", func(scene) {}},
+	{"failure nodes", func(s scene) { s.Silent = []survey.Silence{{Node: 3, Reason: "x"}} }},
+	{"failure address: resolves on the node", func(s scene) { s.a.Outcome = Unresolved }},
+	{"failure address: node's container",
+		func(s scene) { s.a.Outcome, s.n.Container = Unresolved, true }},
+	{"failure address: does not resolve",
+		func(s scene) { s.a.Outcome, s.a.Resolves = Unresolved, false }},
+	{"failure address: firewall", func(s scene) { s.a.Outcome = Unreachable }},
+	{"warning address: another network", func(s scene) { s.a.Outcome, s.a.Ours = Foreign, false }},
+	{"warning address: another network", func(s scene) { s.a.Outcome, s.FromNode = Foreign, true }},
+	{"failure address: another node", func(s scene) { s.a.Outcome = OtherNode }},
+	{"failure address: its own machine",
+		func(s scene) { s.a.Outcome, s.a.Host, s.l.Host = Unreachable, "::1", "::1" }},
+	{"failure address: listens only",
+		func(s scene) { s.a.Outcome, s.a.Bound = Unreachable, "127.0.0.1" }},
+	{"warning address: certificate", func(s scene) { s.a.Mismatch = true }},
+	{"", func(s scene) { s.a.Outcome = Unconfirmed }},
+	{"warning address: sent to itself", func(s scene) { s.l.Host = "localhost" }},
+	{"", func(s scene) { s.l.Host, s.l.Bound = "localhost", "127.0.0.1" }},
+	{"warning address: id of its container",
+		func(s scene) { s.n.Container, s.n.Name, s.l.Host = true, "0123456789ab", "0123456789ab" }},
+	{"warning address: does not resolve", func(s scene) { s.Stopped, s.l.Resolves = true, false }},
+	{"failure links: refused", func(s scene) { s.n.Links[0].Error = "refused" }},
+	{"warning disk: 5.0 GiB of 100.0 GiB", func(s scene) { s.d.FreeBytes = 5 << 30 }},
+	{"failure disk: 1.0 GiB of", func(s scene) { s.d.FreeBytes = 1 << 30 }},
+	{"", func(s scene) { s.d.FreeBytes, s.d.TotalBytes = 200<<30, 20<<40 }},
+	{"warning disk: inodes", func(s scene) { s.d.FreeInodes = 50 }},
+	{"failure disk: inodes", func(s scene) { s.d.FreeInodes = 5 }},
+	{"", func(s scene) { s.d.FreeInodes, s.d.Inodes = 0, 0 }},
+	{"warning disk: reboot", func(s scene) { s.d.FileSystem = "tmpfs" }},
+	{"warning disk: container", func(s scene) { s.d.FileSystem = "overlay" }},
+	{"warning disk: locks", func(s scene) { s.d.FileSystem = "nfs" }},
+	{"failure disk: read-only", func(s scene) { *s.d = report.HostDir{Error: "read-only"} }},
+	{"warning fsync: 60.0 ms", func(s scene) { s.d.SyncMicros[1] = 60_000 }},
+	{"failure fsync", func(s scene) { s.d.SyncMicros = []int64{2e6} }},
+	{"warning clock: 2s behind", func(s scene) { s.n.Skew = -2 * time.Second }},
+	{"", func(s scene) { s.n.Skew, s.n.SkewError = 2*time.Second, 2*time.Second }},
+	{"failure clock: ahead", func(s scene) { s.n.Skew = time.Hour }},
+	{"warning clock: not synchronized", func(s scene) { s.n.Synchronized = new(false) }},
+	{"warning files: 24000", func(s scene) { s.d.Partitions = 1000 }},
+	{"warning files: 4000 connections", func(s scene) { s.n.Connections = 4000 }},
+	{"failure files", func(s scene) { s.n.OpenFiles = 9900 }},
+	{"warning cpu: 200 of 1000", func(s scene) { s.n.Throttled = 200 }},
+	{"", func(s scene) { s.n.Throttled, s.n.Periods = 5, 5 }},
+	{"failure memory: kill", func(s scene) { s.n.LimitBytes = 105 << 20 }},
+	{"warning memory: page cache", func(s scene) { s.n.LimitBytes = 200 << 20 }},
+	{"warning memory: page cache", func(s scene) { s.n.AvailableBytes = 1 << 20 }},
+	{"warning memory: swap", func(s scene) { s.n.SwappedBytes = 1 << 30 }},
+	{"", func(s scene) { s.n.MemoryBytes, s.n.AvailableBytes = 0, 0 }},
+	{"warning versions: node 1 runs 0.9", func(s scene) { s.n.Version = "0.9" }},
+	{"warning features: --feature share.version=2", func(s scene) { s.Features[0].Level = 0 }},
+	{"warning clients: Fetch v4",
+		func(s scene) { s.Clients[0].APIs = []report.APIUse{{Name: "Fetch", Version: 4}} }},
+	{"", func(s scene) { s.Clients[0].APIs = []report.APIUse{{Name: "Metadata"}} }},
+}
+
+func TestEachFaultHasItsFinding(t *testing.T) {
+	for i, c := range faults {
+		f := healthy()
+		n := &f.Nodes[0]
+		c.stage(scene{&f, n, &n.Dirs[0], &n.Listeners[0], &f.Attempts[0]})
+		r := Judge(f)
+		first, got := r.Findings[0], ""
+		if first.Status != OK {
+			got = fmt.Sprint(first.Status, " ", first.Check)
+		}
+		verdict, text, _ := strings.Cut(c.want, ": ")
+		if got != verdict || !strings.Contains(first.Evidence+first.Remedy, text) ||
+			r.Findings[1].Status != OK || r.Status != first.Status ||
+			(first.Remedy == "") != (c.want == "") {
+			t.Errorf("%d: want %q, got %+v", i, c.want, r.Findings[:2])
+		}
+	}
+}
+
+func TestPrintedTextCannotControlTheTerminal(t *testing.T) {
+	f := healthy()
+	f.Nodes[0].Dirs[0].Path = "/a\x1b[2J\n"
+	var out strings.Builder
+	if Judge(f).Print(&out); !strings.Contains(out.String(), `/a\x1b[2J\n`) {
+		t.Error(out.String())
+	}
+}

@@ -1,0 +1,68 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"oncelog/internal/prose"
+	"oncelog/protocol/report"
+	"oncelog/survey"
+)
+
+// oldestUsual has the versions of Kafka 2.1, the oldest release whose clients Kafka 4 supports.
+var oldestUsual = map[string]int16{"Produce": 7, "Fetch": 10}
+
+func judgeVersions(v verdicts, nodes []Node) {
+	var each []string
+	same := true
+	for _, n := range nodes {
+		each = append(each, fmt.Sprintf("node %d runs %s", n.Node, n.Version))
+		same = same && n.Version == nodes[0].Version
+	}
+	if !same {
+		v.add(Warning, "The releases differ: "+strings.Join(each, ", ")+".",
+			"Finish the upgrade, one node at a time. New features wait for the last node.")
+	} else if len(nodes) > 0 {
+		v.ok("The release is " + nodes[0].Version + ".")
+	}
+}
+
+func judgeFeatures(v verdicts, features []Feature) {
+	var low, flags []string
+	for _, f := range features {
+		if f.Level < f.Max {
+			low = append(low, fmt.Sprintf("%s is at %d of %d", f.Name, f.Level, f.Max))
+			flags = append(flags, fmt.Sprintf("--feature %s=%d", f.Name, f.Max))
+		}
+	}
+	if low == nil {
+		v.ok("Every feature is at its highest level.")
+		return
+	}
+	v.add(Warning, "Not all features are enabled: "+strings.Join(low, ", ")+".",
+		"Unless you may roll back, run Kafka's kafka-features.sh upgrade "+
+			strings.Join(flags, " "))
+}
+
+func judgeClients(v verdicts, clients []survey.Client) {
+	if clients == nil {
+		return
+	}
+	var old []string
+	for _, c := range clients {
+		i := slices.IndexFunc(c.APIs,
+			func(a report.APIUse) bool { return a.Version < oldestUsual[a.Name] })
+		if i >= 0 && !c.IsNode {
+			old = append(old, fmt.Sprintf("%q at %s (%s v%d)",
+				c.ID, c.Host, c.APIs[i].Name, c.APIs[i].Version))
+		}
+	}
+	if old == nil {
+		v.ok("No recent client uses a protocol older than Kafka 2.1.")
+		return
+	}
+	v.add(Warning, "Some clients use a protocol older than Kafka 2.1: "+prose.Abridge(old)+".",
+		"Upgrade their libraries, or raise the Kafka version in their settings. They cannot use "+
+			"zstd, and do not notice a truncated log.")
+}

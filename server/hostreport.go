@@ -1,0 +1,113 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/cluster"
+	"oncelog/doctor/host"
+	"oncelog/network"
+	"oncelog/protocol"
+	"oncelog/protocol/report"
+	"oncelog/server/internal/handler"
+)
+
+// linkTimeout limits the check of another node, so that the report arrives before its caller's own
+// timeout.
+const linkTimeout = 2 * time.Second
+
+// A hostReporter gives report.KindHost.
+type hostReporter struct {
+	*handler.Node
+	prober  *host.Prober
+	network *network.Service
+	peers   *peers
+	version string
+}
+
+func (h *hostReporter) report(ctx context.Context, _ *network.Request, _ string) (any, error) {
+	im, links := h.Image(), make(chan []report.HostLink, 1)
+	go func() { links <- h.checkLinks(ctx, im) }()
+	r := h.prober.Describe(ctx, h.Config(), h.listeners(im))
+	r.ClusterID, r.Version = im.ClusterID, cmp.Or(h.version, "devel")
+	r.Connections, r.Links = int64(h.network.Stats().Connections), <-links
+	r.Ended = time.Now()
+	return r, nil
+}
+
+func (h *hostReporter) listeners(im *cluster.Image) (all []report.HostListener) {
+	self := im.Broker(h.NodeID)
+	for _, l := range h.Listeners {
+		for i := 0; self != nil && i < len(self.Endpoints); i++ {
+			if e := self.Endpoints[i]; e.Name == l.Name {
+				bound, port := network.SplitAddr(l.Addr())
+				all = append(all, report.HostListener{
+					Name: l.Name, Protocol: l.Protocol, Bound: bound,
+					Host: e.Host, Port: cmp.Or(e.Port, port),
+				})
+			}
+		}
+	}
+	return all
+}
+
+// checkLinks tries both listeners of every other voter.
+func (h *hostReporter) checkLinks(ctx context.Context, im *cluster.Image) []report.HostLink {
+	ctx, cancel := context.WithTimeout(ctx, linkTimeout)
+	defer cancel()
+	voters := h.Config().Voters()
+	links := make([]report.HostLink, 0, 2*len(voters)) // never reallocated
+	var wg sync.WaitGroup
+	check := func(id int32, e cluster.Endpoint) {
+		links = append(links, report.HostLink{
+			Node: id, Listener: e.Name,
+			Address: net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))),
+		})
+		link := &links[len(links)-1]
+		wg.Go(func() {
+			if err := h.greet(ctx, e, im.ClusterID, id); err != nil {
+				link.Error = err.Error()
+			}
+		})
+	}
+	for _, v := range voters {
+		if v.ID == h.NodeID || len(voters) == 1 {
+			continue
+		}
+		if e, err := h.peers.dialer.Broker(im, v.ID); err == nil { // else it never registered
+			check(v.ID, e)
+		}
+		if e, err := h.peers.dialer.Voter(v.ID); err == nil {
+			check(v.ID, e)
+		}
+	}
+	wg.Wait()
+	return links
+}
+
+// greet uses a new connection, because an open one outlasts a lost name or an expired certificate.
+func (h *hostReporter) greet(
+	ctx context.Context, e cluster.Endpoint, clusterID string, id int32,
+) error {
+	conn, _, err := h.peers.dialer.Connect(ctx, e)
+	if err != nil {
+		return err
+	}
+	client := protocol.NewClient(conn, h.peers.dialer.ClientID)
+	defer client.Close()
+	resp, err := (&kmsg.ApiVersionsRequest{
+		Version: 5, ClientSoftwareName: "oncelog", ClientSoftwareVersion: "1",
+		ClusterID: &clusterID, NodeID: id,
+	}).RequestWith(ctx, client)
+	if err == nil && resp.ErrorCode != 0 {
+		err = errors.New("another node or cluster answers there")
+	}
+	return err
+}

@@ -109,15 +109,15 @@ func New(o Options) *Console {
 	if c.pending == nil {
 		c.pending = func() error { return nil }
 	}
+	counter := survey.NewCounter()
 	if o.As != nil {
 		c.site = newSite(o)
 	}
 	own := prometheus.NewRegistry()
-	lag := newLagCollector(o.Request, c.log)
 	if o.RequestAt != nil {
-		c.nodeID, lag.peers = o.NodeID, &peers{self: o.NodeID, request: o.RequestAt}
+		c.nodeID = o.NodeID
 	}
-	own.MustRegister(lag)
+	own.MustRegister(newLagCollector(o, counter, c.log))
 	gate := newGate(o, c.pending, own, c.log)
 	routes := c.routes(prometheus.Gatherers{o.Gatherer, own})
 	c.server = &http.Server{

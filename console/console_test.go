@@ -61,6 +61,10 @@ func (f *fakeBroker) request(_ context.Context, req kmsg.Request) (kmsg.Response
 		resp := kmsg.NewPtrDescribeClusterResponse()
 		resp.ControllerID, resp.Brokers = 1, make([]kmsg.DescribeClusterResponseBroker, 1)
 		return resp, nil
+	case *kmsg.MetadataRequest:
+		return &kmsg.MetadataResponse{Topics: []kmsg.MetadataResponseTopic{{
+			Topic: new("t"), Partitions: make([]kmsg.MetadataResponseTopicPartition, 1),
+		}}}, nil
 	case *kmsg.ListGroupsRequest:
 		resp := kmsg.NewPtrListGroupsResponse()
 		resp.Groups = []kmsg.ListGroupsResponseGroup{
@@ -87,7 +91,7 @@ func (f *fakeBroker) request(_ context.Context, req kmsg.Request) (kmsg.Response
 	case *kmsg.ListOffsetsRequest:
 		resp := kmsg.NewPtrListOffsetsResponse()
 		p := kmsg.ListOffsetsResponseTopicPartition{Offset: f.end}
-		if req.Topics[0].Partitions[0].Timestamp == earliest {
+		if req.Topics[0].Partitions[0].Timestamp == -2 { // the earliest
 			p.Offset = f.start
 		}
 		resp.Topics = []kmsg.ListOffsetsResponseTopic{
@@ -216,22 +220,22 @@ func TestLagDoesNotCountMarkers(t *testing.T) {
 // A scrape reads only the ranges that changed since the previous one.
 func TestLagCountsAreCached(t *testing.T) {
 	f := &fakeBroker{}
-	for range 1000 {
+	for range 2000 {
 		f.append(t, 50, false)
 		f.append(t, 1, true)
 	}
 	url := start(t, f)
-	wantLag(t, url, 50000)
+	wantLag(t, url, 100000)
 	all := f.fetched
 	f.append(t, 50, false)
 	f.committed = 51
 	f.fetched = 0
-	wantLag(t, url, 50000)
-	if f.fetched > all/2+2*fetchBytes {
+	wantLag(t, url, 100000)
+	if f.fetched > all/2 {
 		t.Errorf("the second scrape read %d bytes, the first %d", f.fetched, all)
 	}
 	f.fetched = 0
-	wantLag(t, url, 50000)
+	wantLag(t, url, 100000)
 	if f.fetched != 0 {
 		t.Errorf("a scrape of an unchanged log read %d bytes", f.fetched)
 	}

@@ -19,6 +19,5 @@
 // three probes. The pages are served only to a client that has logged in or is local (access.go),
 // and they act with that client's rights.
 //
-// Start and Stop must be called from one goroutine. Handlers run concurrently, and the lag
-// collector serializes scrapes.
+// Start and Stop must be called from one goroutine. Handlers run concurrently.
 package console

@@ -63,7 +63,7 @@ func TestEveryTypeOfGroupHasMembersAndLag(t *testing.T) {
 	f := &fakeBroker{}
 	f.append(t, 3, false)
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(newLagCollector(f.newGroups, slog.Default()))
+	registry.MustRegister(newLagCollector(Options{Request: f.newGroups}, nil, slog.Default()))
 	families, err := registry.Gather()
 	if err != nil {
 		t.Fatal(err)

@@ -15,6 +15,8 @@ func TestGroupIDsNeedNotBeUTF8(t *testing.T) {
 	request := func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 		resp, err := f.request(ctx, req)
 		switch r := resp.(type) {
+		case *kmsg.ListGroupsResponse:
+			r.Groups[0].Group = "g\xff"
 		case *kmsg.DescribeGroupsResponse:
 			r.Groups[0].Group = "g\xff"
 		case *kmsg.OffsetFetchResponse:
@@ -23,7 +25,7 @@ func TestGroupIDsNeedNotBeUTF8(t *testing.T) {
 		return resp, err
 	}
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(newLagCollector(request, slog.Default()))
+	registry.MustRegister(newLagCollector(Options{Request: request}, nil, slog.Default()))
 	families, err := registry.Gather()
 	if err != nil || len(families) != 3 {
 		t.Fatalf("%d metrics, %v", len(families), err)

@@ -5,6 +5,7 @@ import (
 
 	"oncelog/controlmarkers"
 	"oncelog/network"
+	"oncelog/protocol"
 	"oncelog/txncoordinator"
 )
 
@@ -25,6 +26,8 @@ import (
 //     with this one. Kafka responds once the outcome is final.
 //   - A v5 commit of a transaction that the coordinator aborted gets PRODUCER_FENCED, as in earlier
 //     versions. Kafka 4.4.0 returns INVALID_TXN_STATE (KAFKA-20785).
+//   - An abort with protocol.PutAbortStart fences the producer as a timeout does. It gets
+//     INVALID_TXN_STATE unless exactly that transaction is open.
 
 func (h *txnHandler) handleEndTxn(_ *network.Request, req *kmsg.EndTxnRequest) network.Pending {
 	resp := req.ResponseKind().(*kmsg.EndTxnResponse)
@@ -36,6 +39,9 @@ func (h *txnHandler) handleEndTxn(_ *network.Request, req *kmsg.EndTxnRequest) n
 	}
 	if req.Version >= 5 {
 		op.ClientVersion = controlmarkers.TransactionV2
+	}
+	if start, ok := protocol.AbortStartOf(req); ok {
+		op.OnlyStart = &start
 	}
 	call := submitTxn(h.Node, h.txnShard, op.TransactionalID, txncoordinator.SubmitEndTxn, op)
 	return call.Respond(func(producer txncoordinator.Producer, err error) kmsg.Response {

@@ -19,9 +19,10 @@ type reporter func(ctx context.Context, r *network.Request, name string) (any, e
 // reportTable returns every report that the broker gives. All handlers must be wired.
 func (h *handlers) reportTable() map[report.Kind]reporter {
 	return map[report.Kind]reporter{
-		report.KindClients: h.clients.report,
-		report.KindTraffic: h.reportTraffic,
-		report.KindHost:    h.host.report,
+		report.KindClients:      h.clients.report,
+		report.KindTraffic:      h.reportTraffic,
+		report.KindHost:         h.host.report,
+		report.OpenTransactions: transactionsReporter(&h.txns, h.replicas.replicas),
 	}
 }
 

@@ -18,6 +18,8 @@ type EndTxn struct {
 	Commit          bool
 	ClientVersion   int16         // TransactionV2 for EndTxn v5+, else TransactionV0
 	Wait            time.Duration // how long to wait for the completion
+	// OnlyStart, if not nil, makes this an operator's abort of the transaction that began then.
+	OnlyStart *int64
 }
 
 // EndTxn commits or aborts the transaction. It replies with the Producer for the next transaction
@@ -26,6 +28,9 @@ func (m *Machine) EndTxn(now time.Time, to coordinator.Token, r EndTxn) coordina
 	t := m.txns[r.TransactionalID]
 	if t == nil {
 		return to.Fail(kerr.InvalidProducerIDMapping)
+	}
+	if r.OnlyStart != nil {
+		return m.terminate(t, now, to, r)
 	}
 	err := t.validateEnd(r)
 	if r.ClientVersion >= controlmarkers.TransactionV2 {
@@ -48,13 +53,35 @@ func (m *Machine) EndTxn(now time.Time, to coordinator.Token, r EndTxn) coordina
 	if next.nextProducerID != noProducerID {
 		reply.Value = Producer{next.nextProducerID, 0}
 	}
-	out := m.appendPrepare(t, next, now)
-	if r.Wait <= 0 {
+	return m.replyWhenComplete(t, m.appendPrepare(t, next, now), reply, r.Wait)
+}
+
+// terminate aborts the open transaction as its timeout would, if it is the one that r names.
+func (m *Machine) terminate(
+	t *txn, now time.Time, to coordinator.Token, r EndTxn,
+) coordinator.Output {
+	if t.state != Ongoing || t.startMillis != *r.OnlyStart ||
+		(Producer{t.producerID, t.epoch}) != r.Producer {
+		return to.Fail(kerr.InvalidTxnState)
+	}
+	out, err := m.fence(t, now)
+	if err != nil {
+		return to.Fail(err)
+	}
+	return m.replyWhenComplete(t, out, coordinator.Reply{To: to, Value: NoProducer}, r.Wait)
+}
+
+// replyWhenComplete adds reply to out, which prepares the end of t. The reply leaves when t is
+// complete, or after wait at the latest.
+func (m *Machine) replyWhenComplete(
+	t *txn, out coordinator.Output, reply coordinator.Reply, wait time.Duration,
+) coordinator.Output {
+	if wait <= 0 {
 		out.Replies = []coordinator.Reply{reply}
 		return out
 	}
 	park := func(now time.Time) coordinator.Output {
-		m.park(t, &waiter{reply: reply}, reply, now, r.Wait)
+		m.park(t, &waiter{reply: reply}, reply, now, wait)
 		return coordinator.Output{}
 	}
 	out.Next = append([]coordinator.Step{park}, out.Next...)

@@ -180,7 +180,10 @@ func (h *harness) request(t *testing.T, d *datadriven.TestData) string {
 		case "verify":
 			return m.Verify(now, to, Verify{a.id, a.producer, a.partitions})
 		case "end":
-			return m.EndTxn(now, to, EndTxn{a.id, a.producer, a.commit, a.version, a.wait})
+			return m.EndTxn(now, to, EndTxn{
+				TransactionalID: a.id, Producer: a.producer, Commit: a.commit,
+				ClientVersion: a.version, Wait: a.wait,
+			})
 		case "describe":
 			return m.Describe(now, to, a.id)
 		}

@@ -35,7 +35,7 @@ console/ui/uitest  -> console/ui survey survey/surveytest
 console            -> console/ui console/internal/ survey protocol internal/loglimit
 survey             -> protocol protocol/report
 schema             -> config
-survey/surveytest  -> survey server tools cluster config internal/vfs
+survey/surveytest  -> survey server tools cluster config internal/vfs protocol
 survey/health      -> survey internal/prose
 doctor             -> survey protocol protocol/report internal/prose
 doctor/host        -> logdir config protocol/report internal/cgroup internal/vfs

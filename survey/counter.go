@@ -1,0 +1,303 @@
+package survey
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const (
+	// One fetch of a Counter has at most these sizes.
+	countFetchBytes      = 4 << 20
+	countPartitionBytes  = 1 << 20
+	countFetchPartitions = 512
+	// keepTally is how long the counts of a partition outlive the last question about it.
+	keepTally = 15 * time.Minute
+	// The counts of a compacted partition expire after recountAfter, plus a second for each
+	// recountBytes that they cover.
+	recountAfter = 30 * time.Second
+	recountBytes = 256 << 10
+)
+
+// A Count is a number of records. Transaction markers and compacted records take offsets, but no
+// consumer gets them, so they are not counted.
+type Count struct {
+	Records int64 `json:"records"`
+	// ReadCommitted leaves out aborted records and everything from the last stable offset on.
+	ReadCommitted int64 `json:"readCommitted"`
+	// Estimated means that the numbers are upper bounds, because some offsets were not read.
+	Estimated bool `json:"estimated"`
+}
+
+func (n Count) plus(m Count) Count {
+	return Count{
+		n.Records + m.Records, n.ReadCommitted + m.ReadCommitted, n.Estimated || m.Estimated,
+	}
+}
+
+// A Counter counts records by reading their batches, within a budget for each question. It caches
+// the counts, so a later question reads only what has changed or was left over. It is safe for
+// concurrent use. A nil *Counter is a thorough one with an empty cache.
+type Counter struct {
+	cache    *countCache
+	maxBytes int
+	maxTime  time.Duration // after which no further fetch begins
+}
+
+// NewCounter returns a counter whose budget suits a page.
+func NewCounter() *Counter { return &Counter{new(countCache), 32 << 20, 50 * time.Millisecond} }
+
+// Thorough returns a counter with the cache of n, whose budget suits a command or a scrape.
+func (n *Counter) Thorough() *Counter {
+	return &Counter{cmp.Or(n, NewCounter()).cache, 64 << 20, NodeTimeout / 2}
+}
+
+// A logID tells a partition from that of an earlier topic with the same name.
+type logID struct {
+	TopicPartition
+	topicID [16]byte
+}
+
+type countCache struct {
+	mu    sync.Mutex
+	logs  map[logID]cachedTally
+	swept time.Time
+}
+
+type cachedTally struct {
+	spans    []span // immutable
+	verified time.Time
+	used     time.Time
+}
+
+// A question asks for the count of the offsets [from, to), which lie within the partition's extent.
+type question struct {
+	TopicPartition
+	from, to int64
+	answer   *Count
+}
+
+// A counting is the work on one partition.
+type counting struct {
+	TopicPartition
+	*extent
+	tally
+	questions []question
+	verified  time.Time // when the spans were last known not to be outdated by compaction
+	starved   bool      // a fetch returned no whole batch
+	failed    bool
+}
+
+// count answers the questions. What cannot be read is estimated.
+func (n *Counter) count(ctx context.Context, c Cluster, x extents, questions []question) {
+	if n == nil {
+		n = n.Thorough()
+	}
+	now := time.Now()
+	logs, work := map[TopicPartition]*counting{}, map[int32][]*counting{}
+	for _, q := range questions {
+		if q.from >= q.to {
+			continue
+		}
+		l := logs[q.TopicPartition]
+		if l == nil {
+			l = &counting{TopicPartition: q.TopicPartition, extent: x.of(q.TopicPartition)}
+			logs[q.TopicPartition], work[l.leader] = l, append(work[l.leader], l)
+		}
+		l.questions = append(l.questions, q)
+	}
+	n.cache.load(logs, now)
+	forgetCompacted(ctx, c, logs, now)
+	for _, l := range logs {
+		var bounds []int64
+		for _, q := range l.questions {
+			bounds = append(bounds, q.from, q.to)
+		}
+		l.cutAt(bounds, l.extent, now)
+	}
+	// Each leader has its own budget, so that a silent one does not hide the others' counts.
+	Each(ctx, work, func(ctx context.Context, node int32, led []*counting) (struct{}, error) {
+		return struct{}{}, n.read(ctx, At(c, node), led, n.maxBytes/len(work), now)
+	})
+	for _, l := range logs {
+		l.merge()
+		between := l.counts(l.stable)
+		for _, q := range l.questions {
+			*q.answer = between(q.from, q.to)
+		}
+	}
+	n.cache.store(logs, now)
+}
+
+func (cache *countCache) load(logs map[TopicPartition]*counting, now time.Time) {
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	for p, l := range logs {
+		cached := cache.logs[logID{p, l.topicID}]
+		if l.spans, l.verified = slices.Clone(cached.spans), cached.verified; len(l.spans) == 0 {
+			l.verified = now
+		}
+	}
+}
+
+func (cache *countCache) store(logs map[TopicPartition]*counting, now time.Time) {
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	if cache.logs == nil {
+		cache.logs = map[logID]cachedTally{}
+	}
+	for p, l := range logs {
+		cache.logs[logID{p, l.topicID}] = cachedTally{l.spans, l.verified, now}
+	}
+	if now.Sub(cache.swept) > keepTally {
+		cache.swept = now
+		maps.DeleteFunc(cache.logs, func(_ logID, t cachedTally) bool {
+			return now.Sub(t.used) > keepTally
+		})
+	}
+}
+
+// forgetCompacted drops old counts, except those of topics that are known not to be compacted.
+func forgetCompacted(
+	ctx context.Context, c Cluster, logs map[TopicPartition]*counting, now time.Time,
+) {
+	old := map[string][]*counting{}
+	for _, l := range logs {
+		bytes, _ := l.size()
+		if now.Sub(l.verified) > recountAfter+time.Duration(bytes/recountBytes)*time.Second {
+			l.verified, old[l.Topic] = now, append(old[l.Topic], l)
+		}
+	}
+	if len(old) == 0 {
+		return
+	}
+	req := &kmsg.DescribeConfigsRequest{Version: 4}
+	for topic := range old {
+		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{
+			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic,
+			ConfigNames: []string{"cleanup.policy"},
+		})
+	}
+	if resp, err := req.RequestWith(ctx, At(c, AnyNode)); err == nil {
+		for _, r := range resp.Resources {
+			if len(r.Configs) == 1 && r.Configs[0].Value != nil &&
+				!strings.Contains(*r.Configs[0].Value, "compact") {
+				delete(old, r.ResourceName)
+			}
+		}
+	}
+	for _, list := range old {
+		for _, l := range list {
+			l.spans = nil
+		}
+	}
+}
+
+// read counts at one leader until nothing is left or the budget is spent. Only a fetch at
+// read_committed lists aborted transactions, and only the other kind passes the last stable offset.
+func (n *Counter) read(
+	ctx context.Context, leader kmsg.Requestor, led []*counting, budget int, now time.Time,
+) error {
+	queues := [2][]*counting{led, slices.Clone(led)} // by isolation level
+	for len(queues[0])+len(queues[1]) > 0 {
+		for isolation := range queues {
+			var reads []countRead
+			queues[isolation], reads = planReads(queues[isolation], isolation == 1)
+			if reads == nil {
+				continue
+			}
+			bytes, err := fetchAndCount(ctx, leader, reads, int8(isolation), now)
+			if err != nil {
+				return err
+			}
+			budget -= bytes
+		}
+		if budget <= 0 || time.Since(now) > n.maxTime {
+			break
+		}
+	}
+	return nil
+}
+
+// A countRead is one partition of a fetch.
+type countRead struct {
+	*counting
+	from, to int64
+}
+
+// planReads returns the partitions that have offsets left on one side of the last stable offset,
+// and the shortest of their next reads.
+func planReads(queue []*counting, stable bool) (left []*counting, reads []countRead) {
+	left = queue[:0]
+	for _, l := range queue {
+		low, high := l.stable, int64(math.MaxInt64)
+		if stable {
+			low, high = 0, l.stable
+		}
+		if from, to := l.nextRead(low, high); from < to && !l.failed {
+			left, reads = append(left, l), append(reads, countRead{l, from, to})
+		}
+	}
+	slices.SortFunc(reads, func(a, b countRead) int {
+		return cmp.Compare(a.to-a.from, b.to-b.from)
+	})
+	return left, reads[:min(len(reads), countFetchPartitions)]
+}
+
+// maxBytes returns a size that probably covers the read, since a fetch cannot name its last offset.
+func (r countRead) maxBytes() int32 {
+	bytes, offsets := r.size()
+	if r.starved || offsets == 0 {
+		return countPartitionBytes
+	}
+	guess := 16<<10 + 2*float64(r.to-r.from)*float64(bytes)/float64(offsets)
+	return int32(min(guess, countPartitionBytes))
+}
+
+// fetchAndCount sends one fetch and returns the size of its batches.
+func fetchAndCount(
+	ctx context.Context, leader kmsg.Requestor, reads []countRead, isolation int8, now time.Time,
+) (bytes int, err error) {
+	req := kmsg.NewPtrFetchRequest()
+	req.Version, req.ReplicaID, req.SessionEpoch = 11, -1, -1
+	req.MaxBytes, req.IsolationLevel = countFetchBytes, isolation
+	pending := make(map[TopicPartition]countRead, len(reads))
+	for _, r := range reads {
+		p := kmsg.NewFetchRequestTopicPartition()
+		p.Partition, p.FetchOffset, p.PartitionMaxBytes = r.Partition, r.from, r.maxBytes()
+		req.Topics = append(req.Topics, kmsg.FetchRequestTopic{
+			Topic: r.Topic, Partitions: []kmsg.FetchRequestTopicPartition{p},
+		})
+		pending[r.TopicPartition] = r
+	}
+	resp, err := req.RequestWith(ctx, leader)
+	if err != nil {
+		return 0, err
+	}
+	progress := false
+	for _, t := range resp.Topics {
+		for i := range t.Partitions {
+			row := &t.Partitions[i]
+			r, ok := pending[TopicPartition{t.Topic, row.Partition}]
+			if !ok {
+				continue
+			}
+			delete(pending, r.TopicPartition)
+			bytes += len(row.RecordBatches)
+			r.failed = row.ErrorCode != 0
+			r.starved = !r.add(row, r.from, r.to, isolation == 1, now)
+			progress = progress || !r.starved
+		}
+	}
+	for _, r := range reads { // the first partition with data returns a batch, so these have none
+		r.failed = r.failed || !progress
+	}
+	return bytes, CodeError(resp.ErrorCode, nil)
+}

@@ -1,0 +1,184 @@
+package survey
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// An extent is the range of offsets that consumers can read in a partition.
+type extent struct {
+	topicID [16]byte
+	leader  int32
+	// Invariant: start ≤ stable ≤ end, unless err is set.
+	start, stable, end int64
+	err                error
+}
+
+// extents holds partitions, and the errors of topics whose partitions are unknown.
+type extents struct {
+	known  map[TopicPartition]*extent
+	topics map[string]error
+}
+
+// of returns the extent of p, or one with the reason why it is unknown.
+func (x extents) of(p TopicPartition) *extent {
+	if e := x.known[p]; e != nil {
+		return e
+	}
+	err := cmp.Or(x.topics[p.Topic], CodeError(kerr.UnknownTopicOrPartition.Code, nil))
+	return &extent{leader: -1, err: err}
+}
+
+// extentsOf returns the extents of partitions, and of all partitions of topics.
+func extentsOf(
+	ctx context.Context, c Cluster, partitions []TopicPartition, topics ...string,
+) (extents, error) {
+	x := extents{make(map[TopicPartition]*extent, len(partitions)), map[string]error{}}
+	wanted, names := make(map[TopicPartition]bool, len(partitions)), slices.Clone(topics)
+	for _, p := range partitions {
+		wanted[p], names = true, append(names, p.Topic)
+	}
+	for _, topic := range topics {
+		wanted[TopicPartition{topic, -1}] = true
+	}
+	if len(names) == 0 {
+		return x, nil
+	}
+	slices.Sort(names)
+	meta, err := Metadata(ctx, c, slices.Compact(names))
+	if err != nil {
+		return x, err
+	}
+	work := map[int32][]TopicPartition{}
+	for _, t := range meta.Topics {
+		x.topics[*t.Topic] = CodeError(t.ErrorCode, nil)
+		for _, row := range t.Partitions {
+			p := TopicPartition{*t.Topic, row.Partition}
+			if !wanted[p] && !wanted[TopicPartition{p.Topic, -1}] {
+				continue
+			}
+			x.known[p] = &extent{topicID: t.TopicID, leader: row.Leader}
+			if row.Leader < 0 {
+				x.known[p].err = CodeError(kerr.LeaderNotAvailable.Code, nil)
+			} else {
+				work[row.Leader] = append(work[row.Leader], p)
+			}
+		}
+	}
+	_, silent := Each(ctx, work,
+		func(ctx context.Context, node int32, led []TopicPartition) (struct{}, error) {
+			return struct{}{}, x.measure(ctx, At(c, node), led)
+		})
+	for _, s := range silent {
+		for _, p := range work[s.Node] {
+			x.known[p].err = silentLeader(s)
+		}
+	}
+	return x, nil
+}
+
+// measure sets the offsets of one leader's partitions. The end is read before the last stable
+// offset, so that an append between the two does not look like an open transaction.
+func (x extents) measure(ctx context.Context, leader kmsg.Requestor, led []TopicPartition) error {
+	const earliest, latest = -2, -1
+	for _, q := range []struct {
+		timestamp int64
+		isolation int8
+		set       func(*extent, int64)
+	}{
+		{earliest, 0, func(e *extent, offset int64) { e.start = offset }},
+		{latest, 0, func(e *extent, offset int64) { e.end = max(e.start, offset) }},
+		{latest, 1, func(e *extent, offset int64) { e.stable = min(max(e.start, offset), e.end) }},
+	} {
+		if err := x.lookUp(ctx, leader, led, q.timestamp, q.isolation, q.set); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// lookUp asks a leader for the offsets at timestamp and passes each to set. A partition without an
+// answer gets an error in its extent.
+func (x extents) lookUp(
+	ctx context.Context, leader kmsg.Requestor, led []TopicPartition,
+	timestamp int64, isolation int8, set func(*extent, int64),
+) error {
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.Version, req.ReplicaID, req.IsolationLevel = 6, -1, isolation
+	for topic, indexes := range topicRuns(led) {
+		row := kmsg.ListOffsetsRequestTopic{Topic: topic}
+		for _, index := range indexes {
+			row.Partitions = append(row.Partitions, kmsg.ListOffsetsRequestTopicPartition{
+				Partition: index, CurrentLeaderEpoch: -1, Timestamp: timestamp,
+			})
+		}
+		req.Topics = append(req.Topics, row)
+	}
+	resp, err := req.RequestWith(ctx, leader)
+	if err != nil {
+		return err
+	}
+	missing := make(map[TopicPartition]*extent, len(led))
+	for _, p := range led {
+		missing[p] = x.known[p]
+	}
+	for _, t := range resp.Topics {
+		for _, row := range t.Partitions {
+			p := TopicPartition{t.Topic, row.Partition}
+			if e := missing[p]; e != nil {
+				delete(missing, p)
+				e.err = cmp.Or(e.err, CodeError(row.ErrorCode, nil))
+				set(e, row.Offset)
+			}
+		}
+	}
+	for _, e := range missing {
+		e.err = errNoAnswer
+	}
+	return nil
+}
+
+var (
+	errNoAnswer     = errors.New("the broker's response leaves it out")
+	errSilentLeader = errors.New("the partition's leader is silent")
+)
+
+func silentLeader(s Silence) error {
+	return fmt.Errorf("%w: node %d: %s", errSilentLeader, s.Node, s.Reason)
+}
+
+// topicRuns yields each run of partitions of one topic.
+func topicRuns(partitions []TopicPartition) func(yield func(string, []int32) bool) {
+	return func(yield func(string, []int32) bool) {
+		var indexes []int32
+		for i, p := range partitions {
+			indexes = append(indexes, p.Partition)
+			if i+1 == len(partitions) || partitions[i+1].Topic != p.Topic {
+				if !yield(p.Topic, indexes) {
+					return
+				}
+				indexes = nil
+			}
+		}
+	}
+}
+
+// appendPartitions appends partitions of one topic to list.
+func appendPartitions(list []TopicPartition, topic string, indexes []int32) []TopicPartition {
+	for _, index := range indexes {
+		list = append(list, TopicPartition{topic, index})
+	}
+	return list
+}
+
+// sortedSet sorts partitions in place and removes duplicates.
+func sortedSet(partitions []TopicPartition) []TopicPartition {
+	slices.SortFunc(partitions, TopicPartition.Compare)
+	return slices.Compact(partitions)
+}

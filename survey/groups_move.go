@@ -1,0 +1,432 @@
+package survey
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// A Destination is where a move takes a group's offsets.
+type Destination struct {
+	kind  destinationKind
+	value int64 // an offset, a number of offsets, or Unix milliseconds
+}
+
+type destinationKind int
+
+const (
+	toEarliest destinationKind = iota
+	toLatest
+	toOffset
+	byShift
+	toTime
+)
+
+// ParseDestination reads "earliest", "latest", an offset, a shift such as "+5" or "-5", or a time,
+// which is in UTC unless it has a zone.
+func ParseDestination(s string) (Destination, error) {
+	s = strings.TrimSpace(s)
+	switch n, err := strconv.ParseInt(s, 10, 64); {
+	case strings.EqualFold(s, "earliest"):
+		return Destination{kind: toEarliest}, nil
+	case strings.EqualFold(s, "latest"):
+		return Destination{kind: toLatest}, nil
+	case err == nil && (s[0] == '+' || s[0] == '-'):
+		return Destination{byShift, n}, nil
+	case err == nil:
+		return Destination{toOffset, n}, nil
+	}
+	for _, clock := range []string{"", "T15:04", "T15:04:05"} {
+		for _, zone := range []string{"", "Z07:00", "Z0700"} {
+			t, err := time.Parse(time.DateOnly+clock+zone, strings.Replace(s, " ", "T", 1))
+			if err == nil {
+				return Destination{toTime, max(0, t.UnixMilli())}, nil
+			}
+		}
+	}
+	return Destination{}, fmt.Errorf("%.60q is not earliest, latest, an offset, a shift such as "+
+		"+5 or -5, or a time such as 2026-01-31T08:00:00Z", s)
+}
+
+// A MoveQuery asks what a move of a group's offsets would do.
+type MoveQuery struct {
+	Group     string
+	To        Destination
+	Topic     string // empty for all partitions in which the group has an offset
+	Partition int32  // of Topic, or -1 for all
+}
+
+// A MovePlan is the preview of a move.
+type MovePlan struct {
+	Group   string    `json:"group"`
+	Type    GroupType `json:"type"`
+	Moves   []Move    `json:"moves"`
+	Skipped Count     `json:"skipped"`
+	Again   Count     `json:"readAgain"`
+	Refusal string    `json:"refusal,omitempty"` // why it cannot be applied now
+}
+
+// A Move is the change of one offset.
+type Move struct {
+	TopicPartition
+	From    int64  `json:"from"` // -1 if the group has no offset
+	To      int64  `json:"to"`
+	Skipped Count  `json:"skipped"`
+	Again   Count  `json:"readAgain"` // without an old offset, all that the group will read
+	Note    string `json:"note,omitempty"`
+}
+
+// PlanMove returns the preview of a move, and changes nothing.
+func PlanMove(ctx context.Context, c Cluster, q MoveQuery, counter *Counter) (MovePlan, error) {
+	g, offsets, err := groupWithOffsets(ctx, c, q.Group)
+	if err != nil {
+		return MovePlan{}, err
+	}
+	plan := MovePlan{Group: g.ID, Type: g.Type}
+	if err := g.checkEmpty("move its offsets"); err != nil {
+		plan.Refusal = err.Error()
+	}
+	partitions, x, err := q.scope(ctx, c, offsets)
+	if err != nil {
+		return plan, err
+	}
+	atTime, err := q.To.lookUp(ctx, c, x)
+	if err != nil {
+		return plan, err
+	}
+	for _, p := range partitions {
+		e := x.of(p)
+		if e.err != nil {
+			return plan, fmt.Errorf("%.300s-%d: %w", p.Topic, p.Partition, e.err)
+		}
+		m := Move{TopicPartition: p, From: offsets.of(p)}
+		if m.From >= 0 || q.To.kind != byShift {
+			m.To, m.Note = q.To.resolve(m.From, e, atTime[e])
+			plan.Moves = append(plan.Moves, m)
+		}
+	}
+	if len(plan.Moves) == 0 {
+		return plan, refuse(kerr.InvalidRequest, "group %q has no offset to move there; "+
+			"name a topic and a destination other than a shift", g.ID)
+	}
+	plan.count(ctx, c, x, counter)
+	return plan, nil
+}
+
+type groupOffsets map[TopicPartition]int64
+
+func (offsets groupOffsets) of(p TopicPartition) int64 {
+	if offset, ok := offsets[p]; ok {
+		return offset
+	}
+	return -1
+}
+
+func groupWithOffsets(ctx context.Context, c Cluster, id string) (Group, groupOffsets, error) {
+	g, err := findGroup(ctx, c, id)
+	if err != nil {
+		return g, nil, err
+	}
+	groups, offsets := []Group{g}, groupOffsets{}
+	atCoordinators(ctx, c, groups, fetchOffsets)
+	for _, p := range groups[0].Partitions {
+		if offsets[p.TopicPartition] = p.Offset; p.Error != "" {
+			return g, nil, fmt.Errorf("%s-%d: %s", p.Topic, p.Partition, p.Error)
+		}
+	}
+	return groups[0], offsets, groups[0].err
+}
+
+// checkEmpty returns the refusal to do something to a group that has members.
+func (g Group) checkEmpty(action string) error {
+	switch len(g.Members) {
+	case 0:
+		return nil
+	case 1:
+		return refuse(kerr.NonEmptyGroup, "group %q has a member, %q at %s: stop it, then %s",
+			g.ID, g.Members[0].ClientID, g.Members[0].Host, action)
+	}
+	return refuse(kerr.NonEmptyGroup,
+		"group %q has %d members, such as %q at %s: stop them, then %s",
+		g.ID, len(g.Members), g.Members[0].ClientID, g.Members[0].Host, action)
+}
+
+// scope returns the partitions to move, sorted, and their extents.
+func (q MoveQuery) scope(
+	ctx context.Context, c Cluster, offsets groupOffsets,
+) (partitions []TopicPartition, x extents, err error) {
+	switch {
+	case q.Topic == "" && q.Partition >= 0:
+		return nil, x, refuse(kerr.InvalidRequest, "a partition needs its topic")
+	case q.Topic == "":
+		for p := range offsets {
+			partitions = append(partitions, p)
+		}
+	case q.Partition >= 0:
+		partitions = []TopicPartition{{q.Topic, q.Partition}}
+	default:
+		if x, err = extentsOf(ctx, c, nil, q.Topic); err == nil && len(x.known) == 0 {
+			err = fmt.Errorf("topic %.300q: %w", q.Topic, x.of(TopicPartition{q.Topic, 0}).err)
+		}
+		for p := range x.known {
+			partitions = append(partitions, p)
+		}
+		return sortedSet(partitions), x, err
+	}
+	x, err = extentsOf(ctx, c, partitions)
+	return sortedSet(partitions), x, err
+}
+
+// lookUp returns, for a time, the offset of each partition's first record from then on, or -1.
+func (d Destination) lookUp(ctx context.Context, c Cluster, x extents) (map[*extent]int64, error) {
+	work, all := map[int32][]TopicPartition{}, map[*extent]int64{}
+	for p, e := range x.known {
+		if d.kind == toTime && e.err == nil {
+			work[e.leader] = append(work[e.leader], p)
+		}
+	}
+	answers, silent := Each(ctx, work,
+		func(ctx context.Context, node int32, led []TopicPartition) (map[*extent]int64, error) {
+			found := map[*extent]int64{}
+			return found, x.lookUp(ctx, At(c, node), sortedSet(led), d.value, 0,
+				func(e *extent, offset int64) { found[e] = offset })
+		})
+	if len(silent) > 0 {
+		return nil, fmt.Errorf("node %d: %w", silent[0].Node, silent[0].Err)
+	}
+	for _, found := range answers {
+		for e, offset := range found {
+			all[e] = offset
+		}
+	}
+	return all, nil
+}
+
+// resolve returns the new offset within e, and a note if that is not the one that was asked for.
+func (d Destination) resolve(from int64, e *extent, atTime int64) (to int64, note string) {
+	switch d.kind {
+	case toEarliest:
+		to = e.start
+	case toLatest:
+		to = e.end
+	case toOffset:
+		to = d.value
+	case byShift:
+		to = from + min(d.value, math.MaxInt64-from)
+	case toTime:
+		if to = min(atTime, e.end); to < 0 {
+			return e.end, "no record is that late, so it moves to the end"
+		}
+	}
+	switch {
+	case to < e.start:
+		return e.start, fmt.Sprintf("%d is before the start of the log", to)
+	case to > e.end:
+		return e.end, fmt.Sprintf("%d is beyond the end of the log", to)
+	}
+	return to, ""
+}
+
+func (plan *MovePlan) count(ctx context.Context, c Cluster, x extents, counter *Counter) {
+	var questions []question
+	for i := range plan.Moves {
+		m := &plan.Moves[i]
+		e := x.of(m.TopicPartition)
+		from := min(max(m.From, e.start), e.end)
+		if m.From < 0 {
+			from = e.end
+		}
+		questions = append(questions, question{m.TopicPartition, from, m.To, &m.Skipped},
+			question{m.TopicPartition, m.To, from, &m.Again})
+	}
+	counter.count(ctx, c, x, questions)
+	for _, m := range plan.Moves {
+		plan.Skipped, plan.Again = plan.Skipped.plus(m.Skipped), plan.Again.plus(m.Again)
+	}
+}
+
+// ErrPlanOutdated means that a move would no longer do what its preview showed.
+var ErrPlanOutdated = errors.New("nothing was moved; preview the move again")
+
+// ApplyMove sets exactly the offsets of a preview, of which it uses the partitions, From and To. It
+// changes nothing if the group has members, an offset is no longer From, or a log lacks To.
+func ApplyMove(ctx context.Context, c Cluster, group string, moves []Move) error {
+	g, offsets, err := groupWithOffsets(ctx, c, group)
+	if err = cmp.Or(err, g.checkEmpty("move its offsets")); err != nil {
+		return err
+	}
+	to, partitions := groupOffsets{}, []TopicPartition{}
+	for _, m := range moves {
+		to[m.TopicPartition], partitions = m.To, append(partitions, m.TopicPartition)
+	}
+	x, err := extentsOf(ctx, c, partitions)
+	if err != nil {
+		return err
+	}
+	for _, m := range moves {
+		name := fmt.Sprintf("%.300s-%d", m.Topic, m.Partition)
+		switch e, now := x.of(m.TopicPartition), offsets.of(m.TopicPartition); {
+		case e.err != nil:
+			return fmt.Errorf("%s: %w", name, e.err)
+		case now != m.From:
+			return fmt.Errorf("the group's offset in %s has changed: %w", name, ErrPlanOutdated)
+		case m.To < e.start || m.To > e.end:
+			return fmt.Errorf("%s no longer has offset %d: %w", name, m.To, ErrPlanOutdated)
+		}
+	}
+	set := commitOffsets
+	if g.Type == ShareGroup {
+		set = alterShareOffsets
+	}
+	failed, err := set(ctx, At(c, g.Coordinator), group, sortedSet(partitions), to)
+	return cmp.Or(err, failed.summary(len(to)))
+}
+
+// partitionErrors are the failures of a request that changes several partitions.
+type partitionErrors []error
+
+func (list *partitionErrors) add(topic string, index int32, code int16, message *string) {
+	if code == kerr.UnknownMemberID.Code { // a member has joined since the check
+		code, message = kerr.NonEmptyGroup.Code, new("the group has members")
+	}
+	if code != 0 {
+		*list = append(*list, fmt.Errorf("%s-%d: %w", topic, index, CodeError(code, message)))
+	}
+}
+
+func (list partitionErrors) summary(of int) error {
+	switch len(list) {
+	case 0:
+		return nil
+	case of:
+		return list[0]
+	}
+	return fmt.Errorf("only %d of %d partitions were changed: %w", of-len(list), of, list[0])
+}
+
+func commitOffsets(
+	ctx context.Context, at kmsg.Requestor, group string, moved []TopicPartition, to groupOffsets,
+) (failed partitionErrors, err error) {
+	req := &kmsg.OffsetCommitRequest{Version: 9, Group: group, Generation: -1}
+	for topic, indexes := range topicRuns(moved) {
+		row := kmsg.OffsetCommitRequestTopic{Topic: topic}
+		for _, index := range indexes {
+			row.Partitions = append(row.Partitions, kmsg.OffsetCommitRequestTopicPartition{
+				Partition: index, Offset: to[TopicPartition{topic, index}], LeaderEpoch: -1,
+			})
+		}
+		req.Topics = append(req.Topics, row)
+	}
+	resp, err := req.RequestWith(ctx, at)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			failed.add(t.Topic, p.Partition, p.ErrorCode, nil)
+		}
+	}
+	return failed, nil
+}
+
+func alterShareOffsets(
+	ctx context.Context, at kmsg.Requestor, group string, moved []TopicPartition, to groupOffsets,
+) (failed partitionErrors, err error) {
+	req := &kmsg.AlterShareGroupOffsetsRequest{GroupID: group}
+	for topic, indexes := range topicRuns(moved) {
+		row := kmsg.AlterShareGroupOffsetsRequestTopic{Topic: topic}
+		for _, index := range indexes {
+			p := kmsg.NewAlterShareGroupOffsetsRequestTopicPartition()
+			p.Partition, p.StartOffset = index, to[TopicPartition{topic, index}]
+			row.Partitions = append(row.Partitions, p)
+		}
+		req.Topics = append(req.Topics, row)
+	}
+	resp, err := req.RequestWith(ctx, at)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			failed.add(t.Topic, p.Partition, p.ErrorCode, p.ErrorMessage)
+		}
+	}
+	return failed, CodeError(resp.ErrorCode, resp.ErrorMessage)
+}
+
+// DeleteGroup deletes a group without members, and its offsets.
+func DeleteGroup(ctx context.Context, c Cluster, id string) error {
+	g, err := findGroup(ctx, c, id)
+	if err = cmp.Or(err, g.checkEmpty("delete it")); err != nil {
+		return err
+	}
+	req := &kmsg.DeleteGroupsRequest{Version: 2, Groups: []string{id}}
+	resp, err := req.RequestWith(ctx, At(c, g.Coordinator))
+	if err != nil || len(resp.Groups) == 0 {
+		return cmp.Or(err, errNoAnswer)
+	}
+	return CodeError(resp.Groups[0].ErrorCode, nil)
+}
+
+// DeleteOffsets deletes a group's offsets in a topic, to which no member may subscribe. A share
+// group must have no members at all.
+func DeleteOffsets(ctx context.Context, c Cluster, id, topic string) error {
+	g, _, err := groupWithOffsets(ctx, c, id)
+	if err != nil {
+		return err
+	}
+	row := kmsg.OffsetDeleteRequestTopic{Topic: topic}
+	for _, p := range g.Partitions {
+		if p.Topic == topic {
+			row.Partitions = append(row.Partitions,
+				kmsg.OffsetDeleteRequestTopicPartition{Partition: p.Partition})
+		}
+	}
+	if len(row.Partitions) == 0 {
+		return refuse(kerr.UnknownTopicOrPartition, "group %q has no offsets in %.300q", id, topic)
+	}
+	g.Members = slices.DeleteFunc(g.Members, func(m Member) bool {
+		return g.Type != ShareGroup && !slices.Contains(m.Topics, topic)
+	})
+	if err := g.checkEmpty("delete the offsets"); err != nil {
+		return err
+	} else if g.Type == ShareGroup {
+		return deleteShareOffsets(ctx, At(c, g.Coordinator), id, topic)
+	}
+	req := &kmsg.OffsetDeleteRequest{Group: id, Topics: []kmsg.OffsetDeleteRequestTopic{row}}
+	resp, err := req.RequestWith(ctx, At(c, g.Coordinator))
+	if err != nil {
+		return err
+	}
+	var failed partitionErrors
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			failed.add(t.Topic, p.Partition, p.ErrorCode, nil)
+		}
+	}
+	return cmp.Or(CodeError(resp.ErrorCode, nil), failed.summary(len(row.Partitions)))
+}
+
+func deleteShareOffsets(ctx context.Context, at kmsg.Requestor, id, topic string) error {
+	req := &kmsg.DeleteShareGroupOffsetsRequest{
+		GroupID: id, Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: topic}},
+	}
+	resp, err := req.RequestWith(ctx, at)
+	if err != nil {
+		return err
+	}
+	err = CodeError(resp.ErrorCode, resp.ErrorMessage)
+	for _, t := range resp.Topics {
+		err = cmp.Or(err, CodeError(t.ErrorCode, t.ErrorMessage))
+	}
+	return err
+}

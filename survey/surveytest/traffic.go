@@ -1,0 +1,188 @@
+package surveytest
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/protocol"
+	"oncelog/survey"
+)
+
+// Until calls try until it succeeds, and fails the test after a minute. It is for what a cluster
+// does in the background, such as electing a leader.
+func Until(t testing.TB, try func(ctx context.Context) error) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for err := try(ctx); err != nil; err = try(ctx) {
+		select {
+		case <-time.After(2 * time.Millisecond):
+		case <-ctx.Done():
+			t.Fatal(err)
+		}
+	}
+}
+
+// NewTopics creates topics with one replica of each partition. Their settings are the defaults.
+func NewTopics(t testing.TB, c survey.Cluster, partitions int32, names ...string) {
+	t.Helper()
+	req := &kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: 60_000}
+	for _, name := range names {
+		req.Topics = append(req.Topics, kmsg.CreateTopicsRequestTopic{
+			Topic: name, NumPartitions: partitions, ReplicationFactor: 1,
+		})
+	}
+	resp, err := req.RequestWith(t.Context(), survey.At(c, survey.AnyNode))
+	if err != nil || resp.Topics[0].ErrorCode != 0 {
+		t.Fatal(resp, err)
+	}
+}
+
+// Commit stores a group's offset, and so creates a classic group.
+func Commit(t testing.TB, c survey.Cluster, group string, p survey.TopicPartition, offset int64) {
+	t.Helper()
+	Until(t, func(ctx context.Context) error {
+		req := &kmsg.OffsetCommitRequest{Version: 8, Group: group, Generation: -1}
+		req.Topics = []kmsg.OffsetCommitRequestTopic{{
+			Topic: p.Topic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{
+				{Partition: p.Partition, Offset: offset, LeaderEpoch: -1},
+			},
+		}}
+		node, _ := survey.CoordinatorOf(ctx, c, survey.GroupCoordinator, group)
+		resp, err := req.RequestWith(ctx, survey.At(c, node))
+		if err != nil {
+			return err
+		}
+		return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
+	})
+}
+
+// A Writer is a producer that keeps its epoch from one transaction to the next, as before KIP-890.
+type Writer struct {
+	ValueBytes int // the size of each record
+
+	t         testing.TB
+	cluster   survey.Cluster
+	id        *string
+	known     bool // to a coordinator
+	spec      protocol.BatchSpec
+	sequences map[survey.TopicPartition]int32
+}
+
+// NewWriter returns a producer with a transactional ID, or a plain one if id is empty.
+func NewWriter(t testing.TB, c survey.Cluster, id string) *Writer {
+	t.Helper()
+	w := &Writer{t: t, cluster: c, sequences: map[survey.TopicPartition]int32{}}
+	w.spec = protocol.BatchSpec{ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1}
+	if id == "" {
+		return w
+	}
+	w.id, w.known, w.spec.Transactional = &id, true, true
+	Until(t, func(ctx context.Context) error {
+		req := &kmsg.InitProducerIDRequest{TransactionalID: &id, TransactionTimeoutMillis: 900_000}
+		resp, err := req.RequestWith(ctx, w.coordinator(ctx))
+		if err != nil {
+			return err
+		}
+		w.spec.ProducerID, w.spec.ProducerEpoch = resp.ProducerID, resp.ProducerEpoch
+		return kerr.ErrorForCode(resp.ErrorCode)
+	})
+	return w
+}
+
+// Hanging returns the same producer, but one that does not add its partitions at the coordinator.
+// It needs transaction.partition.verification.enable=false.
+func (w *Writer) Hanging() *Writer {
+	stray := *w
+	stray.known = false
+	return &stray
+}
+
+func (w *Writer) coordinator(ctx context.Context) kmsg.Requestor {
+	node, _ := survey.CoordinatorOf(ctx, w.cluster, survey.TransactionCoordinator, *w.id)
+	return survey.At(w.cluster, node)
+}
+
+// Write appends one batch of n records.
+func (w *Writer) Write(p survey.TopicPartition, n int) {
+	w.t.Helper()
+	records := make([]protocol.Record, n)
+	for i := range records {
+		records[i].OffsetDelta, records[i].Key = int32(i), fmt.Append(nil, i)
+		records[i].Value = make([]byte, w.ValueBytes)
+	}
+	if w.spec.BaseTimestamp = time.Now().UnixMilli(); w.id != nil {
+		w.spec.BaseSequence, w.sequences[p] = w.sequences[p], w.sequences[p]+int32(n)
+	}
+	if w.known {
+		w.add(p)
+	}
+	Until(w.t, func(ctx context.Context) error {
+		batch, _ := protocol.AppendBatch(nil, w.spec, records) // cannot fail without compression
+		req := &kmsg.ProduceRequest{Version: 9, TransactionID: w.id, Acks: -1, TimeoutMillis: 9000}
+		req.Topics = []kmsg.ProduceRequestTopic{{
+			Topic: p.Topic,
+			Partitions: []kmsg.ProduceRequestTopicPartition{
+				{Partition: p.Partition, Records: batch},
+			},
+		}}
+		node, _ := survey.LeaderOf(ctx, w.cluster, p)
+		resp, err := req.RequestWith(ctx, survey.At(w.cluster, node))
+		if err != nil {
+			return err
+		}
+		return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
+	})
+}
+
+func (w *Writer) add(p survey.TopicPartition) {
+	w.t.Helper()
+	Until(w.t, func(ctx context.Context) error {
+		req := &kmsg.AddPartitionsToTxnRequest{
+			Version: 3, TransactionalID: *w.id,
+			ProducerID: w.spec.ProducerID, ProducerEpoch: w.spec.ProducerEpoch,
+			Topics: []kmsg.AddPartitionsToTxnRequestTopic{
+				{Topic: p.Topic, Partitions: []int32{p.Partition}},
+			},
+		}
+		resp, err := req.RequestWith(ctx, w.coordinator(ctx))
+		if err != nil {
+			return err
+		}
+		return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
+	})
+}
+
+// Commit commits the transaction, and waits for its markers.
+func (w *Writer) Commit() error { return w.end(kmsg.EndTxnRequest{Commit: true}) }
+
+// Abort aborts the transaction, and waits for its markers.
+func (w *Writer) Abort() error { return w.end(kmsg.EndTxnRequest{}) }
+
+func (w *Writer) end(req kmsg.EndTxnRequest) error {
+	req.Version, req.TransactionalID = 3, *w.id
+	req.ProducerID, req.ProducerEpoch = w.spec.ProducerID, w.spec.ProducerEpoch
+	resp, err := req.RequestWith(w.t.Context(), w.coordinator(w.t.Context()))
+	if err != nil {
+		return err
+	}
+	AwaitEnd(w.t, w.cluster, *w.id)
+	return kerr.ErrorForCode(resp.ErrorCode)
+}
+
+// AwaitEnd waits until a transactional ID has no markers left to write.
+func AwaitEnd(t testing.TB, c survey.Cluster, id string) {
+	t.Helper()
+	Until(t, func(ctx context.Context) error {
+		txn, err := survey.DescribeTransaction(ctx, c, id)
+		if err == nil && txn.IsOpen() && !txn.IsOngoing() {
+			return kerr.ConcurrentTransactions
+		}
+		return err
+	})
+}

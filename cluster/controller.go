@@ -16,6 +16,7 @@ import (
 	"oncelog/cluster/quorum"
 	"oncelog/cluster/raftstore"
 	"oncelog/config"
+	"oncelog/internal/clock"
 )
 
 // Options configure a Controller. NodeID, Dir and Config are required.
@@ -27,6 +28,7 @@ type Options struct {
 	Config     *config.Broker // static settings of this node
 	Logger     *slog.Logger   // nil: slog.Default()
 	Registerer prometheus.Registerer
+	Clock      *clock.Clock // the time of delegation tokens; nil: real time
 	// Failed, if not nil, is called when the stores have failed permanently, or when the other
 	// voters refuse this node.
 	Failed func(error)
@@ -60,6 +62,15 @@ type StoresFunc func(dir string, logger *slog.Logger) (Stores, error)
 // openStores opens the on-disk stores of a single voter.
 func openStores(dir string, logger *slog.Logger) (Stores, error) {
 	return diskStores(raftstore.Open(dir, logger, raftLogger(logger, slog.LevelError)))
+}
+
+// UnsyncedStores opens the on-disk stores of a single voter for a test, which needs no fsyncs.
+func UnsyncedStores(dir string, logger *slog.Logger) (Stores, error) {
+	s, err := raftstore.Open(dir, logger, raftLogger(logger, slog.LevelError))
+	if err == nil {
+		s.SkipSyncs()
+	}
+	return diskStores(s, err)
 }
 
 // openMemberStores opens the on-disk stores of one of several voters.
@@ -227,8 +238,8 @@ func (c *Controller) lead(ctx context.Context, term uint64) error {
 		case <-ctx.Done():
 			return nil
 		case p = <-c.proposals:
-		case now := <-sweep:
-			p = newProposal(func(d *decider) []record { return d.sweepTokens(now.UnixMilli()) })
+		case <-sweep:
+			p = newProposal(c.sweepTokens)
 			sweep = nil
 		case <-duties.changed:
 			if duties.changed = c.member.Changed(); !c.member.Leads(term) {

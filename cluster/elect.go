@@ -24,6 +24,7 @@ const (
 	anyLeader       election = iota // the current leader, or else any complete replica
 	preferredLeader                 // the first replica, if it is in sync
 	uncleanLeader                   // as anyLeader, but an incomplete replica is better than none
+	nextLeader                      // another in-sync replica, if there is one
 )
 
 // loss is what may have happened to the records of a replica.
@@ -189,6 +190,8 @@ func cleanLeader(p *Partition, kind election, available func(int32) bool) int32 
 	switch {
 	case kind == preferredLeader && slices.Contains(p.ISR, p.Replicas[0]):
 		return p.Replicas[0]
+	case kind == nextLeader && len(p.ISR) > 0:
+		return successor(p)
 	case slices.Contains(p.ISR, p.Leader):
 		return p.Leader
 	case len(p.ISR) > 0:

@@ -82,7 +82,8 @@ func (c TokenClient) Create(
 			if _, user := splitPrincipal(c.Principal); c.ByScram && d.im.ScramUser(user) == nil {
 				return nil, kerr.DelegationTokenRequestNotAllowed
 			}
-			records, err := d.createToken(&t, lifetime, time.Now().UnixMilli())
+			now := c.Controller.options.Clock.Now()
+			records, err := d.createToken(&t, lifetime, now.UnixMilli())
 			c.Controller.logTokenLimit(err)
 			return records, err
 		})
@@ -214,7 +215,7 @@ func (c TokenClient) change(
 				return nil, kerr.DelegationTokenNotFound
 			}
 			t = *current
-			return decide(d, &t, time.Now().UnixMilli())
+			return decide(d, &t, c.Controller.options.Clock.Now().UnixMilli())
 		})
 		if code, _ = codeAndMessage(err); err != nil {
 			return 0, code

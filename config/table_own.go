@@ -25,6 +25,7 @@ var ownTable = []Def{
 	{Name: "sasl.oauthbearer.required.scope", Type: List, check: listOf(), ReadOnly: true, Own: true, Use: Used, Doc: "Scopes that an OAUTHBEARER token must all have."},
 	{Name: "slow.request.ms", Type: Int, Default: "500", check: atLeast(0), ReadOnly: true, Own: true, Use: Used, Doc: "Time from which a request is counted and traced as slow, without the wait of a long poll or a rebalance."},
 	{Name: "ssl.keystore.key.location", Type: String, Scope: PerBroker, Own: true, Use: Used, Doc: "PEM file with the private key, if ssl.keystore.location has only the certificates."},
+	{Name: "test.faults.enable", Type: Boolean, Default: "false", ReadOnly: true, Own: true, Use: Used, Doc: "Serve /faults, with which tests inject errors, cut connections and move the clock; never set it in production."},
 	{Name: "tracing.endpoint", Type: String, check: collectorURL, ReadOnly: true, Own: true, Use: Used, Doc: "URL of the OTLP/HTTP collector for traces of slow requests, or env for the one in OTEL_EXPORTER_OTLP_ENDPOINT; empty turns tracing off."},
 	{Name: "tracing.max.per.second", Type: Int, Default: "10", check: atLeast(1), ReadOnly: true, Own: true, Use: Used, Doc: "Maximum number of slow requests that are traced in a second."},
 	{Name: "tracing.sample.rate", Type: Double, Default: "1.0", check: between(0, 1), ReadOnly: true, Own: true, Use: Used, Doc: "Fraction of the slow requests that are traced."},

@@ -69,6 +69,11 @@ type Options struct {
 	// Identify returns the principal of a client that has passed the checks, or "" if the client
 	// has not logged in. user is verified only with Authenticate.
 	Identify func(user string, state *tls.ConnectionState) string
+
+	// Faults, if not nil, serves /faults to the clients that AuthorizeAlter admits. That is like
+	// Authorize, and nil if the port has no users.
+	Faults         http.Handler
+	AuthorizeAlter func(user string, state *tls.ConnectionState, source netip.Addr) bool
 }
 
 // Console is the HTTP server.
@@ -120,6 +125,7 @@ func New(o Options) *Console {
 	own.MustRegister(newLagCollector(o, counter, c.log))
 	gate := newGate(o, c.pending, own, c.log)
 	routes := c.routes(prometheus.Gatherers{o.Gatherer, own})
+	routeFaults(routes, o)
 	c.server = &http.Server{
 		Handler:        gate.protect(withCaller(o, routes)),
 		ConnContext:    withCertificateRule,
@@ -133,7 +139,7 @@ func New(o Options) *Console {
 	return c
 }
 
-func (c *Console) routes(g prometheus.Gatherer) http.Handler {
+func (c *Console) routes(g prometheus.Gatherer) *http.ServeMux {
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(g, promhttp.HandlerOpts{
 		MaxRequestsInFlight: maxScrapes, ErrorHandling: promhttp.ContinueOnError,

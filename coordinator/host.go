@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"oncelog/internal/clock"
 	"oncelog/protocol"
 )
 
@@ -32,6 +33,7 @@ type Options[M Machine] struct {
 	// then receives COORDINATOR_NOT_AVAILABLE, although the operation may still commit.
 	CommitTimeout time.Duration
 
+	Clock      *clock.Clock   // nil: real time
 	Codec      protocol.Codec // compression of appended batches
 	Logger     *slog.Logger   // defaults to slog.Default()
 	Registerer prometheus.Registerer
@@ -101,6 +103,7 @@ func (h *Host[M]) Load(partition, epoch int32, log Log) {
 		Partition: partition,
 		Epoch:     epoch,
 		log:       log,
+		clock:     h.options.Clock,
 		codec:     h.options.Codec,
 		logger:    logger,
 		effects:   h.options.Effects,

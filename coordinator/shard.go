@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"oncelog/internal/clock"
 	"oncelog/protocol"
 )
 
@@ -33,6 +34,7 @@ type Shard[M Machine] struct {
 
 	// Immutable.
 	log     Log
+	clock   *clock.Clock
 	codec   protocol.Codec
 	logger  *slog.Logger
 	effects func(*Shard[M], []any)
@@ -179,7 +181,7 @@ func (s *Shard[M]) step(t task[M]) {
 			s.fail(fmt.Errorf("panic: %v", p), slog.String("stack", string(debug.Stack())))
 		}
 	}()
-	now := time.Now()
+	now := s.clock.Now()
 	switch {
 	case t.op != nil:
 		s.apply(t.op(s.machine, now, Token{t.call}), t.call, now)

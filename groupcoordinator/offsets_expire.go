@@ -99,3 +99,11 @@ func (c *commit) expired(nowMillis, retentionMillis, since int64) bool {
 func (g *group) removable() bool {
 	return g.kind != kindShare && g.empty() && len(g.pendingJoin) == 0
 }
+
+// SweepNow makes the check for expired offsets due, without waiting for its interval.
+func SweepNow(s *Shard) {
+	s.Tell(func(m *Machine, now time.Time) coordinator.Output {
+		m.startTimer(&m.sweep, now, 0)
+		return coordinator.Output{}
+	})
+}

@@ -219,7 +219,10 @@ func (c *conn) serve(fr frame) error {
 	} else {
 		c.handle(&x)
 	}
-	return c.respond(&x)
+	if err = c.respond(&x); err == nil && x.pending.disconnect {
+		return errStopReading
+	}
+	return err
 }
 
 func (c *conn) newRequest(size int) *Request {
@@ -263,7 +266,7 @@ func (c *conn) handle(x *exchange) {
 
 func (c *conn) await(x *exchange) {
 	defer c.recoverHandler(x)
-	x.pending = Respond(x.pending.wait(c.ctx))
+	x.pending = Pending{response: x.pending.wait(c.ctx), disconnect: x.pending.disconnect}
 }
 
 // recoverHandler turns a panic into an error response, after which the connection closes.

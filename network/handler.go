@@ -75,6 +75,13 @@ func (p Pending) Then(f func(kmsg.Response) kmsg.Response) Pending {
 	return p
 }
 
+// ThenDisconnect returns a Pending that closes the connection after p's response, if any. No later
+// request of the connection is handled.
+func (p Pending) ThenDisconnect() Pending {
+	p.disconnect = true
+	return p
+}
+
 // A StreamedResponse is a response that is partly in files, so it encodes itself.
 type StreamedResponse interface {
 	kmsg.Response

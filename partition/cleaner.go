@@ -152,12 +152,12 @@ func (c *cleaner) work(ctx context.Context) {
 		case <-c.wake:
 		}
 		for ctx.Err() == nil {
-			c.evaluate(time.Now())
+			c.evaluate(c.env.clock.Now())
 			p, d, ok := c.takeDirtiest()
 			if !ok {
 				break
 			}
-			c.clean(ctx, p, d, time.Now())
+			c.clean(ctx, p, d, c.env.clock.Now())
 		}
 		c.mu.Lock()
 		backingOff := c.mu.backingOff
@@ -263,7 +263,7 @@ func (c *cleaner) compact(
 	}
 	run := c.newCompaction(ctx, p, d, now.UnixMilli())
 	end, err = run.run()
-	took := time.Since(now)
+	took := c.env.clock.Now().Sub(now)
 	c.stats.recordCompaction(run, took)
 	if err != nil {
 		return 0, err

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"oncelog/internal/clock"
 	"oncelog/internal/vfs"
 	"oncelog/log"
 	"oncelog/logdir"
@@ -17,6 +18,7 @@ type env struct {
 	fsys             vfs.FS
 	logger           *slog.Logger
 	nodeID           int32
+	clock            *clock.Clock
 	openedAt         time.Time // when the directory was opened; the append time of replayed batches
 	fileCache        *log.FileCache
 	scheduler        scheduler

@@ -27,13 +27,18 @@ func (s *LogDir) closeIdleFiles(time.Time) {
 
 func (s *LogDir) checkRetention(now time.Time) {
 	for p := range s.All() {
-		_ = p.applyRetention(now) // it logs its error
+		_ = p.applyRetention(s.env.clock.At(now)) // it logs its error
 		p.quiesce()
 	}
 	s.scheduleAfter("log.retention.check.interval.ms", s.checkRetention)
 }
 
 func (s *LogDir) expireProducers(now time.Time) {
+	s.expireProducersAt(s.env.clock.At(now))
+	s.scheduleAfter("producer.id.expiration.check.interval.ms", s.expireProducers)
+}
+
+func (s *LogDir) expireProducersAt(now time.Time) {
 	expiration := s.brokerConfig().Int("producer.id.expiration.ms")
 	for p := range s.All() {
 		p.mu.Lock()
@@ -42,7 +47,6 @@ func (s *LogDir) expireProducers(now time.Time) {
 		}
 		p.mu.Unlock()
 	}
-	s.scheduleAfter("producer.id.expiration.check.interval.ms", s.expireProducers)
 }
 
 // quiesce releases the resources of a partition that has had no append since the previous call, and

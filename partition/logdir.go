@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"oncelog/config"
+	"oncelog/internal/clock"
 	"oncelog/internal/vfs"
 	"oncelog/logdir"
 	"oncelog/protocol"
@@ -60,6 +61,7 @@ type Options struct {
 	DirectoryFailed func(remaining [][16]byte)
 	// ReplicaFailed, if not nil, is called when a replica goes offline. It must not block.
 	ReplicaFailed func(topic string, index int32)
+	Clock         *clock.Clock          // nil: real time
 	Logger        *slog.Logger          // nil logs nothing
 	Registerer    prometheus.Registerer // nil for no metrics
 	// Progress, if not nil, is called while partitions are loaded, one call at a time. The unit is

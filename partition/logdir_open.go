@@ -58,6 +58,7 @@ func newLogDir(o Options, lock *logdir.Lock, now time.Time) *LogDir {
 			fsys:             o.FS,
 			logger:           o.Logger,
 			nodeID:           lock.NodeID,
+			clock:            o.Clock,
 			openedAt:         now,
 			onStorageError:   o.onStorageError,
 			onReplicaFailure: o.ReplicaFailed,

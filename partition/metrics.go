@@ -2,7 +2,6 @@ package partition
 
 import (
 	"strconv"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
@@ -47,7 +46,7 @@ func (c collector) Describe(to chan<- *prometheus.Desc) {
 }
 
 func (c collector) Collect(to chan<- prometheus.Metric) {
-	now := time.Now()
+	now := c.s.env.clock.Now()
 	c.s.env.cleaner.collect(to, c.s.All(), now)
 	for p := range c.s.All() {
 		o := p.Offsets()

@@ -284,7 +284,7 @@ func (p *produceOp) verify(ctx context.Context) error {
 		var needed bool
 		epoch := e.replica.Offsets().LeaderEpoch
 		e.guard, needed, e.err = e.replica.Verify(e.header.ProducerID, e.header.ProducerEpoch,
-			e.header.BaseSequence, op == txnAdd, p.request.Received)
+			e.header.BaseSequence, op == txnAdd, p.h.Clock.At(p.request.Received))
 		if e.err == nil && needed {
 			e.epoch = epoch // a truncation between two terms voids the guard
 			check.partitions = append(check.partitions, topicPartition{e.topic, e.replica.Index()})
@@ -341,7 +341,7 @@ func (p *produceOp) append(e *produceEntry) {
 		Guard:       e.guard,
 		ExpectEpoch: e.epoch,
 		SyncHere:    p.syncInline,
-		Now:         p.request.Received,
+		Now:         p.h.Clock.At(p.request.Received),
 	})
 	e.written = e.err == nil
 	if e.written && !e.appended.Duplicate {

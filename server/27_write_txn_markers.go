@@ -106,7 +106,7 @@ func (mw *markerWriter) writeLocalMarkers(
 func (mw *markerWriter) writeMarkers(
 	req *kmsg.WriteTxnMarkersRequest, origin partition.Origin, timeout time.Duration,
 ) (*kmsg.WriteTxnMarkersResponse, func(context.Context) *kmsg.WriteTxnMarkersResponse) {
-	now := time.Now()
+	now := mw.Clock.Now()
 	var writes []markerWrite
 	waits := false
 	for i := range req.Markers {

@@ -9,6 +9,7 @@ import (
 
 	"oncelog/coordinator"
 	"oncelog/groupcoordinator"
+	"oncelog/internal/clock"
 	"oncelog/txncoordinator"
 )
 
@@ -17,7 +18,8 @@ const collectWait = time.Second
 
 // A txnCollector summarizes this node's transactions on each scrape.
 type txnCollector struct {
-	host *coordinator.Host[*txncoordinator.Machine]
+	host  *coordinator.Host[*txncoordinator.Machine]
+	clock *clock.Clock
 }
 
 var (
@@ -57,7 +59,7 @@ func (c txnCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 	age := 0.0
 	if !sum.OldestStart.IsZero() {
-		age = time.Since(sum.OldestStart).Seconds()
+		age = c.clock.Now().Sub(sum.OldestStart).Seconds()
 	}
 	ch <- prometheus.MustNewConstMetric(txnOldest, prometheus.GaugeValue, age)
 }

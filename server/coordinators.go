@@ -176,6 +176,7 @@ func newGroupHost(
 		},
 		Effects:       effects.Run,
 		CommitTimeout: commitTimeout(n),
+		Clock:         n.Clock,
 		Codec:         codec,
 		Logger:        log,
 		Registerer:    reg,
@@ -232,11 +233,12 @@ func newTxnHost(
 		// A partly loaded shard would make wrong decisions, so it stays unavailable.
 		LoadFailed:    kerr.CoordinatorLoadInProgress,
 		CommitTimeout: commitTimeout(n),
+		Clock:         n.Clock,
 		Logger:        log,
 		Registerer:    reg,
 	})
 	admit = coordinator.LimitIDs(host, "max.transactional.ids", n.Limit)
-	reg.MustRegister(txnCollector{host})
+	reg.MustRegister(txnCollector{host, n.Clock})
 	return host, sender
 }
 

@@ -35,6 +35,7 @@ func (s *Server) secureListeners(context.Context) (err error) {
 	s.logins, err = login.Secure(s.node.Listeners, login.Options{
 		Config:     s.node.Image().BrokerConfig(s.opts.Config, s.node.NodeID),
 		Image:      s.node.Image,
+		Clock:      s.node.Clock,
 		Seed:       seed,
 		Logger:     s.loggers.Logger(loglevel.Network),
 		Registerer: s.opts.Registry,
@@ -50,8 +51,12 @@ func (s *Server) closeLogins(context.Context) error {
 // HTTPSecurity returns the checks of the HTTP port, which admit those who may describe the cluster.
 // It must be called after Start, or from Options.Joining.
 func (s *Server) HTTPSecurity() login.HTTP {
-	return s.logins.HTTP(func(client *network.Session) bool {
-		r := &network.Request{Session: client}
-		return s.node.Guard.Allows(r, kmsg.ACLOperationDescribe, access.Cluster)
-	})
+	requiring := func(op kmsg.ACLOperation) login.HTTP {
+		return s.logins.HTTP(func(client *network.Session) bool {
+			return s.node.Guard.Allows(&network.Request{Session: client}, op, access.Cluster)
+		})
+	}
+	h := requiring(kmsg.ACLOperationDescribe)
+	h.AuthorizeAlter = requiring(kmsg.ACLOperationAlter).Authorize
+	return h
 }

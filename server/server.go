@@ -14,6 +14,7 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/config"
+	"oncelog/faults"
 	"oncelog/internal/fetch"
 	"oncelog/internal/loglevel"
 	"oncelog/internal/vfs"
@@ -40,6 +41,8 @@ type Options struct {
 	Registry   prometheus.Registerer // nil: metrics are not exported
 	Version    string                // of the release, for reports
 
+	// Faults, if not nil, applies its rules to the requests of clients and supplies the clock.
+	Faults *faults.Injector
 	// Progress, if not nil, is called while Start loads the logs; see partition.Options.
 	Progress func(done, total int64)
 	// Observe, if not nil, sees each request before it is handled. It is called concurrently.
@@ -108,6 +111,7 @@ func New(o Options) (*Server, error) {
 	loggers := loglevel.New(cmp.Or(o.Logger, slog.Default()).Handler())
 	sessions := fetch.NewSessions(int(o.Config.Int("max.incremental.fetch.session.cache.slots")))
 	n := &handler.Node{NodeID: int32(o.Config.Int("node.id")), Log: loggers.Logger(loglevel.Server)}
+	n.Clock = o.Faults.Clock()
 	s := &Server{
 		opts:      o,
 		node:      n,
@@ -136,7 +140,7 @@ func New(o Options) (*Server, error) {
 	d := &dispatcher{s.apis, latency, loggers, n.Quotas, s.tracer, &s.ready}
 	s.handlers.clients = newClientsHandler(n)
 	s.network = network.New(network.Options{
-		Handler: observed(d, o.Observe),
+		Handler: observed(o.Faults.Wrap(d), o.Observe),
 		Stream: func(ctx context.Context, from *network.Session, conn net.Conn) {
 			acceptVoter(ctx, n, from, conn)
 		},

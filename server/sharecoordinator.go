@@ -52,6 +52,7 @@ func newShareHost(
 			}
 		},
 		CommitTimeout: n.Duration("share.coordinator.write.timeout.ms"),
+		Clock:         n.Clock,
 		Codec:         codec,
 		Logger:        log,
 		Registerer:    reg,

@@ -30,7 +30,7 @@ func newDelivery(
 	}
 	o.DeadLetters = &shareapi.DeadLetters{Node: n, Create: creator.create, Send: send}
 	groups := &shareapi.Configs{Node: n}
-	o.Settings = groups.Settings
+	o.Settings, o.Clock = groups.Settings, n.Clock
 	if n.Barrier != nil {
 		o.Lease = shareLease
 	}

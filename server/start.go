@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"oncelog/cluster"
 	"oncelog/config"
@@ -139,10 +138,11 @@ func (s *Server) openReplicas(context.Context) error {
 		Registerer:  s.opts.Registry,
 		Progress:    s.opts.Progress,
 		ObserveSync: registerDiskMetrics(s.opts),
+		Clock:       s.node.Clock,
 
 		DirectoryFailed: s.directoryFailed,
 		ReplicaFailed:   s.member.replicaFailed,
-	}, s.opts.Config.LogDirs(), time.Now())
+	}, s.opts.Config.LogDirs(), s.node.Clock.Now())
 	id := s.opts.Config.String("cluster.id")
 	if err == nil && id != "" && id != s.replicas.ClusterID() {
 		s.node.Log.Warn("cluster.id is ignored: the log directories are already formatted",
@@ -168,6 +168,7 @@ func (s *Server) openMetadata(context.Context) error {
 		Config:     s.opts.Config,
 		Logger:     s.loggers.Logger(loglevel.Metadata),
 		Registerer: s.opts.Registry,
+		Clock:      s.node.Clock,
 		Failed:     s.fail,
 		CheckConfig: func(next *config.Broker, keys []string) error {
 			return s.logins.CheckUpdate(next, keys)
@@ -213,6 +214,9 @@ func (s *Server) register(ctx context.Context) error {
 }
 
 func (s *Server) serve(context.Context) error {
+	if s.opts.Faults != nil {
+		s.handlers.attachFaults(s.opts.Faults, s.peers)
+	}
 	s.ready.Store(true)
 	s.network.SetLimits(connectionLimits(s.node.Config()))
 	// A clustered node serves its controller listeners already.
@@ -223,6 +227,7 @@ func (s *Server) serve(context.Context) error {
 
 func (s *Server) stopServing(ctx context.Context) error {
 	s.network.Drain(ctx)
+	s.opts.Faults.Detach()
 	return nil
 }
 

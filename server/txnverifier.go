@@ -252,7 +252,8 @@ func (v *txnVerifier) verifyOffsets(
 	if !v.required(op) {
 		return 0, nil
 	}
-	guard, needed, err := p.Verify(req.ProducerID, req.ProducerEpoch, -1, op == txnAdd, time.Now())
+	now := v.Clock.Now()
+	guard, needed, err := p.Verify(req.ProducerID, req.ProducerEpoch, -1, op == txnAdd, now)
 	if err != nil || !needed {
 		return guard, err
 	}

@@ -171,7 +171,7 @@ func (o *post) flush() error {
 		return nil
 	}
 	batch, err := protocol.AppendBatch(nil, protocol.BatchSpec{
-		BaseTimestamp: time.Now().UnixMilli(), ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1,
+		BaseTimestamp: o.p.now().UnixMilli(), ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1,
 	}, o.letters)
 	if err != nil {
 		return err

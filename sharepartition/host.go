@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"oncelog/internal/clock"
 	"oncelog/internal/loglimit"
 	"oncelog/partition"
 	"oncelog/protocol"
@@ -56,6 +57,7 @@ type Options struct {
 	// Partitions returns the number of partitions in the cluster, which bounds a session's size.
 	Partitions func() int
 
+	Clock      *clock.Clock // the time of locks and records; nil: real time
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer // may be nil
 }
@@ -121,6 +123,13 @@ func (h *Host) EndSessions() {
 	h.mu.Unlock()
 	for _, s := range all {
 		s.End()
+	}
+}
+
+// CatchUp follows a jump of the clock. It releases the records whose locks have expired.
+func (h *Host) CatchUp() {
+	for _, p := range h.partitions() {
+		p.expire()
 	}
 }
 
@@ -205,7 +214,8 @@ func (h *Host) Counts(
 	}
 	stored, err := h.options.Persister.Read(ctx, keyOf(group, replica), o.LeaderEpoch)
 	if err == nil && stored.StartOffset < 0 {
-		stored.StartOffset, err = settings.initialOffset(replica, o.LeaderEpoch)
+		now := h.options.Clock.Now()
+		stored.StartOffset, err = settings.initialOffset(replica, o.LeaderEpoch, now)
 	}
 	if err != nil {
 		return c, storeError(err)
@@ -223,10 +233,12 @@ func (s *Settings) visibleEnd(o partition.Offsets) int64 {
 }
 
 // initialOffset applies share.auto.offset.reset.
-func (s *Settings) initialOffset(replica *partition.Partition, epoch int32) (int64, error) {
+func (s *Settings) initialOffset(
+	replica *partition.Partition, epoch int32, now time.Time,
+) (int64, error) {
 	timestamp := s.Reset
 	if timestamp >= 0 {
-		timestamp = max(time.Now().UnixMilli()-s.Reset, 0)
+		timestamp = max(now.UnixMilli()-s.Reset, 0)
 	}
 	found, err := replica.OffsetFor(timestamp, partition.ReadUncommitted, epoch)
 	if err == nil && found.Offset < 0 { // every record is older

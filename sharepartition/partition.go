@@ -128,7 +128,7 @@ func (p *Partition) read(settings *Settings) (sharecoordinator.State, error) {
 	if err != nil || s.StartOffset >= 0 {
 		return s, err
 	}
-	s.StartOffset, err = settings.initialOffset(p.replica, p.epoch)
+	s.StartOffset, err = settings.initialOffset(p.replica, p.epoch, p.now())
 	if err != nil || settings.Reset == partition.EarliestTimestamp {
 		return s, err
 	}
@@ -239,19 +239,21 @@ func (p *Partition) armLocked(deadline time.Time) {
 		return
 	}
 	if p.wakeAt = deadline; p.timer == nil {
-		p.timer = time.AfterFunc(time.Until(deadline), p.expire)
+		p.timer = time.AfterFunc(p.host.options.Clock.Until(deadline), p.expire)
 	} else {
-		p.timer.Reset(time.Until(deadline))
+		p.timer.Reset(p.host.options.Clock.Until(deadline))
 	}
 }
+
+func (p *Partition) now() time.Time { return p.host.options.Clock.Now() }
 
 func (p *Partition) expire() {
 	settings := p.settings()
 	p.mu.Lock()
 	defer p.unlock()
 	p.wakeAt = time.Time{}
-	if _, err := p.checkLocked(); err == nil {
-		p.host.metrics.expired.Add(float64(p.machine.expire(&settings.Limits, time.Now())))
+	if _, err := p.checkLocked(); err == nil && p.machine != nil {
+		p.host.metrics.expired.Add(float64(p.machine.expire(&settings.Limits, p.now())))
 		p.proceedLocked()
 	}
 }
@@ -265,7 +267,7 @@ func (p *Partition) abandon(member string) {
 	last := p.retiring.Load()
 	if _, err := p.checkLocked(); err == nil && p.machine != nil {
 		ended := func(owner string) bool { return last || owner == member }
-		p.machine.abandon(ended, &settings.Limits, time.Now())
+		p.machine.abandon(ended, &settings.Limits, p.now())
 		p.proceedLocked()
 	}
 	if last {
@@ -282,7 +284,7 @@ func (p *Partition) acknowledge(member string, acks []Acknowledgement, s *Settin
 	if p.machine == nil {
 		return Receipt{err: errNotInFlight}
 	}
-	now := time.Now()
+	now := p.now()
 	t, err := p.machine.acknowledge(member, acks, &s.Limits, now)
 	if err != nil {
 		return Receipt{err: err}

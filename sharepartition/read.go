@@ -98,7 +98,7 @@ func (p *Partition) tryAcquire(f *Fetch) (r Records, again bool, err error) {
 		r.Slice.Release()
 		return Records{}, false, err
 	}
-	now := time.Now()
+	now := p.now()
 	if r.Acquired = m.acquire(f.Session.member, f.Demand, batches, limits, now); r.Acquired == nil {
 		r.Slice.Release()
 		next, _ := m.next(limits)

@@ -1,7 +1,11 @@
 package txncoordinator
 
 import (
+	"context"
+	"slices"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"oncelog/coordinator"
 )
@@ -69,4 +73,58 @@ func (m *Machine) timedOut(t *txn, now time.Time) bool {
 func (m *Machine) expired(t *txn, now time.Time) bool {
 	return t.state != Ongoing && !t.completing() &&
 		t.updated <= m.clock.Millis(now)-m.opts.Settings().Expiration.Milliseconds()
+}
+
+// SubmitTimeOut aborts the open transaction of an id as its timeout would. It fails with
+// INVALID_TXN_STATE if there is none.
+func SubmitTimeOut(s *Shard, id string) coordinator.Call[struct{}] {
+	op := func(m *Machine, now time.Time, to coordinator.Token) coordinator.Output {
+		t := m.txns[id]
+		if t == nil || t.state != Ongoing {
+			return to.Fail(kerr.InvalidTxnState)
+		}
+		out, err := m.fence(t, now)
+		if err != nil {
+			return to.Fail(err)
+		}
+		out.Replies = append(out.Replies, coordinator.Reply{To: to})
+		return out
+	}
+	return coordinator.Submit[struct{}](s, op)
+}
+
+// SweepNow aborts the transactions that have timed out and deletes the ids that have expired,
+// without waiting for the cleanup intervals.
+func SweepNow(s *Shard) {
+	s.Tell(func(m *Machine, now time.Time) (out coordinator.Output) {
+		for _, t := range m.sorted() {
+			if m.timedOut(t, now) || m.expired(t, now) {
+				out.Next = append(out.Next,
+					func(now time.Time) coordinator.Output { return m.cleanUp(t, now) })
+			}
+		}
+		return out
+	})
+}
+
+// AwaitCompletions returns when the transactions that are completing now have all their markers.
+// It gives each of them up to wait.
+func AwaitCompletions(ctx context.Context, s *Shard, wait time.Duration) error {
+	list := func(m *Machine, _ time.Time, to coordinator.Token) coordinator.Output {
+		return to.Reply(slices.DeleteFunc(m.sorted(), func(t *txn) bool { return !t.completing() }))
+	}
+	completing, err := coordinator.Submit[[]*txn](s, list).Await(ctx)
+	for i := 0; i < len(completing) && err == nil; i++ {
+		t := completing[i]
+		await := func(m *Machine, now time.Time, to coordinator.Token) coordinator.Output {
+			if !t.completing() {
+				return to.Reply(nil)
+			}
+			late := coordinator.Reply{To: to, Err: kerr.RequestTimedOut}
+			m.park(t, &waiter{reply: coordinator.Reply{To: to}}, late, now, wait)
+			return coordinator.Output{}
+		}
+		_, err = coordinator.Submit[struct{}](s, await).Await(ctx)
+	}
+	return err
 }

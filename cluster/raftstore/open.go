@@ -27,6 +27,10 @@ func Open(dir string, logger *slog.Logger, raftLogger hclog.Logger) (*Store, err
 	return open(dir, true, logger, raftLogger)
 }
 
+// SkipSyncs makes later writes fast, and unsafe against a power loss. It is for tests, and must be
+// called before s is used.
+func (s *Store) SkipSyncs() { s.db.NoSync, s.db.NoGrowSync = true, true }
+
 // OpenMember is like [Open] for one of several voters, whose term and vote are durable at once.
 func OpenMember(dir string, logger *slog.Logger, raftLogger hclog.Logger) (*Store, error) {
 	return open(dir, false, logger, raftLogger)

@@ -18,6 +18,7 @@ import (
 
 	"oncelog/config"
 	"oncelog/console"
+	"oncelog/faults"
 	"oncelog/security/setup"
 	"oncelog/server"
 	"oncelog/survey"
@@ -46,6 +47,7 @@ type node struct {
 	log      *slog.Logger
 	registry *prometheus.Registry
 	server   *server.Server
+	faults   *faults.Injector // nil unless test.faults.enable is set
 	console  *console.Console // nil unless it is open
 
 	background sync.WaitGroup
@@ -62,9 +64,12 @@ func newNode(
 	}
 	n.registry.MustRegister(collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), buildInfo())
+	if cfg.Bool("test.faults.enable") {
+		n.faults = faults.New()
+	}
 	o := server.Options{
 		Config: cfg, Logger: logger, Registry: n.registry, Progress: progress,
-		Listen: sockets.Listen,
+		Listen: sockets.Listen, Faults: n.faults,
 	}
 	o.Version, _ = buildVersion()
 	if cfg.String("http.listener") != "" {
@@ -112,6 +117,7 @@ func (n *node) openConsole(ctx context.Context, pending func() error) error {
 	secured := n.server.HTTPSecurity()
 	o.TLS, o.Authenticate, o.Authorize = secured.TLS, secured.Authenticate, secured.Authorize
 	o.Identify = secured.Identify
+	o.Faults, o.AuthorizeAlter = n.faults, secured.AuthorizeAlter
 	c := console.New(o)
 	err := c.Start(ctx)
 	if err == nil {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"oncelog/cluster"
+	"oncelog/internal/clock"
 	"oncelog/security"
 	"oncelog/security/sasl"
 )
@@ -17,6 +18,7 @@ type credentials struct {
 	image       func() *cluster.Image
 	tokenSecret string // empty if tokens are off
 	seed        []byte
+	clock       *clock.Clock
 }
 
 func (c *credentials) Scram(user string, mechanism int8) (sasl.Credential, bool) {
@@ -47,7 +49,7 @@ func (c *credentials) Token(id string) (sasl.Token, bool) {
 	return sasl.Token{
 		Owner:  owner,
 		HMAC:   security.TokenHMAC(c.tokenSecret, id),
-		Expiry: time.UnixMilli(t.ExpiryMillis),
+		Expiry: time.UnixMilli(t.ExpiryMillis).Add(-c.clock.Offset()), // in real time
 	}, isUser
 }
 

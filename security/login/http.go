@@ -38,6 +38,9 @@ type HTTP struct {
 	Authenticate func(ctx context.Context, user, password string) (bool, error)
 	Authorize    func(user string, state *tls.ConnectionState, source netip.Addr) bool
 	Identify     func(user string, state *tls.ConnectionState) (principal string)
+
+	// AuthorizeAlter is like Authorize, for the routes that change the broker. The server sets it.
+	AuthorizeAlter func(user string, state *tls.ConnectionState, source netip.Addr) bool
 }
 
 // HTTP returns the checks of the HTTP port. If the port asks for a password or a certificate,

@@ -11,16 +11,18 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/config"
+	"oncelog/internal/clock"
 	"oncelog/network"
 	"oncelog/security/sasl"
 	"oncelog/security/tlsconfig"
 )
 
-// Options configure [Secure]. All are required.
+// Options configure [Secure]. All but Clock are required.
 type Options struct {
 	Config     *config.Broker // with the dynamic settings
 	Image      func() *cluster.Image
-	Seed       []byte // see sasl.Credentials
+	Clock      *clock.Clock // the time of delegation tokens
+	Seed       []byte       // see sasl.Credentials
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
 }
@@ -41,9 +43,11 @@ func static(cfg *config.Broker) *config.Broker { return cfg.WithDynamic(nil, nil
 // Secure sets the TLS and SASL of the listeners, which must not be served yet.
 func Secure(listeners []*network.Listener, o Options) (*Listeners, error) {
 	ls := &Listeners{
-		opts:        o,
-		credentials: &credentials{o.Image, o.Config.String("delegation.token.secret.key"), o.Seed},
-		tls:         map[string]*tlsconfig.Server{},
+		opts: o,
+		credentials: &credentials{
+			o.Image, o.Config.String("delegation.token.secret.key"), o.Seed, o.Clock,
+		},
+		tls: map[string]*tlsconfig.Server{},
 	}
 	if err := ls.secureHTTP(); err != nil {
 		return nil, fmt.Errorf("http.listener: %w", err)

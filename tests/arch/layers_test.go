@@ -14,19 +14,19 @@ import (
 // continues the previous one. A commit that changes the table explains why.
 const layerTable = `
 cmd/broker         -> server inspect console tools config protocol internal/spelling internal/vfs
-                      security security/ cluster survey protocol/report doctor doctor/host
+                      security security/ cluster survey protocol/report doctor doctor/host faults
 server             -> activity
                       network telemetry txncoordinator groupcoordinator coordinator cluster
                       partition logdir controlmarkers config protocol internal/fetch
                       internal/loglevel internal/vfs security security/ quota replication
                       membership peer reconcile server/internal/ sharecoordinator sharepartition
-                      protocol/report tracing doctor/host
+                      protocol/report tracing doctor/host internal/clock faults
 server/internal/groupapi -> server/internal/handler network groupcoordinator coordinator cluster
                       groupcoordinator/streamstopology sharecoordinator
 server/internal/shareapi -> server/internal/handler network sharecoordinator sharepartition
                       partition cluster quota security config protocol internal/flex
 server/internal/handler  -> network coordinator replication cluster quota security security/access
-                      config protocol
+                      config protocol internal/clock
 inspect            -> cluster partition logdir log idempotence controlmarkers config protocol
                       internal/vfs security
 console/internal/  -> console/ui survey survey/health protocol protocol/report config doctor
@@ -41,9 +41,13 @@ doctor             -> survey protocol protocol/report internal/prose
 doctor/host        -> logdir config protocol/report internal/cgroup internal/vfs
 tools              -> config protocol internal/spelling security security/sasl security/tlsconfig
                       survey/health internal/prose
+testbroker         -> server faults cluster config internal/vfs
+faults             -> network txncoordinator groupcoordinator sharepartition sharecoordinator
+                      coordinator cluster partition protocol internal/clock internal/spelling
 security/access    -> security network cluster config protocol internal/loglimit
                       groupcoordinator/streamstopology protocol/report
 security/login     -> security security/sasl security/tlsconfig network cluster config protocol
+                      internal/clock
 security/setup     -> tools network cluster logdir security security/tlsconfig config protocol
                       internal/spelling internal/vfs
 security/sasl      -> security/tlsconfig config protocol
@@ -59,18 +63,19 @@ groupcoordinator   -> groupcoordinator/ coordinator config internal/flex interna
                       sharecoordinator
 groupcoordinator/assignor ->
 groupcoordinator/streamstopology -> protocol internal/flex
-sharepartition     -> sharecoordinator partition protocol internal/loglimit
+sharepartition     -> sharecoordinator partition protocol internal/loglimit internal/clock
 sharecoordinator   -> coordinator protocol internal/flex
-coordinator        -> controlmarkers protocol
+coordinator        -> controlmarkers protocol internal/clock
 reconcile          -> replication partition logdir cluster config
 membership         -> cluster protocol
 peer               -> security/login cluster config protocol
 cluster            -> cluster/quorum cluster/raftstore security config protocol internal/flex
+                      internal/clock
 cluster/quorum     -> config protocol internal/loglimit
 cluster/raftstore  ->
 replication        -> partition cluster config protocol
 partition          -> logdir log idempotence controlmarkers config protocol internal/timerheap
-                      internal/vfs
+                      internal/vfs internal/clock
 logdir             -> protocol internal/vfs
 log                -> protocol internal/vfs
 idempotence        -> controlmarkers protocol
@@ -78,6 +83,7 @@ controlmarkers     -> protocol
 config             -> internal/spelling
 protocol           ->
 protocol/report    ->
+internal/clock     ->
 internal/fetch     -> network partition protocol
 internal/flex      ->
 internal/cgroup    ->
@@ -99,8 +105,9 @@ topology/internal/codec ->
 // a slash stands for all packages below it.
 var outside = map[string]string{
 	"tests":           "protocol topology security/sasl security/tlsconfig tests/",
-	"examples":        "topology",
+	"examples":        "topology testbroker",
 	"tests/assignors": "groupcoordinator/assignor",
+	"tests/faults":    "testbroker",
 	"tests/sim":       "server network cluster tests/workload",
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/config"
+	"oncelog/internal/clock"
 	"oncelog/network"
 	"oncelog/quota"
 	"oncelog/replication"
@@ -26,6 +27,7 @@ import (
 type Node struct {
 	NodeID    int32
 	Log       *slog.Logger
+	Clock     *clock.Clock // the time of records and coordinators; nil unless it can jump
 	Guard     *access.Guard
 	Quotas    *quota.Manager
 	Warnings  network.LogLimiter

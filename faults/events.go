@@ -1,0 +1,252 @@
+package faults
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"oncelog/cluster"
+	"oncelog/coordinator"
+	"oncelog/groupcoordinator"
+	"oncelog/protocol"
+	"oncelog/txncoordinator"
+)
+
+const (
+	eventTimeout = time.Minute
+	// maxOffset keeps the clock within the range of a monotonic time.
+	maxOffset = 100 * 365 * 24 * time.Hour
+)
+
+// A step is the part of an event that one node carries out.
+type step struct {
+	Action  action
+	Subject subject
+	By      time.Duration
+}
+
+type action string
+
+const (
+	advance action = "advance" // move the clock, and do what is due
+	timeOut action = "timeOut" // at the transaction's coordinator
+	elect   action = "elect"   // at the active controller
+	settle  action = "settle"  // apply the election, and load the coordinators
+	stayed  action = "stayed"  // at a coordinator that has succeeded itself
+)
+
+// AdvanceTime moves the clocks of all live nodes forward, and returns when what is due has
+// happened.
+func (in *Injector) AdvanceTime(ctx context.Context, by time.Duration) error {
+	if err := in.checkJump(by); err != nil {
+		return err
+	}
+	return in.withNode(ctx, func(ctx context.Context, n *attachedNode) error {
+		return n.runEverywhere(ctx, step{Action: advance, By: by})
+	})
+}
+
+func (in *Injector) checkJump(by time.Duration) error {
+	if by <= 0 || by > maxOffset-in.clock.Offset() {
+		return errors.New("time jumps only forward, and by at most 100 years in all")
+	}
+	return nil
+}
+
+// TimeOutTransaction aborts an open transaction as its timeout would, and returns when its markers
+// are written.
+func (in *Injector) TimeOutTransaction(ctx context.Context, id string) error {
+	return in.withNode(ctx, func(ctx context.Context, n *attachedNode) error {
+		of := subject{txnKind: id}
+		at, err := n.locate(ctx, of)
+		if err != nil {
+			return err
+		}
+		return n.runAt(ctx, at.leader, step{Action: timeOut, Subject: of})
+	})
+}
+
+// MoveGroupCoordinator has the next in-sync replica load the group, or the same node if there is no
+// other. It returns that node.
+func (in *Injector) MoveGroupCoordinator(ctx context.Context, group string) (int32, error) {
+	return in.move(ctx, subject{groupKind: group})
+}
+
+// MoveTransactionCoordinator is like [Injector.MoveGroupCoordinator] for a transactional id.
+func (in *Injector) MoveTransactionCoordinator(ctx context.Context, id string) (int32, error) {
+	return in.move(ctx, subject{txnKind: id})
+}
+
+func (in *Injector) move(ctx context.Context, of subject) (node int32, err error) {
+	err = in.withNode(ctx, func(ctx context.Context, n *attachedNode) error {
+		from, err := n.locate(ctx, of)
+		if err != nil {
+			return err
+		}
+		if err := n.runAt(ctx, n.controller(), step{Action: elect, Subject: of}); err != nil {
+			return err
+		}
+		if err := n.runEverywhere(ctx, step{Action: settle}); err != nil {
+			return err
+		}
+		to, err := n.locate(ctx, of)
+		if node = to.leader; err != nil || node != from.leader {
+			return err
+		}
+		return n.runAt(ctx, node, step{Action: stayed, Subject: of})
+	})
+	return node, err
+}
+
+func (n *attachedNode) controller() int32 {
+	if m := n.Controller.Member(); m != nil {
+		return m.Leader()
+	}
+	return n.ID
+}
+
+// A location is the partition that holds the state of a group or a transactional id.
+type location struct {
+	topic         string
+	index, leader int32
+}
+
+func (n *attachedNode) locate(ctx context.Context, of subject) (location, error) {
+	topic, kind := cluster.ConsumerOffsets, groupKind
+	if of[groupKind] == "" {
+		topic, kind = cluster.TransactionState, txnKind
+	}
+	if of[kind] == "" {
+		return location{}, errors.New("the group or transactional id is empty")
+	}
+	if err := n.Settle(ctx); err != nil {
+		return location{}, err
+	}
+	if t := n.Controller.Image().Topic(topic); t != nil {
+		index := protocol.CoordinatorPartition(of[kind], int32(len(t.Partitions)))
+		if leader := t.Partitions[index].Leader; leader >= 0 {
+			return location{topic, index, leader}, nil
+		}
+	}
+	return location{}, fmt.Errorf("%s %.80q has no coordinator yet: let a client use it first",
+		kindNames[kind], of[kind])
+}
+
+func (n *attachedNode) runEverywhere(ctx context.Context, s step) (failed error) {
+	if err := n.Settle(ctx); err != nil {
+		return err
+	}
+	for _, b := range n.Controller.Image().Brokers() {
+		if b.Fenced {
+			continue
+		}
+		if err := n.runAt(ctx, b.ID, s); failed == nil {
+			failed = err
+		}
+	}
+	return failed
+}
+
+func (n *attachedNode) run(ctx context.Context, s step) error {
+	switch s.Action {
+	case advance:
+		if err := n.in.checkJump(s.By); err != nil {
+			return err
+		}
+		return n.advance(ctx, s.By)
+	case timeOut:
+		return n.timeOut(ctx, s.Subject)
+	case elect:
+		at, err := n.locate(ctx, s.Subject)
+		if err != nil {
+			return err
+		}
+		return n.Controller.MoveLeader(ctx, at.topic, at.index)
+	case settle:
+		return n.settle(ctx)
+	case stayed:
+		n.in.noteMove(s.Subject)
+		return nil
+	}
+	return fmt.Errorf("node %d does not know the step %.80q", n.ID, s.Action)
+}
+
+func (n *attachedNode) settle(ctx context.Context) error {
+	if err := n.Settle(ctx); err != nil {
+		return err
+	}
+	if _, err := n.Groups.Loaded(ctx); err != nil {
+		return err
+	}
+	_, err := n.Transactions.Loaded(ctx)
+	return err
+}
+
+func (n *attachedNode) timeOut(ctx context.Context, of subject) error {
+	at, err := n.locate(ctx, of)
+	if err == nil {
+		err = n.Transactions.AwaitLoaded(ctx, at.index)
+	}
+	if err != nil {
+		return err
+	}
+	shard, err := n.Transactions.Get(at.index)
+	if err == nil {
+		_, err = txncoordinator.SubmitTimeOut(shard, of[txnKind]).Await(ctx)
+	}
+	if errors.Is(err, kerr.InvalidTxnState) {
+		return fmt.Errorf("%.80q has no open transaction: one opens with its first record or "+
+			"offset, so flush the producer first", of[txnKind])
+	} else if err != nil {
+		return err
+	}
+	return txncoordinator.AwaitCompletions(ctx, shard, eventTimeout)
+}
+
+// advance ends with the logs, because an abort may free records for compaction.
+func (n *attachedNode) advance(ctx context.Context, by time.Duration) error {
+	if err := n.settle(ctx); err != nil { // a load after the jump would start its sessions anew
+		return err
+	}
+	n.in.clock.Advance(by)
+	err := eachShard(ctx, n.Transactions, func(s *txncoordinator.Shard) error {
+		txncoordinator.SweepNow(s)
+		return txncoordinator.AwaitCompletions(ctx, s, eventTimeout)
+	})
+	if err == nil {
+		err = eachShard(ctx, n.Groups, func(s *groupcoordinator.Shard) error {
+			groupcoordinator.SweepNow(s)
+			return s.CatchUp(ctx)
+		})
+	}
+	if err == nil {
+		n.SharePartitions.CatchUp()
+		err = eachShard(ctx, n.ShareState, nil)
+	}
+	if err == nil && n.controller() == n.ID {
+		err = n.Controller.SweepTokens(ctx)
+	}
+	if err == nil {
+		err = n.Replicas.CatchUp(ctx)
+	}
+	return err
+}
+
+// eachShard runs the timers of each shard that are due, followed by then unless that is nil.
+func eachShard[M coordinator.Machine](
+	ctx context.Context, h *coordinator.Host[M], then func(*coordinator.Shard[M]) error,
+) error {
+	shards, err := h.Loaded(ctx)
+	for _, s := range shards {
+		if err = s.CatchUp(ctx); err == nil && then != nil {
+			err = then(s)
+		}
+		if err != nil {
+			break
+		}
+	}
+	return err
+}

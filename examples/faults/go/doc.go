@@ -1,0 +1,2 @@
+// Package orders is client code with tests that use package testbroker.
+package orders

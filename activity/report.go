@@ -74,6 +74,8 @@ func parseFilter(filter string) (func(*report.Client) bool, error) {
 	switch prefix + ":" {
 	case report.ByKey:
 		return func(c *report.Client) bool { return c.Key == name }, nil
+	case report.ByID:
+		return func(c *report.Client) bool { return c.ID == name }, nil
 	case report.ByTopic:
 		return func(c *report.Client) bool {
 			return slices.ContainsFunc(c.Topics,

@@ -134,6 +134,8 @@ func (c *connection) noteResponse(r *network.Request) {
 		if req := r.Body.(*kmsg.FetchRequest); fetch.ReplicaID(req) < 0 {
 			c.noteFetched(r, req, resp.Results())
 		}
+	case shareResults:
+		o.shareFetch(resp)
 	case *kmsg.MetadataResponse:
 		c.advertised = c.advertised[:0]
 		for _, b := range resp.Brokers[:min(len(resp.Brokers), maxAdvertised)] {
@@ -155,6 +157,24 @@ func (c *connection) noteResponse(r *network.Request) {
 		}
 	default:
 		o.coordinator(resp)
+	}
+}
+
+// shareResults is a ShareFetch response whose records are still in their files.
+type shareResults interface {
+	NumResults() int
+	Result(i int) (topic [16]byte, bytes int, fetchCode, ackCode int16)
+}
+
+func (o outcome) shareFetch(resp shareResults) {
+	for i := range resp.NumResults() {
+		id, bytes, fetchCode, ackCode := resp.Result(i)
+		o.of(fetchCode, nil, "", id)
+		o.of(ackCode, nil, "", id)
+		if t := o.c.topic("", id, o.r.Received); t != nil {
+			t.LastFetch, t.Shared = o.r.Received, true
+			t.FetchedBytes += int64(bytes)
+		}
 	}
 }
 

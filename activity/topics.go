@@ -114,7 +114,7 @@ func (c *connection) noteRequest(r *network.Request) {
 	case *kmsg.ShareFetchRequest:
 		for _, in := range req.Topics {
 			if t := c.topic("", in.TopicID, now); t != nil {
-				t.LastFetch = now
+				t.LastFetch, t.Shared = now, true
 			}
 		}
 	case *kmsg.ApiVersionsRequest:
@@ -147,7 +147,7 @@ func (c *connection) noteFetched(r *network.Request, req *kmsg.FetchRequest, all
 			continue
 		}
 		bytes := e.Result.Slice.Len
-		t.LastFetch, t.ReadCommitted = now, req.IsolationLevel == 1
+		t.LastFetch, t.ReadCommitted, t.Shared = now, req.IsolationLevel == 1, false
 		t.FetchedBytes += int64(bytes)
 		if bytes > 0 && bytes > int(min(e.MaxBytes, req.MaxBytes)) {
 			problem(report.Oversized, e)

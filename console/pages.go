@@ -1,6 +1,7 @@
 package console
 
 import (
+	"oncelog/console/internal/clientpages"
 	"oncelog/console/internal/clusterpages"
 	"oncelog/console/internal/doctorpages"
 	"oncelog/console/ui"
@@ -11,5 +12,6 @@ func newSite(o Options) *ui.Site {
 	s.NodeID, s.Version = o.NodeID, o.Version
 	clusterpages.Register(s)
 	doctorpages.Register(s)
+	clientpages.Register(s)
 	return s
 }

@@ -33,6 +33,7 @@ func commands() []command {
 		doctorCommand(),
 		clusterCommand(),
 		clusterReplaceCommand(),
+		clientsCommand(),
 		queueCommand(),
 		queueRedriveCommand(),
 		configCheckCommand,

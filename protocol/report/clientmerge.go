@@ -85,7 +85,7 @@ func sumAPI(a, b APIUse) APIUse {
 
 func sumTopic(a, b TopicUse) TopicUse {
 	if b.LastFetch.After(a.LastFetch) {
-		a.LastFetch, a.ReadCommitted = b.LastFetch, b.ReadCommitted
+		a.LastFetch, a.ReadCommitted, a.Shared = b.LastFetch, b.ReadCommitted, b.Shared
 	}
 	if b.LastLookup.After(a.LastLookup) {
 		a.LastLookup, a.Lookup = b.LastLookup, b.Lookup

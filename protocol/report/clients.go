@@ -12,6 +12,7 @@ const KindClients Kind = "clients"
 // The prefixes of a filter for KindClients.
 const (
 	ByKey         = "key:"         // the client with that Key
+	ByID          = "id:"          // those with that client id
 	ByTopic       = "topic:"       // those that use the topic or have a problem with it
 	ByGroup       = "group:"       // the same for a group
 	ByTransaction = "transaction:" // the same for a transactional id
@@ -76,12 +77,26 @@ type TopicUse struct {
 	FetchedBytes  int64     `json:"fetchedBytes,omitempty"`
 	LastFetch     time.Time `json:"lastFetch,omitzero"`
 	ReadCommitted bool      `json:"readCommitted,omitempty"` // in the last fetch
+	Shared        bool      `json:"shared,omitempty"`        // that was a ShareFetch
 	Lookup        int64     `json:"lookup,omitempty"`        // the timestamp in ListOffsets
 	LastLookup    time.Time `json:"lastLookup,omitzero"`
 }
 
 // Last returns when the topic was last used.
 func (t TopicUse) Last() time.Time { return later(t.LastProduce, later(t.LastFetch, t.LastLookup)) }
+
+// Isolation returns the isolation level of the last Fetch, or "-" if there was none.
+func (t TopicUse) Isolation() string {
+	switch {
+	case t.LastFetch.IsZero():
+		return "-"
+	case t.Shared:
+		return "of its share group"
+	case t.ReadCommitted:
+		return "read_committed"
+	}
+	return "read_uncommitted"
+}
 
 // A PartitionUse is a client's last fetch from a partition.
 type PartitionUse struct {

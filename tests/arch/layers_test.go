@@ -33,7 +33,7 @@ console/internal/  -> console/ui survey survey/health protocol protocol/report c
 console/ui         -> survey
 console/ui/uitest  -> console/ui survey survey/surveytest
 console            -> console/ui console/internal/ survey protocol internal/loglimit
-survey             -> protocol protocol/report
+survey             -> internal/prose protocol protocol/report
 schema             -> config
 survey/surveytest  -> survey server tools cluster config internal/vfs protocol
 survey/health      -> survey internal/prose

@@ -40,6 +40,14 @@ type part struct {
 	splice              int // the position of its records in the head
 }
 
+// NumResults and Result show the partitions to those who see the response as an interface.
+func (r *response) NumResults() int { return len(r.parts) }
+
+func (r *response) Result(i int) (topic [16]byte, bytes int, fetchCode, ackCode int16) {
+	p := &r.parts[i]
+	return p.TopicID, p.records.Slice.Len, p.fetch.code, p.ack.code
+}
+
 // encode builds the head, and returns the size of the body.
 func (r *response) encode() int {
 	slices.SortStableFunc(r.parts,

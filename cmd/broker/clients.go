@@ -1,0 +1,80 @@
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"slices"
+	"time"
+
+	"oncelog/protocol/report"
+	"oncelog/survey"
+	"oncelog/tools"
+)
+
+func clientsCommand() command {
+	return command{
+		name:    "clients",
+		usage:   "[CLIENT-ID] [flags]",
+		summary: "show who is connected, what they do and what goes wrong for them",
+		details: `Lists the clients of all nodes, including those that left in the last hour. With
+a CLIENT-ID it shows all that is known of the clients with that id. Pass
+--bootstrap-server, or on a node its settings. It needs DESCRIBE on the cluster.
+The exit code is 1 if a node did not answer.
+
+Examples:
+    PROGRAM clients --bootstrap-server localhost:9092
+    PROGRAM clients --topic orders
+    PROGRAM clients billing-1 --json`,
+		setup: setupClients,
+	}
+}
+
+func setupClients(p *process, fs *flag.FlagSet) func([]string) int {
+	var t target
+	var filters []string
+	t.define(fs)
+	selector := func(name, prefix, usage string) {
+		fs.Func(name, usage, func(value string) error {
+			filters = append(filters, prefix+value)
+			return nil
+		})
+	}
+	selector("topic", report.ByTopic, "only the clients of the topic `NAME`")
+	selector("group", report.ByGroup, "only the clients of the group `NAME`")
+	selector("transaction", report.ByTransaction, "only the clients with the transactional `ID`")
+	withNodes := fs.Bool("nodes", false, "also list the connections between the nodes")
+	asJSON := fs.Bool("json", false, "print one JSON object instead")
+	return func(args []string) int {
+		for _, id := range args {
+			filters = append(filters, report.ByID+id)
+		}
+		if len(filters) > 1 {
+			return p.usageError("expected one client id, topic, group or transactional id")
+		}
+		return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
+			list, err := survey.ListClients(ctx, admin.Cluster(), append(filters, "")[0])
+			if err != nil {
+				return err
+			}
+			if !*withNodes && len(args) == 0 {
+				list.Clients = slices.DeleteFunc(list.Clients,
+					func(c survey.Client) bool { return c.IsNode })
+			}
+			switch {
+			case len(args) > 0 && len(list.Clients)+len(list.Silent) == 0:
+				return fmt.Errorf("no client has used the id %.100q in the last hour", args[0])
+			case *asJSON:
+				err = p.printJSON(list)
+			case len(args) > 0:
+				list.PrintDetails(p.stdout, time.Now())
+			default:
+				list.Print(p.stdout, time.Now())
+			}
+			if err == nil && list.Silent != nil {
+				err = errUnhealthy
+			}
+			return err
+		}))
+	}
+}

@@ -1,0 +1,2 @@
+// Package clientpages has the console's list of clients and the page of one client.
+package clientpages

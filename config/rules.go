@@ -240,6 +240,22 @@ var collectorURL = rule{
 	},
 }
 
+var registryURL = rule{
+	allowed: "=an HTTP or HTTPS address, or nothing",
+	check: func(name string, v value) error {
+		switch u, err := url.Parse(v.text); {
+		case v.text == "":
+		case strings.Contains(v.text, "@"):
+			return invalid(name, "[hidden]",
+				"Put the login in http.console.schema.registry.user.info")
+		case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" ||
+			strings.Contains(v.text, ","):
+			return invalid(name, v.text, "Expected one address with http:// or https://")
+		}
+		return nil
+	},
+}
+
 var hostPort = rule{
 	allowed: "=host:port, or nothing",
 	check: func(name string, v value) error {

@@ -19,6 +19,7 @@ import (
 
 	"oncelog/console/internal/profiles"
 	"oncelog/console/ui"
+	"oncelog/schema"
 	"oncelog/survey"
 )
 
@@ -69,6 +70,7 @@ type Options struct {
 	// Identify returns the principal of a client that has passed the checks, or "" if the client
 	// has not logged in. user is verified only with Authenticate.
 	Identify func(user string, state *tls.ConnectionState) string
+	Schemas  *schema.Library // for records; nil: only those that users upload
 
 	// Faults, if not nil, serves /faults to the clients that AuthorizeAlter admits. That is like
 	// Authorize, and nil if the port has no users.

@@ -1,10 +1,14 @@
 package console
 
 import (
+	"cmp"
+
 	"oncelog/console/internal/clientpages"
 	"oncelog/console/internal/clusterpages"
 	"oncelog/console/internal/doctorpages"
+	"oncelog/console/internal/topicpages"
 	"oncelog/console/ui"
+	"oncelog/schema"
 )
 
 func newSite(o Options) *ui.Site {
@@ -13,5 +17,6 @@ func newSite(o Options) *ui.Site {
 	clusterpages.Register(s)
 	doctorpages.Register(s)
 	clientpages.Register(s)
+	topicpages.Register(s, cmp.Or(o.Schemas, new(schema.Library)))
 	return s
 }

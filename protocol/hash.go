@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"encoding/binary"
 	"math"
 )
 
@@ -29,4 +30,23 @@ func javaHash(s string) int32 {
 		hash = 31*hash + r
 	}
 	return hash
+}
+
+// KeyPartition returns the partition, of n > 0, to which Kafka's Java producer sends a key.
+func KeyPartition(key []byte, n int32) int32 { return int32(murmur2(key)&math.MaxInt32) % n }
+
+func murmur2(key []byte) uint32 {
+	const seed, m = 0x9747b28c, 0x5bd1e995
+	h := seed ^ uint32(len(key))
+	for ; len(key) >= 4; key = key[4:] {
+		k := binary.LittleEndian.Uint32(key) * m
+		h = h*m ^ (k^k>>24)*m
+	}
+	if len(key) > 0 {
+		var tail [4]byte
+		copy(tail[:], key)
+		h = (h ^ binary.LittleEndian.Uint32(tail[:])) * m
+	}
+	h = (h ^ h>>13) * m
+	return h ^ h>>15
 }

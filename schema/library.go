@@ -32,7 +32,7 @@ type Options struct {
 	RegistryUserInfo string // user:password
 }
 
-// A Library holds schemas. It is safe for concurrent use.
+// A Library holds schemas. It is safe for concurrent use. The zero value has only uploads.
 type Library struct {
 	dir      string
 	registry *registry

@@ -73,9 +73,6 @@ func newRegistry(address, userInfo string) (*registry, error) {
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 		return nil, errors.New("the registry's address must start with http:// or https://")
 	}
-	if u.User != nil { // the address is not a secret setting
-		return nil, errors.New("put the registry's login in http.console.schema.registry.user.info")
-	}
 	r := &registry{cache: map[int32]cached{}}
 	if userInfo != "" {
 		user, password, _ := strings.Cut(userInfo, ":")

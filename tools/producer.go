@@ -3,7 +3,6 @@ package tools
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -184,11 +183,10 @@ func (w *producer) write(ctx context.Context, records []protocol.Record) error {
 	sizes := make([]int, w.numPartitions)
 	oneByOne := w.has("sync")
 	for _, r := range records {
-		hash := w.sticky
+		i := int32(w.sticky&math.MaxInt32) % int32(len(batches))
 		if r.Key != nil {
-			hash = murmur2(r.Key)
+			i = protocol.KeyPartition(r.Key, int32(len(batches)))
 		}
-		i := int32(hash&math.MaxInt32) % int32(len(batches))
 		batches[i] = append(batches[i], r)
 		if sizes[i] += recordSize(r); sizes[i] < w.batchBytes && !oneByOne {
 			continue
@@ -299,21 +297,4 @@ func produce(
 		return kerr.LeaderNotAvailable // the leader has not learned of a new topic yet
 	}
 	return codeError(p.ErrorCode, p.ErrorMessage)
-}
-
-// murmur2 is the hash by which Kafka's producer partitions keys.
-func murmur2(key []byte) uint32 {
-	const seed, m = 0x9747b28c, 0x5bd1e995
-	h := seed ^ uint32(len(key))
-	for ; len(key) >= 4; key = key[4:] {
-		k := binary.LittleEndian.Uint32(key) * m
-		h = h*m ^ (k^k>>24)*m
-	}
-	if len(key) > 0 {
-		var tail [4]byte
-		copy(tail[:], key)
-		h = (h ^ binary.LittleEndian.Uint32(tail[:])) * m
-	}
-	h = (h ^ h>>13) * m
-	return h ^ h>>15
 }

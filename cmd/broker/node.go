@@ -19,6 +19,7 @@ import (
 	"oncelog/config"
 	"oncelog/console"
 	"oncelog/faults"
+	"oncelog/schema"
 	"oncelog/security/setup"
 	"oncelog/server"
 	"oncelog/survey"
@@ -118,9 +119,17 @@ func (n *node) openConsole(ctx context.Context, pending func() error) error {
 	o.TLS, o.Authenticate, o.Authorize = secured.TLS, secured.Authenticate, secured.Authorize
 	o.Identify = secured.Identify
 	o.Faults, o.AuthorizeAlter = n.faults, secured.AuthorizeAlter
+	var err error
+	o.Schemas, err = schema.NewLibrary(schema.Options{
+		Dir:              n.cfg.String("http.console.schema.dir"),
+		RegistryURL:      n.cfg.String("http.console.schema.registry.url"),
+		RegistryUserInfo: n.cfg.String("http.console.schema.registry.user.info"),
+	})
+	if err != nil {
+		return fmt.Errorf("http.console.schema.registry.url: %w", err)
+	}
 	c := console.New(o)
-	err := c.Start(ctx)
-	if err == nil {
+	if err = c.Start(ctx); err == nil {
 		n.console = c
 	}
 	return err

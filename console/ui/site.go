@@ -8,6 +8,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"mime"
 	"net/http"
 	"net/url"
 	"strings"
@@ -68,6 +69,19 @@ func Get[T any](
 	}
 }
 
+// Download registers a file that a browser saves instead of showing it.
+func Download(s *Site, path string, load func(*Request) (name string, data []byte, err error)) {
+	s.pages[path] = func(r *Request) (any, func() View, error) {
+		name, data, err := load(r)
+		return attachment{name, data}, nil, err
+	}
+}
+
+type attachment struct {
+	name string
+	data []byte
+}
+
 // Post registers an action. If it fails, a browser gets the page of the form again, with the error
 // and the values that were entered.
 func Post(s *Site, path string, act func(*Request) (Done, error)) { s.actions[path] = act }
@@ -118,7 +132,7 @@ func (s *Site) inTurn(w http.ResponseWriter, r *Request) response {
 		return s.act(w, r)
 	case (method == http.MethodGet || method == http.MethodHead) && s.Has(path):
 		r.takeNotice(w)
-		return s.show(r, http.StatusOK)
+		return s.show(w, r, http.StatusOK)
 	case s.actions[path] != nil:
 		w.Header().Set("Allow", "POST")
 		return r.failure(Errorf(http.StatusMethodNotAllowed, "this address takes only POST"))
@@ -129,11 +143,15 @@ func (s *Site) inTurn(w http.ResponseWriter, r *Request) response {
 	return r.failure(Errorf(http.StatusNotFound, "there is no such page"))
 }
 
-func (s *Site) show(r *Request, status int) response {
+func (s *Site) show(w http.ResponseWriter, r *Request, status int) response {
 	data, render, err := s.pages[r.url.Path](r)
-	switch {
+	switch file, isFile := data.(attachment); {
 	case err != nil:
 		return r.failure(err)
+	case isFile:
+		w.Header().Set("Content-Disposition",
+			mime.FormatMediaType("attachment", map[string]string{"filename": file.name}))
+		return response{status, "application/octet-stream", file.data}
 	case render == nil || r.WantsJSON():
 		return jsonResponse(status, data)
 	}
@@ -170,7 +188,7 @@ func (s *Site) act(w http.ResponseWriter, r *Request) response {
 	}
 	again := s.newRequest(r.HTTP, back)
 	again.failed, again.failedWith = r, err
-	return s.show(again, statusOf(err))
+	return s.show(w, again, statusOf(err))
 }
 
 func (s *Site) checkToken(r *Request) error {

@@ -13,7 +13,8 @@ import (
 // layerTable lists the packages of this module that each package may import. An indented line
 // continues the previous one. A commit that changes the table explains why.
 const layerTable = `
-cmd/broker         -> server inspect console tools config protocol internal/spelling internal/vfs
+cmd/broker         -> schema
+                      server inspect console tools config protocol internal/spelling internal/vfs
                       security security/ cluster survey protocol/report doctor doctor/host faults
 server             -> activity
                       network telemetry txncoordinator groupcoordinator coordinator cluster
@@ -29,11 +30,12 @@ server/internal/handler  -> network coordinator replication cluster quota securi
                       config protocol internal/clock
 inspect            -> cluster partition logdir log idempotence controlmarkers config protocol
                       internal/vfs security
-console/internal/  -> console/ui survey survey/health protocol protocol/report config doctor
+console/internal/  -> schema
+                      console/ui survey survey/health protocol protocol/report config doctor
 console/ui         -> survey
 console/ui/uitest  -> console/ui survey survey/surveytest
-console            -> console/ui console/internal/ survey protocol internal/loglimit
-survey             -> internal/prose protocol protocol/report
+console            -> schema console/ui console/internal/ survey protocol internal/loglimit
+survey             -> controlmarkers internal/prose protocol protocol/report
 schema             -> config
 survey/surveytest  -> survey server tools cluster config internal/vfs protocol
 survey/health      -> survey internal/prose

@@ -1,0 +1,240 @@
+package topicpages
+
+import (
+	"cmp"
+	"encoding/hex"
+	"fmt"
+	"math"
+
+	g "maragu.dev/gomponents"
+	h "maragu.dev/gomponents/html"
+
+	"oncelog/console/ui"
+	"oncelog/schema"
+	"oncelog/survey"
+)
+
+// record is a record as text.
+type record struct {
+	survey.Record
+	Key     schema.Shown `json:"key,omitzero"`
+	Value   schema.Shown `json:"value,omitzero"`
+	Headers []header     `json:"headers,omitempty"`
+}
+
+type header struct {
+	Name  string       `json:"name"`
+	Value schema.Shown `json:"value"`
+}
+
+// A decoder has the formats that a request chose.
+type decoder struct{ keys, values, headers *schema.Codec }
+
+func (p pages) decoder(r *ui.Request) (d decoder, err error) {
+	d.keys, err = p.schemas.Codec(r.Caller.Principal, r.Param("keys"))
+	if err == nil {
+		d.values, err = p.schemas.Codec(r.Caller.Principal, r.Param("values"))
+	}
+	if err != nil {
+		return d, invalid("%w", err)
+	}
+	d.headers, err = new(schema.Library).Codec("", schema.Auto)
+	return d, err
+}
+
+func (d decoder) show(r *ui.Request, raw survey.Record, keyBytes, valueBytes, headers int) record {
+	rec := record{Record: raw}
+	if !rec.hasData() {
+		return rec
+	}
+	rec.Key = d.keys.Show(r.Context(), raw.Key, keyBytes)
+	rec.Value = d.values.Show(r.Context(), raw.Value, valueBytes)
+	headers = min(headers, len(raw.Headers))
+	rec.MoreHeaders += len(raw.Headers) - headers
+	limit := max(keyBytes/max(headers, 1), 40)
+	for _, hd := range raw.Headers[:headers] {
+		value := d.headers.Show(r.Context(), hd.Value, limit)
+		value.Problem = "" // a binary header often starts with a zero, and has no schema
+		rec.Headers = append(rec.Headers, header{hd.Key[:min(len(hd.Key), 1000)], value})
+	}
+	return rec
+}
+
+func (rec record) hasData() bool { return !rec.Marker && rec.Error == "" }
+
+// instead describes a record without data.
+func (rec record) instead() string {
+	if rec.Error != "" {
+		return ui.Sentence("the rest of this batch cannot be shown: " + rec.Error)
+	}
+	return fmt.Sprintf("Ends a transaction of producer %d.", rec.ProducerID)
+}
+
+func (rec record) badges() g.Node {
+	tone := map[string]ui.Tone{
+		survey.Committed: ui.Good, survey.Aborted: ui.Bad, survey.StillOpen: ui.Warn,
+	}[rec.Transaction]
+	state := rec.Transaction
+	switch {
+	case rec.Marker && state == survey.Committed:
+		state = "commit marker"
+	case rec.Marker && state == survey.Aborted:
+		state = "abort marker"
+	case rec.Marker:
+		state = "control record"
+	case state == survey.StillOpen, state == survey.Ended:
+		state += " transaction"
+	}
+	heldBack := rec.Unstable && !rec.Marker &&
+		rec.Transaction != survey.StillOpen && rec.Transaction != survey.Aborted
+	return g.Group{
+		g.If(state != "", badge(cmp.Or(tone, ui.Plain), state)),
+		g.If(heldBack, badge(ui.Warn, "held back")),
+		g.If(rec.Value.Null && !rec.Key.Null, badge(ui.Plain, "tombstone")),
+	}
+}
+
+// inline shows data within a line, and tells null and empty from any text.
+func inline(s schema.Shown) g.Node {
+	switch {
+	case s.Null:
+		return ui.Badge(ui.Plain, "null")
+	case s.Text == "":
+		return ui.Badge(ui.Plain, "empty")
+	}
+	return g.Group{
+		g.If(s.Format != schema.Text && s.Format != schema.JSON, ui.Muted(s.Format+" ")),
+		h.Code(g.Text(s.Text)), g.If(s.Cut, ui.Muted("…")),
+	}
+}
+
+func (rec record) headerLine() g.Node {
+	return g.If(len(rec.Headers) > 0, h.Div(h.Class("headers"),
+		g.Map(rec.Headers, func(hd header) g.Node {
+			return h.Span(ui.Name(hd.Name), g.Text(": "), inline(hd.Value))
+		}),
+		g.If(rec.MoreHeaders > 0, h.Span(g.Textf("and %d more", rec.MoreHeaders)))))
+}
+
+// recordURL keeps the formats of the request.
+func recordURL(r *ui.Request, path string, rec survey.Record, pairs ...string) string {
+	pairs = append(pairs, "partition", fmt.Sprint(rec.Partition), "offset", fmt.Sprint(rec.Offset))
+	return topicURL(path, r.Param("name"), append(pairs, chosenFormats(r)...)...)
+}
+
+func chosenFormats(r *ui.Request) (pairs []string) {
+	for _, name := range []string{"keys", "values"} {
+		if r.Param(name) != "" {
+			pairs = append(pairs, name, r.Param(name))
+		}
+	}
+	return pairs
+}
+
+func readRecord(r *ui.Request) (survey.Record, error) {
+	partition, err1 := number(r, "partition", 0, math.MaxInt32)
+	offset, err2 := number(r, "offset", 0, math.MaxInt64)
+	if err := cmp.Or(err1, err2); err != nil {
+		return survey.Record{}, err
+	} else if partition < 0 || offset < 0 {
+		return survey.Record{}, invalid("a record needs a partition and an offset")
+	}
+	return survey.ReadRecord(r.Context(), r.Cluster,
+		survey.TopicPartition{Topic: r.Param("name"), Partition: int32(partition)}, offset)
+}
+
+type recordPage struct {
+	record
+	formats []ui.Option
+}
+
+func (p pages) loadRecord(r *ui.Request) (recordPage, error) {
+	d, err := p.decoder(r)
+	if err != nil {
+		return recordPage{}, err
+	}
+	raw, err := readRecord(r)
+	if err != nil {
+		return recordPage{}, err
+	}
+	return recordPage{d.show(r, raw, recordBytes, recordBytes, math.MaxInt), p.readFormats(r)}, nil
+}
+
+func renderRecord(r *ui.Request, page recordPage) ui.View {
+	rec, name := page.record, r.Param("name")
+	records := func(pairs ...string) string {
+		return topicURL(recordsPath, name, append(pairs, chosenFormats(r)...)...)
+	}
+	var sameKey g.Node
+	switch key := rec.Record.Key; {
+	case !rec.hasData() || len(key) == 0 || len(key) > 1000:
+	case rec.Key.Format == schema.Text && rec.Key.Text == string(key):
+		sameKey = ui.Button(records("key", string(key)), "Records with this key")
+	default:
+		sameKey = ui.Button(topicURL(recordsPath, name, "key", hex.EncodeToString(key),
+			"keys", schema.Hex, "values", r.Param("values")), "Records with this key")
+	}
+	setBy := " set by the producer"
+	if rec.AppendTime || rec.Marker {
+		setBy = " set by the broker"
+	}
+	body := g.Group{ui.Facts(
+		ui.Fact("Time", ui.Time(rec.Time), ui.Muted(setBy)),
+		ui.Fact("Compression", g.Text(rec.Compression)),
+		g.If(rec.ProducerID >= 0, ui.Fact("Producer id", g.Textf("%d", rec.ProducerID))),
+	)}
+	if rec.hasData() {
+		headers := ui.Table[header]{Label: "Headers", Columns: []ui.Column[header]{
+			{Title: "Name", Cell: func(hd header) g.Node { return ui.Name(hd.Name) }},
+			{Title: "Value", Cell: func(hd header) g.Node {
+				return h.Div(h.Class("data"), inline(hd.Value))
+			}},
+		}}
+		body = append(body, r.Query(r.With(), "Show", formatFields(r, page.formats)...),
+			part(r, rec, "Key", "key", rec.Key), part(r, rec, "Value", "value", rec.Value),
+			g.If(len(rec.Headers) > 0, ui.Section("Headers", headers.Of(rec.Headers),
+				g.If(rec.MoreHeaders > 0, h.P(g.Textf("%d more are left out.", rec.MoreHeaders))))))
+	} else {
+		body = append(body, h.P(g.Text(rec.instead())))
+	}
+	return ui.View{
+		Title: fmt.Sprintf("Offset %d in partition %d", rec.Offset, rec.Partition),
+		Lead:  g.Group{ui.Link(records(), name), rec.badges()},
+		Actions: g.Group{sameKey, ui.Button(
+			records("partition", fmt.Sprint(rec.Partition), "from", fmt.Sprint(rec.Offset)),
+			"Records from here")},
+		Body: body,
+	}
+}
+
+func part(r *ui.Request, rec record, title, name string, s schema.Shown) g.Node {
+	if s.Size == 0 {
+		return ui.Section(title, h.P(inline(s)))
+	}
+	return ui.Section(title,
+		h.P(ui.Bytes(s.Size), g.Text(" · "+s.Format+" · "),
+			g.If(s.Schema != "", g.Group{g.Text("schema "), ui.Name(s.Schema), g.Text(" · ")}),
+			h.A(h.Href(recordURL(r, downloadPath, rec.Record, "part", name)),
+				g.Attr("download"), g.Text("Download the "+name))),
+		g.If(s.Problem != "", notice(ui.Warn, "%s", s.Problem)),
+		g.If(s.Cut, notice(ui.Info, "this is only the beginning; the download has all bytes")),
+		ui.Pre(s.Indented()))
+}
+
+func download(r *ui.Request) (name string, data []byte, err error) {
+	rec, err := readRecord(r)
+	switch part := r.Param("part"); {
+	case err != nil:
+		return "", nil, err
+	case rec.Error != "":
+		return "", nil, invalid("the record cannot be read: %s", rec.Error)
+	case part == "key":
+		data = rec.Key
+	case part == "value":
+		data = rec.Value
+	default:
+		return "", nil, invalid("part must be key or value")
+	}
+	return fmt.Sprintf("%s-%d-%d-%s.bin", r.Param("name"), rec.Partition, rec.Offset,
+		r.Param("part")), data, nil
+}

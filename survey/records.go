@@ -1,0 +1,316 @@
+package survey
+
+import (
+	"cmp"
+	"context"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/protocol"
+)
+
+const (
+	// AllPartitions selects every partition in a [RecordQuery], and any in [Produce].
+	AllPartitions int32 = -1
+	// MaxMergedPartitions is the most partitions that one query reads. A cursor has an offset for
+	// each, and must fit in a URL.
+	MaxMergedPartitions = 1000
+
+	defaultScanBytes = 64 << 20
+	scanTime         = 2 * time.Second
+	maxPageBytes     = 8 << 20
+)
+
+// The states of a transactional [Record].
+const (
+	Committed = "committed"
+	Aborted   = "aborted"
+	StillOpen = "open"
+	Ended     = "ended" // but its marker was not found within the budget
+)
+
+// A Record is a record or a transaction marker. Nil keys and values are null.
+type Record struct {
+	Partition   int32     `json:"partition"`
+	Offset      int64     `json:"offset"`
+	Time        time.Time `json:"time,omitzero"`
+	AppendTime  bool      `json:"appendTime,omitempty"` // the broker set Time
+	Compression string    `json:"compression"`
+	ProducerID  int64     `json:"producerId"`            // -1 if none
+	Transaction string    `json:"transaction,omitempty"` // its state, if there is one
+	Marker      bool      `json:"marker,omitempty"`
+	Unstable    bool      `json:"unstable,omitempty"` // not below the last stable offset
+	Error       string    `json:"error,omitempty"`    // why the rest of its batch is unreadable
+
+	Key, Value  []byte            `json:"-"`
+	Headers     []protocol.Header `json:"-"`
+	MoreHeaders int               `json:"moreHeaders,omitempty"` // that are left out
+}
+
+// A RecordQuery selects a page of records.
+type RecordQuery struct {
+	Topic     string
+	Partition int32       // or AllPartitions
+	From      Destination // a shift counts from the end
+	Cursor    string      // from a RecordPage; it replaces From
+	Backward  bool        // read the records before the position, newest first
+	Key       []byte      // if not nil, only the records with this key
+	Markers   bool
+	Limit     int
+	ScanBytes int // the budget for reading and decompressing; 0 is 64 MiB or 2 seconds
+}
+
+// A RecordPage has records in the direction of its query. Those of different partitions are merged
+// by time, except that a search returns those of the key's usual partition first.
+type RecordPage struct {
+	Records []Record `json:"-"`
+	// Next continues in the same direction, and Previous in the other. Each is empty at the end of
+	// the log.
+	Next     string `json:"next,omitempty"`
+	Previous string `json:"previous,omitempty"`
+	// Exhausted means that the budget ran out before the page was full.
+	Exhausted bool          `json:"exhausted,omitempty"`
+	Scanned   int64         `json:"scannedOffsets"`
+	Remaining int64         `json:"remainingOffsets"`
+	Problems  []ReadProblem `json:"problems,omitempty"`
+}
+
+// A ReadProblem is a reason why some partitions are missing from a page.
+type ReadProblem struct {
+	Partitions []int32 `json:"partitions"`
+	Reason     string  `json:"reason"`
+	Err        error   `json:"-"`
+}
+
+// ReadRecords returns a page of records, including aborted and uncommitted ones.
+func ReadRecords(ctx context.Context, c Cluster, q RecordQuery) (RecordPage, error) {
+	s := &recordScan{cluster: c, query: q, budget: q.ScanBytes}
+	if q.ScanBytes == 0 {
+		s.budget, s.deadline = defaultScanBytes, time.Now().Add(scanTime)
+	}
+	if err := s.open(ctx); err != nil {
+		return RecordPage{}, err
+	}
+	page := RecordPage{Previous: s.cursor(!q.Backward)}
+	phases := [][]*lane{s.lanes}
+	if q.Key != nil && len(s.lanes) > 1 {
+		i := int(protocol.KeyPartition(q.Key, int32(len(s.lanes))))
+		phases = [][]*lane{{s.lanes[i]}, slices.Concat(s.lanes[:i], s.lanes[i+1:])}
+	}
+	for _, lanes := range phases {
+		s.merge(ctx, lanes, &page)
+	}
+	s.settle(ctx, page.Records)
+	page.Next = s.cursor(q.Backward)
+	for _, l := range s.lanes {
+		if l.err != nil {
+			page.addProblem(l.Partition, l.err)
+			continue
+		}
+		at := l.position(q.Backward)
+		page.Scanned += max(at-l.origin, l.origin-at)
+		page.Remaining += l.beyond(at, q.Backward)
+	}
+	return page, ctx.Err()
+}
+
+func (page *RecordPage) addProblem(partition int32, err error) {
+	reason := err.Error()
+	i := slices.IndexFunc(page.Problems, func(p ReadProblem) bool { return p.Reason == reason })
+	if i < 0 {
+		i = len(page.Problems)
+		page.Problems = append(page.Problems, ReadProblem{Reason: reason, Err: err})
+	}
+	page.Problems[i].Partitions = append(page.Problems[i].Partitions, partition)
+}
+
+// ReadRecord returns the record or marker at an offset.
+func ReadRecord(ctx context.Context, c Cluster, p TopicPartition, offset int64) (Record, error) {
+	page, err := ReadRecords(ctx, c, RecordQuery{
+		Topic: p.Topic, Partition: max(p.Partition, 0), From: Destination{toOffset, offset},
+		Markers: true, Limit: 1,
+	})
+	switch {
+	case err != nil:
+		return Record{}, err
+	case len(page.Problems) > 0:
+		return Record{}, page.Problems[0].Err
+	case len(page.Records) == 0 || page.Records[0].Offset != offset || p.Partition < 0:
+		return Record{}, refuse(kerr.UnknownTopicOrPartition,
+			"partition %d has no record at offset %d; it is deleted, compacted or not written yet",
+			p.Partition, offset)
+	}
+	return page.Records[0], nil
+}
+
+// A recordScan is the state of one query. It is owned by one goroutine.
+type recordScan struct {
+	cluster   Cluster
+	query     RecordQuery
+	lanes     []*lane // by partition
+	budget    int
+	deadline  time.Time
+	advanced  bool // a lane has moved, so the next page will differ
+	pageBytes int
+}
+
+func (s *recordScan) spent() bool {
+	return s.advanced && (s.budget <= 0 || !s.deadline.IsZero() && time.Now().After(s.deadline))
+}
+
+// open creates the lanes at their first positions.
+func (s *recordScan) open(ctx context.Context) error {
+	q := s.query
+	topic, err := FindTopic(ctx, s.cluster, q.Topic)
+	if err != nil {
+		return err
+	}
+	partitions := []TopicPartition{{q.Topic, q.Partition}}
+	if q.Partition != AllPartitions {
+		err = topic.checkPartition(q.Partition)
+	} else if partitions = nil; topic.Partitions > MaxMergedPartitions {
+		err = refuse(kerr.InvalidRequest, "choose one of the %d partitions", topic.Partitions)
+	} else {
+		for i := range int32(topic.Partitions) {
+			partitions = append(partitions, TopicPartition{q.Topic, i})
+		}
+	}
+	if err != nil {
+		return err
+	}
+	x, err := extentsOf(ctx, s.cluster, partitions)
+	if err != nil {
+		return err
+	}
+	atTime, err := q.From.lookUp(ctx, s.cluster, x)
+	if err != nil {
+		return err
+	}
+	cursor := strings.Split(q.Cursor, ".")
+	for i, p := range partitions {
+		e := x.of(p)
+		at, _ := q.From.resolve(e.end, e, atTime[e])
+		switch {
+		case q.Cursor == "" && e.err != nil, q.Cursor != "" && i >= len(cursor):
+			at = 0 // nothing is older
+		case q.Cursor != "":
+			if at, err = strconv.ParseInt(cursor[i], 10, 64); err != nil {
+				return refuse(kerr.InvalidRequest, "the cursor is invalid; start again without it")
+			}
+		}
+		if e.err == nil {
+			at = min(max(at, e.start), e.end)
+		}
+		s.lanes = append(s.lanes, &lane{
+			TopicPartition: p, extent: *e, origin: at, frontier: at,
+			window:   int64(min(max(2*q.Limit/len(partitions), 4), q.Limit)),
+			maxBytes: min(max(fetchBytes/len(partitions), 16<<10), laneBytes),
+		})
+	}
+	return nil
+}
+
+func (t Topic) checkPartition(p int32) error {
+	if p < 0 || int(p) >= t.Partitions {
+		return refuse(kerr.InvalidRequest, "there is no partition %d; the topic has 0 to %d",
+			p, t.Partitions-1)
+	}
+	return nil
+}
+
+// cursor encodes the positions of the lanes, or returns "" if nothing lies in that direction.
+func (s *recordScan) cursor(backward bool) string {
+	offsets, more := make([]string, len(s.lanes)), false
+	for i, l := range s.lanes {
+		at := l.position(s.query.Backward)
+		offsets[i] = strconv.FormatInt(at, 10)
+		more = more || l.err == nil && l.beyond(at, backward) > 0
+	}
+	if !more {
+		return ""
+	}
+	return strings.Join(offsets, ".")
+}
+
+// merge moves records from lanes to the page. A record is taken only when every lane has one to
+// compare it with, or has ended, or the budget is spent.
+func (s *recordScan) merge(ctx context.Context, lanes []*lane, page *RecordPage) {
+	backward := s.query.Backward
+	for len(page.Records) < s.query.Limit && s.pageBytes < maxPageBytes && ctx.Err() == nil {
+		var hungry []*lane
+		var best *lane
+		for _, l := range lanes {
+			switch {
+			case len(l.queue) > 0:
+				if best == nil || l.queue[0].Time.Before(best.queue[0].Time) != backward {
+					best = l
+				}
+			case l.err == nil && l.beyond(l.frontier, backward) > 0:
+				hungry = append(hungry, l)
+			}
+		}
+		if len(hungry) > 0 && !s.spent() {
+			s.fetch(ctx, hungry, s.absorb)
+			continue
+		}
+		if page.Exhausted = page.Exhausted || len(hungry) > 0; best == nil {
+			return
+		}
+		page.Records = append(page.Records, best.queue[0])
+		s.pageBytes += best.queue[0].size()
+		best.queue = best.queue[1:]
+	}
+}
+
+// Produce appends one record, waits for all in-sync replicas, and returns its place. With
+// AllPartitions it chooses the partition like Kafka's Java client.
+func Produce(ctx context.Context, c Cluster, topic string, r Record) (Record, error) {
+	t, err := FindTopic(ctx, c, topic)
+	switch {
+	case err != nil:
+		return r, err
+	case r.Partition != AllPartitions || t.Partitions == 0:
+		if err := t.checkPartition(r.Partition); err != nil {
+			return r, err
+		}
+	case r.Key != nil:
+		r.Partition = protocol.KeyPartition(r.Key, int32(t.Partitions))
+	default:
+		r.Partition = rand.Int32N(int32(t.Partitions))
+	}
+	leader, err := LeaderOf(ctx, c, TopicPartition{topic, r.Partition})
+	if err != nil {
+		return r, err
+	}
+	batch, err := protocol.AppendBatch(nil, protocol.BatchSpec{
+		LeaderEpoch: -1, ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1,
+		BaseTimestamp: time.Now().UnixMilli(),
+	}, []protocol.Record{{Key: r.Key, Value: r.Value, Headers: r.Headers}})
+	if err != nil {
+		return r, err
+	}
+	req := &kmsg.ProduceRequest{
+		Version: 9, Acks: -1, TimeoutMillis: int32(NodeTimeout.Milliseconds()),
+		Topics: []kmsg.ProduceRequestTopic{{
+			Topic: topic,
+			Partitions: []kmsg.ProduceRequestTopicPartition{
+				{Partition: r.Partition, Records: batch},
+			},
+		}},
+	}
+	resp, err := req.RequestWith(ctx, At(c, leader))
+	if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return r, cmp.Or(err, errNoAnswer)
+	}
+	row := resp.Topics[0].Partitions[0]
+	if r.Offset = row.BaseOffset; len(row.ErrorRecords) > 0 {
+		row.ErrorMessage = cmp.Or(row.ErrorRecords[0].ErrorMessage, row.ErrorMessage)
+	}
+	return r, CodeError(row.ErrorCode, row.ErrorMessage)
+}

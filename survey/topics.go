@@ -1,0 +1,348 @@
+package survey
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/protocol"
+)
+
+// A Topic sums up a topic.
+type Topic struct {
+	Name            string `json:"name"`
+	Internal        bool   `json:"internal"`
+	Partitions      int    `json:"partitions"`
+	Replicas        int    `json:"replicas"`
+	Offline         int    `json:"offlinePartitions"`
+	UnderReplicated int    `json:"underReplicatedPartitions"`
+	// Records counts the retained offsets, so it includes markers and compacted records. It is -1
+	// if it is unknown for any partition, and so is Bytes.
+	Records int64 `json:"records"`
+	Bytes   int64 `json:"bytes"` // on the leaders; needs DESCRIBE on the cluster
+
+	rows []kmsg.MetadataResponseTopicPartition
+}
+
+// A PartitionState describes a partition. An unknown number is -1.
+type PartitionState struct {
+	Partition  int32   `json:"partition"`
+	Leader     int32   `json:"leader"`
+	Replicas   []int32 `json:"replicas"`
+	InSync     []int32 `json:"inSync"`
+	Start      int64   `json:"startOffset"`
+	LastStable int64   `json:"lastStableOffset"`
+	End        int64   `json:"endOffset"` // the high watermark
+	Bytes      int64   `json:"bytes"`
+	Error      string  `json:"error,omitempty"` // why the offsets are unknown
+}
+
+func topicOf(t kmsg.MetadataResponseTopic) Topic {
+	topic := Topic{
+		Name: *t.Topic, Internal: t.IsInternal, Partitions: len(t.Partitions),
+		Records: -1, Bytes: -1, rows: t.Partitions,
+	}
+	for _, p := range t.Partitions {
+		topic.Replicas = max(topic.Replicas, len(p.Replicas))
+		if p.Leader < 0 {
+			topic.Offline++
+		} else if len(p.ISR) < len(p.Replicas) {
+			topic.UnderReplicated++
+		}
+	}
+	return topic
+}
+
+// ListTopics returns the topics, sorted by name. They have no records and bytes yet.
+func ListTopics(ctx context.Context, c Cluster) ([]Topic, error) {
+	meta, err := Metadata(ctx, c, nil)
+	if err != nil {
+		return nil, err
+	}
+	topics := make([]Topic, len(meta.Topics))
+	for i, t := range meta.Topics {
+		topics[i] = topicOf(t)
+	}
+	slices.SortFunc(topics, func(a, b Topic) int { return cmp.Compare(a.Name, b.Name) })
+	return topics, nil
+}
+
+// FindTopic is like [ListTopics] for one topic.
+func FindTopic(ctx context.Context, c Cluster, name string) (Topic, error) {
+	missing := refuse(kerr.UnknownTopicOrPartition, "there is no topic %.300q", name)
+	if protocol.CheckTopicName(name) != nil {
+		return Topic{}, missing
+	}
+	meta, err := Metadata(ctx, c, []string{name})
+	switch {
+	case err != nil:
+		return Topic{}, err
+	case len(meta.Topics) != 1 || meta.Topics[0].ErrorCode == kerr.UnknownTopicOrPartition.Code:
+		return Topic{}, missing
+	}
+	return topicOf(meta.Topics[0]), CodeError(meta.Topics[0].ErrorCode, nil)
+}
+
+// MeasureTopics adds records and bytes to topics, and returns the partitions of each.
+func MeasureTopics(ctx context.Context, c Cluster, topics []Topic) ([][]PartitionState, []Silence) {
+	x, work := extents{known: map[TopicPartition]*extent{}}, map[int32][]TopicPartition{}
+	for _, t := range topics {
+		for _, row := range t.rows {
+			p := TopicPartition{t.Name, row.Partition}
+			if row.Leader >= 0 {
+				x.known[p], work[row.Leader] = new(extent), append(work[row.Leader], p)
+			}
+		}
+	}
+	sizes, silent := Each(ctx, work,
+		func(ctx context.Context, node int32, led []TopicPartition) (logSizes, error) {
+			if err := x.measure(ctx, At(c, node), led); err != nil {
+				return nil, err
+			}
+			return sizesAt(ctx, At(c, node), led)
+		})
+	states := make([][]PartitionState, len(topics))
+	for i := range topics {
+		t := &topics[i]
+		t.Records, t.Bytes = 0, 0
+		for _, row := range t.rows {
+			p := TopicPartition{t.Name, row.Partition}
+			s := partitionState(row, x.known[p], sizes[row.Leader], p)
+			states[i] = append(states[i], s)
+			t.Records = addKnown(t.Records, s.End-max(s.Start, 0))
+			t.Bytes = addKnown(t.Bytes, s.Bytes)
+		}
+		slices.SortFunc(states[i], func(a, b PartitionState) int {
+			return cmp.Compare(a.Partition, b.Partition)
+		})
+	}
+	return states, silent
+}
+
+// addKnown adds numbers for which -1 means unknown.
+func addKnown(a, b int64) int64 {
+	if a < 0 || b < 0 {
+		return -1
+	}
+	return a + b
+}
+
+func partitionState(
+	row kmsg.MetadataResponseTopicPartition, e *extent, sizes logSizes, p TopicPartition,
+) PartitionState {
+	s := PartitionState{
+		Partition: row.Partition, Leader: row.Leader, Replicas: row.Replicas, InSync: row.ISR,
+		Start: -1, LastStable: -1, End: -1, Bytes: -1,
+	}
+	if size, ok := sizes[p]; ok {
+		s.Bytes = size
+	}
+	switch {
+	case e == nil:
+		s.Error = "it has no leader"
+	case sizes == nil:
+		s.Error = "its leader is silent"
+	case e.err != nil:
+		s.Error = e.err.Error()
+	default:
+		s.Start, s.LastStable, s.End = e.start, e.stable, e.end
+	}
+	return s
+}
+
+type logSizes map[TopicPartition]int64
+
+// sizesAt returns the sizes that the caller may see, in a map that is not nil.
+func sizesAt(ctx context.Context, node kmsg.Requestor, led []TopicPartition) (logSizes, error) {
+	req := &kmsg.DescribeLogDirsRequest{Version: 4}
+	for topic, indexes := range topicRuns(led) {
+		req.Topics = append(req.Topics,
+			kmsg.DescribeLogDirsRequestTopic{Topic: topic, Partitions: indexes})
+	}
+	resp, err := req.RequestWith(ctx, node)
+	if err != nil {
+		return nil, err
+	}
+	sizes := make(logSizes, len(led))
+	for _, dir := range resp.Dirs {
+		for _, t := range dir.Topics {
+			for _, p := range t.Partitions {
+				if !p.IsFuture {
+					sizes[TopicPartition{t.Topic, p.Partition}] = p.Size
+				}
+			}
+		}
+	}
+	return sizes, nil
+}
+
+// GroupsReading returns the listed groups that have an offset in a topic or subscribe to it.
+func GroupsReading(ctx context.Context, c Cluster, topic string) ([]Group, []Silence, error) {
+	listed, silent, err := ListGroups(ctx, c)
+	described := slices.Clone(listed)
+	atCoordinators(ctx, c, described, describeMembers, fetchOffsets)
+	inTopic := func(p TopicPartition) bool { return p.Topic == topic }
+	committed := func(p GroupPartition) bool { return p.Topic == topic }
+	readers := []Group{}
+	for i, g := range described {
+		if slices.ContainsFunc(g.Partitions, committed) ||
+			slices.ContainsFunc(g.Members, func(m Member) bool {
+				return slices.Contains(m.Topics, topic) || slices.ContainsFunc(m.Assigned, inTopic)
+			}) {
+			readers = append(readers, listed[i])
+		}
+	}
+	return readers, silent, err
+}
+
+// Within returns a described group with only the partitions and the lag of one topic.
+func (g Group) Within(topic string) Group {
+	g.Partitions = slices.DeleteFunc(slices.Clone(g.Partitions),
+		func(p GroupPartition) bool { return p.Topic != topic })
+	g.Lag = Count{}
+	g.sumLag()
+	return g
+}
+
+// The sources of a [Setting].
+const (
+	SetOnTopic   = "topic"
+	SetOnBroker  = "broker"
+	SetByDefault = "default"
+)
+
+// A Setting is one setting of a topic.
+type Setting struct {
+	Name      string `json:"name"`
+	Value     string `json:"value"`
+	Source    string `json:"source"`
+	Inherited string `json:"inherited,omitempty"` // the broker's setting that a reset falls back to
+	Doc       string `json:"doc,omitempty"`
+}
+
+// TopicSettings returns the settings of a topic: first its own, and then by name.
+func TopicSettings(ctx context.Context, c Cluster, topic string) ([]Setting, error) {
+	req := &kmsg.DescribeConfigsRequest{
+		Version: 4, IncludeSynonyms: true, IncludeDocumentation: true,
+		Resources: []kmsg.DescribeConfigsRequestResource{
+			{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic},
+		},
+	}
+	resp, err := req.RequestWith(ctx, At(c, AnyNode))
+	if err != nil || len(resp.Resources) != 1 {
+		return nil, cmp.Or(err, errNoAnswer)
+	}
+	row := resp.Resources[0]
+	var own, others []Setting
+	for _, e := range row.Configs {
+		s := Setting{Name: e.Name, Value: textOf(e.Value), Doc: textOf(e.Documentation)}
+		switch e.Source {
+		case kmsg.ConfigSourceDynamicTopicConfig:
+			if s.Source = SetOnTopic; len(e.ConfigSynonyms) > 1 {
+				s.Inherited = e.ConfigSynonyms[1].Name + "=" + textOf(e.ConfigSynonyms[1].Value)
+			}
+			own = append(own, s)
+			continue
+		case kmsg.ConfigSourceDefaultConfig:
+			s.Source = SetByDefault
+		default:
+			s.Source = SetOnBroker
+		}
+		others = append(others, s)
+	}
+	byName := func(a, b Setting) int { return cmp.Compare(a.Name, b.Name) }
+	slices.SortFunc(own, byName)
+	slices.SortFunc(others, byName)
+	return append(own, others...), CodeError(row.ErrorCode, row.ErrorMessage)
+}
+
+const changeTimeoutMillis = 15_000
+
+// checkStrings refuses what the protocol's strings cannot hold.
+func checkStrings(texts ...string) error {
+	for _, text := range texts {
+		if len(text) > 1<<15-1 {
+			return refuse(kerr.InvalidRequest, "%.40q... is longer than 32,767 bytes", text)
+		}
+	}
+	return nil
+}
+
+// CreateTopic creates a topic. A count of -1 selects the broker's default.
+func CreateTopic(
+	ctx context.Context, c Cluster, name string, partitions int32, replicas int16,
+	settings map[string]string,
+) error {
+	topic := kmsg.CreateTopicsRequestTopic{
+		Topic: name, NumPartitions: partitions, ReplicationFactor: replicas,
+	}
+	err := checkStrings(name)
+	for _, key := range slices.Sorted(maps.Keys(settings)) {
+		err = cmp.Or(err, checkStrings(key, settings[key]))
+		topic.Configs = append(topic.Configs,
+			kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: new(settings[key])})
+	}
+	if err != nil {
+		return err
+	}
+	req := &kmsg.CreateTopicsRequest{
+		Version: 7, TimeoutMillis: changeTimeoutMillis,
+		Topics: []kmsg.CreateTopicsRequestTopic{topic},
+	}
+	resp, err := req.RequestWith(ctx, At(c, AnyNode))
+	if err != nil || len(resp.Topics) != 1 {
+		return cmp.Or(err, errNoAnswer)
+	}
+	return CodeError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
+}
+
+// SetTopicSetting changes one setting. A nil value resets it.
+func SetTopicSetting(ctx context.Context, c Cluster, topic, name string, value *string) error {
+	if err := checkStrings(topic, name, textOf(value)); err != nil {
+		return err
+	}
+	change := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: value}
+	if value == nil {
+		change.Op = kmsg.IncrementalAlterConfigOpDelete
+	}
+	req := &kmsg.IncrementalAlterConfigsRequest{
+		Version: 1, Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic,
+			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{change},
+		}},
+	}
+	resp, err := req.RequestWith(ctx, At(c, AnyNode))
+	if err != nil || len(resp.Resources) != 1 {
+		return cmp.Or(err, errNoAnswer)
+	}
+	return CodeError(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
+}
+
+// GrowTopic adds partitions until the topic has total.
+func GrowTopic(ctx context.Context, c Cluster, topic string, total int32) error {
+	req := &kmsg.CreatePartitionsRequest{
+		Version: 3, TimeoutMillis: changeTimeoutMillis,
+		Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: topic, Count: total}},
+	}
+	resp, err := req.RequestWith(ctx, At(c, AnyNode))
+	if err != nil || len(resp.Topics) != 1 {
+		return cmp.Or(err, errNoAnswer)
+	}
+	return CodeError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
+}
+
+// DeleteTopic deletes a topic with its records.
+func DeleteTopic(ctx context.Context, c Cluster, topic string) error {
+	req := &kmsg.DeleteTopicsRequest{
+		Version: 5, TimeoutMillis: changeTimeoutMillis, TopicNames: []string{topic},
+	}
+	resp, err := req.RequestWith(ctx, At(c, AnyNode))
+	if err != nil || len(resp.Topics) != 1 {
+		return cmp.Or(err, errNoAnswer)
+	}
+	return CodeError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
+}

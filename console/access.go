@@ -1,6 +1,7 @@
 package console
 
 import (
+	"crypto/rand"
 	"net"
 	"net/http"
 	"net/netip"
@@ -89,12 +90,14 @@ func refuse(w http.ResponseWriter, r *http.Request) {
 	if r.TLS != nil {
 		protocol = "SASL_SSL"
 	}
-	const jaas = "org.apache.kafka.common.security.plain.PlainLoginModule required " +
-		`user_admin="choose-a-password";`
+	password := rand.Text() // people paste examples as they are
+	jaas := "org.apache.kafka.common.security.plain.PlainLoginModule required " +
+		`user_admin="` + password + `";`
 	ui.Refuse(w, r, reason+"; set http.security.protocol="+protocol+" and add a user",
 		h.P(g.Text(ui.Sentence(reason))),
-		h.P(g.Text("Choose a password, give it to the broker in one of these ways, restart the "+
-			"broker, and log in as admin. Kafka clients are not affected.")),
+		h.P(g.Text("Add a user in one of these ways, restart the broker, and log in as admin "+
+			"with the password "), h.Code(g.Text(password)), g.Text(". It was made up for this "+
+			"page just now; note it, or put in your own. Kafka clients are not affected.")),
 		ui.Section("In a container",
 			h.P(g.Text("A published port is never local. Add to docker run:")),
 			ui.Command("-e KAFKA_HTTP_SECURITY_PROTOCOL="+protocol+" \\\n"+

@@ -3,10 +3,13 @@ package console
 import (
 	"context"
 	"crypto/tls"
+	"net"
+	"net/http"
 	"net/http/httptest"
 	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -84,5 +87,29 @@ func TestPagesActAsTheUserWhoLoggedIn(t *testing.T) {
 	}
 	if w := visit(c, "127.0.0.1", "http://localhost/ui/"); w.Code != 401 {
 		t.Error("a local request without the password has status", w.Code)
+	}
+}
+
+func TestStopDoesNotWaitForABrowsersSpareConnection(t *testing.T) {
+	o := pageOptions()
+	o.Address = "127.0.0.1:0"
+	c := New(o)
+	if err := c.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	spare, err := net.Dial("tcp", c.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer spare.Close()
+	resp, err := http.Get(c.URL() + "/healthz") // accepted after the spare one
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp.Body.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), 4500*time.Millisecond)
+	defer cancel()
+	if err := c.Stop(ctx); err != nil {
+		t.Error(err)
 	}
 }

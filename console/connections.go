@@ -53,3 +53,14 @@ func (c *connections) update(conn net.Conn, state http.ConnState) (evicted net.C
 	}
 	return evicted
 }
+
+// closeWaiting closes the connections without a request. Browsers open such spare ones, and
+// http.Server.Shutdown would wait five seconds for them.
+func (c *connections) closeWaiting() {
+	c.mu.Lock()
+	waiting := slices.Clone(c.waiting)
+	c.mu.Unlock()
+	for _, conn := range waiting {
+		conn.Close()
+	}
+}

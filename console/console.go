@@ -128,16 +128,18 @@ func New(o Options) *Console {
 	gate := newGate(o, c.pending, own, c.log)
 	routes := c.routes(prometheus.Gatherers{o.Gatherer, own})
 	routeFaults(routes, o)
+	conns := newConnections(maxConnections)
 	c.server = &http.Server{
 		Handler:        gate.protect(withCaller(o, routes)),
 		ConnContext:    withCertificateRule,
-		ConnState:      newConnections(maxConnections).track,
+		ConnState:      conns.track,
 		MaxHeaderBytes: maxHeaderBytes,
 		ReadTimeout:    readTimeout,
 		WriteTimeout:   writeTimeout,
 		IdleTimeout:    idleTimeout,
 		ErrorLog:       slog.NewLogLogger(c.log.Handler(), slog.LevelDebug),
 	}
+	c.server.RegisterOnShutdown(conns.closeWaiting)
 	return c
 }
 

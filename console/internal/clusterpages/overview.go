@@ -165,8 +165,7 @@ func takeCensus(ctx context.Context, node int32, cluster survey.Cluster) (c cens
 
 func renderOverview(r *ui.Request, o overview) ui.View {
 	count := func(label, page string, n int, more ...g.Node) g.Node {
-		return ui.Stat(label, h.A(h.Href(page), h.Aria("label", fmt.Sprint(n, " ", label)),
-			ui.Number(n)), g.Group(more))
+		return ui.Stat(label, h.A(h.Href(page), ui.Number(n), g.Group(more)))
 	}
 	return ui.View{
 		Title: "Overview",
@@ -179,10 +178,8 @@ func renderOverview(r *ui.Request, o overview) ui.View {
 				count("Partitions", nodesPath, o.Partitions),
 				count("Groups", "/ui/groups", o.Groups),
 				count("Open transactions", "/ui/transactions", o.OpenTransactions)),
+			ui.Facts(ui.Fact("Bootstrap servers", ui.Command(o.Bootstrap))),
 			charts(),
-			ui.Section("Connect",
-				h.P(ui.Muted("Give this to a Kafka client as bootstrap.servers.")),
-				ui.Command(o.Bootstrap)),
 			ui.Section("Disks", diskTable.Of(o.Disks)),
 		},
 	}

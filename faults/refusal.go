@@ -50,6 +50,9 @@ func refuse(req kmsg.Request, code int16, onlyTopics bool) (resp kmsg.Response, 
 	}
 	resp = req.ResponseKind()
 	set := refuser{code, onlyTopics}.fill(structOf(resp), structOf(req))
+	if !onlyTopics {
+		dropDetails(resp)
+	}
 	switch resp := resp.(type) {
 	case *kmsg.FetchResponse, *kmsg.MetadataResponse:
 		return resp, onlyTopics
@@ -63,6 +66,24 @@ func refuse(req kmsg.Request, code int16, onlyTopics bool) (resp kmsg.Response, 
 		refuser{code: code}.fill(structOf(resp), structOf(req))
 	}
 	return resp, onlyTopics && set
+}
+
+// dropDetails removes the entries that Kafka omits below an error of a whole request or group.
+func dropDetails(resp kmsg.Response) {
+	switch resp := resp.(type) {
+	case *kmsg.OffsetFetchResponse:
+		if resp.Version >= 2 {
+			resp.Topics = nil
+		}
+		for i := range resp.Groups {
+			resp.Groups[i].Topics = nil
+		}
+	case *kmsg.LeaveGroupResponse:
+		resp.Members = nil
+	case *kmsg.FetchResponse, *kmsg.ShareFetchResponse, *kmsg.ShareAcknowledgeResponse,
+		*kmsg.OffsetDeleteResponse:
+		structOf(resp).FieldByName("Topics").SetZero()
+	}
 }
 
 // fill makes the struct out the answer to in, and reports whether it has set any error code.

@@ -197,7 +197,7 @@ func TestOnlyMatchingEntriesGetTheError(t *testing.T) {
 	}
 	byGroup := map[string][]string{
 		"FindCoordinator": {"", flat}, "DescribeGroups": {flat}, "DeleteGroups": {flat},
-		"OffsetFetch":           {"/a. /b.", "/a. /a/a. /a/b. /b! /b/a! /b/b!"},
+		"OffsetFetch":           {"/a. /b.", "/a. /a/a. /a/b. /b!"},
 		"ConsumerGroupDescribe": {flat}, "ShareGroupDescribe": {flat}, "Heartbeat": {""},
 	}
 	byTransaction := map[string][]string{

@@ -69,8 +69,8 @@ func (c Client) Doing() string {
 	if len(apis) == 0 {
 		return "only connects"
 	}
-	return "last sent " +
-		slices.MaxFunc(apis, func(a, b report.APIUse) int { return a.Last.Compare(b.Last) }).Name
+	last := slices.MaxFunc(apis, func(a, b report.APIUse) int { return a.Last.Compare(b.Last) })
+	return "last sent " + prose.Visible(last.Name)
 }
 
 // Stranded returns a hint for a client that may be unable to reach the advertised addresses, or "".

@@ -154,7 +154,8 @@ func table(r *ui.Request, t tab) ui.Table[survey.Client] {
 			"A producer, a consumer or a tool appears here with its first request.")))),
 		Columns: []ui.Column[client]{
 			{Title: "Client id", Sort: "id", Cell: func(c client) g.Node {
-				return ui.Link(ui.URL(viewPath, "key", c.Key), cmp.Or(c.ID, c.Name()))
+				link := ui.Link(ui.URL(viewPath, "key", c.Key), cmp.Or(c.ID, c.Name()))
+				return g.Group{link, h.Br(), ui.Muted(c.Doing())}
 			}},
 			{Title: "State", Cell: state},
 			{Title: "From", Sort: "host", Cell: func(c client) g.Node {
@@ -166,7 +167,6 @@ func table(r *ui.Request, t tab) ui.Table[survey.Client] {
 				}
 				return g.Group{ui.Name(c.Library), h.Br(), ui.Name(c.Version)}
 			}},
-			{Title: "Activity", Cell: func(c client) g.Node { return ui.Name(c.Doing()) }},
 			{Title: "Sent", Sort: "in", Numeric: true,
 				Cell: func(c client) g.Node { return ui.Bytes(c.BytesIn) }},
 			{Title: "Received", Sort: "out", Numeric: true,

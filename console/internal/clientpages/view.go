@@ -48,15 +48,15 @@ func renderView(s *ui.Site, r *ui.Request, v view) ui.View {
 		type use = report.NameUse
 		return section(title, all, []ui.Column[use]{
 			{Title: column, Cell: func(n use) g.Node { return link(path, n.Name) }},
-			{Title: "Last used", Cell: func(n use) g.Node { return r.Ago(n.Last) }},
+			{Title: "Last used", Numeric: true, Cell: func(n use) g.Node { return r.Ago(n.Last) }},
 		})
 	}
 	topic := func(name string) g.Node { return link("/ui/topics/view", name) }
 	return ui.View{Title: cmp.Or(c.ID, c.Name()), Lead: state(c), Body: g.Group{
 		silences(v.Silent),
 		g.If(c.Stranded() != "", ui.Notice(ui.Info, g.Text(c.Stranded()))),
-		facts(r, c),
 		section("Problems in the last hour", c.Problems, problemColumns(r)),
+		ui.Section("Connections", facts(r, c)),
 		section("Topics", c.Topics, topicColumns(r, topic)),
 		names("Groups", "Group", "/ui/groups/view", c.Groups),
 		names("Transactional ids", "Transactional id", "/ui/transactions/view", c.Transactions),
@@ -77,15 +77,15 @@ func section[T any](title string, rows []T, columns []ui.Column[T]) g.Node {
 }
 
 func facts(r *ui.Request, c survey.Client) g.Node {
-	nodes := strings.Join(strings.Fields(strings.Trim(fmt.Sprint(c.Nodes), "[]")), ", ")
+	nodes := "node " + strings.ReplaceAll(strings.Trim(fmt.Sprint(c.Nodes), "[]"), " ", ", node ")
 	return ui.Facts(
 		ui.Fact("Principal", ui.Name(cmp.Or(c.Principal, c.User()))),
 		ui.Fact("Host", ui.Name(c.Host)),
 		ui.Fact("Listener", ui.Name(c.Listener)),
 		ui.Fact("Library", g.Text(cmp.Or(c.Software(), "not sent"))),
-		ui.Fact("Nodes", g.Text(nodes)),
-		ui.Fact("Connections",
-			ui.Number(c.Open), g.Text(" open, "), ui.Number(c.Closed), g.Text(" closed")),
+		ui.Fact("Seen by", g.Text(nodes)),
+		ui.Fact("Open", ui.Number(c.Open)),
+		ui.Fact("Closed", ui.Number(c.Closed)),
 		ui.Fact("First seen", r.Ago(c.Since)),
 		ui.Fact("Last seen", r.Ago(c.LastSeen)),
 		ui.Fact("Sent", ui.Bytes(c.BytesIn)),
@@ -109,11 +109,11 @@ func topicColumns(r *ui.Request, link func(string) g.Node) []ui.Column[report.To
 	type use = report.TopicUse
 	return []ui.Column[use]{
 		{Title: "Topic", Cell: func(t use) g.Node { return link(t.Name) }},
+		{Title: "Isolation", Cell: func(t use) g.Node { return g.Text(t.Isolation()) }},
 		{Title: "Produced", Numeric: true,
 			Cell: func(t use) g.Node { return ui.Bytes(t.ProducedBytes) }},
 		{Title: "Fetched", Numeric: true,
 			Cell: func(t use) g.Node { return ui.Bytes(t.FetchedBytes) }},
-		{Title: "Isolation", Cell: func(t use) g.Node { return g.Text(t.Isolation()) }},
 		{Title: "Last used", Numeric: true, Cell: func(t use) g.Node { return r.Ago(t.Last()) }},
 	}
 }

@@ -57,7 +57,7 @@ func (t *Tracker) Report(filter string, visible Visible) (report.Clients, error)
 			break
 		}
 	}
-	return report.Clients{Clients: clients[:n], Omitted: len(clients) - n}, nil
+	return report.Clients{Now: now, Clients: clients[:n], Omitted: len(clients) - n}, nil
 }
 
 func parseFilter(filter string) (func(*report.Client) bool, error) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/coordinator"
 )
@@ -301,6 +302,18 @@ func (g *group) subscribedTo(topic string) bool {
 		return ok
 	}
 	return g.protocolType == consumerProtocol
+}
+
+// memberList returns all members with their metadata for the selected protocol.
+func (g *classic) memberList() []kmsg.JoinGroupResponseMember {
+	all := make([]kmsg.JoinGroupResponseMember, len(g.order))
+	for i, mem := range g.order {
+		all[i] = kmsg.JoinGroupResponseMember{
+			MemberID: mem.id, InstanceID: mem.instanceID,
+			ProtocolMetadata: mem.metadata(g.protocol),
+		}
+	}
+	return all
 }
 
 // toStored returns the persistent form of the group, with the given assignments.

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/coordinator"
+	"oncelog/protocol/report"
 )
 
 // Heartbeat renews a member's session. It replies with a *kmsg.HeartbeatResponse, whose error code
@@ -44,6 +45,7 @@ func (m *Machine) onSessionTimeout(g *group, mem *member, now time.Time, out *co
 		return
 	}
 	m.log.Debug("removing a member whose session expired", "group", g.id, "member", mem.id)
+	g.note(now, report.SessionExpired, mem.id, mem.client(), "")
 	m.removeMember(g, mem, out)
 	m.rebalance(g, now, "member session expired", out)
 }

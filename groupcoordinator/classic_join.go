@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/coordinator"
+	"oncelog/protocol/report"
 )
 
 // This file follows a JoinGroup from top to bottom. The request is checked, its sender is admitted
@@ -208,6 +209,7 @@ func (m *Machine) admit(
 	m.addMember(g, mem)
 	g.parkJoin(mem, j.to, out)
 	m.startTimer(&mem.session, now, newMemberJoinTimeoutMillis)
+	g.note(now, report.Joined, id, j.client, "")
 	m.rebalance(g, now, "member joined", out)
 }
 
@@ -235,6 +237,9 @@ func (m *Machine) rejoin(
 	case g.state == stateStable && same && g.leader != mem.id:
 		j.reply(g.joinResponse(mem), out)
 	default:
+		if g.state != statePreparingRebalance {
+			g.note(now, report.Rejoined, mem.id, j.client, stringOrEmpty(j.Reason))
+		}
 		mem.update(j)
 		g.parkJoin(mem, j.to, out)
 		m.rebalance(g, now, "member rejoined", out)
@@ -247,6 +252,7 @@ func (m *Machine) rejoin(
 func (m *Machine) rejoinStatic(
 	g *group, now time.Time, j *joinRequest, old *member, id string, out *coordinator.Output,
 ) {
+	g.note(now, report.Replaced, old.id, j.client, "")
 	oldLeader := g.leader
 	mem := *old
 	mem.id, mem.isNew = id, false
@@ -392,6 +398,7 @@ func (m *Machine) completeJoin(g *group, now time.Time, out *coordinator.Output)
 	m.timers.Stop(&g.joinTimer)
 	for _, mem := range slices.Clone(g.order) {
 		if !mem.joinParked() && mem.instanceID == nil {
+			g.note(now, report.TooSlow, mem.id, mem.client(), "")
 			m.removeMember(g, mem, out)
 		}
 	}
@@ -457,18 +464,6 @@ func (g *classic) joinResponse(mem *member) *kmsg.JoinGroupResponse {
 		resp.Members = g.memberList()
 	}
 	return resp
-}
-
-// memberList returns all members with their metadata for the selected protocol.
-func (g *classic) memberList() []kmsg.JoinGroupResponseMember {
-	all := make([]kmsg.JoinGroupResponseMember, len(g.order))
-	for i, mem := range g.order {
-		all[i] = kmsg.JoinGroupResponseMember{
-			MemberID: mem.id, InstanceID: mem.instanceID,
-			ProtocolMetadata: mem.metadata(g.protocol),
-		}
-	}
-	return all
 }
 
 func joinError(memberID string, err *kerr.Error) *kmsg.JoinGroupResponse {

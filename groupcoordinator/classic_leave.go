@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/coordinator"
+	"oncelog/protocol/report"
 )
 
 // LeaveGroup removes members from a group and replies with a *kmsg.LeaveGroupResponse.
@@ -24,7 +25,7 @@ func (m *Machine) LeaveGroup(
 	g := m.groups[r.Group]
 	removed := false
 	resp := leaveResponse(r, func(l *kmsg.LeaveGroupRequestMember) *kerr.Error {
-		err := m.leave(g, l, &out)
+		err := m.leave(g, now, l, &out)
 		removed = removed || err == nil
 		return err
 	})
@@ -63,7 +64,7 @@ func leaveResponse(
 // leave removes one member. An administrator removes a static member by its instance id alone, with
 // an empty member id.
 func (m *Machine) leave(
-	g *group, l *kmsg.LeaveGroupRequestMember, out *coordinator.Output,
+	g *group, now time.Time, l *kmsg.LeaveGroupRequestMember, out *coordinator.Output,
 ) *kerr.Error {
 	if g == nil || g.kind != kindClassic {
 		return kerr.UnknownMemberID
@@ -85,6 +86,8 @@ func (m *Machine) leave(
 	}
 	m.log.Debug("member is leaving the group",
 		"group", g.id, "member", l.MemberID, "reason", stringOrEmpty(l.Reason))
-	m.removeMember(g, g.members[l.MemberID], out)
+	mem := g.members[l.MemberID]
+	g.note(now, report.Left, mem.id, mem.client(), stringOrEmpty(l.Reason))
+	m.removeMember(g, mem, out)
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/coordinator"
+	"oncelog/protocol/report"
 )
 
 // SyncGroup replies with a *kmsg.SyncGroupResponse that holds the member's assignment. The caller
@@ -172,6 +173,7 @@ func (m *Machine) onSyncTimeout(
 	}
 	for _, mem := range slices.Clone(g.order) {
 		if mem.syncExpected {
+			g.note(now, report.TooSlow, mem.id, mem.client(), "")
 			m.removeMember(g, mem, out)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"oncelog/coordinator"
 	"oncelog/groupcoordinator/assignor"
+	"oncelog/protocol/report"
 )
 
 // This file serves members of the classic protocol inside a consumer group. A JoinGroup acts as a
@@ -213,6 +214,8 @@ func (g *consumerGroup) leaveClassic(
 			return why.code
 		}
 		leaving = append(leaving, mem)
+		c := Client{mem.details.clientID, mem.details.clientHost}
+		g.m.groups[g.id].note(now, report.Left, mem.id, c, stringOrEmpty(l.Reason))
 		return nil
 	})
 	if len(leaving) == 0 {

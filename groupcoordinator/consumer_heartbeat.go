@@ -15,6 +15,7 @@ import (
 	"oncelog/config"
 	"oncelog/coordinator"
 	"oncelog/groupcoordinator/assignor"
+	"oncelog/protocol/report"
 )
 
 // ConsumerHeartbeat is a ConsumerGroupHeartbeat request with its sender.
@@ -216,6 +217,7 @@ func (g *consumerGroup) leave(
 	}
 	resp := &kmsg.ConsumerGroupHeartbeatResponse{MemberID: new(mem.id), MemberEpoch: h.MemberEpoch}
 	if h.MemberEpoch == leaveEpoch {
+		g.note(now, report.Left, mem)
 		return g.remove(now, to, []*consumerMember{mem}, replyWith(to, resp))
 	}
 	// The successor starts at epoch 0, and may commit for these partitions at any epoch.
@@ -268,6 +270,9 @@ func (g *consumerGroup) update(
 		u.group, _ = findModern[*consumerGroup](g.m, g.id)
 		u.member = u.group.members[u.memberID]
 		u.group.renewSession(now, u.view, u.member)
+		if u.old == nil {
+			u.group.note(now, report.Joined, u.member)
+		}
 		from := assignor.Sender{ID: u.memberID, Joins: u.old == nil || u.replaces, Names: u.names}
 		return u.group.advance(now, u.to, u.view, from, reconcile)
 	})

@@ -15,6 +15,9 @@
 // rebalance detect that and rejoin. Operations change soft state directly. A change that must not
 // survive a failed append is either made in Output.Next or rolled back in Output.Failed.
 //
+// The history for reports is soft too: a group's last 16 changes of membership, and a machine's
+// last expired offsets. No decision reads it, and it is not rolled back.
+//
 // # Records
 //
 // Every key begins with its type, an int16. This package writes:

@@ -9,6 +9,7 @@ import (
 
 	"oncelog/coordinator"
 	"oncelog/internal/flex"
+	"oncelog/protocol/report"
 )
 
 // modernGroup is a consumer, share or streams group, as the operations that apply to all groups see
@@ -22,6 +23,9 @@ type modernGroup interface {
 	recover(now time.Time)
 	// timers returns all timers of the group and its members.
 	timers() []*timer
+
+	// report adds the members to r, whose time is set.
+	report(r *report.Group)
 
 	empty() bool
 	stateName() string

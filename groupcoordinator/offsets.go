@@ -22,6 +22,10 @@ func (g *group) putOffset(topic string, partition int32, c commit) {
 		partitions = map[int32]commit{}
 		g.offsets[strings.Clone(topic)] = partitions
 	}
+	c.moveTime = c.commitTime
+	if old, ok := partitions[partition]; ok && old.offset == c.offset {
+		c.moveTime = old.moveTime
+	}
 	partitions[partition] = c
 }
 

@@ -19,7 +19,7 @@ func (m *Machine) expireOffsets(now time.Time, out *coordinator.Output) {
 	for _, id := range m.groupIDs() {
 		g := m.groups[id]
 		before := len(out.Batch.Records)
-		all := g.expire(millis(now), m.settings.RetentionMillis, &room, out)
+		all := g.expire(m, now, &room, out)
 		offsets += len(out.Batch.Records) - before
 		if all && g.removable() {
 			tombstones := g.tombstones()
@@ -40,7 +40,7 @@ func (m *Machine) expireOffsets(now time.Time, out *coordinator.Output) {
 
 // expire appends tombstones for the group's expired offsets while room is positive, and deducts
 // their size from it. It reports whether the group will have no offsets left.
-func (g *group) expire(nowMillis, retentionMillis int64, room *int, out *coordinator.Output) bool {
+func (g *group) expire(m *Machine, now time.Time, room *int, out *coordinator.Output) bool {
 	if len(g.offsets) == 0 {
 		return len(g.pending) == 0
 	}
@@ -54,9 +54,10 @@ func (g *group) expire(nowMillis, retentionMillis int64, room *int, out *coordin
 			all = false
 			continue
 		}
+		lost := map[int32]int64{}
 		for _, p := range sortedKeys(g.offsets[topic]) {
 			c := g.offsets[topic][p]
-			if *room <= 0 || !c.expired(nowMillis, retentionMillis, since) ||
+			if *room <= 0 || !c.expired(millis(now), m.settings.RetentionMillis, since) ||
 				g.hasPending(topicPartition{topic, p}) {
 				all = false
 				continue
@@ -64,6 +65,10 @@ func (g *group) expire(nowMillis, retentionMillis int64, room *int, out *coordin
 			tombstone := offsetTombstone(g.id, topic, p)
 			out.Batch.Records = append(out.Batch.Records, tombstone)
 			*room -= recordSize(tombstone)
+			lost[p] = c.offset
+		}
+		if len(lost) > 0 {
+			m.expired = appendBounded(m.expired, maxExpired, g.lose(now, topic, lost))
 		}
 	}
 	return all

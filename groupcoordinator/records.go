@@ -33,6 +33,7 @@ type commit struct {
 	offset       int64
 	recordOffset int64 // offset of its record in __consumer_offsets
 	commitTime   int64 // Unix milliseconds
+	moveTime     int64 // commitTime of the first replayed commit of this offset
 	expireTime   int64 // Unix milliseconds, or noTimestamp for the configured retention
 	leaderEpoch  int32 // -1 if unknown
 	metadata     string

@@ -5,6 +5,7 @@ import (
 
 	"oncelog/coordinator"
 	"oncelog/internal/flex"
+	"oncelog/protocol/report"
 )
 
 // Member epochs with a special meaning in a heartbeat.
@@ -70,6 +71,9 @@ type rosterHooks[D, C, T any] interface {
 	// calls it around every change of a member. Indexes must be counts: in a compacted log, two
 	// members can hold the same partition for a while.
 	index(mem *rosterMember[D, C], delta int)
+	// profile returns the client, subscription and timeouts of mem. It sets Owes if the rebalance
+	// timer does not stand for a revocation.
+	profile(mem *rosterMember[D, C]) (report.GroupMember, timeouts)
 	// evict removes a member whose timer has expired.
 	evict(now time.Time, mem *rosterMember[D, C]) coordinator.Output
 }
@@ -170,12 +174,15 @@ func (g *roster[D, C, T]) unindexed(id string) *rosterMember[D, C] {
 	if mem == nil {
 		g.arrivals, g.peak = g.arrivals+1, max(g.peak, len(g.members))
 		mem = &rosterMember[D, C]{id: id, progress: g.noProgress(), arrival: g.arrivals}
-		evict := func(now time.Time) coordinator.Output {
-			g.m.log.Debug("removing a member that timed out", "group", g.id, "member", id)
-			return g.hooks.evict(now, mem)
+		evict := func(why report.Change) coordinator.Step {
+			return func(now time.Time) coordinator.Output {
+				g.m.log.Debug("removing a member that timed out", "group", g.id, "member", id)
+				g.note(now, why, mem)
+				return g.hooks.evict(now, mem)
+			}
 		}
-		g.m.onExpiry(&mem.session, evict)
-		g.m.onExpiry(&mem.rebalance, evict)
+		g.m.onExpiry(&mem.session, evict(report.SessionExpired))
+		g.m.onExpiry(&mem.rebalance, evict(report.TooSlow))
 		g.members[id] = mem
 		return mem
 	}

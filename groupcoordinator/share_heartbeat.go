@@ -11,6 +11,7 @@ import (
 	"oncelog/config"
 	"oncelog/coordinator"
 	"oncelog/groupcoordinator/assignor"
+	"oncelog/protocol/report"
 )
 
 // maxShareMemberID is the length of a UUID in UTF-16 units.
@@ -67,11 +68,16 @@ func (m shareGroups) ShareGroupHeartbeat(
 		return to.Reply(shareRefusal(why))
 	case r.MemberEpoch == leaveEpoch:
 		resp := &kmsg.ShareGroupHeartbeatResponse{MemberID: &r.MemberID, MemberEpoch: leaveEpoch}
+		g.note(now, report.Left, mem)
 		return writeThen(now, to, g.removalRecords(mem), replyWith(to, resp))
 	}
+	joins := mem == nil
 	return writeThen(now, to, g.memberRecords(b, c, mem), func(now time.Time) coordinator.Output {
 		g, _ := m.find(r.GroupID)
 		mem := g.members[r.MemberID]
+		if joins {
+			g.note(now, report.Joined, mem)
+		}
 		m.startTimer(&mem.session, now, int64(b.config.SessionTimeoutMs))
 		return writeAllThen(now, to, g.assign(now, b), func(now time.Time) coordinator.Output {
 			return g.answer(now, b, mem)

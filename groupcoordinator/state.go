@@ -8,6 +8,7 @@ import (
 
 	"oncelog/coordinator"
 	"oncelog/internal/timerheap"
+	"oncelog/protocol/report"
 )
 
 // Machine holds the groups of one partition of __consumer_offsets. Only its shard may call its
@@ -34,6 +35,8 @@ type Machine struct {
 	timers timerheap.Heap[timerFunc]
 	hashes topicHashes
 	sweep  timer // deletes expired offsets; runs while there are groups
+
+	expired []expiredOffsets // the latest ones, for reports
 }
 
 // New returns the empty machine for a partition that this node leads at epoch.
@@ -81,6 +84,8 @@ type group struct {
 	stored  *storedGroup                         // nil if the group has only offsets
 	offsets map[string]map[int32]commit          // committed, by topic and partition
 	pending map[int64]map[topicPartition]*commit // in open transactions, by producer id
+
+	events []report.GroupEvent // soft state: the latest changes of membership
 
 	// Soft state of the classic protocol.
 	classic

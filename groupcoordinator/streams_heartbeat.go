@@ -17,6 +17,7 @@ import (
 	"oncelog/coordinator"
 	"oncelog/groupcoordinator/assignor"
 	"oncelog/groupcoordinator/streamstopology"
+	"oncelog/protocol/report"
 )
 
 // StreamsHeartbeatResult is the reply to a StreamsGroupHeartbeat.
@@ -151,6 +152,7 @@ func (h *streamsHeartbeat) leave(now time.Time) coordinator.Output {
 	}
 	reply := replyWith(h.to, StreamsHeartbeatResult{Response: h.response(h.MemberEpoch)})
 	if h.MemberEpoch == leaveEpoch {
+		g.note(now, report.Left, mem)
 		return writeThen(now, h.to, g.removalRecords(mem), reply)
 	}
 	// The tasks stay reserved until the session ends. A successor may commit for them at any epoch.
@@ -312,6 +314,9 @@ func assignorConfigs(c *config.StreamsGroup) map[string]string {
 func (h *streamsHeartbeat) assign(now time.Time) coordinator.Output {
 	g, _ := findModern[*streamsGroup](h.m, h.Group)
 	h.g, h.mem = g, g.members[h.MemberID]
+	if h.MemberEpoch == joinEpoch {
+		g.note(now, report.Joined, h.mem)
+	}
 	g.replan(h.view, g.topology)
 	h.m.startTimer(&h.mem.session, now, int64(h.config.SessionTimeoutMs))
 	if h.ShutdownApplication {

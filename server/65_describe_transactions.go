@@ -3,9 +3,11 @@ package server
 import (
 	"context"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/network"
+	"oncelog/security"
 	"oncelog/server/internal/handler"
 	"oncelog/txncoordinator"
 )
@@ -42,4 +44,15 @@ func (h *txnHandler) handleDescribeTransactions(
 		}
 		return resp
 	})
+}
+
+// reportTimeout answers report.KindTimeout, for a client that may describe the id.
+func (h *txnHandler) reportTimeout(
+	ctx context.Context, r *network.Request, id string,
+) (any, error) {
+	resource := security.Resource{Type: kmsg.ACLResourceTypeTransactionalId, Name: id}
+	if !h.Guard.Allows(r, kmsg.ACLOperationDescribe, resource) {
+		return nil, kerr.TransactionalIDAuthorizationFailed
+	}
+	return handler.Submit(h.txnShard, id, txncoordinator.SubmitTimeoutReport, id).Await(ctx)
 }

@@ -23,6 +23,8 @@ func (h *handlers) reportTable() map[report.Kind]reporter {
 		report.KindTraffic:      h.reportTraffic,
 		report.KindHost:         h.host.report,
 		report.OpenTransactions: transactionsReporter(&h.txns, h.replicas.replicas),
+		report.KindGroup:        h.groups.Report,
+		report.KindTimeout:      h.txns.reportTimeout,
 	}
 }
 

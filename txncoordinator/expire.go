@@ -56,6 +56,7 @@ func (m *Machine) cleanUp(t *txn, now time.Time) coordinator.Output {
 		if err != nil {
 			return coordinator.Output{} // no producer id is available; retry later
 		}
+		t.timedOutMillis = now.UnixMilli()
 		return out
 	case m.expired(t, now):
 		var out coordinator.Output

@@ -73,6 +73,8 @@ type txn struct {
 	// record. It identifies retries at transaction.version 0, whose records omit the previous id
 	// and epoch.
 	bumpedFrom *Producer
+	// timedOutMillis is when a transaction last timed out, or 0. It is soft state, for reports.
+	timedOutMillis int64
 }
 
 // completing reports whether the transaction is in a Prepare state.

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/coordinator"
+	"oncelog/protocol/report"
 )
 
 // Shard runs a Machine on one partition of __transaction_state.
@@ -80,4 +81,16 @@ func SubmitSummarize(s *Shard) coordinator.Call[Summary] {
 		return m.Summarize(now, to)
 	}
 	return coordinator.Submit[Summary](s, op)
+}
+
+// SubmitTimeoutReport queues the report of an id's last timeout on s.
+func SubmitTimeoutReport(s *Shard, id string) coordinator.Call[report.Timeout] {
+	op := func(m *Machine, now time.Time, to coordinator.Token) coordinator.Output {
+		r := report.Timeout{Now: now}
+		if t := m.txns[id]; t != nil && t.timedOutMillis != 0 {
+			r.Last = time.UnixMilli(t.timedOutMillis)
+		}
+		return to.Reply(r)
+	}
+	return coordinator.Submit[report.Timeout](s, op)
 }

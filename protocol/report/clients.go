@@ -21,8 +21,9 @@ const (
 // Clients are those that are connected, or were lately. The most recently seen come first. Topics,
 // groups and transactional ids that the caller may not describe are left out.
 type Clients struct {
-	Clients []Client `json:"clients"`
-	Omitted int      `json:"omitted,omitempty"` // beyond the size of a report
+	Now     time.Time `json:"now"` // the node's clock
+	Clients []Client  `json:"clients"`
+	Omitted int       `json:"omitted,omitempty"` // beyond the size of a report
 }
 
 // A Client is all connections with the same principal, host, listener and client id. Names are cut

@@ -23,7 +23,7 @@ server             -> activity
                       membership peer reconcile server/internal/ sharecoordinator sharepartition
                       protocol/report tracing doctor/host internal/clock faults
 server/internal/groupapi -> server/internal/handler network groupcoordinator coordinator cluster
-                      groupcoordinator/streamstopology sharecoordinator
+                      groupcoordinator/streamstopology sharecoordinator protocol/report security
 server/internal/shareapi -> server/internal/handler network sharecoordinator sharepartition
                       partition cluster quota security config protocol internal/flex
 server/internal/handler  -> network coordinator replication cluster quota security security/access
@@ -60,9 +60,9 @@ quota              -> network cluster config protocol
 network            -> protocol internal/loglimit internal/cgroup
 telemetry          -> cluster config protocol
 tracing            -> network config internal/loglimit
-txncoordinator     -> coordinator controlmarkers protocol internal/timerheap
+txncoordinator     -> coordinator controlmarkers protocol protocol/report internal/timerheap
 groupcoordinator   -> groupcoordinator/ coordinator config internal/flex internal/timerheap
-                      sharecoordinator
+                      sharecoordinator protocol/report
 groupcoordinator/assignor ->
 groupcoordinator/streamstopology -> protocol internal/flex
 sharepartition     -> sharecoordinator partition protocol internal/loglimit internal/clock

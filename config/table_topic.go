@@ -40,6 +40,7 @@ var topicTable = []Def{
 	{Name: "remote.log.delete.on.disable", Type: Boolean, Default: "false", Doc: "Delete the topic's tiered data when tiered storage is disabled for it."},
 	{Name: "errors.deadletterqueue.group.enable", Type: Boolean, Default: "false", Use: Used, Doc: "Let share groups write their dead letters to this topic."},
 	{Name: "internal.segment.bytes", Type: Int, NullDefault: true, Internal: true, Use: Used, Doc: "Maximum size of a segment, without a lower bound; it overrides segment.bytes."},
+	{Name: "disk.budget.exempt", Type: Boolean, Default: "false", Own: true, Use: Used, Doc: "Keep log.disk.budget from deleting records of this topic."},
 }
 
 // groupTable defines the group keys.

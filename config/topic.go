@@ -27,6 +27,7 @@ type Topic struct {
 	MinCleanableDirtyRatio                       float64
 	Preallocate, UncleanLeaderElection           bool
 	DeadLetterQueue                              bool // share groups may write to it
+	DiskBudgetExempt                             bool
 
 	// RollEarly makes a compacted topic roll its active segment as soon as that segment holds most
 	// of the log, so that the cleaner keeps the log short. No setting controls it: the server sets
@@ -79,6 +80,7 @@ func (b *Broker) topic(overrides map[string]string) *Topic {
 		Preallocate:                 get("preallocate").i != 0,
 		UncleanLeaderElection:       get("unclean.leader.election.enable").i != 0,
 		DeadLetterQueue:             get("errors.deadletterqueue.group.enable").i != 0,
+		DiskBudgetExempt:            get("disk.budget.exempt").i != 0,
 	}
 	for _, policy := range get("cleanup.policy").list {
 		t.CleanupCompact = t.CleanupCompact || policy == "compact"

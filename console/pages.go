@@ -5,6 +5,7 @@ import (
 
 	"oncelog/console/internal/clientpages"
 	"oncelog/console/internal/clusterpages"
+	"oncelog/console/internal/diskpages"
 	"oncelog/console/internal/doctorpages"
 	"oncelog/console/internal/topicpages"
 	"oncelog/console/ui"
@@ -15,6 +16,7 @@ func newSite(o Options) *ui.Site {
 	s := ui.NewSite()
 	s.NodeID, s.Version = o.NodeID, o.Version
 	clusterpages.Register(s)
+	diskpages.Register(s)
 	doctorpages.Register(s)
 	clientpages.Register(s)
 	topicpages.Register(s, cmp.Or(o.Schemas, new(schema.Library)))

@@ -11,6 +11,7 @@ import (
 
 	"oncelog/config"
 	"oncelog/log"
+	"oncelog/partition/internal/offsetmap"
 )
 
 // cleaner compacts the logs of one log directory.
@@ -268,7 +269,7 @@ func (c *cleaner) compact(
 	if err != nil {
 		return 0, err
 	}
-	attrs := []any{"clean", end, "keys", run.keys.count, "read", run.read, "written", run.written,
+	attrs := []any{"clean", end, "keys", run.keys.Count, "read", run.read, "written", run.written,
 		"size", p.log.Size(), "took", took.Round(time.Millisecond)}
 	level := slog.LevelDebug
 	if run.keyless > 0 {
@@ -288,7 +289,7 @@ func (c *cleaner) newCompaction(
 	return &compaction{
 		dirtyRange: d, p: p, ctx: ctx, cfg: p.cfg.Load(), now: nowMillis, pace: c.throttle.wait,
 		bufferBytes: int(b.Int("log.cleaner.io.buffer.size") / threads / 2),
-		keys:        newOffsetMap(mapBytes, b.Double("log.cleaner.io.buffer.load.factor")),
+		keys:        offsetmap.New(mapBytes, b.Double("log.cleaner.io.buffer.load.factor")),
 	}
 }
 

@@ -166,7 +166,7 @@ func (m *cleanerModel) clean() {
 	must(m.t, m.p.cleaning.markCompacted(d.from, c.checkpoint))
 	run := c.newCompaction(context.Background(), m.p, d, m.now.UnixMilli())
 	if m.rng.IntN(3) == 0 {
-		run.keys.limit = 1 + m.rng.IntN(8)
+		run.keys.Limit = 1 + m.rng.IntN(8)
 	}
 	end, err := run.run()
 	if err != nil {

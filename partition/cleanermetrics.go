@@ -61,7 +61,7 @@ func (s *cleanerStats) recordCompaction(c *compaction, took time.Duration) {
 	defer s.mu.Unlock()
 	s.runs++
 	s.read, s.written = s.read+c.read, s.written+c.written
-	s.utilization, s.took, s.recopy = 100*c.keys.utilization(), took, 0
+	s.utilization, s.took, s.recopy = 100*c.keys.Utilization(), took, 0
 	if c.read > 0 {
 		s.recopy = 100 * float64(c.written) / float64(c.read)
 	}

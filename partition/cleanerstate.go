@@ -15,6 +15,8 @@ type cleanerState struct {
 	enqueueAt int64
 	// queued is set while the partition is in the cleaner's queue.
 	queued atomic.Bool
+	// urgent is set from Space.Compact until the next evaluation.
+	urgent atomic.Bool
 	// excluded counts the moves and truncations that cancel and prevent compactions.
 	excluded atomic.Int32
 

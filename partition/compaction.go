@@ -9,6 +9,7 @@ import (
 
 	"oncelog/config"
 	"oncelog/log"
+	"oncelog/partition/internal/offsetmap"
 	"oncelog/protocol"
 )
 
@@ -37,7 +38,7 @@ type compaction struct {
 	now         int64                                      // milliseconds
 	pace        func(ctx context.Context, bytes int) error // the throttle
 	bufferBytes int
-	keys        *offsetMap
+	keys        *offsetmap.Map
 
 	highWatermark int64
 	last          map[int64]lastRecord // by producer ID
@@ -76,9 +77,13 @@ func (c *compaction) run() (end int64, err error) {
 	if err := c.buildMap(); err != nil {
 		return c.from, err
 	}
-	end = c.keys.latest + 1
+	end = c.keys.Latest + 1
 	c.txns = newCleanedTxns()
-	for _, g := range groupSegments(c.p.log.Segments(), end, c.to, c.cfg) {
+	cfg := *c.cfg
+	if limit := c.p.env.mergeLimit.Load(); limit > 0 && limit < int64(cfg.SegmentBytes) {
+		cfg.SegmentBytes = int32(limit)
+	}
+	for _, g := range groupSegments(c.p.log.Segments(), end, c.to, &cfg) {
 		if err := c.rewrite(g); err != nil {
 			return c.from, err
 		}
@@ -141,9 +146,9 @@ func (c *compaction) buildMap() error {
 		if err != nil {
 			return fmt.Errorf("batch %d: %w", h.BaseOffset, err)
 		}
-		c.keys.latest = h.LastOffset()
+		c.keys.Latest = h.LastOffset()
 	}
-	c.keys.latest = c.to - 1
+	c.keys.Latest = c.to - 1
 	return nil
 }
 
@@ -164,10 +169,10 @@ func (c *compaction) mapBatch(txns *cleanedTxns, b protocol.Batch, h *protocol.B
 		if r.NullKey || offset < c.from {
 			return nil
 		}
-		if !c.keys.put(id, offset) {
+		if !c.keys.Put(id, offset) {
 			return errMapFull
 		}
-		c.keys.latest = offset
+		c.keys.Latest = offset
 		return nil
 	})
 }
@@ -318,12 +323,12 @@ func (c *compaction) filterRecords(
 		if r.Index%64 == 0 {
 			c.kept = append(c.kept, 0)
 		}
-		if offset := h.BaseOffset + int64(r.OffsetDelta); offset <= c.keys.latest {
+		if offset := h.BaseOffset + int64(r.OffsetDelta); offset <= c.keys.Latest {
 			if r.NullKey {
 				c.keyless++
 				return nil
 			}
-			if offset < c.keys.get(id) || r.NullValue && expired {
+			if offset < c.keys.Get(id) || r.NullValue && expired {
 				return nil
 			}
 		}

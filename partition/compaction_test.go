@@ -9,6 +9,7 @@ import (
 
 	"oncelog/internal/vfs"
 	"oncelog/log"
+	"oncelog/partition/internal/offsetmap"
 	"oncelog/protocol"
 )
 
@@ -151,7 +152,7 @@ func TestDeleteEndsCleaning(t *testing.T) {
 // If the keys of one segment overflow the offset map, each compaction continues where the previous
 // one stopped, and nothing is lost.
 func TestSmallMapCleansInParts(t *testing.T) {
-	const keys, perBatch = 2*minMapKeys + minMapKeys/2, 50
+	const keys, perBatch = 2*offsetmap.MinKeys + offsetmap.MinKeys/2, 50
 	n := open(t, vfs.NewMem(),
 		topicConfig(t, "cleanup.policy", "compact", "min.cleanable.dirty.ratio", "0"))
 	n.SetBrokerConfig(brokerConfig(t, "log.cleaner.threads=0", "log.cleaner.dedupe.buffer.size=1"))
@@ -183,7 +184,7 @@ func TestSmallMapCleansInParts(t *testing.T) {
 			}
 		}
 		cleaned, _ := p.cleaning.checkpoint()
-		if cleaned <= before || cleaned > before+minMapKeys || position != 2*keys {
+		if cleaned <= before || cleaned > before+offsetmap.MinKeys || position != 2*keys {
 			t.Fatalf("round %d: clean up to %d, %d before; read up to %d",
 				rounds, cleaned, before, position)
 		}
@@ -193,7 +194,7 @@ func TestSmallMapCleansInParts(t *testing.T) {
 		}
 		before = cleaned
 	}
-	if rounds != 2*keys/minMapKeys || before != 2*keys {
+	if rounds != 2*keys/offsetmap.MinKeys || before != 2*keys {
 		t.Errorf("%d rounds, clean up to %d", rounds, before)
 	}
 }

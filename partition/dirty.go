@@ -16,6 +16,8 @@ type dirtyRange struct {
 	// overdue is how far the oldest segment exceeds max.compaction.lag.ms. If it is positive, the
 	// range is compacted regardless of the dirty ratio.
 	overdue time.Duration
+	// urgent lowers min.cleanable.dirty.ratio to UrgentDirtyRatio.
+	urgent bool
 	// truncations is the log's truncation count. The range is void once that changes.
 	truncations int64
 }
@@ -29,7 +31,8 @@ func (d dirtyRange) ratio() float64 {
 }
 
 func (d dirtyRange) needsCompaction(cfg *config.Topic) bool {
-	return d.bytes > 0 && (d.overdue > 0 || d.ratio() > cfg.MinCleanableDirtyRatio)
+	return d.bytes > 0 && (d.overdue > 0 || d.ratio() > cfg.MinCleanableDirtyRatio ||
+		d.urgent && d.ratio() >= UrgentDirtyRatio)
 }
 
 // findDirty returns the cleanable range. recheck is the time until a compaction lag expires and may
@@ -66,14 +69,14 @@ func (p *Partition) findDirty(now time.Time) (d dirtyRange, recheck time.Duratio
 	recheck = sooner(recheck, soon)
 	d = measureDirty(segments, from, to)
 	upperBound := d
-	upperBound.overdue = overdue
+	upperBound.overdue, upperBound.urgent = overdue, p.cleaning.urgent.Swap(false)
 	if !upperBound.needsCompaction(cfg) {
 		// Open transactions can only shrink the range, so avoid loading the producer state.
 		return d, recheck, nil
 	}
 	stable := p.Offsets().LSO
 	d = measureDirty(segments, from, min(to, stable))
-	d.overdue = overdue
+	d.overdue, d.urgent = overdue, upperBound.urgent
 	p.enqueueWhenStable(segments, stable)
 	return d, recheck, p.Err()
 }

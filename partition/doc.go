@@ -80,6 +80,8 @@
 // Checkpoints: They are replaced atomically and durably. An unreadable one counts as empty, which
 // lengthens recovery.
 //
+// Deletion for the disk budget: As retention with file.delete.delay.ms=0. See space.go.
+//
 // Truncation of a follower: See truncate.go.
 //
 // Moving to another log directory: See move.go.

@@ -32,6 +32,7 @@ type env struct {
 	// skipVerification lets a batch start a transaction without a guard. It is the inverse of
 	// transaction.partition.verification.enable.
 	skipVerification atomic.Bool
+	mergeLimit       atomic.Int64 // see LogDir.LimitMerges
 	// See limits.go.
 	maxProducerIDs, maxDecompressedBytes appendLimit
 	// A change triggers the checkpoints that it affects.

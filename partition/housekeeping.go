@@ -59,7 +59,7 @@ func (p *Partition) quiesce() {
 		return
 	}
 	if err := p.log.Quiesce(); err != nil {
-		_ = p.fail(err)
+		_ = p.storageErrorLocked(err) // on a full disk the index entries stay in memory
 		return
 	}
 	if p.mu.replayBytes > maxCheapReplayBytes {

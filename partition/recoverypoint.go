@@ -18,8 +18,10 @@ import (
 //  4. The last quarter is slack for appends in flight and for coordinators, which never block.
 type recoveryPointFlusher struct {
 	limit    atomic.Int64 // log.recovery.max.bytes
-	appended atomic.Int64 // bytes since the last round began
-	running  atomic.Bool  // a round is queued or running
+	appended atomic.Int64 // bytes since the directory was opened
+	began    atomic.Int64 // appended, when the last round began
+	alarm    atomic.Pointer[alarm]
+	running  atomic.Bool // a round is queued or running
 	rounds   workerPool
 	round    func()
 
@@ -37,8 +39,12 @@ func (f *recoveryPointFlusher) quarter() int64 { return max(f.limit.Load()/4, 1)
 
 // add counts appended bytes and starts a round if one is due.
 func (f *recoveryPointFlusher) add(bytes int64) {
-	if f.appended.Add(bytes) >= f.quarter() {
+	n := f.appended.Add(bytes)
+	if n-f.began.Load() >= f.quarter() {
 		f.trigger()
+	}
+	if a := f.alarm.Load(); a != nil && n >= a.at && f.alarm.CompareAndSwap(a, nil) {
+		a.ring()
 	}
 }
 
@@ -55,7 +61,7 @@ func (f *recoveryPointFlusher) admit() {
 }
 
 func (f *recoveryPointFlusher) overloaded() bool {
-	return f.running.Load() && f.appended.Load() >= f.quarter()
+	return f.running.Load() && f.appended.Load()-f.began.Load() >= f.quarter()
 }
 
 // trigger starts a round unless one is queued or running.
@@ -64,7 +70,7 @@ func (f *recoveryPointFlusher) trigger() {
 		return
 	}
 	f.rounds.add(func() {
-		f.update(func() { f.appended.Store(0) })
+		f.update(func() { f.began.Store(f.appended.Load()) })
 		f.round()
 		f.update(func() { f.running.Store(false) })
 		f.add(0) // appends during this round may have made the next one due

@@ -31,27 +31,38 @@ func (p *Partition) applyRetention(now time.Time) (err error) {
 	} else if err := p.rollLocked(now); err != nil {
 		return p.storageErrorLocked(err)
 	}
+	removed, err := p.removeBeforeLocked(base)
+	for _, r := range removed {
+		p.files().unlinkLater(r, p.cfg.Load())
+	}
+	if err == nil {
+		p.logger().Info("retention removed segments", "segments", len(removed), "start", base)
+	}
+	return err
+}
+
+// removeBeforeLocked removes the segments below the one at base, with their derived state. The
+// caller unlinks their files.
+func (p *Partition) removeBeforeLocked(base int64) ([]log.Removed, error) {
 	if base > p.log.Start() {
 		if err := p.log.TrimTo(base); err != nil {
-			return p.storageErrorLocked(err)
+			return nil, p.storageErrorLocked(err)
 		}
 	}
 	removed, err := p.log.RemoveBefore(base)
 	if err != nil {
-		return p.fail(err)
+		return nil, p.fail(err)
 	}
 	for _, r := range removed {
-		p.files().unlinkLater(r, p.cfg.Load())
 		err := p.snapshots.removeBelow(r.Next)
 		if err == nil {
 			err = p.txns.drop(r.Base)
 		}
 		if err != nil {
-			return p.fail(err)
+			return removed, p.fail(err)
 		}
 	}
-	p.logger().Info("retention removed segments", "segments", len(removed), "start", base)
-	return p.afterTrimLocked()
+	return removed, p.afterTrimLocked()
 }
 
 // countExpired returns the number of leading segments that retention may remove.

@@ -194,10 +194,11 @@ func (f *fetcher) suspend(x *slot, err error, now time.Time) {
 
 // An update is the response for one partition and the result of applying it.
 type update struct {
-	slot *slot
-	resp *kmsg.FetchResponseTopicPartition
-	end  int64 // the log end offset after an append
-	err  error
+	slot  *slot
+	resp  *kmsg.FetchResponseTopicPartition
+	admit func(*partition.Partition) error // may be nil
+	end   int64                            // the log end offset after an append
+	err   error
 }
 
 func (u *update) diverges() bool { return u.resp.DivergingEpoch.EndOffset >= 0 }
@@ -213,6 +214,7 @@ func (f *fetcher) applyResponse() error {
 		for j := range t.Partitions {
 			u := update{resp: &t.Partitions[j]}
 			u.slot = f.session.slots[partitionKey{t.TopicID, u.resp.Partition}]
+			u.admit = f.owner.options.AdmitCopy
 			switch x := u.slot; {
 			case x == nil || x.assignment == nil || !x.retryAt.IsZero():
 			case u.resp.ErrorCode == kerr.OffsetOutOfRange.Code:
@@ -248,9 +250,17 @@ func (u *update) apply(now time.Time) {
 		}, now)
 		return
 	}
-	u.end, u.err = u.slot.follower.Append(partition.Fetched{
+	got := partition.Fetched{
 		Records: r.RecordBatches, HW: r.HighWatermark, LogStart: r.LogStartOffset,
-	}, now)
+	}
+	var refused error
+	if u.admit != nil && len(got.Records) > 0 {
+		if refused = u.admit(u.slot.assignment.p); refused != nil {
+			got.Records = nil // the offsets still apply, and may let the replica shrink
+		}
+	}
+	u.end, u.err = u.slot.follower.Append(got, now)
+	u.err = cmp.Or(u.err, refused)
 }
 
 func applyConcurrently(updates []update, now time.Time) {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/budget"
 	"oncelog/cluster"
 	"oncelog/network"
 	"oncelog/partition"
@@ -30,6 +31,7 @@ import (
 //     flush.messages requires. The waits of pipelined requests overlap.
 //   - acks=0 has no response, so an error closes the connection.
 //   - Clients cannot write to internal topics.
+//   - Near log.disk.budget the response has a throttle time, and at it KAFKA_STORAGE_ERROR.
 //
 // Version notes: v5 adds the log start offset, v8 per-record errors (KIP-467), v9 flexible
 // encoding, v10 leader hints (KIP-951), v11 TRANSACTION_ABORTABLE, v12 implicit adds to
@@ -50,6 +52,7 @@ type produceHandler struct {
 	replicas *partition.LogDirs
 	verifier *txnVerifier
 	metrics  *metrics
+	budget   diskBudget
 }
 
 // A produceEntry is the append to one partition.
@@ -73,7 +76,8 @@ type produceOp struct {
 	req     *kmsg.ProduceRequest
 	resp    kmsg.ProduceResponse
 	entries []produceEntry
-	failed  bool // some partition has an error
+	failed  bool          // some partition has an error
+	delay   time.Duration // that the disk budget imposes on the connection
 	// syncInline allows the handler to fsync, because the client does not pipeline requests.
 	syncInline bool
 
@@ -99,6 +103,10 @@ func (h *produceHandler) handleProduce(
 	p.syncInline = req.Acks != 0 && len(p.entries) == 1 && r.CanSyncInline()
 	for i := range p.entries {
 		p.append(&p.entries[i])
+	}
+	if p.delay > 0 {
+		r.Mute(p.delay)
+		p.resp.ThrottleMillis = int32(p.delay.Milliseconds())
 	}
 	if h.Barrier != nil {
 		p.confirmRejections()
@@ -307,18 +315,6 @@ func (p *produceOp) verify(ctx context.Context) error {
 	return nil
 }
 
-// produceTxnOp returns the coordinator operation for a Produce version.
-func produceTxnOp(version int16) txnOp {
-	switch {
-	case version <= 10:
-		return txnVerify
-	case version == 11:
-		return txnVerifyAbortable
-	default:
-		return txnAdd
-	}
-}
-
 func (p *produceOp) append(e *produceEntry) {
 	e.appended = partition.Appended{LogStart: -1}
 	switch {
@@ -334,6 +330,11 @@ func (p *produceOp) append(e *produceEntry) {
 		e.err = kerr.NotLeaderForPartition
 		return
 	}
+	delay, err := p.h.budget.Admit(e.replica, len(e.batch))
+	if e.err = err; err != nil {
+		return
+	}
+	p.delay = min(p.delay+delay, budget.MaxDelay)
 	e.appended, e.err = e.replica.Append(partition.AppendRequest{
 		Batch:       e.batch,
 		Origin:      partition.OriginClient,

@@ -35,6 +35,7 @@ type handlers struct {
 	logDirs    logDirHandler
 	telemetry  telemetryHandler
 	clients    clientsHandler // set by New
+	budget     diskBudget     // set in New
 	versions   versionsHandler
 	traffic    trafficReporter
 	host       hostReporter

@@ -35,6 +35,7 @@ type member struct {
 	epoch    *atomic.Int64
 	failure  context.Context
 	ready    *atomic.Bool
+	budget   diskBudget
 	joining  func(context.Context, func() error) error // may be nil
 
 	// Set by Start.
@@ -138,7 +139,8 @@ func (m *member) startReplication(context.Context) error {
 	})
 	m.followers = replication.NewFollowers(replication.FollowerOptions{
 		NodeID: m.NodeID, BrokerEpoch: m.epoch.Load, Config: m.Config,
-		Connect: m.peers.connect, Logger: log, Registerer: m.registry,
+		Connect: m.peers.connect, AdmitCopy: m.budget.AdmitCopy,
+		Logger: log, Registerer: m.registry,
 	})
 	m.reconciler.Replicate(m.Leaders, m.followers)
 	return nil

@@ -20,6 +20,7 @@ type reporter func(ctx context.Context, r *network.Request, name string) (any, e
 func (h *handlers) reportTable() map[report.Kind]reporter {
 	return map[report.Kind]reporter{
 		report.KindClients:      h.clients.report,
+		report.KindDisk:         h.budget.report,
 		report.KindTraffic:      h.reportTraffic,
 		report.KindHost:         h.host.report,
 		report.OpenTransactions: transactionsReporter(&h.txns, h.replicas.replicas),

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/budget"
 	"oncelog/cluster"
 	"oncelog/config"
 	"oncelog/faults"
@@ -154,13 +155,18 @@ func New(o Options) (*Server, error) {
 	})
 	s.handlers.controller.relay = &relay{n, s.network, s.peers, s.apis, &s.ready}
 	s.handlers.traffic = trafficReporter{latency, s.network}
+	s.handlers.budget.Keeper = budget.New(budget.Options{
+		NodeID: n.NodeID, FS: o.FS, Config: n.Config, TopicConfig: n.TopicConfig,
+		Replicas: func() *partition.LogDirs { return s.replicas },
+		Logger:   loggers.Logger(loglevel.Replicas), Registerer: o.Registry,
+	})
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.failure, s.setFailure = context.WithCancelCause(context.Background())
 	if o.Config.Clustered() {
 		s.member = &member{
 			Node: n, fs: o.FS, registry: o.Registry, loggers: loggers, network: s.network,
 			peers: s.peers, epoch: &s.brokerEpoch, failure: s.failure, ready: &s.ready,
-			joining: o.Joining,
+			joining: o.Joining, budget: s.handlers.budget,
 		}
 	}
 	return s, nil

@@ -43,6 +43,7 @@ func (s *Server) steps() []step {
 		{"partitions", s.startReconciler, s.stopReconciler},
 		{"handlers", s.wireHandlers, nil},
 		{"create.topics", s.createInitialTopics, nil},
+		{"disk budget", s.handlers.budget.start, s.handlers.budget.stop},
 		{"connections", s.serve, s.stopServing},
 	}
 }
@@ -71,6 +72,7 @@ func (s *Server) clusterSteps() []step {
 		{"brokers for create.topics", m.awaitBrokers, nil},
 		{"unfencing", m.unfence, nil},
 		{"create.topics", s.createInitialTopics, nil},
+		{"disk budget", s.handlers.budget.start, s.handlers.budget.stop},
 		{"connections", s.serve, s.stopServing},
 		{"controlled shutdown", nil, m.handOver},
 	}

@@ -267,3 +267,15 @@ func (v *txnVerifier) verifyOffsets(
 		op:              op,
 	})[0]
 }
+
+// produceTxnOp returns the coordinator operation for a Produce version.
+func produceTxnOp(version int16) txnOp {
+	switch {
+	case version <= 10:
+		return txnVerify
+	case version == 11:
+		return txnVerifyAbortable
+	default:
+		return txnAdd
+	}
+}

@@ -28,7 +28,7 @@ func (s *Server) wireHandlers(context.Context) error {
 	n, h := s.node, &s.handlers
 	verifier := &txnVerifier{n, s.coordinators.txns, s.peers}
 
-	h.produce = produceHandler{n, s.replicas, verifier, s.metrics}
+	h.produce = produceHandler{n, s.replicas, verifier, s.metrics, h.budget}
 	h.fetch = fetchHandler{n, s.replicas, s.sessions, s.metrics}
 	h.replicas = replicaHandler{n, s.replicas}
 	h.metadata = metadataHandler{n, &s.creator, &s.coordinators, nil}
@@ -181,6 +181,7 @@ func (s *Server) setConfig(clusterDefault, perBroker map[string]string) *config.
 	s.node.Settings.Store(cfg)
 	s.network.SetLimits(connectionLimits(cfg))
 	s.logins.Update(cfg)
+	s.handlers.budget.Reconsider()
 	return cfg
 }
 

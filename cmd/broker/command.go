@@ -31,6 +31,7 @@ func commands() []command {
 		serveCommand,
 		healthCommand,
 		doctorCommand(),
+		diskCommand(),
 		clusterCommand(),
 		clusterReplaceCommand(),
 		clientsCommand(),

@@ -54,6 +54,14 @@ func usage(name string) (total, usable int64, err error) {
 	return int64(st.Blocks) * size, int64(st.Bavail) * size, nil
 }
 
+// Device returns a number that the files of one file system share, or 0 if it is unknown.
+func Device(info fs.FileInfo) uint64 {
+	if st, ok := info.Sys().(*syscall.Stat_t); ok {
+		return uint64(st.Dev)
+	}
+	return 0
+}
+
 // OpenFilesMax returns the process's limit on open files and sockets.
 func OpenFilesMax() int {
 	var limit syscall.Rlimit

@@ -13,10 +13,10 @@ import (
 // layerTable lists the packages of this module that each package may import. An indented line
 // continues the previous one. A commit that changes the table explains why.
 const layerTable = `
-cmd/broker         -> schema
+cmd/broker         -> schema internal/prose
                       server inspect console tools config protocol internal/spelling internal/vfs
                       security security/ cluster survey protocol/report doctor doctor/host faults
-server             -> activity
+server             -> activity budget
                       network telemetry txncoordinator groupcoordinator coordinator cluster
                       partition logdir controlmarkers config protocol internal/fetch
                       internal/loglevel internal/vfs security security/ quota replication
@@ -56,6 +56,7 @@ security/sasl      -> security/tlsconfig config protocol
 security/tlsconfig -> config
 security           ->
 activity           -> network internal/fetch protocol/report
+budget             -> partition log cluster config protocol/report internal/vfs
 quota              -> network cluster config protocol
 network            -> protocol internal/loglimit internal/cgroup
 telemetry          -> cluster config protocol
@@ -77,7 +78,8 @@ cluster/quorum     -> config protocol internal/loglimit
 cluster/raftstore  ->
 replication        -> partition cluster config protocol
 partition          -> logdir log idempotence controlmarkers config protocol internal/timerheap
-                      internal/vfs internal/clock
+                      internal/vfs internal/clock partition/internal/
+partition/internal/offsetmap -> protocol
 logdir             -> protocol internal/vfs
 log                -> protocol internal/vfs
 idempotence        -> controlmarkers protocol

@@ -1,4 +1,4 @@
-package partition
+package offsetmap
 
 import (
 	"encoding/binary"
@@ -7,16 +7,16 @@ import (
 	"oncelog/protocol"
 )
 
-// offsetMap maps each key to its last offset during one compaction. It is an open-addressing hash
+// Map maps each key to its last offset during one compaction. It is an open-addressing hash
 // table whose slots hold 1-based entry numbers. Entries are allocated in chunks, up to a limit.
-type offsetMap struct {
-	limit  int     // maximum number of keys
+type Map struct {
+	Limit  int     // maximum number of keys
 	load   float64 // maximum load factor
 	slots  []uint32
 	chunks [][]keyOffset // chunkKeys entries each
-	count  int
-	// latest is the last offset that the map covers.
-	latest int64
+	Count  int
+	// Latest is the last offset that the map covers.
+	Latest int64
 }
 
 type keyOffset struct {
@@ -24,33 +24,35 @@ type keyOffset struct {
 	offset int64
 }
 
+// MinKeys is the number of keys that fit into any map.
+const MinKeys = 1000
+
 const (
 	chunkKeys    = 4096
 	initialSlots = 2 * chunkKeys
 	keyBytes     = 24 // size of a keyOffset
 	slotBytes    = 4
 	maxMapBytes  = 2 << 30 // Kafka's limit for one thread
-	minMapKeys   = 1000
 	minMapLoad   = 0.1
 	maxMapLoad   = 0.95
 	offsetAbsent = -1
 )
 
-// newOffsetMap returns an empty map that grows to at most maxBytes, with the given load factor.
-func newOffsetMap(maxBytes int64, load float64) *offsetMap {
+// New returns an empty map that grows to at most maxBytes, with the given load factor.
+func New(maxBytes int64, load float64) *Map {
 	load = min(max(load, minMapLoad), maxMapLoad)
 	// A key needs an entry and its share of the slots. During growth, the old slots add half of
 	// that.
 	perKey := keyBytes + 1.5*slotBytes/load
-	return &offsetMap{
-		limit: max(minMapKeys, int(float64(min(maxBytes, maxMapBytes))/perKey)), load: load,
-		latest: offsetAbsent,
+	return &Map{
+		Limit: max(MinKeys, int(float64(min(maxBytes, maxMapBytes))/perKey)), load: load,
+		Latest: offsetAbsent,
 	}
 }
 
-// put sets a key's offset. It reports false if the key is new and the map is full.
-func (m *offsetMap) put(id *protocol.KeyID, offset int64) bool {
-	if m.count >= int(m.load*float64(len(m.slots))) && !m.grow() {
+// Put sets a key's offset. It reports false if the key is new and the map is full.
+func (m *Map) Put(id *protocol.KeyID, offset int64) bool {
+	if m.Count >= int(m.load*float64(len(m.slots))) && !m.grow() {
 		e, _ := m.find(id)
 		if e == nil {
 			return false
@@ -63,17 +65,17 @@ func (m *offsetMap) put(id *protocol.KeyID, offset int64) bool {
 		e.offset = offset
 		return true
 	}
-	if m.count == len(m.chunks)*chunkKeys {
+	if m.Count == len(m.chunks)*chunkKeys {
 		m.chunks = append(m.chunks, make([]keyOffset, chunkKeys))
 	}
-	m.chunks[m.count/chunkKeys][m.count%chunkKeys] = keyOffset{*id, offset}
-	m.count++
-	m.slots[slot] = uint32(m.count)
+	m.chunks[m.Count/chunkKeys][m.Count%chunkKeys] = keyOffset{*id, offset}
+	m.Count++
+	m.slots[slot] = uint32(m.Count)
 	return true
 }
 
-// get returns a key's offset, or -1 if it is absent.
-func (m *offsetMap) get(id *protocol.KeyID) int64 {
+// Get returns a key's offset, or -1 if it is absent.
+func (m *Map) Get(id *protocol.KeyID) int64 {
 	if e, _ := m.find(id); e != nil {
 		return e.offset
 	}
@@ -81,7 +83,7 @@ func (m *offsetMap) get(id *protocol.KeyID) int64 {
 }
 
 // find returns a key's entry, or nil and the free slot for it.
-func (m *offsetMap) find(id *protocol.KeyID) (*keyOffset, int) {
+func (m *Map) find(id *protocol.KeyID) (*keyOffset, int) {
 	n := len(m.slots)
 	if n == 0 {
 		return nil, 0
@@ -106,14 +108,14 @@ func slotOf(id *protocol.KeyID, n int) int {
 }
 
 // grow enlarges the table and reports whether another key fits.
-func (m *offsetMap) grow() bool {
-	most := int(float64(m.limit)/m.load) + 1
+func (m *Map) grow() bool {
+	most := int(float64(m.Limit)/m.load) + 1
 	n := min(max(initialSlots, 2*len(m.slots)), most)
-	if m.count >= m.limit || n <= len(m.slots) {
+	if m.Count >= m.Limit || n <= len(m.slots) {
 		return false
 	}
 	m.slots = make([]uint32, n)
-	for k := range m.count {
+	for k := range m.Count {
 		id := &m.chunks[k/chunkKeys][k%chunkKeys].id
 		i := slotOf(id, n)
 		for m.slots[i] != 0 {
@@ -126,5 +128,5 @@ func (m *offsetMap) grow() bool {
 	return true
 }
 
-// utilization returns how full the map is, from 0 to 1.
-func (m *offsetMap) utilization() float64 { return float64(m.count) / float64(m.limit) }
+// Utilization returns how full the map is, from 0 to 1.
+func (m *Map) Utilization() float64 { return float64(m.Count) / float64(m.Limit) }

@@ -1,4 +1,4 @@
-package partition
+package offsetmap
 
 import (
 	"encoding/binary"
@@ -15,11 +15,11 @@ func keyID(r *rand.Rand) (id protocol.KeyID) {
 	return id
 }
 
-// TestOffsetMap compares an offsetMap with a Go map.
+// TestOffsetMap compares a Map with a Go map.
 func TestOffsetMap(t *testing.T) {
 	for seed := range uint64(8) {
 		r := rand.New(rand.NewPCG(seed, 1))
-		m := newOffsetMap(1<<20, []float64{0.1, 0.5, 0.9, 1}[seed%4])
+		m := New(1<<20, []float64{0.1, 0.5, 0.9, 1}[seed%4])
 		want := map[protocol.KeyID]int64{}
 		var ids []protocol.KeyID
 		full := false
@@ -32,7 +32,7 @@ func TestOffsetMap(t *testing.T) {
 				id[0], id[1] = 0xff, 0xff
 			}
 			_, known := want[id]
-			if ok := m.put(&id, offset); ok {
+			if ok := m.Put(&id, offset); ok {
 				want[id] = offset
 				if !known {
 					ids = append(ids, id)
@@ -47,22 +47,22 @@ func TestOffsetMap(t *testing.T) {
 			}
 		}
 		for id, offset := range want {
-			if got := m.get(&id); got != offset {
+			if got := m.Get(&id); got != offset {
 				t.Fatalf("%x: %d, want %d", id, got, offset)
 			}
 		}
-		if id := keyID(r); m.get(&id) != -1 {
+		if id := keyID(r); m.Get(&id) != -1 {
 			t.Error("an unknown key has an offset")
 		}
 		bytes := len(m.chunks)*chunkKeys*int(unsafe.Sizeof(keyOffset{})) + len(m.slots)*slotBytes
-		if m.count != len(want) || full != (m.count == m.limit) ||
+		if m.Count != len(want) || full != (m.Count == m.Limit) ||
 			bytes > 1<<20+chunkKeys*keyBytes {
 			t.Errorf("seed %d: %d keys of %d, %d bytes, full %v",
-				seed, m.count, m.limit, bytes, full)
+				seed, m.Count, m.Limit, bytes, full)
 		}
 	}
-	if m := newOffsetMap(128<<20, 0.9); m.limit < 4_000_000 || m.chunks != nil || m.slots != nil {
-		t.Errorf("%d keys", m.limit)
+	if m := New(128<<20, 0.9); m.Limit < 4_000_000 || m.chunks != nil || m.slots != nil {
+		t.Errorf("%d keys", m.Limit)
 	}
 }
 
@@ -74,9 +74,9 @@ func BenchmarkOffsetMap(b *testing.B) {
 	}
 	b.ReportAllocs()
 	for b.Loop() {
-		m := newOffsetMap(128<<20, 0.9)
+		m := New(128<<20, 0.9)
 		for i := range ids {
-			m.put(&ids[i], int64(i))
+			m.Put(&ids[i], int64(i))
 		}
 	}
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/float64(len(ids)), "ns/key")

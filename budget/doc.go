@@ -1,0 +1,33 @@
+// Package budget keeps the logs of a node within log.disk.budget. [Decide] is the pure planner for
+// one disk. A [Keeper] measures the disks, carries out the plans and admits appends. Its report
+// comes from the same planner.
+//
+// # The rule
+//
+// Usage is the size of the .log files on a disk. The limit is the disk's part of the budget, or the
+// room that other files leave above a reserve of free space if that is less.
+//
+//	 80%  expired segments go at once, and compaction is brought forward
+//	 90%  the largest deletable topic loses its oldest segment, until usage is back at 90%
+//	 95%  producers are slowed
+//	100%  producers are refused
+//
+// # Invariants
+//
+//   - Before its retention ends, a segment is deleted only if it is the first of its log, ends by
+//     the last stable offset, is older than the minimum age, and its topic is not kept. The
+//     partition checks the position, the offset and the settings again under its lock.
+//   - A segment that is due but held counts as deleted. So no smaller topic pays for it, and
+//     producers are slowed instead.
+//   - Other files cause deletions only after they have held their space for a minute, and never
+//     lower the target below half of its value.
+//   - Internal topics are never deleted from, rolled, slowed, refused or paused.
+//   - Admission counts appended bytes against the last plan, so a late pass cannot fill the disk.
+//
+// # Concurrency
+//
+// A pass runs on a goroutine that ends with it, one at a time. It starts after a number of appended
+// bytes, and by a timer while there are appends or usage is above the target. Admission reads an
+// immutable result of the last pass. Keeper.mu is a leaf, which appends acquire under their
+// partition's lock.
+package budget

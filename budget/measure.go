@@ -1,0 +1,139 @@
+package budget
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"oncelog/cluster"
+	"oncelog/config"
+	"oncelog/internal/vfs"
+	"oncelog/log"
+	"oncelog/partition"
+)
+
+// settleTime is how long other files must hold their space before segments are deleted for them.
+// It outlasts temporary files, and file systems that free the space of a deletion late.
+const settleTime = time.Minute
+
+// A volume is one measurement of a disk.
+type volume struct {
+	Disk
+	dirs     []*partition.LogDir
+	appended []int64 // to each of dirs, before the measurement
+	room     roomHistory
+}
+
+// A roomHistory follows a rise of a disk's room at once, and a fall after settleTime at the
+// earliest.
+type roomHistory struct {
+	lasting int64
+	since   time.Time // of the first measurement below lasting; zero if there is none
+	peak    int64     // the most room since then
+}
+
+func (h roomHistory) with(room int64, now time.Time) roomHistory {
+	switch {
+	case room >= h.lasting:
+		return roomHistory{lasting: room}
+	case h.since.IsZero():
+		return roomHistory{h.lasting, now, room}
+	case now.Sub(h.since) >= settleTime:
+		return roomHistory{max(h.peak, room), now, room}
+	}
+	return roomHistory{h.lasting, h.since, max(h.peak, room)}
+}
+
+// measure returns the sizes of the disks and their logs, without segments.
+func (k *Keeper) measure(cfg *config.Broker, b config.DiskBudget) ([]*volume, error) {
+	var volumes []*volume
+	var all int64
+	now, devices := time.Now(), map[uint64]*volume{}
+	for _, dir := range k.opts.Replicas().Online() {
+		info, err := k.opts.FS.Stat(dir.Path())
+		if err != nil {
+			return nil, err
+		}
+		v := devices[vfs.Device(info)]
+		if v == nil {
+			v = &volume{Disk: Disk{Now: now}}
+			v.MinAge = time.Duration(cfg.Int(minAgeSetting)) * time.Millisecond
+			if v.Total, v.Free, err = k.opts.FS.Usage(dir.Path()); err != nil {
+				return nil, err
+			}
+			if v.Total <= 0 {
+				return nil, fmt.Errorf("the file system of %s does not report its size", dir.Path())
+			}
+			devices[vfs.Device(info)], volumes, all = v, append(volumes, v), all+v.Total
+		}
+		v.dirs, v.appended = append(v.dirs, dir), append(v.appended, dir.Appended())
+		v.Cleaners += cfg.Int("log.cleaner.threads")
+		for p := range dir.All() {
+			l := &Log{
+				Topic: p.Topic(), Partition: p.Index(), Config: p.Space().Config(), Bytes: p.Size(),
+				replica: p,
+			}
+			v.Logs, v.Used = append(v.Logs, l), v.Used+l.Bytes
+		}
+	}
+	for _, v := range volumes {
+		if g := k.gateOf(v.dirs[0]); g != nil {
+			v.room = g.room
+		}
+		v.room = v.room.with(v.Room(), now)
+		v.Budget, v.LastingRoom = Share(b, v.Total, all), v.room.lasting
+	}
+	return volumes, nil
+}
+
+// A fileKey identifies a segment with its contents. An append changes it.
+type fileKey struct {
+	replica           *partition.Partition
+	base, next, bytes int64
+}
+
+// writeTimes caches the modification times of segments.
+type writeTimes map[fileKey]time.Time
+
+// inspect adds the segments to the logs that want selects, and their times to seen. A log that
+// cannot be read stays without segments, so nothing of it is deleted.
+func (k *Keeper) inspect(v *volume, want func(*Log) bool, seen writeTimes) {
+	slices.SortFunc(v.Logs, func(a, b *Log) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	var known writeTimes
+	if s := k.state.Load(); s != nil {
+		known = s.times
+	}
+	for _, l := range v.Logs {
+		if l.Bytes == 0 || cluster.IsInternal(l.Topic) || !want(l) {
+			continue
+		}
+		f, err := l.replica.Space().Footprint(v.Now)
+		if err != nil {
+			continue
+		}
+		l.Expired, l.FirstDirty = f.Expired, f.FirstDirty
+		l.LastStable, l.HighWatermark = f.LSO, f.HW
+		deletable := Kept(l.Topic, l.Config) == ""
+		for _, s := range f.Segments {
+			key := fileKey{l.replica, s.Base, s.Next, s.Size}
+			written, ok := known[key]
+			if !ok && deletable && s.Size > 0 {
+				// Timestamps of records are the producer's, so they do not tell how long a
+				// consumer has had to read them.
+				written = v.Now // it has just been removed, or cannot be judged
+				name := filepath.Join(f.Dir, log.FileName(s.Base, log.ExtLog))
+				if info, err := k.opts.FS.Stat(name); err == nil {
+					written, ok = info.ModTime(), true
+				}
+			}
+			if ok {
+				seen[key] = written
+			}
+			l.Segments = append(l.Segments, Segment{s.Base, s.Next, s.Size, written})
+		}
+	}
+}

@@ -1,0 +1,86 @@
+package budget
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"oncelog/config"
+	"oncelog/protocol/report"
+)
+
+// maxListed bounds the topics and the segments of one disk in a report.
+const maxListed = 1000
+
+// Report returns the use of the disks and the plan for them. If preview is not empty, it stands in
+// for log.disk.budget. Report changes nothing.
+func (k *Keeper) Report(preview string) (report.DiskUsage, error) {
+	cfg := k.opts.Config()
+	r := report.DiskUsage{
+		Budget: cmp.Or(preview, cfg.String(budgetSetting)), Preview: preview != "",
+	}
+	b, err := config.ParseDiskBudget(r.Budget)
+	if err != nil {
+		return r, fmt.Errorf("%w: %w", kerr.InvalidConfig, err)
+	}
+	volumes, err := k.measure(cfg, b)
+	if err != nil {
+		return r, fmt.Errorf("%w: %w", kerr.KafkaStorageError, err)
+	}
+	for _, v := range volumes {
+		d := report.Disk{
+			Stage: report.StageOff, TotalBytes: v.Total, FreeBytes: v.Free, UsedBytes: v.Used,
+			Next: []report.DiskSegment{},
+		}
+		for _, dir := range v.dirs {
+			d.Dirs = append(d.Dirs, dir.Path())
+		}
+		var p Plan
+		if b != (config.DiskBudget{}) {
+			k.inspect(v, func(*Log) bool { return true }, writeTimes{})
+			p = Decide(&v.Disk)
+			d.Stage = p.After.Stage().String()
+			d.BudgetBytes, d.LimitBytes, d.TargetBytes = v.Budget, v.Limit(), v.Target()
+			if p.After.Stage() >= Slowing {
+				d.Advice = advise(&v.Disk, &p)
+			}
+		}
+		list(&d, v.Logs, p.Next)
+		r.Time, r.Disks = v.Now, append(r.Disks, d)
+	}
+	return r, nil
+}
+
+// list adds the topics and the next segments to d.
+func list(d *report.Disk, logs []*Log, next []Victim) {
+	index := map[string]int{}
+	d.Topics = []report.DiskTopic{}
+	for _, l := range logs {
+		if _, ok := index[l.Topic]; !ok {
+			index[l.Topic] = len(d.Topics)
+			d.Topics = append(d.Topics,
+				report.DiskTopic{Name: l.Topic, Kept: Kept(l.Topic, l.Config)})
+		}
+		d.Topics[index[l.Topic]].Bytes += l.Bytes
+	}
+	for _, v := range next {
+		if v.Due {
+			d.DueBytes += v.Bytes
+			d.Topics[index[v.Log.Topic]].DueBytes += v.Bytes
+		}
+		if len(d.Next) < maxListed {
+			d.Next = append(d.Next, report.DiskSegment{
+				Topic: v.Log.Topic, Partition: v.Log.Partition, FirstOffset: v.Base,
+				LastOffset: v.Next - 1, Bytes: v.Bytes, Written: v.Written, Active: v.Active,
+				Due: v.Due, Held: v.Held,
+			})
+		}
+	}
+	slices.SortFunc(d.Topics, func(a, b report.DiskTopic) int {
+		return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Name, b.Name))
+	})
+	d.MoreTopics, d.MoreNext = max(0, len(d.Topics)-maxListed), len(next)-len(d.Next)
+	d.Topics = d.Topics[:len(d.Topics)-d.MoreTopics]
+}

@@ -1,0 +1,60 @@
+package config
+
+import (
+	"errors"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+)
+
+// minDiskBudget rejects a number without its % or unit, which would delete nearly everything.
+const minDiskBudget = 16 << 20
+
+const diskBudgetForms = "a share of the disk from 1% to 100%, or a size of at least 16MiB, " +
+	"such as 500GB"
+
+// A DiskBudget is a value of log.disk.budget. At most one field is set, and none for no budget.
+type DiskBudget struct {
+	Percent float64 // of each disk
+	Bytes   int64   // for the node
+}
+
+var diskBudgetSyntax = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(\d+(?:\.\d+)?) *(?:(%)|(?:([KMGTP])(I)?)?B?)$`)
+})
+
+// ParseDiskBudget parses a percentage, a size or "". The units K to P are powers of 1000, and Ki to
+// Pi powers of 1024. They may be in any case and may end in B.
+func ParseDiskBudget(text string) (DiskBudget, error) {
+	if text = strings.TrimSpace(text); text == "" {
+		return DiskBudget{}, nil
+	}
+	if m := diskBudgetSyntax().FindStringSubmatch(strings.ToUpper(text)); m != nil {
+		n, _ := strconv.ParseFloat(m[1], 64) // an overflow gives infinity
+		base := 1000.0
+		if m[4] != "" {
+			base = 1024
+		}
+		for range strings.Index(" KMGTP", m[3]) {
+			n *= base
+		}
+		switch percent := m[2] != ""; {
+		case percent && n >= 1 && n <= 100:
+			return DiskBudget{Percent: n}, nil
+		case !percent && n >= minDiskBudget && n < 1<<62:
+			return DiskBudget{Bytes: int64(n)}, nil
+		}
+	}
+	return DiskBudget{}, errors.New("a disk budget must be " + diskBudgetForms)
+}
+
+var diskBudget = rule{
+	allowed: "=" + diskBudgetForms,
+	check: func(name string, v value) error {
+		if _, err := ParseDiskBudget(v.text); err != nil {
+			return invalid(name, v.text, "Value must be "+diskBudgetForms)
+		}
+		return nil
+	},
+}

@@ -1,0 +1,135 @@
+package partition
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"oncelog/config"
+	"oncelog/log"
+)
+
+// UrgentDirtyRatio is the least dirty ratio at which [Space.Compact] has an effect.
+const UrgentDirtyRatio = 0.1
+
+// An alarm calls ring once the bytes appended to a log directory reach at.
+type alarm struct {
+	at   int64
+	ring func()
+}
+
+// Online returns the directories that are online, in configured order.
+func (d *LogDirs) Online() []*LogDir { return slices.Collect(d.usable()) }
+
+// Path returns the directory's path as it is configured.
+func (s *LogDir) Path() string { return s.dir }
+
+// Appended returns the bytes that leaders and followers have appended since the start.
+func (s *LogDir) Appended() int64 { return s.env.flusher.appended.Load() }
+
+// SetAlarm calls ring from the first append after which Appended is at least at. ring runs under a
+// partition's lock and must not block. A directory has one alarm.
+func (s *LogDir) SetAlarm(at int64, ring func()) { s.env.flusher.alarm.Store(&alarm{at, ring}) }
+
+// LimitMerges keeps compaction from merging segments beyond a size, which bounds its temporary
+// files. Zero leaves only segment.bytes.
+func (s *LogDir) LimitMerges(bytes int64) { s.env.mergeLimit.Store(bytes) }
+
+// Space is the disk budget's side of a replica. It is safe for concurrent use, and takes real
+// times.
+type Space struct{ p *Partition }
+
+// Space returns the disk budget's side of p.
+func (p *Partition) Space() Space { return Space{p} }
+
+// Dir returns the replica's log directory.
+func (s Space) Dir() *LogDir { return s.p.env.dir }
+
+// Config returns the topic's settings.
+func (s Space) Config() *config.Topic { return s.p.cfg.Load() }
+
+// A Footprint is a consistent snapshot of a replica's segments.
+type Footprint struct {
+	Offsets
+	Dir        string
+	Segments   []log.Segment
+	Expired    int   // the number of leading segments that retention would remove now
+	FirstDirty int64 // where the next compaction starts
+}
+
+// Footprint returns the replica's segments.
+func (s Space) Footprint(now time.Time) (f Footprint, err error) {
+	err = s.locked(func() (err error) {
+		f, err = s.footprintLocked(now)
+		return err
+	})
+	return f, err
+}
+
+func (s Space) footprintLocked(now time.Time) (f Footprint, err error) {
+	p := s.p
+	f = Footprint{Offsets: p.Offsets(), Dir: p.dir, Segments: p.log.Segments()}
+	f.FirstDirty, _ = p.cleaning.checkpoint()
+	f.Expired, err = countExpired(p.log, f.Segments, p.cfg.Load(), f.HW, p.env.clock.At(now))
+	return f, err
+}
+
+// locked calls do with mu held and the producer state loaded, unless the replica is offline.
+func (s Space) locked(do func() error) (err error) {
+	p := s.p
+	defer p.failOnPanic(&err)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err := p.Err(); err != nil {
+		return err
+	}
+	if err := p.loadProducersLocked(); err != nil {
+		return err
+	}
+	return do()
+}
+
+// Roll closes the segment at base if it is still the active one.
+func (s Space) Roll(base int64, now time.Time) error {
+	return s.locked(func() error {
+		if floorBase(s.p.log, s.p.log.End()) != base {
+			return nil
+		}
+		if err := s.p.rollLocked(s.p.env.clock.At(now)); err != nil {
+			return s.p.storageErrorLocked(err)
+		}
+		s.p.requestSync()
+		return nil
+	})
+}
+
+// Compact brings the next compaction forward. min.compaction.lag.ms still holds.
+func (s Space) Compact() {
+	if c := s.p.env.cleaner; c != nil {
+		s.p.cleaning.urgent.Store(true)
+		c.enqueue(s.p)
+		c.signal()
+	}
+}
+
+// Delete deletes the segment with the offsets [base, next) and unlinks its files at once. It does
+// nothing unless that is the first segment and is closed. Unless retention would remove it, the
+// segment must also end by the last stable offset, and allow must accept the current settings.
+func (s Space) Delete(
+	base, next int64, allow func(*config.Topic) bool, now time.Time,
+) (deleted bool, err error) {
+	var removed []log.Removed
+	err = s.locked(func() error {
+		f, err := s.footprintLocked(now)
+		if err != nil || len(f.Segments) < 2 || f.Segments[0].Base != base ||
+			f.Segments[0].Next != next || f.Expired == 0 && (next > f.LSO || !allow(s.Config())) {
+			return err
+		}
+		removed, err = s.p.removeBeforeLocked(next)
+		return err
+	})
+	for _, r := range removed {
+		err = errors.Join(err, r.Unlink(s.p.env.fsys))
+	}
+	return len(removed) > 0, err
+}

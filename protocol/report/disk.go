@@ -1,0 +1,87 @@
+package report
+
+import "time"
+
+// KindDisk describes the disks of a node as [DiskUsage]. The name is a value of log.disk.budget to
+// preview, or "" for the one that is set.
+const KindDisk Kind = "disk"
+
+// The stages of a Disk, from the least pressure to the most.
+const (
+	StageOff        = "off" // there is no budget
+	StageOK         = "ok"
+	StageReclaiming = "reclaiming" // compaction is brought forward, and old segments are deleted
+	StageSlowing    = "slowing"
+	StageRefusing   = "refusing"
+)
+
+// DiskUsage is the use of a node's disks, and what its budget does next.
+type DiskUsage struct {
+	Budget  string    `json:"budget"`  // "" for none
+	Preview bool      `json:"preview"` // Budget is the one that was asked for
+	Time    time.Time `json:"time"`
+	Disks   []Disk    `json:"disks"`
+}
+
+// A Disk is a file system that holds log directories.
+type Disk struct {
+	Dirs []string `json:"dirs"`
+	// Stage is the stage once the segments that are due and not held have been deleted.
+	Stage       string `json:"stage"`
+	TotalBytes  int64  `json:"totalBytes"`
+	FreeBytes   int64  `json:"freeBytes"`
+	UsedBytes   int64  `json:"usedBytes"`   // by segments
+	BudgetBytes int64  `json:"budgetBytes"` // this disk's part of the budget
+	LimitBytes  int64  `json:"limitBytes"`  // less than that if other files leave less room
+	TargetBytes int64  `json:"targetBytes"` // segments are deleted while UsedBytes is above it
+	// DueBytes is the size of the segments that are due, without those that retention has given up.
+	DueBytes int64  `json:"dueBytes"`
+	Advice   string `json:"advice,omitempty"` // why producers are slowed or refused, and what to do
+
+	Topics     []DiskTopic   `json:"topics"`     // the largest first
+	MoreTopics int           `json:"moreTopics"` // not listed
+	Next       []DiskSegment `json:"next"`       // in the order of deletion
+	MoreNext   int           `json:"moreNext"`   // not listed
+}
+
+// A DiskTopic is a topic's part of a disk.
+type DiskTopic struct {
+	Name     string `json:"name"`
+	Bytes    int64  `json:"bytes"`
+	DueBytes int64  `json:"dueBytes"`
+	// Kept is why the budget never deletes from the topic, or "" if it may.
+	Kept string `json:"kept,omitempty"`
+}
+
+// Why a DiskSegment cannot be deleted yet.
+const (
+	HeldYoung        = "too young"        // by log.disk.budget.min.age.ms
+	HeldTransaction  = "open transaction" // it ends beyond the last stable offset
+	HeldUnreplicated = "not replicated"   // it ends beyond the high watermark
+)
+
+// A DiskSegment is a segment that the budget deletes before its retention ends.
+type DiskSegment struct {
+	Topic       string    `json:"topic"`
+	Partition   int32     `json:"partition"`
+	FirstOffset int64     `json:"firstOffset"`
+	LastOffset  int64     `json:"lastOffset"`
+	Bytes       int64     `json:"bytes"`
+	Written     time.Time `json:"written"` // when this node last appended to it
+	Active      bool      `json:"active"`  // it may still grow
+	Due         bool      `json:"due"`     // it goes as soon as it is not held
+	Held        string    `json:"held,omitempty"`
+	// Unread lists the groups whose committed offset is not past it. A node leaves it empty.
+	Unread []string `json:"unread,omitempty"`
+}
+
+// When says in a few words when the segment is deleted.
+func (s DiskSegment) When() string {
+	switch {
+	case !s.Due:
+		return "later"
+	case s.Held != "":
+		return "held: " + s.Held
+	}
+	return "now"
+}

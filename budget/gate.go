@@ -91,12 +91,12 @@ func (k *Keeper) admit(p *partition.Partition, bytes int) (time.Duration, error)
 
 // AdmitCopy returns an error if a follower must stop copying. Its leader does not know this node's
 // disk, and a pause costs a replica in sync. So it goes on beyond the budget, into the reserve.
-func (k *Keeper) AdmitCopy(p *partition.Partition) error {
+func (k *Keeper) AdmitCopy(p *partition.Partition, bytes int) error {
 	if !k.watch.Load() || cluster.IsInternal(p.Topic()) {
 		return nil
 	}
 	g := k.gateFor(p)
-	if g == nil || g.spent() < g.Copy {
+	if g == nil || g.spent()+int64(bytes) <= g.Copy {
 		return nil
 	}
 	k.metrics.paused.Inc()

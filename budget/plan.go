@@ -213,8 +213,7 @@ func (d *Disk) rolls(p *Plan, pressed bool) (logs []*Log) {
 		}
 	}
 	for _, l := range d.Logs {
-		if len(l.Segments) > 0 && (needed[l] || l.active().Bytes >= d.Grain() &&
-			(l.Config.CleanupCompact || Kept(l.Topic, l.Config) == "")) {
+		if len(l.Segments) > 0 && (needed[l] || l.active().Bytes >= d.Grain()) {
 			logs = append(logs, l)
 		}
 	}

@@ -196,8 +196,8 @@ func (f *fetcher) suspend(x *slot, err error, now time.Time) {
 type update struct {
 	slot  *slot
 	resp  *kmsg.FetchResponseTopicPartition
-	admit func(*partition.Partition) error // may be nil
-	end   int64                            // the log end offset after an append
+	admit func(*partition.Partition, int) error // may be nil
+	end   int64                                 // the log end offset after an append
 	err   error
 }
 
@@ -255,7 +255,7 @@ func (u *update) apply(now time.Time) {
 	}
 	var refused error
 	if u.admit != nil && len(got.Records) > 0 {
-		if refused = u.admit(u.slot.assignment.p); refused != nil {
+		if refused = u.admit(u.slot.assignment.p, len(got.Records)); refused != nil {
 			got.Records = nil // the offsets still apply, and may let the replica shrink
 		}
 	}

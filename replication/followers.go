@@ -25,8 +25,8 @@ type FollowerOptions struct {
 	Connect func(
 		ctx context.Context, broker int32,
 	) (conn net.Conn, lifetime time.Duration, err error)
-	// AdmitCopy, if not nil, returns an error while a replica must not grow.
-	AdmitCopy  func(*partition.Partition) error
+	// AdmitCopy, if not nil, returns an error while a replica must not grow by that much.
+	AdmitCopy  func(p *partition.Partition, bytes int) error
 	Logger     *slog.Logger          // nil logs nothing
 	Registerer prometheus.Registerer // nil for no metrics
 }

@@ -1,10 +1,13 @@
 package server
 
 import (
+	"fmt"
+	"io/fs"
 	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/config"
 	"oncelog/internal/vfs"
 	"oncelog/partition"
 	"oncelog/protocol"
@@ -74,8 +78,8 @@ func startOnSmallDisk(t *testing.T, inject vfs.Injector, settings ...string) (*t
 	return n, c.client(1)
 }
 
-func otherFile(t *testing.T, fs *vfs.Mem, bytes int64) {
-	f, err := fs.OpenFile("/other", os.O_RDWR|os.O_CREATE, 0o644)
+func otherFile(t *testing.T, disk *vfs.Mem, bytes int64) {
+	f, err := disk.OpenFile("/other", os.O_RDWR|os.O_CREATE, 0o644)
 	if err == nil {
 		err = f.Truncate(bytes)
 	}
@@ -210,6 +214,104 @@ func TestBudgetCompactsEarlyButNotWithinTheLag(t *testing.T) {
 			table.Size() > 2*budgetBatch || lagged < 2<<20 {
 			t.Errorf("table: %d bytes, then %d; lagged: %d", before, table.Size(), lagged)
 		}
+	})
+}
+
+// A plan may be stale by the time that it is carried out.
+func TestBudgetDeletionIsCheckedUnderTheLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, c := startOnSmallDisk(t, nil)
+		c.createTopic("t", 1)
+		c.findCoordinator()
+		p := producer{tid: "tid"}
+		p.id, p.epoch = c.initProducer(p.tid)
+		spec := protocol.BatchSpec{ProducerID: p.id, ProducerEpoch: p.epoch, Transactional: true}
+		do(c, txnProduce(12, p.tid, "t", 0, batchOf(t, spec, 1, 1)))
+		space := n.replicas.Get("t", 0).Space()
+		expect := func(what string, base, next int64, allow, want bool) {
+			t.Helper()
+			allows := func(*config.Topic) bool { return allow }
+			got, err := space.Delete(base, next, allows, time.Now())
+			if got != want || err != nil {
+				t.Fatalf("%s: deleted %v, %v", what, got, err)
+			}
+		}
+		space.Roll(0, time.Now())
+		expect("in an open transaction", 0, 1, true, false)
+		p.end(c, true)
+		space.Roll(1, time.Now())
+		c.offer("t")
+		expect("not the first", 1, 2, true, false)
+		expect("other offsets", 0, 2, true, false)
+		expect("kept", 0, 1, false, false)
+		expect("the first", 0, 1, true, true)
+		expect("the second", 1, 2, true, true)
+		expect("active", 2, 3, true, false)
+	})
+}
+
+// The dynamic settings are known only some time after the logs have been opened.
+func TestBudgetIgnoresOverriddenSettingsAtTheStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, "log.disk.budget=10%", "log.disk.budget.min.age.ms=0")
+		c.nodes[1].fs.SetCapacity(budgetDisk)
+		c.start(1)
+		client := c.client(1)
+		client.alter(kmsg.ConfigResourceTypeBroker, "", "log.disk.budget=80%")
+		client.createTopic("t", 1)
+		client.fill("t", 6<<20)
+		c.kill(1)
+		c.start(1)
+		time.Sleep(time.Minute)
+		if o := c.nodes[1].replicas.Get("t", 0).Offsets(); o.Start != 0 || o.End != 48 {
+			t.Errorf("%+v", o)
+		}
+	})
+}
+
+// twoDisks reports /b as a file system of its own, with three times the size of the other.
+type twoDisks struct{ vfs.FS }
+
+type onSecondDisk struct{ fs.FileInfo }
+
+func (onSecondDisk) Sys() any { return &syscall.Stat_t{Dev: 2} }
+
+func (d twoDisks) Stat(name string) (fs.FileInfo, error) {
+	info, err := d.FS.Stat(name)
+	if name == "/b" && err == nil {
+		info = onSecondDisk{info}
+	}
+	return info, err
+}
+
+func (twoDisks) Usage(name string) (total, usable int64, err error) {
+	if name == "/b" {
+		return 3 << 30, 3 << 30, nil
+	}
+	return 1 << 30, 1 << 30, nil
+}
+
+func TestBudgetIsDividedAmongDisks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := memoryStorage(t, "log.dirs=/a,/b,/c", "log.disk.budget=16MiB",
+			"log.disk.budget.min.age.ms=0")
+		o.FS, o.Listen = twoDisks{o.FS}, listenInMemory
+		s := startServerWith(t, o)
+		create := &kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: 10000}
+		create.Topics = []kmsg.CreateTopicsRequestTopic{
+			{Topic: "t", NumPartitions: 3, ReplicationFactor: 1},
+		}
+		s.Request(t.Context(), create)
+		for i := range int32(3 * 48) { // 6 MiB for each directory
+			s.Request(t.Context(), produceRequest(11, "t", i%3, 1, batch(t, 1, budgetBatch)))
+			synctest.Wait()
+		}
+		usage, _ := s.handlers.budget.Report("")
+		var got []string
+		for _, d := range usage.Disks {
+			got = append(got, fmt.Sprint(d.Dirs, " ", d.UsedBytes>>20, " of ", d.LimitBytes>>20))
+		}
+		equal(t, "MiB", strings.Join(got, ", "), "[/a /c] 3 of 4, [/b] 6 of 12")
 	})
 }
 

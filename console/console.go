@@ -118,7 +118,7 @@ func New(o Options) *Console {
 	}
 	counter := survey.NewCounter()
 	if o.As != nil {
-		c.site = newSite(o)
+		c.site = newSite(o, counter)
 	}
 	own := prometheus.NewRegistry()
 	if o.RequestAt != nil {

@@ -7,12 +7,14 @@ import (
 	"oncelog/console/internal/clusterpages"
 	"oncelog/console/internal/diskpages"
 	"oncelog/console/internal/doctorpages"
+	"oncelog/console/internal/grouppages"
 	"oncelog/console/internal/topicpages"
 	"oncelog/console/ui"
 	"oncelog/schema"
+	"oncelog/survey"
 )
 
-func newSite(o Options) *ui.Site {
+func newSite(o Options, counter *survey.Counter) *ui.Site {
 	s := ui.NewSite()
 	s.NodeID, s.Version = o.NodeID, o.Version
 	clusterpages.Register(s)
@@ -20,5 +22,6 @@ func newSite(o Options) *ui.Site {
 	doctorpages.Register(s)
 	clientpages.Register(s)
 	topicpages.Register(s, cmp.Or(o.Schemas, new(schema.Library)))
+	grouppages.Register(s, counter)
 	return s
 }

@@ -36,7 +36,8 @@ type Count struct {
 	Estimated bool `json:"estimated"`
 }
 
-func (n Count) plus(m Count) Count {
+// Plus returns the sum of two counts.
+func (n Count) Plus(m Count) Count {
 	return Count{
 		n.Records + m.Records, n.ReadCommitted + m.ReadCommitted, n.Estimated || m.Estimated,
 	}

@@ -71,12 +71,20 @@ type GroupPartition struct {
 // HasLag reports whether the lag is known.
 func (p GroupPartition) HasLag() bool { return p.Offset >= 0 && p.Error == "" }
 
-// LagKnown reports whether the group has a lag in any partition, and whether it has one in all that
-// have an offset.
+// Topics returns the topics of the group's partitions, sorted.
+func (g Group) Topics() (topics []string) {
+	for _, p := range g.Partitions {
+		topics = append(topics, p.Topic)
+	}
+	slices.Sort(topics)
+	return slices.Compact(topics)
+}
+
+// LagKnown reports whether the group has a lag in any partition, and whether nothing is missing.
 func (g Group) LagKnown() (some, all bool) {
 	all = g.Error == ""
 	for _, p := range g.Partitions {
-		some, all = some || p.HasLag(), all && (p.HasLag() || p.Offset < 0)
+		some, all = some || p.HasLag(), all && p.Error == ""
 	}
 	return some, all
 }
@@ -140,14 +148,11 @@ func EstimateLag(ctx context.Context, c Cluster, groups []Group) error {
 
 // DescribeGroup returns a group of any type. The error wraps kerr.GroupIDNotFound if there is none.
 func DescribeGroup(ctx context.Context, c Cluster, id string, counter *Counter) (Group, error) {
-	g, err := findGroup(ctx, c, id)
+	g, err := GroupOffsets(ctx, c, id)
 	if err != nil {
 		return g, err
 	}
 	groups := []Group{g}
-	if atCoordinators(ctx, c, groups, fetchOffsets); groups[0].err != nil {
-		return g, groups[0].err
-	}
 	var subscribed []string
 	for _, m := range g.Members {
 		subscribed = append(subscribed, m.Topics...)
@@ -157,6 +162,18 @@ func DescribeGroup(ctx context.Context, c Cluster, id string, counter *Counter) 
 		addLag(ctx, c, groups, x, counter)
 	}
 	return groups[0], err
+}
+
+// GroupOffsets is like [DescribeGroup], but asks only the coordinator. The partitions are unsorted,
+// and have only the group's offset.
+func GroupOffsets(ctx context.Context, c Cluster, id string) (Group, error) {
+	g, err := findGroup(ctx, c, id)
+	if err != nil {
+		return g, err
+	}
+	groups := []Group{g}
+	atCoordinators(ctx, c, groups, fetchOffsets)
+	return groups[0], groups[0].err
 }
 
 // findGroup returns a group with its members. No API describes all types, so it tries each.

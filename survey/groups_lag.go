@@ -186,6 +186,6 @@ func (g *Group) sumLag() {
 			p.Lag.ReadCommitted = min(p.Lag.ReadCommitted, p.unfinished)
 			p.Lag.Estimated = (p.Lag.Estimated || mixed) && p.Lag.Records > 0
 		}
-		g.Lag = g.Lag.plus(p.Lag)
+		g.Lag = g.Lag.Plus(p.Lag)
 	}
 }

@@ -92,7 +92,7 @@ func PlanMove(ctx context.Context, c Cluster, q MoveQuery, counter *Counter) (Mo
 		return MovePlan{}, err
 	}
 	plan := MovePlan{Group: g.ID, Type: g.Type}
-	if err := g.checkEmpty("move its offsets"); err != nil {
+	if err := g.CheckEmpty("move its offsets"); err != nil {
 		plan.Refusal = err.Error()
 	}
 	partitions, x, err := q.scope(ctx, c, offsets)
@@ -106,7 +106,7 @@ func PlanMove(ctx context.Context, c Cluster, q MoveQuery, counter *Counter) (Mo
 	for _, p := range partitions {
 		e := x.of(p)
 		if e.err != nil {
-			return plan, fmt.Errorf("%.300s-%d: %w", p.Topic, p.Partition, e.err)
+			return plan, fmt.Errorf("%.300s: %w", p, e.err)
 		}
 		m := Move{TopicPartition: p, From: offsets.of(p)}
 		if m.From >= 0 || q.To.kind != byShift {
@@ -132,22 +132,18 @@ func (offsets groupOffsets) of(p TopicPartition) int64 {
 }
 
 func groupWithOffsets(ctx context.Context, c Cluster, id string) (Group, groupOffsets, error) {
-	g, err := findGroup(ctx, c, id)
-	if err != nil {
-		return g, nil, err
-	}
-	groups, offsets := []Group{g}, groupOffsets{}
-	atCoordinators(ctx, c, groups, fetchOffsets)
-	for _, p := range groups[0].Partitions {
+	g, err := GroupOffsets(ctx, c, id)
+	offsets := groupOffsets{}
+	for _, p := range g.Partitions {
 		if offsets[p.TopicPartition] = p.Offset; p.Error != "" {
-			return g, nil, fmt.Errorf("%s-%d: %s", p.Topic, p.Partition, p.Error)
+			return g, nil, fmt.Errorf("%s: %s", p.TopicPartition, p.Error)
 		}
 	}
-	return groups[0], offsets, groups[0].err
+	return g, offsets, err
 }
 
-// checkEmpty returns the refusal to do something to a group that has members.
-func (g Group) checkEmpty(action string) error {
+// CheckEmpty returns the refusal to do something to a group that has members.
+func (g Group) CheckEmpty(action string) error {
 	switch len(g.Members) {
 	case 0:
 		return nil
@@ -250,7 +246,7 @@ func (plan *MovePlan) count(ctx context.Context, c Cluster, x extents, counter *
 	}
 	counter.count(ctx, c, x, questions)
 	for _, m := range plan.Moves {
-		plan.Skipped, plan.Again = plan.Skipped.plus(m.Skipped), plan.Again.plus(m.Again)
+		plan.Skipped, plan.Again = plan.Skipped.Plus(m.Skipped), plan.Again.Plus(m.Again)
 	}
 }
 
@@ -261,7 +257,7 @@ var ErrPlanOutdated = errors.New("nothing was moved; preview the move again")
 // changes nothing if the group has members, an offset is no longer From, or a log lacks To.
 func ApplyMove(ctx context.Context, c Cluster, group string, moves []Move) error {
 	g, offsets, err := groupWithOffsets(ctx, c, group)
-	if err = cmp.Or(err, g.checkEmpty("move its offsets")); err != nil {
+	if err = cmp.Or(err, g.CheckEmpty("move its offsets")); err != nil {
 		return err
 	}
 	to, partitions := groupOffsets{}, []TopicPartition{}
@@ -273,7 +269,7 @@ func ApplyMove(ctx context.Context, c Cluster, group string, moves []Move) error
 		return err
 	}
 	for _, m := range moves {
-		name := fmt.Sprintf("%.300s-%d", m.Topic, m.Partition)
+		name := fmt.Sprintf("%.300s", m.TopicPartition)
 		switch e, now := x.of(m.TopicPartition), offsets.of(m.TopicPartition); {
 		case e.err != nil:
 			return fmt.Errorf("%s: %w", name, e.err)
@@ -366,7 +362,7 @@ func alterShareOffsets(
 // DeleteGroup deletes a group without members, and its offsets.
 func DeleteGroup(ctx context.Context, c Cluster, id string) error {
 	g, err := findGroup(ctx, c, id)
-	if err = cmp.Or(err, g.checkEmpty("delete it")); err != nil {
+	if err = cmp.Or(err, g.CheckEmpty("delete it")); err != nil {
 		return err
 	}
 	req := &kmsg.DeleteGroupsRequest{Version: 2, Groups: []string{id}}
@@ -397,7 +393,7 @@ func DeleteOffsets(ctx context.Context, c Cluster, id, topic string) error {
 	g.Members = slices.DeleteFunc(g.Members, func(m Member) bool {
 		return g.Type != ShareGroup && !slices.Contains(m.Topics, topic)
 	})
-	if err := g.checkEmpty("delete the offsets"); err != nil {
+	if err := g.CheckEmpty("delete the offsets"); err != nil {
 		return err
 	} else if g.Type == ShareGroup {
 		return deleteShareOffsets(ctx, At(c, g.Coordinator), id, topic)

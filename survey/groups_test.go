@@ -146,7 +146,7 @@ func TestEveryTypeOfGroupShowsItsMembersAndRefusesChanges(t *testing.T) {
 		succeed(t, err)
 		m := g.Members[0]
 		got := fmt.Sprint(m.Topics, m.Assigned, len(g.Partitions), g.Partitions[1].Members)
-		if g.Type != kind || got != "[orders] [{orders 0} {orders 1}] 2 ["+m.ID+"]" {
+		if g.Type != kind || got != "[orders] [orders-0 orders-1] 2 ["+m.ID+"]" {
 			t.Errorf("%s: %+v", kind, g)
 		}
 		moves := []survey.Move{{TopicPartition: orders(0), From: -1}}

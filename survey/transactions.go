@@ -88,6 +88,15 @@ func (t Transaction) IsOpen() bool { return slices.Contains(openStates, t.State)
 // IsOngoing reports whether the transaction is open and its outcome undecided.
 func (t Transaction) IsOngoing() bool { return t.State == "Ongoing" }
 
+// Phase returns the state in a plain word.
+func (t Transaction) Phase() string {
+	return cmp.Or(map[string]string{
+		"Empty": "idle", "Ongoing": "open", "PrepareCommit": "committing",
+		"PrepareAbort": "aborting", "PrepareEpochFence": "aborting",
+		"CompleteCommit": "committed", "CompleteAbort": "aborted",
+	}[t.State], t.State)
+}
+
 func (t Transaction) includes(p TopicPartition) bool {
 	_, found := slices.BinarySearchFunc(t.Partitions, p, TopicPartition.Compare)
 	return found && t.IsOpen()
@@ -190,7 +199,7 @@ func (all *Transactions) countWaiting(ctx context.Context, c Cluster, x extents,
 			continue
 		}
 		if t := byID[b.Holders[0].TransactionalID]; t != nil {
-			t.Blocks, t.Waiting = t.Blocks+1, t.Waiting.plus(b.Waiting)
+			t.Blocks, t.Waiting = t.Blocks+1, t.Waiting.Plus(b.Waiting)
 		}
 	}
 }

@@ -1,0 +1,6 @@
+// Package grouppages holds the console's pages for groups and transactions.
+//
+//   - A list reads records only for the entries of its page, within the budget of a survey.Counter.
+//   - A form names exactly what its page showed: the old and new offsets, or the producer and start
+//     of a transaction. The action changes nothing if that is no longer true.
+package grouppages

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"net"
+	"os"
 	"strconv"
 	"strings"
 	"sync"
@@ -126,7 +127,7 @@ func names(c *x509.Certificate, host string) bool {
 func rootCause(err error) string {
 	if dns, ok := errors.AsType[*net.DNSError](err); ok {
 		return dns.Err
-	} else if errors.Is(err, context.DeadlineExceeded) {
+	} else if errors.Is(err, context.DeadlineExceeded) || os.IsTimeout(err) {
 		return "no answer in " + attemptTimeout.String()
 	}
 	for errors.Unwrap(err) != nil {

@@ -164,6 +164,10 @@ func judgeMemory(v verdicts, n Node) {
 	cache := max(min(limit-n.ResidentBytes, n.AvailableBytes), 0)
 	evidence := fmt.Sprintf("It uses %s of %s %s, and %s remain for the page cache.",
 		prose.Bytes(n.ResidentBytes), of, prose.Bytes(limit), prose.Bytes(cache))
+	if n.ResidentBytes == 0 { // it is not running
+		evidence = fmt.Sprintf("Of %s %s, it may use %s.", of,
+			prose.Bytes(limit), prose.Bytes(cache))
+	}
 	switch {
 	case below(limit-n.ResidentBytes, limit, 10):
 		v.add(Failure, evidence+" The kernel may kill it.",

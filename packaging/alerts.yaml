@@ -1,6 +1,262 @@
-# Prometheus rules for Oncelog. Scrape /metrics on every node, with one job per cluster.
-# The procedures that the descriptions name are in docs/operations.md.
+# Prometheus rules for Oncelog. Scrape /metrics on every node, with one job per cluster or single node.
+# Each runbook_url leads to the alert's paragraph in the installed manual; point them at your own copy.
+# "promtool test rules alerts_test.yaml" in the source tree tests them.
 groups:
+  - name: oncelog-node
+    rules:
+      - alert: OncelogDown
+        expr: >-
+          up == 0 and on (job, instance) max_over_time(oncelog_build_info[1d])
+          or up{job=~".*oncelog.*"} == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot be scraped"
+          description: >-
+            The node is stopped, unreachable, or refuses the login of Prometheus.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogdown
+
+      - alert: OncelogRestarting
+        expr: >-
+          changes(process_start_time_seconds[30m]) > 2 and on (job, instance) oncelog_build_info
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has restarted {{ $value }} times in 30 minutes"
+          description: >-
+            The process keeps ending. Its log or the kernel's tells why.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogrestarting
+
+      - alert: OncelogDiskFilling
+        expr: >-
+          oncelog_disk_free_bytes / oncelog_disk_size_bytes < 0.3
+          and predict_linear(oncelog_disk_free_bytes[2h], 6 * 3600) < 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.log_dir }} on {{ $labels.instance }} fills within six hours"
+          description: >-
+            Less than 30% is free, and the trend of the last two hours uses up the rest.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogdiskfilling
+
+      - alert: OncelogDiskAlmostFull
+        expr: oncelog_disk_free_bytes / oncelog_disk_size_bytes < 0.05
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            {{ $labels.log_dir }} on {{ $labels.instance }} has {{ $value | humanizePercentage }}
+            free
+          description: >-
+            Producers get KAFKA_STORAGE_ERROR once it is full.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogdiskalmostfull
+
+      - alert: OncelogBudgetSlowing
+        expr: oncelog_disk_budget_stage == 2
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} slows producers to stay within its disk budget"
+          description: >-
+            Deleting does not free enough space. "oncelog disk" shows why.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogbudgetslowing
+
+      - alert: OncelogBudgetRefusing
+        expr: >-
+          oncelog_disk_budget_stage == 3
+          or rate(oncelog_disk_budget_paused_fetches_total[5m]) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} refuses records, because its disk budget is used up"
+          description: >-
+            Producers get KAFKA_STORAGE_ERROR, or its replicas have stopped copying.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogbudgetrefusing
+
+      - alert: OncelogSlowFsyncs
+        expr: >-
+          rate(oncelog_fsync_duration_seconds_sum[5m])
+          / rate(oncelog_fsync_duration_seconds_count[5m]) > 0.5
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "An fsync on {{ $labels.instance }} takes {{ $value | humanizeDuration }}"
+          description: >-
+            The disk is saturated or failing.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogslowfsyncs
+
+      - alert: OncelogSlowRequests
+        expr: >-
+          rate(oncelog_request_slow_total[5m])
+          / rate(oncelog_request_duration_seconds_count[5m]) > 0.05
+          and rate(oncelog_request_slow_total[5m]) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $value | humanizePercentage }} of {{ $labels.api }} on {{ $labels.instance }} are
+            slow
+          description: >-
+            They take slow.request.ms beyond the wait that they asked for.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogslowrequests
+
+      - alert: OncelogRequestErrors
+        expr: >-
+          sum by (job, instance, api, error) (rate(oncelog_request_errors_total{error=~
+          "KAFKA_STORAGE_ERROR|UNKNOWN_SERVER_ERROR|CORRUPT_MESSAGE|REQUEST_TIMED_OUT"}[2m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} answers {{ $labels.api }} with {{ $labels.error }}"
+          description: >-
+            Clients have been getting this error for five minutes.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogrequesterrors
+
+      - alert: OncelogPanics
+        expr: increase(oncelog_request_panics_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A request on {{ $labels.instance }} has hit a bug"
+          description: >-
+            Its connection was closed. The log has the stack.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogpanics
+
+      - alert: OncelogTransactionOpen
+        expr: max by (job, topic) (oncelog_partition_oldest_open_transaction_seconds) > 300
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            A transaction has blocked {{ $labels.topic }} for {{ $value | humanizeDuration }}
+          description: >-
+            The last stable offset stands still, and with it every read_committed consumer.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogtransactionopen
+
+      - alert: OncelogTransactionHanging
+        expr: max by (job, topic) (oncelog_partition_oldest_open_transaction_seconds) > 1200
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A transaction in {{ $labels.topic }} has outlived the longest timeout"
+          description: >-
+            It will not end by itself, and blocks read_committed consumers and compaction.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogtransactionhanging
+
+      - alert: OncelogLagGrowing
+        expr: >-
+          sum by (job, group, topic) (min_over_time(oncelog_consumer_group_lag_messages[5m]))
+          > 1000 + sum by (job, group, topic)
+          (max_over_time(oncelog_consumer_group_lag_messages[5m] offset 15m))
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.group }} is {{ $value | humanize }} records behind in {{ $labels.topic }}
+          description: >-
+            Its lag has been growing for half an hour.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#onceloglaggrowing
+
+      - alert: OncelogConsumerStalled
+        expr: >-
+          count by (job, group, topic) (oncelog_consumer_group_lag_messages > 0
+          and changes(oncelog_consumer_group_offset[5m]) == 0)
+          and on (job, group) oncelog_consumer_group_members > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.group }} stands still in {{ $value }} partitions of {{ $labels.topic }}
+          description: >-
+            It has members and records to read, but commits nothing.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogconsumerstalled
+
+      - alert: OncelogDeadLettersLost
+        expr: increase(oncelog_share_lost_dead_letters_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} gave up records without a dead letter"
+          description: >-
+            A dead letter queue refuses them. The log has the reason.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogdeadletterslost
+
+      - alert: OncelogCleanerStuck
+        expr: >-
+          oncelog_cleaner_uncleanable_partitions > 0
+          or oncelog_cleaner_max_dirty_percent > 90
+          and increase(oncelog_cleaner_read_bytes_total[30m]) == 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "Compaction on {{ $labels.instance }} has stopped for some logs"
+          description: >-
+            They grow without bound.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogcleanerstuck
+
+      - alert: OncelogFileDescriptors
+        expr: process_open_fds / process_max_fds > 0.8 and on (job, instance) oncelog_build_info
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors
+          description: >-
+            At the limit it accepts no connections and opens no segments.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogfiledescriptors
+
+      - alert: OncelogCertificateExpiring
+        expr: oncelog_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The {{ $labels.store }} of {{ $labels.listener }} on {{ $labels.instance }} expires soon
+          description: >-
+            {{ $value | humanizeDuration }} remain. Then new connections fail.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogcertificateexpiring
+
+      - alert: OncelogCertificateNotReloaded
+        expr: oncelog_tls_reload_failing == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.listener }} on {{ $labels.instance }} cannot load its new TLS files"
+          description: >-
+            It keeps the previous ones, but would not start again.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogcertificatenotreloaded
+
+      - alert: OncelogLoginsFailing
+        expr: >-
+          rate(oncelog_authentications_total{result="failure"}[5m]) > 0.1
+          or rate(oncelog_http_failed_logins_total[5m]) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} refuses {{ $value | humanize }} logins a second"
+          description: >-
+            A client has outdated credentials, or someone is guessing.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogloginsfailing
+
+      - alert: OncelogReplicaOffline
+        expr: sum by (job, instance) (oncelog_partition_offline) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} replicas on {{ $labels.instance }} are offline"
+          description: >-
+            A storage error or damaged files took these replicas offline. The node's log gives the
+            cause. See "A partition is offline".
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogreplicaoffline
+
+      - alert: OncelogMarkersStuck
+        expr: min_over_time(oncelog_transaction_markers_pending[5m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Transactions on {{ $labels.instance }} cannot complete"
+          description: >-
+            A commit or abort is decided, but its marker has not reached every partition, which
+            blocks read_committed consumers there. The coordinator retries until it succeeds. Check
+            for partitions that are offline or under min ISR, and that the nodes reach each other's
+            inter-broker listener.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogmarkersstuck
+
   - name: oncelog
     rules:
       - alert: OncelogNoController
@@ -12,8 +268,8 @@ groups:
           description: >-
             A majority of the nodes is down or cannot reach each other. Leaders cannot change, and
             writes with acks=all stop wherever a lost node counts as in sync. Start the missing
-            nodes with their disks, or restore the network. See "The majority is lost". If every
-            node is down, this metric is absent, so alert on "up" as well.
+            nodes with their disks, or restore the network. See "The majority is lost".
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelognocontroller
 
       - alert: OncelogPartitionsOffline
         expr: >-
@@ -26,6 +282,7 @@ groups:
             These partitions can be neither read nor written, because no running replica is known
             to have all acknowledged records. "oncelog cluster" names the nodes that may lead them.
             Start one of those. An unclean election ends the outage at the price of lost records.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogpartitionsoffline
 
       - alert: OncelogUnderMinISR
         expr: sum by (job) (oncelog_replication_under_min_isr_partitions) > 0
@@ -37,6 +294,7 @@ groups:
             Fewer replicas than min.insync.replicas are in sync. Producers get NOT_ENOUGH_REPLICAS,
             and records written with acks=1 stay hidden from consumers. "oncelog cluster" shows
             which nodes are missing, and how far they are behind.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogunderminisr
 
       - alert: OncelogNodeFenced
         expr: >-
@@ -49,6 +307,7 @@ groups:
             A node has been out for longer than a restart takes. Its partitions have moved, but a
             cluster of three does not survive a second failure. Start the node, or follow "Replace a
             dead node" if its disk is lost.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelognodefenced
 
       - alert: OncelogVoterUnreachable
         expr: >-
@@ -62,6 +321,7 @@ groups:
             If no node is fenced, this one cannot connect to another's address in
             controller.quorum.voters. The cluster may work now and fail to elect a controller after
             the next restart. Check the firewall, the name and the certificate.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogvoterunreachable
 
       - alert: OncelogUnderReplicated
         expr: sum by (job) (oncelog_replication_under_replicated_partitions) > 0
@@ -73,6 +333,7 @@ groups:
             Clients are served, but these partitions have fewer copies than they should. This is
             expected while a new node copies its data. Run "oncelog cluster" twice to see whether
             the gap shrinks, and restart no other node until it has closed.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogunderreplicated
 
       - alert: OncelogISRFlapping
         expr: sum by (job) (changes(oncelog_replication_isr_shrinks_total[30m])) > 10
@@ -83,6 +344,7 @@ groups:
             Leaders have repeatedly dropped followers that lagged for replica.lag.time.max.ms. Each
             time, writes with acks=all wait that long. Look for a node with a saturated disk or
             network; the leaders' logs name the follower.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogisrflapping
 
       - alert: OncelogLeadersUnbalanced
         expr: >-
@@ -97,24 +359,4 @@ groups:
             All replicas are in sync, but leaders have not moved back after a restart, so some nodes
             carry more load. Set auto.leader.rebalance.enable=true, or run kafka-leader-election as
             in "Restart one by one".
-
-      - alert: OncelogReplicaOffline
-        expr: sum by (job, instance) (oncelog_partition_offline) > 0
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $value }} replicas on {{ $labels.instance }} are offline"
-          description: >-
-            A storage error or damaged files took these replicas offline. The node's log gives the
-            cause. See "A partition is offline".
-
-      - alert: OncelogMarkersStuck
-        expr: min_over_time(oncelog_transaction_markers_pending[5m]) > 0
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: "Transactions on {{ $labels.instance }} cannot complete"
-          description: >-
-            A commit or abort is decided, but its marker has not reached every partition, which
-            blocks read_committed consumers there. The coordinator retries until it succeeds. Check
-            for partitions that are offline or under min ISR, and that the nodes reach each other's
-            inter-broker listener.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogleadersunbalanced

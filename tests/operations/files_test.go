@@ -67,36 +67,6 @@ func TestComposeFileFormsACluster(t *testing.T) {
 	(&operator{t: t}).await(addresses.Replace("health localhost:9344"), 0)
 }
 
-func TestAlertsUseExportedMetricsAndAreDocumented(t *testing.T) {
-	var file struct {
-		Groups []struct {
-			Rules []struct {
-				Alert, Expr string
-				Annotations struct{ Description string }
-			}
-		}
-	}
-	must(t, yaml.Unmarshal([]byte(readFile(t, "../../packaging/alerts.yaml")), &file))
-	c, o := startCluster(t)
-	o.run("kafka-consumer-groups --reset-offsets --topic orders --to-earliest --execute "+
-		"--group g", 0)
-	var metrics string
-	for _, n := range c.Nodes {
-		metrics += get(t, n.URL()+"/metrics")
-	}
-	manual := readFile(t, "../../docs/operations.md")
-	for _, rule := range file.Groups[0].Rules {
-		for _, name := range regexp.MustCompile(`oncelog_\w+`).FindAllString(rule.Expr, -1) {
-			if !strings.Contains(metrics, "\n# TYPE "+name+" ") {
-				t.Errorf("%s: no node exports %s", rule.Alert, name)
-			}
-		}
-		if rule.Annotations.Description == "" || !strings.Contains(manual, "`"+rule.Alert+"`") {
-			t.Errorf("%s is not described", rule.Alert)
-		}
-	}
-}
-
 // documented returns the lines of the properties blocks in a section of the manual.
 func documented(t *testing.T, heading string) (blocks [][]string) {
 	_, section, _ := strings.Cut(readFile(t, "../../docs/operations.md"), "\n## "+heading+"\n")

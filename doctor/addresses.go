@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"oncelog/protocol/report"
+	"oncelog/survey"
 )
 
 const advertiseRemedy = "Set advertised.listeners to a name and port by which clients reach " +
@@ -106,17 +107,36 @@ func isContainerID(name string) bool {
 	return len(name) == 12 && strings.Trim(name, "0123456789abcdef") == ""
 }
 
-func judgeLinks(v verdicts, n Node) {
+const linkRemedy = "Check its address in advertised.listeners and controller.quorum.voters, the " +
+	"firewall, and the nodes' certificates and logins."
+
+// judgeSilence includes a failed link to the node, so that one dead node is one finding.
+func judgeSilence(v verdicts, s survey.Silence, nodes []Node) {
+	evidence := "The node cannot be asked: " + strings.TrimSuffix(s.Reason, ".") + "."
+	failed := func(l report.HostLink) bool { return l.Node == s.Node && l.Error != "" }
+	for _, n := range nodes {
+		if i := slices.IndexFunc(n.Links, failed); i >= 0 {
+			evidence += " " + describeLink(n, n.Links[i])
+			break
+		}
+	}
+	v.add(Failure, evidence, "Start it if it is stopped. "+linkRemedy)
+}
+
+func describeLink(from Node, l report.HostLink) string {
+	return fmt.Sprintf("Node %d cannot use the listener %s of node %d at %s: %s.",
+		from.Node, l.Listener, l.Node, l.Address, l.Error)
+}
+
+func judgeLinks(v verdicts, n Node, silent []survey.Silence) {
 	reached := 0
 	for _, l := range n.Links {
 		if l.Error == "" {
 			reached++
-			continue
+		} else if !slices.ContainsFunc(silent,
+			func(s survey.Silence) bool { return s.Node == l.Node }) {
+			v.add(Failure, describeLink(n, l), linkRemedy)
 		}
-		v.add(Failure, fmt.Sprintf("It cannot use the listener %s of node %d at %s: %s.",
-			l.Listener, l.Node, l.Address, l.Error),
-			"If that node runs, check its address in advertised.listeners and "+
-				"controller.quorum.voters, the firewall, and the nodes' certificates and logins.")
 	}
 	if reached > 0 && reached == len(n.Links) {
 		v.ok("It reaches the broker and controller listeners of the other nodes.")

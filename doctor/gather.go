@@ -66,7 +66,7 @@ func Gather(ctx context.Context, c survey.Cluster, n Network) (f Facts, err erro
 	nodes, silent := survey.Each(ctx, others,
 		func(ctx context.Context, id int32, b survey.Node) (Node, error) {
 			if b.Fenced {
-				return Node{}, errors.New("it is fenced: stopped, starting or cut off")
+				return Node{}, errors.New("it is fenced, so stopped, starting or cut off")
 			}
 			node, err := askNode(ctx, c, id)
 			if err == nil && (node.Node != id || node.ClusterID != entry.ClusterID) {

@@ -64,13 +64,11 @@ func (v verdicts) ok(evidence string) { v.add(OK, evidence, "") }
 func Judge(f Facts) Result {
 	r := &Result{Status: OK}
 	for _, s := range f.Silent {
-		r.on("nodes", s.Node).add(Failure, "The node is not checked, because "+
-			strings.TrimSuffix(s.Reason, ".")+".",
-			"Start it, or mend its address. oncelog cluster shows what depends on it.")
+		judgeSilence(r.on("nodes", s.Node), s, f.Nodes)
 	}
 	judgeAddresses(r, f)
 	for _, n := range f.Nodes {
-		judgeLinks(r.on("links", n.Node), n)
+		judgeLinks(r.on("links", n.Node), n, f.Silent)
 		for _, d := range n.Dirs {
 			judgeDisk(r.on("disk", n.Node), d)
 			judgeSyncs(r.on("fsync", n.Node), d)

@@ -46,7 +46,8 @@ var faults = []struct {
 	stage func(s scene)
 }{
 	{"", func(scene) {}},
-	{"failure nodes", func(s scene) { s.Silent = []survey.Silence{{Node: 3, Reason: "x"}} }},
+	{"failure nodes: refused",
+		func(s scene) { s.Silent, s.n.Links[0].Error = []survey.Silence{{Node: 2}}, "refused" }},
 	{"failure address: resolves on the node", func(s scene) { s.a.Outcome = Unresolved }},
 	{"failure address: node's container",
 		func(s scene) { s.a.Outcome, s.n.Container = Unresolved, true }},

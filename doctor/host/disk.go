@@ -18,9 +18,10 @@ import (
 const (
 	probeInterval = 10 * time.Second
 	probeBytes    = 4 << 10
-	maxSyncs      = 8
-	// probeTime is shared by all directories. Each still gets one fsync.
-	probeTime = time.Second
+	// A directory gets minSyncs within its share of probeTime, but at least one. It gets more while
+	// a tenth of that share lasts, so that the page stays quick.
+	minSyncs, maxSyncs = 3, 8
+	probeTime          = time.Second
 )
 
 // Foreign reports whether the node's data belongs to another user. This process can then tell
@@ -94,7 +95,8 @@ func timeSyncs(fsys vfs.FS, dir string, limit time.Duration) (micros []int64, er
 	block := make([]byte, probeBytes)
 	rand.Read(block) // a file system may skip zeros
 	began := time.Now()
-	for len(micros) == 0 || len(micros) < maxSyncs && time.Since(began) < limit {
+	for len(micros) == 0 || len(micros) < minSyncs && time.Since(began) < limit ||
+		len(micros) < maxSyncs && time.Since(began) < limit/10 {
 		if _, err := f.Write(block); err != nil {
 			return nil, err
 		}

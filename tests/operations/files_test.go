@@ -131,6 +131,8 @@ func runSecured(t *testing.T, lines []string) {
 	}
 	admin := login("admin", "kafka-1:9092")
 	admin.awaitHealthy()
+	out, _ := admin.try("doctor", "", 0)
+	wantMatches(t, out, `ok +address +node 2 +CLIENT`, `ok +links +node 3 `)
 	admin.run(createOrders, 0)
 	_, err = admin.try("user add alice --password-stdin", "secret\n", 0)
 	must(t, err)
@@ -139,6 +141,7 @@ func runSecured(t *testing.T, lines []string) {
 	alice.await("kafka-topics --list", 0, "orders")
 	alice.produce()
 	alice.wantAll()
+	alice.run("doctor", 1, "AUTHORIZATION")
 	alice.run("cluster", 1, "needs the right to describe the cluster")
 	admin.awaitHealthy()
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -22,6 +23,7 @@ type Facts struct {
 	Nodes    []Node // sorted by ID
 	Silent   []survey.Silence
 	Attempts []Attempt
+	Budgets  map[int32]report.DiskUsage
 	Features []Feature
 	Clients  []survey.Client // nil if no node has listed them
 }
@@ -49,14 +51,16 @@ func Gather(ctx context.Context, c survey.Cluster, n Network) (f Facts, err erro
 	if err != nil {
 		return f, err
 	}
-	clients := make(chan []survey.Client, 1)
-	go func() {
-		var known []survey.Client
+	// Their errors are dropped, because a node that cannot be asked has its own finding.
+	var wg sync.WaitGroup
+	wg.Go(func() {
 		if list, err := survey.ListClients(ctx, c, ""); err == nil {
-			known = list.Clients
+			f.Clients = list.Clients
 		}
-		clients <- known
-	}()
+	})
+	wg.Go(func() {
+		f.Budgets, _, _ = survey.Reports[report.DiskUsage](ctx, c, report.KindDisk, "")
+	})
 	others := map[int32]survey.Node{}
 	for _, b := range brokers {
 		if b.ID != entry.Node {
@@ -80,7 +84,7 @@ func Gather(ctx context.Context, c survey.Cluster, n Network) (f Facts, err erro
 		f.Nodes = append(f.Nodes, nodes[id])
 	}
 	f.Attempts = n.tryAll(ctx, entry.ClusterID, advertised(brokers, nodes, entry))
-	f.Clients = <-clients
+	wg.Wait()
 	f.Features, err = askFeatures(ctx, c)
 	return f, err
 }

@@ -46,7 +46,8 @@ func TestGatherSeesWhereEachAddressLeads(t *testing.T) {
 	c, other := surveytest.StartThree(t), surveytest.Start(t)
 	a := c.Addrs
 	f, got := gather(t, c.OverSockets(t), routes{a[0]: a[0], a[1]: a[1], a[2]: a[2]})
-	if !slices.Equal(got, []Outcome{Confirmed, Confirmed, Confirmed}) || len(f.Nodes) != 3 {
+	if !slices.Equal(got, []Outcome{Confirmed, Confirmed, Confirmed}) || len(f.Nodes) != 3 ||
+		len(f.Budgets) != 3 || f.Clients == nil {
 		t.Fatalf("%+v", f)
 	}
 	for _, n := range f.Nodes {

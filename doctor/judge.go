@@ -73,6 +73,7 @@ func Judge(f Facts) Result {
 			judgeDisk(r.on("disk", n.Node), d)
 			judgeSyncs(r.on("fsync", n.Node), d)
 		}
+		judgeBudget(r.on("budget", n.Node), f.Budgets[n.Node])
 		judgeClock(r.on("clock", n.Node), n, f.Stopped)
 		judgeFiles(r.on("files", n.Node), n)
 		judgeCPU(r.on("cpu", n.Node), n)

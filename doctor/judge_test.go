@@ -40,6 +40,11 @@ type scene struct {
 	a *Attempt
 }
 
+func budget(stage string) func(scene) {
+	disks := []report.Disk{{Stage: stage, Advice: "advice"}}
+	return func(s scene) { s.Budgets = map[int32]report.DiskUsage{1: {Disks: disks}} }
+}
+
 // Each fault yields one finding, or none if the expected text is empty.
 var faults = []struct {
 	want  string
@@ -79,6 +84,10 @@ var faults = []struct {
 	{"warning disk: container", func(s scene) { s.d.FileSystem = "overlay" }},
 	{"warning disk: locks", func(s scene) { s.d.FileSystem = "nfs" }},
 	{"failure disk: read-only", func(s scene) { *s.d = report.HostDir{Error: "read-only"} }},
+	{"", budget(report.StageOff)},
+	{"", budget(report.StageReclaiming)},
+	{"warning budget: slowed", budget(report.StageSlowing)},
+	{"failure budget: refused.advice", budget(report.StageRefusing)},
 	{"warning fsync: 60.0 ms", func(s scene) { s.d.SyncMicros[1] = 60_000 }},
 	{"failure fsync", func(s scene) { s.d.SyncMicros = []int64{2e6} }},
 	{"warning clock: 2s behind", func(s scene) { s.n.Skew = -2 * time.Second }},

@@ -1,7 +1,9 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"oncelog/internal/prose"
@@ -67,6 +69,25 @@ func judgeDisk(v verdicts, d report.HostDir) {
 	}
 	if len(v.result.Findings) == before {
 		v.ok(space + ".")
+	}
+}
+
+func judgeBudget(v verdicts, usage report.DiskUsage) {
+	for _, d := range usage.Disks {
+		dirs := strings.Join(d.Dirs, ", ")
+		evidence := fmt.Sprintf("The logs in %s use %s of the %s that the budget allows",
+			dirs, prose.Bytes(d.UsedBytes), prose.Bytes(d.LimitBytes))
+		remedy := cmp.Or(d.Advice, "Run oncelog disk.")
+		switch d.Stage {
+		case report.StageOff:
+			v.ok("log.disk.budget is not set, so only retention limits " + dirs + ".")
+		case report.StageSlowing:
+			v.add(Warning, evidence+", and producers are slowed.", remedy)
+		case report.StageRefusing:
+			v.add(Failure, evidence+", and producers are refused.", remedy)
+		default:
+			v.ok(evidence + ".")
+		}
 	}
 }
 

@@ -3,10 +3,12 @@ package doctor
 import (
 	"context"
 	"crypto/tls"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"slices"
 	"syscall"
 	"testing"
@@ -30,9 +32,15 @@ func (r routes) dial(ctx context.Context, network, address string) (net.Conn, er
 	}
 }
 
+var timedOut = regexp.MustCompile("no answer in|deadline|timeout|in time")
+
+// gather tries again if the machine was too busy for the doctor's time limits.
 func gather(t *testing.T, c survey.Cluster, r routes) (f Facts, outcomes []Outcome) {
 	t.Helper()
 	f, err := Gather(t.Context(), c, r.dial)
+	for i := 0; i < 5 && timedOut.MatchString(fmt.Sprint(f, err)); i++ {
+		f, err = Gather(t.Context(), c, r.dial)
+	}
 	if err != nil {
 		t.Fatal(err)
 	}

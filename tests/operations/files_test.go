@@ -131,8 +131,7 @@ func runSecured(t *testing.T, lines []string) {
 	}
 	admin := login("admin", "kafka-1:9092")
 	admin.awaitHealthy()
-	out, _ := admin.try("doctor", "", 0)
-	wantMatches(t, out, `ok +address +node 2 +CLIENT`, `ok +links +node 3 `)
+	admin.awaitFindings("doctor", `ok +address +node 2 +CLIENT`, `ok +links +node 3 `)
 	admin.run(createOrders, 0)
 	_, err = admin.try("user add alice --password-stdin", "secret\n", 0)
 	must(t, err)

@@ -141,7 +141,7 @@ func (s *source) compileProtos(all []*source) {
 		return cmp.Or(findImport([]*source{s}, path, false), findImport(all, path, false),
 			findImport(slices.DeleteFunc(slices.Clone(all), s.is), path, true))
 	}
-	for _, file := range s.protos {
+	for _, file := range slices.Backward(s.protos) { // a set lists the imports first
 		if len(s.protos) > 1 && strings.HasPrefix(file.GetName(), "google/protobuf/") {
 			continue
 		}

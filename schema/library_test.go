@@ -58,8 +58,9 @@ func TestProtobufFiles(t *testing.T) {
 		{`edition = "2023"; message M { M m = 1 [features.message_encoding = DELIMITED]; }`,
 			"M", "\x0b\x0c", `{"m": {}}`},
 	} {
-		if _, err := l.Upload("", "s", []byte(c.schema)); err != nil {
-			t.Fatalf("%s: %v", c.schema, err)
+		file, err := l.Upload("", "s", []byte(c.schema))
+		if err != nil || file.Types[0] != "s#"+c.message {
+			t.Fatalf("%s: %v, %v", c.schema, file.Types, err)
 		}
 		s := must(l.Codec("", "s#"+c.message)).Show(t.Context(), []byte(c.data), 999)
 		if s.Text != c.want {

@@ -7,8 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"oncelog/console/ui"
 	"oncelog/console/ui/uitest"
 	"oncelog/schema"
@@ -188,14 +186,12 @@ func TestPastedSchemaWritesAndReads(t *testing.T) {
 
 func BenchmarkPages(b *testing.B) {
 	browser := uitest.New(b, register)
-	req := kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: 60000}
-	for i := range 10_000 {
-		req.Topics = append(req.Topics, kmsg.CreateTopicsRequestTopic{
-			Topic: fmt.Sprint("t", i), NumPartitions: 1, ReplicationFactor: 1,
-		})
-	}
-	if _, err := req.RequestWith(b.Context(), survey.At(browser.Cluster, 1)); err != nil {
-		b.Fatal(err)
+	for i := 0; i < 10_000; i += 1000 {
+		var names []string
+		for j := range 1000 {
+			names = append(names, fmt.Sprint("t", i+j))
+		}
+		surveytest.NewTopics(b, browser.Cluster, 1, names...)
 	}
 	for i := range 5000 {
 		commit(b, browser.Cluster, fmt.Sprint("g", i), fmt.Sprint("t", i%50))

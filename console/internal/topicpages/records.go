@@ -20,6 +20,7 @@ import (
 const (
 	listKeyBytes   = 120
 	listValueBytes = 400
+	listLines      = 5
 	recordBytes    = 256 << 10
 )
 
@@ -167,6 +168,9 @@ func (page recordsPage) table(r *ui.Request) g.Node {
 	t := page.Topic
 	link := func(rec record) string { return recordURL(r, recordPath, rec.Record) }
 	cell := func(rec record, s schema.Shown) g.Node {
+		if lines := strings.SplitN(s.Text, "\n", listLines+1); len(lines) > listLines {
+			s.Text, s.Cut = strings.Join(lines[:listLines], "\n"), true
+		}
 		return g.Group{
 			h.Div(h.Class("data"), inline(s)),
 			g.If(s.Cut, h.A(h.Href(link(rec)), g.Text("Show all "), ui.Bytes(s.Size))),

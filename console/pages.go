@@ -7,6 +7,7 @@ import (
 	"oncelog/console/internal/clusterpages"
 	"oncelog/console/internal/diskpages"
 	"oncelog/console/internal/doctorpages"
+	"oncelog/console/internal/explainpages"
 	"oncelog/console/internal/grouppages"
 	"oncelog/console/internal/topicpages"
 	"oncelog/console/ui"
@@ -20,6 +21,7 @@ func newSite(o Options, counter *survey.Counter) *ui.Site {
 	clusterpages.Register(s)
 	diskpages.Register(s)
 	doctorpages.Register(s)
+	explainpages.Register(s)
 	clientpages.Register(s)
 	topicpages.Register(s, cmp.Or(o.Schemas, new(schema.Library)))
 	grouppages.Register(s, counter)

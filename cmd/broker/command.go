@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"oncelog/explain"
 	"oncelog/internal/spelling"
 )
 
@@ -35,6 +36,9 @@ func commands() []command {
 		clusterCommand(),
 		clusterReplaceCommand(),
 		clientsCommand(),
+		explainCommand(explain.Group),
+		explainCommand(explain.Topic),
+		explainCommand(explain.Transaction),
 		groupsCommand(),
 		groupsMoveCommand(),
 		transactionsCommand(),

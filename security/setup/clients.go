@@ -185,6 +185,9 @@ func (n *Node) writeClientFiles() error {
 		n.write(Admin+".conf", []byte(l.Settings("librdkafka")), secret))
 }
 
+// AdminProperties returns the path of the admin's client properties.
+func (n *Node) AdminProperties() string { return n.path(Admin + ".properties") }
+
 // ShellQuote returns s as one word of a shell command.
 func ShellQuote(s string) string {
 	if regexp.MustCompile(`^[\w./:=,@-]+$`).MatchString(s) {

@@ -29,7 +29,7 @@ func (n *Node) PrintSettings(w io.Writer, program string) error {
 kcat -F %s -L
 
 `, n.path(passwordFile), l.Overview(), program, ShellQuote(l.address),
-			ShellQuote(n.path(Admin+".properties")), ShellQuote(n.path(Admin+".conf")))
+			ShellQuote(n.AdminProperties()), ShellQuote(n.path(Admin+".conf")))
 	}
 	return err
 }

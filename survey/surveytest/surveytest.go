@@ -35,6 +35,17 @@ func Start(t testing.TB, settings ...string) *Cluster { return start(t, 1, setti
 // StartThree runs a cluster of three nodes until the test ends.
 func StartThree(t testing.TB, settings ...string) *Cluster { return start(t, 3, settings) }
 
+// StartOn runs a single node that accepts its clients from l, so it also runs in a synctest bubble.
+func StartOn(t testing.TB, l net.Listener, settings ...string) *Cluster {
+	t.Helper()
+	address := l.Addr().String()
+	settings = append([]string{"listeners=PLAINTEXT://" + address, "log.dirs=/data"}, settings...)
+	s := newServer(t, map[string]net.Listener{address: l}, settings)
+	c := &Cluster{Servers: []*server.Server{s}, Addrs: []string{address}}
+	c.run(t)
+	return c
+}
+
 // Request implements survey.Cluster.
 func (c *Cluster) Request(
 	ctx context.Context, node int32, req kmsg.Request,

@@ -13,7 +13,7 @@ import (
 // layerTable lists the packages of this module that each package may import. An indented line
 // continues the previous one. A commit that changes the table explains why.
 const layerTable = `
-cmd/broker         -> schema internal/prose
+cmd/broker         -> schema internal/prose explain
                       server inspect console tools config protocol internal/spelling internal/vfs
                       security security/ cluster survey protocol/report doctor doctor/host faults
 server             -> activity budget
@@ -30,7 +30,7 @@ server/internal/handler  -> network coordinator replication cluster quota securi
                       config protocol internal/clock
 inspect            -> cluster partition logdir log idempotence controlmarkers config protocol
                       internal/vfs security
-console/internal/  -> schema
+console/internal/  -> schema explain
                       console/ui survey survey/health protocol protocol/report config doctor
 console/ui         -> survey
 console/ui/uitest  -> console/ui survey survey/surveytest
@@ -39,6 +39,7 @@ survey             -> controlmarkers internal/prose protocol protocol/report
 schema             -> config
 survey/surveytest  -> survey server tools cluster config internal/vfs protocol
 survey/health      -> survey internal/prose
+explain            -> survey protocol protocol/report internal/prose internal/spelling
 doctor             -> survey protocol protocol/report internal/prose
 doctor/host        -> logdir config protocol/report internal/cgroup internal/vfs
 tools              -> config protocol internal/spelling security security/sasl security/tlsconfig

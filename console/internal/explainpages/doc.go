@@ -1,0 +1,3 @@
+// Package explainpages shows why a group, a topic or a transactional id stands still. It only
+// renders what package explain finds, and changes nothing.
+package explainpages

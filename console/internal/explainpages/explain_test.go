@@ -1,0 +1,42 @@
+package explainpages
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"oncelog/console/ui"
+	"oncelog/console/ui/uitest"
+	"oncelog/explain"
+	"oncelog/survey"
+	"oncelog/survey/surveytest"
+)
+
+func TestPageShowsTheCauseAndKeepsNamesText(t *testing.T) {
+	const name = "<b>a'\x1b"
+	b, p := uitest.New(t, Register), survey.TopicPartition{Topic: "orders"}
+	surveytest.NewTopics(t, b.Cluster, 1, p.Topic)
+	surveytest.Commit(t, b.Cluster, name, p, 7)
+	url := ui.URL(path, "group", name)
+	page := b.Get(url)
+	for _, want := range []string{"stands still", "the log ends at 0", "groups move", b.Addr} {
+		if !strings.Contains(page, want) || strings.Contains(page, "<b>a") {
+			t.Errorf("want %q and no markup from the name in\n%s", want, page)
+		}
+	}
+	var e explain.Explanation
+	if b.JSON(url, &e); e.Name != name || e.Findings[0].Code != "offset-beyond-end" {
+		t.Errorf("%+v", e)
+	}
+	if page := b.Get(path + "?subject=topic&name=ordres"); !strings.Contains(page, "Did you mean") {
+		t.Error(page)
+	}
+	for query, want := range map[string]int{
+		"": http.StatusOK, "?subject=x&name=y": http.StatusBadRequest,
+		"?group=g&patience=soon": http.StatusBadRequest,
+	} {
+		if got, _ := b.Status(path + query); got != want {
+			t.Errorf("%q: status %d, want %d", query, got, want)
+		}
+	}
+}

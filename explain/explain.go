@@ -1,0 +1,152 @@
+package explain
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"oncelog/internal/prose"
+	"oncelog/survey"
+)
+
+// A Subject is the kind of thing that is explained.
+type Subject string
+
+// The subjects.
+const (
+	Group       Subject = "group"
+	Topic       Subject = "topic"
+	Transaction Subject = "transaction"
+)
+
+// DefaultPatience is twice the longest commit interval that a common client has by default.
+const DefaultPatience = time.Minute
+
+// Options adjusts the judgement, and the commands in remedies.
+type Options struct {
+	// Patience is how long a record may wait for its consumer. A transaction or a rebalance gets a
+	// quarter of it, because the broker ends those by itself. The default is DefaultPatience.
+	Patience time.Duration
+
+	Program       string // the name of the binary; the default is "oncelog"
+	Server        string // the default is the address that the first node advertises
+	CommandConfig string // a file of client properties, or ""
+}
+
+// A Severity ranks a finding, and is the verdict of an explanation.
+type Severity string
+
+// The severities. A finding that is Healthy only informs.
+const (
+	Standstill Severity = "standstill"
+	Warning    Severity = "warning"
+	Healthy    Severity = "healthy"
+)
+
+func (s Severity) rank() int { return slices.Index([]Severity{Standstill, Warning, Healthy}, s) }
+
+// An Explanation says whether something stands still, and why.
+type Explanation struct {
+	Subject  Subject   `json:"subject"`
+	Name     string    `json:"name"`
+	Exists   bool      `json:"exists"`
+	Verdict  Severity  `json:"verdict"`
+	Summary  string    `json:"summary"`
+	Findings []Finding `json:"findings"` // the most likely cause first
+	InOrder  []string  `json:"inOrder"`  // the checks that found nothing
+	// NotChecked lists the checks that lacked their facts.
+	NotChecked []Gap `json:"notChecked,omitempty"`
+}
+
+// A Finding is one cause.
+type Finding struct {
+	Code     string   `json:"code"` // stable, for programs
+	Severity Severity `json:"severity"`
+	Cause    string   `json:"cause"`
+	Evidence []string `json:"evidence"`
+	Remedy   string   `json:"remedy,omitempty"`
+	Commands []string `json:"commands,omitempty"` // for a POSIX shell
+}
+
+// A Gap is a reason why some checks did not run.
+type Gap struct {
+	Checks []string `json:"checks"`
+	Reason string   `json:"reason"`
+}
+
+// Explain examines a group, a topic or a transactional id. An unknown name is a finding. The error
+// means that not even the subject could be looked at.
+func Explain(
+	ctx context.Context, c survey.Cluster, subject Subject, name string, o Options,
+) (Explanation, error) {
+	o.Patience, o.Program = cmp.Or(o.Patience, DefaultPatience), cmp.Or(o.Program, "oncelog")
+	f, err := gather(ctx, c, subject, name, o)
+	if err != nil {
+		return Explanation{}, err
+	}
+	return f.judge(), nil
+}
+
+// Print writes e for a terminal.
+func (e Explanation) Print(w io.Writer) {
+	fmt.Fprintln(w, wrap("", e.Summary))
+	for i, f := range e.Findings {
+		label := map[Severity]string{Warning: "Warning: ", Healthy: "Note: "}[f.Severity]
+		fmt.Fprintf(w, "\n%s\n", wrap(fmt.Sprintf("%d. ", i+1), label+f.Cause))
+		for _, line := range f.Evidence {
+			fmt.Fprintln(w, wrap("   - ", line))
+		}
+		if f.Remedy != "" {
+			fmt.Fprintln(w, wrap("   ", "To mend it: "+f.Remedy))
+		}
+		for _, command := range f.Commands {
+			fmt.Fprintf(w, "     %s\n", command)
+		}
+	}
+	if len(e.InOrder) > 0 {
+		fmt.Fprintf(w, "\n%s\n", wrap("In order: ", strings.Join(e.InOrder, ", ")+"."))
+	}
+	for _, gap := range e.NotChecked {
+		text := strings.Join(gap.Checks, ", ") + " (" + gap.Reason + ")."
+		fmt.Fprintf(w, "\n%s\n", wrap("Not checked: ", text))
+	}
+}
+
+// wrap breaks text into lines that are indented to the width of prefix.
+func wrap(prefix, text string) string {
+	const width = 100
+	var b strings.Builder
+	b.WriteString(prefix)
+	column := len(prefix)
+	for i, word := range strings.Split(text, " ") {
+		if i > 0 && column+1+len(word) > width {
+			b.WriteString("\n" + strings.Repeat(" ", len(prefix)))
+			column = len(prefix)
+		} else if i > 0 {
+			b.WriteByte(' ')
+			column++
+		}
+		b.WriteString(word)
+		column += len(word)
+	}
+	return b.String()
+}
+
+// maxEvidence bounds the lines of a finding.
+const maxEvidence = 8
+
+// tidy shortens the lists of a finding and escapes its texts.
+func (f *Finding) tidy() {
+	if more := len(f.Evidence) - maxEvidence; more > 1 {
+		f.Evidence = append(f.Evidence[:maxEvidence], fmt.Sprintf("And %d more.", more))
+	}
+	for i, line := range f.Evidence {
+		f.Evidence[i] = prose.Visible(line)
+	}
+	f.Cause, f.Remedy = prose.Visible(f.Cause), prose.Visible(f.Remedy)
+	f.Commands = slices.DeleteFunc(f.Commands, func(c string) bool { return c == "" })
+}

@@ -1,0 +1,210 @@
+package explain
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/protocol"
+	"oncelog/survey"
+)
+
+// atLeaders calls ask concurrently for each leader with its partitions.
+func (g gatherer) atLeaders(
+	ask func(context.Context, kmsg.Requestor, map[survey.TopicPartition]*partitionFacts) error,
+) error {
+	work := map[int32]map[survey.TopicPartition]*partitionFacts{}
+	for i := range g.partitions {
+		if p := &g.partitions[i]; p.leader >= 0 {
+			if work[p.leader] == nil {
+				work[p.leader] = map[survey.TopicPartition]*partitionFacts{}
+			}
+			work[p.leader][p.TopicPartition] = p
+		}
+	}
+	_, silent := survey.Each(g.ctx, work, func(
+		ctx context.Context, node int32, led map[survey.TopicPartition]*partitionFacts,
+	) (any, error) {
+		return nil, ask(ctx, survey.At(g.cluster, node), led)
+	})
+	return g.silence(silent)
+}
+
+// findOffsets sets young, and the extent of the partitions that the group's description lacks.
+func (g gatherer) findOffsets() {
+	const earliest, latest = -2, -1
+	threshold := cmp.Or(g.history.Now, g.now).Add(-g.Patience).UnixMilli() + 1
+	err := g.atLeaders(func(
+		ctx context.Context, at kmsg.Requestor, led map[survey.TopicPartition]*partitionFacts,
+	) error {
+		unknown := maps.Clone(led)
+		maps.DeleteFunc(unknown, func(_ survey.TopicPartition, p *partitionFacts) bool {
+			return p.End >= 0
+		})
+		return cmp.Or(
+			lookUp(ctx, at, unknown, earliest, func(p *partitionFacts, o int64) { p.Start = o }),
+			lookUp(ctx, at, unknown, latest, func(p *partitionFacts, o int64) {
+				p.End, p.LastStable = o, o
+			}),
+			lookUp(ctx, at, led, threshold, func(p *partitionFacts, o int64) {
+				if p.young = o; o < 0 {
+					p.young = p.End
+				}
+			}))
+	})
+	g.note(fromTopics, "DESCRIBE on a topic", err)
+	if len(g.partitions) > 0 &&
+		!slices.ContainsFunc(g.partitions, func(p partitionFacts) bool { return p.End > 0 }) {
+		g.findTopicNames()
+	}
+}
+
+// lookUp passes each partition's offset at a timestamp to set, or else sets its Error.
+func lookUp(
+	ctx context.Context, at kmsg.Requestor, led map[survey.TopicPartition]*partitionFacts,
+	timestamp int64, set func(*partitionFacts, int64),
+) error {
+	if len(led) == 0 {
+		return nil
+	}
+	req := &kmsg.ListOffsetsRequest{Version: 6, ReplicaID: -1}
+	for _, p := range slices.SortedFunc(maps.Keys(led), survey.TopicPartition.Compare) {
+		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != p.Topic {
+			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: p.Topic})
+		}
+		t := &req.Topics[len(req.Topics)-1]
+		t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{
+			Partition: p.Partition, CurrentLeaderEpoch: -1, Timestamp: timestamp,
+		})
+	}
+	resp, err := req.RequestWith(ctx, at)
+	if err != nil {
+		return err
+	}
+	for _, t := range resp.Topics {
+		for _, row := range t.Partitions {
+			p := led[survey.TopicPartition{Topic: t.Topic, Partition: row.Partition}]
+			if err := survey.CodeError(row.ErrorCode, nil); p != nil && err != nil {
+				p.Error = err.Error()
+			} else if p != nil {
+				set(p, row.Offset)
+			}
+		}
+	}
+	return nil
+}
+
+func (g gatherer) findSettings() {
+	req := &kmsg.DescribeConfigsRequest{Version: 4}
+	for _, t := range g.topics {
+		if !t.missing {
+			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{
+				ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: t.name,
+				ConfigNames: []string{"min.insync.replicas", "max.message.bytes"},
+			})
+		}
+	}
+	err := g.readSettings(req, func(topic, key string, value int64) {
+		if t := g.topic(topic); t != nil && key == "max.message.bytes" {
+			t.maxBytes = value
+		} else if t != nil {
+			t.minISR = value
+		}
+	})
+	g.note(fromSettings, "DESCRIBE_CONFIGS on a topic", err)
+}
+
+// readSettings passes numeric settings to set.
+func (g gatherer) readSettings(
+	req *kmsg.DescribeConfigsRequest, set func(resource, key string, value int64),
+) error {
+	if len(req.Resources) == 0 {
+		return nil
+	}
+	resp, err := req.RequestWith(g.ctx, survey.At(g.cluster, survey.AnyNode))
+	if err != nil {
+		return err
+	}
+	for _, r := range resp.Resources {
+		err = cmp.Or(err, survey.CodeError(r.ErrorCode, r.ErrorMessage))
+		for _, c := range r.Configs {
+			if c.Value != nil {
+				value, _ := strconv.ParseInt(*c.Value, 10, 64)
+				set(r.ResourceName, c.Name, value)
+			}
+		}
+	}
+	return err
+}
+
+func (g gatherer) findOpenTransactions() {
+	var partitions []survey.TopicPartition
+	for _, p := range g.partitions {
+		partitions = append(partitions, p.TopicPartition)
+	}
+	if len(g.history.Pending) > 0 {
+		partitions = nil // their transaction may have none of the group's partitions
+	} else if len(partitions) == 0 {
+		return
+	}
+	var err error
+	g.txns, err = survey.ListTransactions(g.ctx, g.cluster, nil, partitions...)
+	g.note(fromTransactions, "DESCRIBE on a topic", cmp.Or(err, g.silence(g.txns.Silent)))
+	g.txns.Blocked = slices.DeleteFunc(g.txns.Blocked, func(b survey.BlockedPartition) bool {
+		return g.topic(b.Topic) == nil
+	})
+}
+
+// findQueues sets the counts and the limit of a share group.
+func (g gatherer) findQueues() {
+	if g.group.Type != survey.ShareGroup || len(g.partitions) == 0 {
+		return
+	}
+	err := g.readSettings(&kmsg.DescribeConfigsRequest{
+		Version: 4, Resources: []kmsg.DescribeConfigsRequestResource{{
+			ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: g.name,
+			ConfigNames: []string{"share.partition.max.record.locks"},
+		}},
+	}, func(_, _ string, value int64) { g.lockLimit = value })
+	g.note(fromQueues, "DESCRIBE_CONFIGS on the group", err)
+	err = g.atLeaders(func(
+		ctx context.Context, at kmsg.Requestor, led map[survey.TopicPartition]*partitionFacts,
+	) error {
+		req := &kmsg.ShareAcknowledgeRequest{Version: 1, GroupID: &g.name}
+		topics, index := map[[16]byte]string{}, map[string]int{}
+		for _, p := range led {
+			if p.Offset < 0 {
+				continue
+			} else if _, ok := index[p.Topic]; !ok {
+				id := g.topic(p.Topic).id
+				topics[id], index[p.Topic] = p.Topic, len(req.Topics)
+				req.Topics = append(req.Topics, kmsg.ShareAcknowledgeRequestTopic{TopicID: id})
+			}
+			t := &req.Topics[index[p.Topic]]
+			t.Partitions = append(t.Partitions,
+				kmsg.ShareAcknowledgeRequestTopicPartition{Partition: p.Partition})
+		}
+		protocol.AskQueueCounts(req)
+		resp, err := req.RequestWith(ctx, at)
+		if err != nil {
+			return err
+		}
+		err = survey.CodeError(resp.ErrorCode, resp.ErrorMessage)
+		for _, t := range resp.Topics {
+			for _, row := range t.Partitions {
+				err = cmp.Or(err, survey.CodeError(row.ErrorCode, row.ErrorMessage))
+				tp := survey.TopicPartition{Topic: topics[t.TopicID], Partition: row.Partition}
+				if p := led[tp]; p != nil {
+					p.queue, _ = protocol.QueueCountsOf(&row)
+					p.Offset = max(p.Offset, p.queue.Start) // the stored one may be behind
+				}
+			}
+		}
+		return err
+	})
+	g.note(fromQueues, "READ on the group and its topics", err)
+}

@@ -1,0 +1,211 @@
+package explain
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/protocol"
+	"oncelog/survey"
+	"oncelog/survey/surveytest"
+)
+
+// A stage is a whole node in a synctest bubble, with the topic "orders" of one partition. Clients
+// connect through pipes, from 10.0.0.7.
+type stage struct {
+	*testing.T
+	admin *surveytest.Cluster // in process, so it is not among the clients
+	pipes *pipes
+}
+
+var orders = survey.TopicPartition{Topic: "orders"}
+
+type pipes struct {
+	accepted chan net.Conn
+	closed   chan struct{}
+	once     sync.Once
+}
+
+func tcp(address string) net.Addr {
+	return net.TCPAddrFromAddrPort(netip.MustParseAddrPort(address))
+}
+
+func (p *pipes) Addr() net.Addr { return tcp("10.0.0.1:9092") }
+func (p *pipes) Close() error   { p.once.Do(func() { close(p.closed) }); return nil }
+
+func (p *pipes) Accept() (net.Conn, error) {
+	select {
+	case c := <-p.accepted:
+		return serverEnd{c}, nil
+	case <-p.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+type serverEnd struct{ net.Conn }
+
+func (serverEnd) LocalAddr() net.Addr  { return tcp("10.0.0.1:9092") }
+func (serverEnd) RemoteAddr() net.Addr { return tcp("10.0.0.7:40000") }
+
+func onStage(t *testing.T, settings []string, play func(s *stage)) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &stage{T: t, pipes: &pipes{accepted: make(chan net.Conn), closed: make(chan struct{})}}
+		s.admin = surveytest.StartOn(t, s.pipes, append([]string{
+			"auto.create.topics.enable=false", "group.initial.rebalance.delay.ms=0",
+			"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1",
+			"share.coordinator.state.topic.num.partitions=1",
+		}, settings...)...)
+		surveytest.NewTopics(t, s.admin, 1, orders.Topic)
+		surveytest.Until(t, func(ctx context.Context) error {
+			_, err := survey.CoordinatorOf(ctx, s.admin, survey.GroupCoordinator, "g")
+			return err
+		})
+		s.pass(time.Second)
+		play(s)
+	})
+}
+
+func (s *stage) must(err error) {
+	s.Helper()
+	if err != nil {
+		s.Fatal(err)
+	}
+}
+
+// pass lets time pass. It runs the steps every 3 s, as a consumer's loop would.
+func (s *stage) pass(d time.Duration, steps ...func()) {
+	for end := time.Now().Add(d); time.Now().Before(end); {
+		time.Sleep(min(3*time.Second, time.Until(end)))
+		for _, step := range steps {
+			step()
+		}
+	}
+	synctest.Wait()
+}
+
+func (s *stage) do(req kmsg.Request) kmsg.Response {
+	s.Helper()
+	resp, err := s.admin.Request(s.Context(), survey.AnyNode, req)
+	s.must(err)
+	return resp
+}
+
+// set sets a dynamic config.
+func (s *stage) set(kind kmsg.ConfigResourceType, name, key, value string) {
+	resp := s.do(&kmsg.IncrementalAlterConfigsRequest{
+		Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+			ResourceType: kind, ResourceName: name,
+			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: key,
+				Value: &value}},
+		}},
+	}).(*kmsg.IncrementalAlterConfigsResponse)
+	s.must(survey.CodeError(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage))
+}
+
+func (s *stage) allow(
+	principal string, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string,
+) {
+	s.do(&kmsg.CreateACLsRequest{Version: 1, Creations: []kmsg.CreateACLsRequestCreation{{
+		ResourceType: kind, ResourceName: name,
+		ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
+		Principal:           principal, Host: "*", Operation: op,
+		PermissionType: kmsg.ACLPermissionTypeAllow,
+	}}})
+}
+
+func (s *stage) write(n int) { surveytest.NewWriter(s, s.admin, "").Write(orders, n) }
+
+func (s *stage) topicID() [16]byte {
+	meta, err := survey.Metadata(s.Context(), s.admin, []string{orders.Topic})
+	s.must(err)
+	return meta.Topics[0].TopicID
+}
+
+func (s *stage) explain(c survey.Cluster, subject Subject, name string) (Explanation, string) {
+	s.Helper()
+	e, err := Explain(s.Context(), c, subject, name, Options{})
+	s.must(err)
+	var b strings.Builder
+	e.Print(&b)
+	s.Log("\n" + b.String())
+	return e, b.String()
+}
+
+// expect checks the verdict, the first finding's code, and texts that the finding must contain.
+func (s *stage) expect(
+	subject Subject, name string, verdict Severity, code string, texts ...string,
+) {
+	s.Helper()
+	e, _ := s.explain(s.admin, subject, name)
+	if e.Verdict != verdict || len(e.Findings) == 0 || e.Findings[0].Code != code ||
+		e.NotChecked != nil {
+		s.Fatalf("want the verdict %s for the cause %s", verdict, code)
+	}
+	f := e.Findings[0]
+	all := strings.Join(append(append(f.Evidence, f.Cause, f.Remedy), f.Commands...), "\n")
+	for _, text := range texts {
+		if !strings.Contains(all, text) {
+			s.Errorf("the first finding lacks %q", text)
+		}
+	}
+}
+
+// stands checks that the group "g" is at a standstill.
+func (s *stage) stands(code string, texts ...string) {
+	s.Helper()
+	s.expect(Group, "g", Standstill, code, texts...)
+}
+
+func (s *stage) healthy(subject Subject, name, summary string) {
+	s.Helper()
+	if e, _ := s.explain(s.admin, subject, name); e.Verdict != Healthy || e.NotChecked != nil ||
+		!strings.Contains(e.Summary, summary) {
+		s.Fatalf("want healthy, with %q", summary)
+	}
+}
+
+// A client is one connection. It is a survey.Cluster, so that a surveytest.Writer can use it.
+type client struct {
+	*stage
+	conn *protocol.Client
+	id   string
+}
+
+func (s *stage) connect(id string) *client {
+	near, far := net.Pipe()
+	s.pipes.accepted <- far
+	c := &client{s, protocol.NewClient(near, id), id}
+	s.Cleanup(c.close)
+	return c
+}
+
+func (c *client) close() { c.conn.Close() }
+
+func (c *client) Request(ctx context.Context, _ int32, req kmsg.Request) (kmsg.Response, error) {
+	return c.conn.Request(ctx, req)
+}
+
+func (c *client) send(req kmsg.Request) kmsg.Response {
+	c.Helper()
+	resp, err := c.conn.Request(c.Context(), req)
+	c.must(err)
+	return resp
+}
+
+// produce sends one record of the given size, whatever comes of it.
+func (c *client) produce(size int) {
+	spec := protocol.BatchSpec{
+		ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, BaseTimestamp: time.Now().UnixMilli(),
+	}
+	batch, _ := protocol.AppendBatch(nil, spec, []protocol.Record{{Value: make([]byte, size)}})
+	c.send(&kmsg.ProduceRequest{Version: 9, Acks: -1, Topics: []kmsg.ProduceRequestTopic{{
+		Topic: orders.Topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}},
+	}}})
+}

@@ -1,0 +1,429 @@
+package explain
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/survey"
+	"oncelog/survey/surveytest"
+)
+
+const (
+	classic, modern = survey.ClassicGroup, survey.ConsumerGroup
+	withACLs        = "authorizer.class.name=" +
+		"org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+	anonymous = "User:ANONYMOUS"
+)
+
+type scene struct {
+	name, settings string
+	play           func(s *stage)
+}
+
+func perform(t *testing.T, scenes []scene) {
+	for _, sc := range scenes {
+		t.Run(sc.name, func(t *testing.T) { onStage(t, strings.Fields(sc.settings), sc.play) })
+	}
+}
+
+var groupTypes = []survey.GroupType{classic, modern, survey.ShareGroup, survey.StreamsGroup}
+
+func TestHealthyGroupsAreCalledHealthy(t *testing.T) {
+	for _, kind := range groupTypes {
+		perform(t, []scene{{string(kind), "", func(s *stage) {
+			c := s.member(kind, "app")
+			s.pass(3*time.Minute, c.poll)
+			s.expect(Group, "g", Healthy, "nobody-produces", "orders has never had a record")
+			for range 100 {
+				s.write(1) // after a long silence, so the offset has not moved for long
+			}
+			s.healthy(Group, "g", "100 records behind")
+			s.pass(3*time.Minute, c.work)
+			s.healthy(Group, "g", "type "+string(kind)+", Stable, 1 member, 40 records behind")
+			s.pass(2*time.Minute, c.work)
+			s.pass(2*time.Minute, c.poll)
+			s.healthy(Group, "g", "no lag")
+			s.healthy(Topic, "orders", "1 partition")
+		}}})
+	}
+	perform(t, []scene{{"after a marker", "", func(s *stage) {
+		c, w := s.member(classic, "app"), surveytest.NewWriter(s, s.connect("shop"), "tx")
+		w.Write(orders, 1)
+		s.must(w.Commit())
+		c.work()
+		s.pass(3*time.Minute, c.poll)
+		w.Write(orders, 1)
+		s.healthy(Transaction, "tx", "Ongoing")
+		s.must(w.Commit())
+		s.healthy(Group, "g", "1 record behind")
+	}}, {"without joining", "", func(s *stage) {
+		s.write(100)
+		c := s.consumer(classic, "app")
+		c.epoch = -1
+		s.pass(2*time.Minute, func() { c.offset++; c.fetch(); c.commit() })
+		s.healthy(Group, "g", "0 members, 60 records behind and advancing")
+	}}})
+}
+
+func TestMembershipStandstills(t *testing.T) { perform(t, membershipScenes) }
+
+var membershipScenes = []scene{{"no member", "", func(s *stage) {
+	s.write(5)
+	c := s.member(classic, "app")
+	c.work()
+	c.leave("closing")
+	s.stands("no-member", `"app" at 10.0.0.7 left: "closing"`, "4 records waiting")
+	c.start()
+	s.healthy(Group, "g", "1 member")
+}}, {"not rejoined", "", func(s *stage) {
+	a, b := s.member(classic, "busy"), s.consumer(classic, "new")
+	joined := b.joinLater()
+	s.pass(6*time.Second, a.beat)
+	s.healthy(Group, "g", "PreparingRebalance")
+	s.pass(34*time.Second, a.beat)
+	s.stands("not-rejoined", `client "busy"`, "held it up for 40 s", "another 4 min")
+	a.leave("")
+	joined()
+	b.sync()
+	s.healthy(Group, "g", "Stable")
+}}, {"leader does not sync", "", func(s *stage) {
+	c := s.consumer(classic, "leader")
+	c.join()
+	s.pass(30*time.Second, c.beat)
+	s.stands("leader-not-synced", `client "leader"`, "for 30 s")
+	c.sync()
+	s.healthy(Group, "g", "Stable")
+}}, {"does not revoke", "", func(s *stage) {
+	surveytest.NewTopics(s, s.admin, 2, "wide")
+	a, b := s.consumer(modern, "greedy"), s.consumer(modern, "new")
+	a.topics, b.topics = []string{"wide"}, []string{"wide"}
+	a.start()
+	a.clings = true
+	b.start()
+	s.pass(30*time.Second, a.beat, b.beat)
+	s.stands("not-revoked", `Member "greedy"`)
+}}, {"static member is away", "", func(s *stage) {
+	c := s.consumer(modern, "app")
+	c.instance = new("pod-1")
+	c.start()
+	c.epoch = -2
+	c.beat()
+	s.pass(20 * time.Second)
+	s.stands("static-member-away", "for 20 s")
+}}, {"member has crashed", "", func(s *stage) {
+	s.member(survey.ShareGroup, "app").close()
+	s.pass(30 * time.Second)
+	s.stands("silent-member", "last heard 30 s ago", "ends in 15 s")
+}}, {"polls too late", "", func(s *stage) {
+	s.write(5)
+	c := s.member(classic, "slow")
+	for range 3 {
+		s.pass(5*time.Minute, c.beat)
+		c.leave("consumer poll timeout has expired.")
+		c.start()
+	}
+	s.stands("endless-rebalances", "did not poll in time", "max.poll.interval.ms")
+}}, {"crashes again and again", "", func(s *stage) {
+	s.write(5)
+	for range 3 {
+		s.member(modern, "app").close()
+		s.pass(time.Minute)
+	}
+	s.stands("endless-rebalances", "its heartbeats stopped")
+}}, {"no common assignor", "", func(s *stage) {
+	s.member(classic, "old")
+	c := s.consumer(classic, "new")
+	req := c.joinRequest()
+	req.Protocols[0].Name = "sticky"
+	c.send(req)
+	s.expect(Group, "g", Warning, "join-refused", "INCONSISTENT_GROUP_PROTOCOL",
+		"assignment.strategy")
+}}, {"more members than partitions", "", func(s *stage) {
+	a, b := s.member(modern, "a"), s.member(modern, "b")
+	s.pass(30*time.Second, a.beat, b.beat)
+	s.expect(Group, "g", Warning, "more-members-than-partitions", "2 members for 1 partition",
+		`"b"`, "--partitions 2")
+}}, {"partition without owner", "", func(s *stage) {
+	c := s.member(classic, "app")
+	s.do(&kmsg.CreatePartitionsRequest{
+		TimeoutMillis: 9000,
+		Topics:        []kmsg.CreatePartitionsRequestTopic{{Topic: "orders", Count: 2}},
+	})
+	added := survey.TopicPartition{Topic: "orders", Partition: 1}
+	surveytest.NewWriter(s, s.admin, "").Write(added, 3)
+	s.pass(2*time.Minute, c.poll)
+	s.stands("unowned-partition", "orders-1 has no owner")
+}}, {"streams group is not ready", "", func(s *stage) {
+	surveytest.NewTopics(s, s.admin, 2, "wide")
+	c := s.consumer(survey.StreamsGroup, "app")
+	c.topics = []string{"orders", "wide"}
+	c.start()
+	s.stands("not-ready", "same number of partitions", "wide")
+}}}
+
+func TestMisspeltTopicIsSuggested(t *testing.T) {
+	for _, kind := range groupTypes {
+		perform(t, []scene{{string(kind), "", func(s *stage) {
+			c := s.consumer(kind, "app")
+			c.topics = []string{"ordres"}
+			c.start()
+			s.stands("missing-topic", `There is no topic "ordres". Did you mean "orders"?`)
+			s.expect(Group, "G", Standstill, "unknown", `Did you mean "g"?`, "explain group g --")
+		}}})
+	}
+}
+
+func TestStuckMemberIsNamed(t *testing.T) {
+	for _, kind := range groupTypes {
+		perform(t, []scene{{string(kind), "", func(s *stage) {
+			c := s.member(kind, "app")
+			c.poll()
+			for range 50 {
+				s.write(1)
+			}
+			c.work()
+			s.pass(2*time.Minute, c.beat)
+			s.stands("not-fetching", "49 records behind",
+				`Client "app" at 10.0.0.7 last fetched it 2 min`,
+				"groups move g --to 2 --topic orders --partition 0 --execute")
+			c.work()
+			s.healthy(Group, "g", "48 records behind")
+		}}})
+	}
+}
+
+func TestOffsetStandstills(t *testing.T) { perform(t, offsetScenes) }
+
+var offsetScenes = []scene{{"started at the end", "", func(s *stage) {
+	s.write(10)
+	c := s.member(classic, "app")
+	c.send(&kmsg.ListOffsetsRequest{Version: 1, ReplicaID: -1,
+		Topics: []kmsg.ListOffsetsRequestTopic{{
+			Topic: "orders", Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: -1}},
+		}}})
+	c.offset = 10
+	s.pass(10*time.Second, c.poll)
+	s.stands("started-at-end", "skipped the offsets 0 to 9", "auto.offset.reset=earliest")
+	s.write(1)
+	c.fetch()
+	s.healthy(Group, "g", "1 member")
+}}, {"no offset and no policy", "", func(s *stage) {
+	c := s.member(classic, "app")
+	c.send(&kmsg.OffsetFetchRequest{Version: 7, Group: "g"})
+	s.pass(20*time.Second, c.beat)
+	s.stands("no-offset", "auto.offset.reset=none", "--to earliest --topic orders")
+}}, {"expired", "offsets.retention.minutes=60", func(s *stage) {
+	s.write(10)
+	surveytest.Commit(s, s.admin, "g", orders, 7)
+	s.pass(75 * time.Minute)
+	s.stands("offsets-expired", "Offset 7 of orders-0 expired",
+		"--to 7 --topic orders --partition 0")
+}}, {"below the start", "", func(s *stage) {
+	s.write(10)
+	c := s.member(classic, "app")
+	c.work()
+	s.do(&kmsg.DeleteRecordsRequest{TimeoutMillis: 9000, Topics: []kmsg.DeleteRecordsRequestTopic{{
+		Topic: "orders", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 6}},
+	}}})
+	c.fetch()
+	s.stands("offset-below-start", "is 1, but the log starts at 6")
+	c.offset = 6
+	c.work()
+	s.healthy(Group, "g", "3 records behind")
+}}, {"beyond the end", "", func(s *stage) {
+	surveytest.Commit(s, s.admin, "g", orders, 70)
+	s.stands("offset-beyond-end", "is 70, but the log ends at 0")
+}}, {"never commits", "", func(s *stage) {
+	s.write(500)
+	c := s.member(modern, "app")
+	s.pass(6*time.Minute, func() { c.offset++; c.beat(); c.fetch() })
+	s.stands("not-committing", "no committed offset", "has read up to offset 120")
+	c.commit()
+	s.healthy(Group, "g", "advancing")
+}}, {"fails on one record", "", func(s *stage) {
+	s.write(5)
+	c := s.member(classic, "app")
+	c.offset = 3
+	s.pass(2*time.Minute, c.poll)
+	s.stands("same-record", "fetched offset 3 40 times in a row", "--to 4")
+}}, {"too large for the consumer", "", func(s *stage) {
+	s.connect("shop").produce(5000)
+	c := s.member(classic, "app")
+	c.maxBytes = 1024
+	s.pass(30*time.Second, c.poll)
+	s.stands("too-large-to-read", "asks for 1024", "max.partition.fetch.bytes")
+	c.work()
+	s.healthy(Group, "g", "no lag")
+}}, {"share locks", "group.share.partition.max.record.locks=100", func(s *stage) {
+	c := s.member(survey.ShareGroup, "hoarder")
+	c.poll()
+	s.write(100)
+	s.write(100)
+	locked := c.acquire(100)
+	s.pass(20*time.Second, c.beat)
+	s.stands("locks-exhausted", "100 records locked from offset 0 on, and 100 waiting", `"hoarder"`)
+	c.accept(locked)
+	s.healthy(Group, "g", "100 records behind")
+}}}
+
+func TestTransactionStandstills(t *testing.T) { perform(t, transactionScenes) }
+
+var transactionScenes = []scene{{"open", "", func(s *stage) {
+	c, w := s.member(classic, "app"), surveytest.NewWriter(s, s.connect("shop"), "tx")
+	w.Write(orders, 3)
+	s.pass(30*time.Second, c.poll)
+	s.healthy(Group, "g", "3 records") // it does not wait for commits
+	c.isolation = 1
+	c.poll()
+	texts := []string{`owner is client "shop" at 10.0.0.7`, "open for 30 s",
+		"with 3 records behind",
+		"oncelog transactions abort tx --bootstrap-server 10.0.0.1:9092"}
+	s.stands("open-transaction", texts...)
+	s.expect(Topic, "orders", Standstill, "open-transaction", texts...)
+	s.expect(Transaction, "tx", Standstill, "open-transaction", texts...)
+	s.must(w.Commit())
+	s.healthy(Group, "g", "3 records")
+	s.healthy(Transaction, "tx", "CompleteCommit")
+}}, {"hanging", "transaction.partition.verification.enable=false", func(s *stage) {
+	c := s.member(modern, "app")
+	c.isolation = 1
+	surveytest.NewWriter(s, s.admin, "tx").Hanging().Write(orders, 3)
+	s.pass(2*time.Minute, c.poll)
+	s.stands("hanging-transaction", "abort --topic orders --partition 0 --offset 0")
+}}, {"pending offsets", "", func(s *stage) {
+	s.member(classic, "app").leave("")
+	surveytest.NewWriter(s, s.admin, "tx")
+	txn, err := survey.DescribeTransaction(s.Context(), s.admin, "tx")
+	s.must(err)
+	c := s.connect("processor")
+	c.send(&kmsg.AddOffsetsToTxnRequest{TransactionalID: "tx", ProducerID: txn.ProducerID,
+		Group: "g"})
+	c.send(&kmsg.TxnOffsetCommitRequest{
+		TransactionalID: "tx", ProducerID: txn.ProducerID, Group: "g",
+		Topics: []kmsg.TxnOffsetCommitRequestTopic{{
+			Topic: "orders", Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{}},
+		}},
+	})
+	s.pass(time.Minute)
+	s.stands("pending-offsets", "orders-0 have been pending for 60 s", `"processor"`, "abort tx")
+}}, {"timed out", "", func(s *stage) {
+	w := surveytest.NewWriter(s, s.connect("shop"), "tx")
+	w.Write(orders, 1)
+	s.pass(16 * time.Minute)
+	if w.Commit() == nil {
+		s.Error("the commit succeeded")
+	}
+	s.expect(Transaction, "tx", Standstill, "timed-out", "The timeout is 15 min")
+	surveytest.NewWriter(s, s.connect("shop"), "tx")
+	s.pass(6 * time.Minute)
+	s.healthy(Transaction, "tx", "Empty")
+}}, {"fenced", "", func(s *stage) {
+	w := surveytest.NewWriter(s, s.connect("first"), "tx")
+	w.Write(orders, 1)
+	surveytest.NewWriter(s, s.connect("second"), "tx")
+	if w.Commit() == nil {
+		s.Error("the commit succeeded")
+	}
+	s.expect(Transaction, "tx", Standstill, "fenced", "Two producers", `client "first"`,
+		`Client "second"`)
+	s.expect(Transaction, "txx", Standstill, "unknown", `Did you mean "tx"?`)
+}}}
+
+func TestClientStandstills(t *testing.T) { perform(t, clientScenes) }
+
+var clientScenes = []scene{{"ACLs of a consumer", withACLs, func(s *stage) {
+	c := s.consumer(classic, "app")
+	c.join()
+	s.stands("denied", `User:ANONYMOUS may not read the group "g"`, "--operation READ --group g")
+	s.allow(anonymous, kmsg.ACLOperationRead, kmsg.ACLResourceTypeGroup, "g")
+	s.pass(time.Second)
+	c.start()
+	c.fetch()
+	s.stands("denied", `may not read the topic "orders"`, "TOPIC_AUTHORIZATION_FAILED")
+	s.allow(anonymous, kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "orders")
+	s.pass(time.Second, c.poll)
+	s.healthy(Group, "g", "1 member")
+}}, {"ACLs of a producer", withACLs, func(s *stage) {
+	c := s.connect("shop")
+	c.produce(1)
+	s.expect(Topic, "orders", Standstill, "denied", "--operation WRITE --topic orders")
+	c.send(&kmsg.InitProducerIDRequest{TransactionalID: new("tx"), TransactionTimeoutMillis: 9000})
+	s.expect(Transaction, "tx", Standstill, "denied", "--operation WRITE --transactional-id tx")
+	s.allow(anonymous, kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic, "orders")
+	s.pass(time.Second, func() { c.produce(1) })
+	s.healthy(Topic, "orders", "")
+}}, {"login", "listeners=SASL_PLAINTEXT://10.0.0.1:9092 sasl.enabled.mechanisms=SCRAM-SHA-256 " +
+	"inter.broker.listener.name=SASL_PLAINTEXT sasl.mechanism.inter.broker.protocol=SCRAM-SHA-256",
+	func(s *stage) {
+		s.connect("app").send(&kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "PLAIN"})
+		s.pass(time.Second)
+		s.stands("login", "at 10.0.0.7", "PLAIN")
+	},
+}, {"advertised address", "advertised.listeners=PLAINTEXT://localhost:9092", func(s *stage) {
+	c := s.connect("app")
+	s.pass(20*time.Second, func() { c.send(&kmsg.MetadataRequest{Version: 9}) })
+	s.stands("advertised-address", "connected to 10.0.0.1:9092 and was told to use localhost:9092")
+}}, {"quota", "", func(s *stage) {
+	s.connect("shop").produce(500_000)
+	op := kmsg.AlterClientQuotasRequestEntryOp{Key: "consumer_byte_rate", Value: 1000}
+	req := &kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{{
+		Entity: []kmsg.AlterClientQuotasRequestEntryEntity{{Type: "client-id", Name: new("app")}},
+		Ops:    []kmsg.AlterClientQuotasRequestEntryOp{op},
+	}}}
+	s.do(req)
+	s.member(classic, "app").fetch()
+	s.stands("quota", "consumer_byte_rate is 1000",
+		"--delete-config consumer_byte_rate --entity-type clients --entity-name app")
+	req.Entries[0].Ops[0].Remove = true
+	s.do(req)
+	s.healthy(Group, "g", "1 member")
+}}, {"too large for the topic", "", func(s *stage) {
+	c := s.member(classic, "app")
+	s.set(kmsg.ConfigResourceTypeTopic, "orders", "max.message.bytes", "1000")
+	s.connect("shop").produce(2000)
+	s.expect(Topic, "orders", Standstill, "too-large-to-write", "is 1000",
+		"max.message.bytes=1048576")
+	s.pass(3*time.Second, c.beat)
+	s.stands("too-large-to-write", `Client "shop"`)
+}}, {"disk budget", "", func(s *stage) {
+	c := s.connect("shop")
+	s.set(kmsg.ConfigResourceTypeTopic, "orders", "retention.ms", "-1")
+	for range 20 {
+		c.produce(1_000_000)
+	}
+	s.set(kmsg.ConfigResourceTypeBroker, "", "log.disk.budget", "16777216")
+	s.pass(10*time.Second, func() { c.produce(1000) })
+	s.expect(Topic, "orders", Standstill, "disk-budget", "Node 1 is refusing writes",
+		"oncelog disk")
+	s.set(kmsg.ConfigResourceTypeBroker, "", "log.disk.budget", "1GB")
+	s.pass(10*time.Second, func() { c.produce(1000) })
+	s.healthy(Topic, "orders", "")
+}}, {"invalid records", "", func(s *stage) {
+	s.set(kmsg.ConfigResourceTypeTopic, "orders", "cleanup.policy", "compact")
+	s.connect("shop").produce(1)
+	s.expect(Topic, "orders", Standstill, "errors", "INVALID_RECORD")
+}}}
+
+func TestMissingRightsAreNamed(t *testing.T) {
+	onStage(t, []string{withACLs}, func(s *stage) {
+		s.write(3)
+		surveytest.Commit(s, s.admin, "g", orders, 1)
+		ops := s.admin.Servers[0].As("User:ops", netip.MustParseAddr("10.0.0.8"))
+		_, err := Explain(s.Context(), ops, Group, "g", Options{})
+		if err == nil || !strings.Contains(err.Error(), `may not describe the group "g"`) {
+			s.Error(err)
+		}
+		s.allow("User:ops", kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeGroup, "g")
+		s.allow("User:ops", kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, "orders")
+		e, _ := s.explain(ops, Group, "g")
+		if e.Findings[0].Code != "no-member" ||
+			strings.Contains(strings.Join(e.InOrder, ""), "ACLs") ||
+			!strings.Contains(text("%v", e.NotChecked), "this user lacks DESCRIBE on the cluster") {
+			s.Error("want the cause, and ACLs among what is not checked")
+		}
+	})
+}

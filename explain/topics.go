@@ -1,0 +1,165 @@
+package explain
+
+import (
+	"maps"
+	"math"
+	"slices"
+
+	"oncelog/internal/prose"
+	"oncelog/internal/spelling"
+	"oncelog/protocol"
+	"oncelog/protocol/report"
+)
+
+// nearest returns the name among others that name is probably a typo of, or "".
+func nearest(name string, others []string) string {
+	if len(name) > 300 { // the cost is quadratic
+		return ""
+	}
+	return spelling.Nearest(name, slices.DeleteFunc(slices.Clone(others),
+		func(other string) bool { return other == name }))
+}
+
+func (f *facts) createTopic(name string) string {
+	if protocol.CheckTopicName(name) != nil {
+		return ""
+	}
+	return f.command("kafka-topics", "", "--create", "", "--topic", name)
+}
+
+func unknownName(f *facts) []Finding {
+	if f.exists {
+		return nil
+	}
+	x := Finding{Code: "unknown", Severity: Standstill}
+	x.Cause = text("There is no %s %s.", f.noun(), quoted(f.name))
+	switch f.subject {
+	case Group:
+		x.show("A group exists from its first member or commit until its offsets expire.")
+		x.Remedy = "Check the consumer's group.id and bootstrap.servers, and that it calls poll."
+	case Transaction:
+		x.show("No producer has initialized it, or it has expired.")
+		x.Remedy = "Check the producer's transactional.id, and that it calls initTransactions."
+	case Topic:
+		x.show("The cluster has %s that this user may see.", prose.Count(len(f.others), "topic"))
+		for t := range f.troubles(report.Failed) {
+			x.show("Client %s asked for it %s.", clientName(t.client), f.often(t))
+		}
+		x.Remedy, x.Commands = "Check the name, or create it:", []string{f.createTopic(f.name)}
+	}
+	if f.suggestion != "" {
+		x.Remedy = text("Did you mean %s?", quoted(f.suggestion))
+		x.Commands = []string{f.command("explain "+string(f.subject), f.suggestion)}
+	}
+	return []Finding{x}
+}
+
+func missingTopics(f *facts) []Finding {
+	x := Finding{
+		Code: "missing-topic", Severity: Warning,
+		Cause:  "The group subscribes to a topic that does not exist.",
+		Remedy: "Correct the name in the application, or create the topic:",
+	}
+	for _, t := range f.topics {
+		if !t.missing {
+			continue
+		}
+		line := text("There is no topic %s.", quoted(t.name))
+		if len(x.Evidence) < maxEvidence {
+			if meant := nearest(t.name, f.topicNames); meant != "" {
+				line += text(" Did you mean %s?", quoted(meant))
+			}
+		}
+		x.show("%s", line)
+		x.run(f.createTopic(t.name))
+	}
+	x.worsen(!f.advancing() || aStreamsGroup(f))
+	return ifEvident(x)
+}
+
+func replicas(f *facts) []Finding {
+	remedy := "Start the nodes that are down. This shows them, and why replicas are behind:"
+	status := []string{f.command("cluster", "")}
+	offline := Finding{
+		Code: "no-leader", Severity: Standstill, Remedy: remedy, Commands: status,
+		Cause: "A partition has no working leader, so nobody can read or write it.",
+	}
+	thin := Finding{
+		Code: "under-min-isr", Severity: Standstill, Remedy: remedy, Commands: slices.Clone(status),
+		Cause: "A partition has too few in-sync replicas: it rejects writes with acks=all, and " +
+			"consumers get nothing new.",
+	}
+	for _, p := range f.partitions {
+		name, needed := partitionName(p.TopicPartition), f.topic(p.Topic).minISR
+		switch {
+		case p.leader < 0:
+			offline.show("%s has no leader. Its replicas are on the nodes %v.", name, p.replicas)
+		case p.End < 0 && p.Error != "":
+			offline.show("Node %d leads %s, but gives no offsets: %s", p.leader, name, p.Error)
+		case len(p.isr) < min(int(needed), len(p.replicas)):
+			thin.show("Of the replicas %v of %s, only %v are in sync. min.insync.replicas is %d.",
+				p.replicas, name, p.isr, needed)
+		}
+	}
+	return ifEvident(offline, thin)
+}
+
+func diskBudget(f *facts) []Finding {
+	x := Finding{
+		Code: "disk-budget", Severity: Warning,
+		Cause:    "A node is near its disk budget, so it slows or refuses producers.",
+		Commands: []string{f.command("disk", "")},
+	}
+	for _, node := range slices.Sorted(maps.Keys(f.disks)) {
+		leads := func(p partitionFacts) bool { return p.leader == node }
+		if f.subject != Transaction && !slices.ContainsFunc(f.partitions, leads) {
+			continue
+		}
+		for _, d := range f.disks[node].Disks {
+			if d.Stage == report.StageSlowing || d.Stage == report.StageRefusing {
+				x.show("Node %d is %s writes to %s: it uses %d of %d bytes.",
+					node, d.Stage, prose.Abridge(d.Dirs), d.UsedBytes, d.LimitBytes)
+				x.Remedy = d.Advice
+				x.worsen(d.Stage == report.StageRefusing && !f.advancing())
+			}
+		}
+	}
+	return ifEvident(x)
+}
+
+// idle notes that nothing arrives. That is no fault, but it is why a healthy consumer is silent.
+func idle(f *facts) []Finding {
+	x := Finding{
+		Code: "nobody-produces", Severity: Healthy,
+		Cause: "Nobody produces, so there is nothing new to read.",
+	}
+	written := map[string]bool{}
+	for _, p := range f.partitions {
+		if p.young < p.End || p.Lag.Records > 0 || p.End < 0 {
+			return nil
+		}
+		written[p.Topic] = written[p.Topic] || p.End > 0
+	}
+	for _, t := range f.topics {
+		switch last := f.lastProduce(t.name); {
+		case t.missing:
+		case last < f.Patience:
+			return nil
+		case written[t.name] && last < math.MaxInt64:
+			x.show("The last write to %s was %s ago.", t.name, span(last))
+		case written[t.name]:
+			x.show("%s has no record from the last %s.", t.name, span(f.Patience))
+		default:
+			x.show("%s has never had a record.", t.name)
+			if len(x.Evidence) < maxEvidence {
+				if meant := nearest(t.name, f.topicNames); meant != "" {
+					x.show("A typo may have created it: there is also %s.", quoted(meant))
+				}
+			}
+		}
+	}
+	if aShareGroup(f) && len(x.Evidence) > 0 {
+		x.show("A new share group skips older records, unless its share.auto.offset.reset is set.")
+	}
+	return ifEvident(x)
+}

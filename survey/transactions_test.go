@@ -80,7 +80,7 @@ func TestLiveAndHangingTransactionsAreFoundAndAborted(t *testing.T) {
 	c, ctx := nodes.OverSockets(t), t.Context()
 	surveytest.NewTopics(t, nodes, 3, "orders")
 	wantTransactions(t, c)
-	a, b := surveytest.NewWriter(t, nodes, "a"), surveytest.NewWriter(t, nodes, "b")
+	a, b := surveytest.NewWriter(t, c, "a"), surveytest.NewWriter(t, nodes, "b")
 	a.Write(orders(0), 4)
 	a.Write(orders(1), 1)
 	b.Write(orders(0), 2)
@@ -89,6 +89,9 @@ func TestLiveAndHangingTransactionsAreFoundAndAborted(t *testing.T) {
 	a.Hanging().Write(orders(2), 1)
 	all := wantTransactions(t, c, "a in 2 blocks 2 with 9",
 		"1: 3 wait for live:a@0 hanging:b@1", "2: 1 wait for hanging:a@0", "0: 6 wait for live:a@0")
+	if o := all.Open[0].Owner; o == nil || o.ClientID != "oncelog-admin" || o.Host != "127.0.0.1" {
+		t.Errorf("owner %+v", o)
+	}
 
 	for _, offset := range []int64{0, 2} { // a live one, and the middle of the hanging one
 		_, err := survey.AbortHanging(ctx, c, orders(1), offset)

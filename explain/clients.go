@@ -168,7 +168,7 @@ func logins(f *facts) []Finding {
 				f.suspects(c) && !slices.ContainsFunc(f.clients, mended) {
 				x.show("Client %s failed on listener %s %s: %s", clientName(c), c.Listener,
 					f.often(trouble{p, c}), p.Message)
-				x.worsen(f.subject == Group || !f.exists)
+				x.worsen(p.Kind == report.LoginFailed && (f.subject == Group || !f.exists))
 			}
 		}
 	}

@@ -2,6 +2,7 @@ package explain
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"oncelog/protocol"
@@ -95,8 +96,9 @@ func (f *facts) ago(t time.Time) time.Duration { return f.now.Sub(t) }
 func (f *facts) since(t time.Time) time.Duration { return f.history.Now.Sub(t) }
 
 func (f *facts) topic(name string) *topicFacts {
-	i := slices.IndexFunc(f.topics, func(t topicFacts) bool { return t.name == name })
-	if i < 0 {
+	i, ok := slices.BinarySearchFunc(f.topics, name,
+		func(t topicFacts, name string) int { return strings.Compare(t.name, name) })
+	if !ok {
 		return nil
 	}
 	return &f.topics[i]
@@ -198,8 +200,9 @@ func (f *facts) overdue(p *partitionFacts) int64 {
 }
 
 func topicUse(c *report.Client, topic string) report.TopicUse {
-	i := slices.IndexFunc(c.Topics, func(t report.TopicUse) bool { return t.Name == topic })
-	if i < 0 {
+	i, ok := slices.BinarySearchFunc(c.Topics, topic,
+		func(t report.TopicUse, name string) int { return strings.Compare(t.Name, name) })
+	if !ok {
 		return report.TopicUse{}
 	}
 	return c.Topics[i]

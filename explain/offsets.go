@@ -137,11 +137,25 @@ func resetPolicy(f *facts) []Finding {
 	return ifEvident(latest, none)
 }
 
+// busyMembers returns the members whose offset in some partition has moved within the patience.
+func (f *facts) busyMembers() map[string]bool {
+	busy := map[string]bool{}
+	for _, p := range f.partitions {
+		if len(p.Members) > 0 && f.since(p.moved) < f.Patience {
+			busy[p.Members[0]] = true
+		}
+	}
+	return busy
+}
+
+// loop is how often a client gets the same records before it counts as failing on them.
+const loop = 10
+
 // progress explains the partitions that have an owner and stand still all the same.
 func progress(f *facts) []Finding {
 	const skip = "If the record is at fault, stop the group's consumers and skip it:"
 	blocked := Finding{
-		Code: "not-fetching", Severity: Standstill,
+		Code: "not-fetching", Severity: Warning,
 		Cause:  "A member is alive but does not fetch: it is stuck on a record, or has paused.",
 		Remedy: "Look at its threads and its log. " + skip,
 	}
@@ -164,6 +178,8 @@ func progress(f *facts) []Finding {
 	if !f.working() || f.settledFor() < f.Patience || !f.has(fromCoordinator) {
 		return nil
 	}
+	busy := f.busyMembers()
+	cut := slices.ContainsFunc(f.own, func(c *report.Client) bool { return c.Incomplete })
 	for i := range f.partitions {
 		p := &f.partitions[i]
 		n := f.overdue(p)
@@ -173,9 +189,12 @@ func progress(f *facts) []Finding {
 		}
 		at, by := f.position(p.TopicPartition)
 		state := f.describeWait(p, n)
+		long := min(f.since(p.moved), f.settledFor()) >= 5*f.Patience
+		elsewhere := len(p.Members) > 0 && busy[p.Members[0]]
 		switch last := f.lastFetch(p); {
-		case !f.has(fromClients) || !f.topic(p.Topic).detailed:
-			if !aShareGroup(f) {
+		case elsewhere && !long && at.Served < loop: // many clients drain one partition at a time
+		case !f.has(fromClients) || !f.topic(p.Topic).detailed || cut && by == nil:
+			if !aShareGroup(f) && !elsewhere {
 				unexplained.show("%s", state)
 			}
 		case f.ago(last) >= f.Patience:
@@ -184,13 +203,14 @@ func progress(f *facts) []Finding {
 				when = "last fetched it " + span(f.ago(last)) + " ago"
 			}
 			blocked.show("%s %s %s.", state, f.owner(p), when)
+			blocked.worsen(!elsewhere)
 			blocked.run(f.move(p.TopicPartition, text("%d", max(p.Offset, p.Start)+1)))
 		case by == nil:
-		case at.Served >= 10:
+		case at.Served >= loop:
 			looping.show("%s Client %s has fetched offset %d %d times in a row.",
 				state, clientName(by), at.Offset, at.Served)
 			looping.run(f.move(p.TopicPartition, text("%d", at.Offset+1)))
-		case at.Offset > p.Offset && min(f.since(p.moved), f.settledFor()) >= 5*f.Patience:
+		case at.Offset > p.Offset && long && !elsewhere:
 			uncommitted.show("%s Client %s has read up to offset %d.", state, clientName(by),
 				at.Offset)
 		}
@@ -214,10 +234,10 @@ func (f *facts) describeWait(p *partitionFacts, waiting int64) string {
 	name, records := partitionName(p.TopicPartition), prose.Count(waiting, "record")
 	switch {
 	case p.Offset < 0:
-		return text("%s has no committed offset, with %s behind.", name, records)
+		return text("%s has no committed offset, with %s waiting.", name, records)
 	case p.moved.IsZero():
-		return text("%s is at offset %d, with %s behind.", name, p.Offset, records)
+		return text("%s is at offset %d, with %s waiting.", name, p.Offset, records)
 	}
-	return text("%s has been at offset %d for %s, with %s behind.",
+	return text("%s has been at offset %d for %s, with %s waiting.",
 		name, p.Offset, span(f.since(p.moved)), records)
 }

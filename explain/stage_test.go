@@ -122,6 +122,16 @@ func (s *stage) allow(
 
 func (s *stage) write(n int) { surveytest.NewWriter(s, s.admin, "").Write(orders, n) }
 
+// addPartition adds orders-1, with three records.
+func (s *stage) addPartition() {
+	s.do(&kmsg.CreatePartitionsRequest{
+		TimeoutMillis: 9000,
+		Topics:        []kmsg.CreatePartitionsRequestTopic{{Topic: "orders", Count: 2}},
+	})
+	added := survey.TopicPartition{Topic: "orders", Partition: 1}
+	surveytest.NewWriter(s, s.admin, "").Write(added, 3)
+}
+
 func (s *stage) topicID() [16]byte {
 	meta, err := survey.Metadata(s.Context(), s.admin, []string{orders.Topic})
 	s.must(err)

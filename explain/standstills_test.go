@@ -60,6 +60,14 @@ func TestHealthyGroupsAreCalledHealthy(t *testing.T) {
 		s.healthy(Transaction, "tx", "Ongoing")
 		s.must(w.Commit())
 		s.healthy(Group, "g", "1 record behind")
+	}}, {"one partition at a time", "", func(s *stage) {
+		s.addPartition()
+		s.write(200)
+		c := s.member(modern, "app")
+		s.pass(2*time.Minute, c.work)
+		s.healthy(Group, "g", "advancing")
+		s.pass(4*time.Minute, c.work)
+		s.expect(Group, "g", Warning, "not-fetching", "orders-1 has no committed offset")
 	}}, {"without joining", "", func(s *stage) {
 		s.write(100)
 		c := s.consumer(classic, "app")
@@ -149,12 +157,7 @@ var membershipScenes = []scene{{"no member", "", func(s *stage) {
 		`"b"`, "--partitions 2")
 }}, {"partition without owner", "", func(s *stage) {
 	c := s.member(classic, "app")
-	s.do(&kmsg.CreatePartitionsRequest{
-		TimeoutMillis: 9000,
-		Topics:        []kmsg.CreatePartitionsRequestTopic{{Topic: "orders", Count: 2}},
-	})
-	added := survey.TopicPartition{Topic: "orders", Partition: 1}
-	surveytest.NewWriter(s, s.admin, "").Write(added, 3)
+	s.addPartition()
 	s.pass(2*time.Minute, c.poll)
 	s.stands("unowned-partition", "orders-1 has no owner")
 }}, {"streams group is not ready", "", func(s *stage) {
@@ -187,7 +190,7 @@ func TestStuckMemberIsNamed(t *testing.T) {
 			}
 			c.work()
 			s.pass(2*time.Minute, c.beat)
-			s.stands("not-fetching", "49 records behind",
+			s.stands("not-fetching", "49 records waiting",
 				`Client "app" at 10.0.0.7 last fetched it 2 min`,
 				"groups move g --to 2 --topic orders --partition 0 --execute")
 			c.work()

@@ -5,6 +5,7 @@
 //	GET /                 a status page, which leads a browser on to /ui/
 //	    /ui/              the pages and their actions; see package ui
 //	    /faults           rules and events for tests; see package faults
+//	GET /debug/pprof/     Go's profiles, only after a login; see package profiles
 //	GET /metrics          all metrics; consumer group lag is computed during the scrape
 //	GET /healthz          200 while the process runs
 //	GET /readyz           200 if the broker is unfenced and has a controller, else 503 and why

@@ -1,24 +1,26 @@
 // node crawl.js ORIGIN
-// Follows every link of the console, inspects each page that is built differently from those before
-// it, and presses one button of each kind. Prints what is wrong, and exits with 1 if anything is.
+// Follows every link of the console, inspects each page that shows something new for its
+// section, and presses one button of each kind. Prints what is wrong, and exits with 1 if anything is.
 "use strict";
 const { chromium } = require("playwright-core");
 const axe = require("axe-core");
 
 const origin = process.argv[2];
 const { SCREENSHOTS, CHROMIUM = "/usr/bin/chromium" } = process.env;
-const LINKS_PER_SHAPE = 12;
+const LINKS_PER_SHAPE = 8;
 const BUTTONS = "button, summary";
 
 // What a person would type, by the form's path, where the default values do not do.
 const typed = {
   "/ui/topics/create": { name: "created" },
+  "/ui/topics/delete": { confirm: (action) => action.searchParams.get("name") },
+  "/ui/topics/schemas/add": { name: "text.avsc", text: '"string"' },
 };
 
 const problems = new Set();
-const layouts = new Set(); // of the inspected pages
+const inspected = new Set(); // features
 const buttons = new Map(); // by kind: {urls, rank, tried}
-let page, expectFailure = false;
+let page, count = 0, expectFailure = false;
 
 function complain(text, url = page.url()) {
   const line = `${url.slice(origin.length, 140)}: ${text}`;
@@ -27,12 +29,12 @@ function complain(text, url = page.url()) {
 }
 
 // These two run in the browser.
-function kindOf(button, path) {
+function kindOf(button) {
   const form = button.form ?? button.ownerDocument
     .getElementById(button.getAttribute("popovertarget"))?.querySelector("form");
   const label = button.textContent.replace(/[\d,]+/g, "N");
   if (button.id || button.matches(".copy, summary")) return button.id || button.tagName;
-  return `${path} "${label}" ${form?.getAttribute("action").split("?")[0]}`;
+  return `"${label}" ${form?.getAttribute("action").split("?")[0]}`;
 }
 
 function describe(doc, path) {
@@ -40,39 +42,44 @@ function describe(doc, path) {
   const text = doc.querySelector("main").textContent;
   return {
     links: all("a[href]", (a) => a.getAttribute("href")),
-    layout: JSON.stringify([
-      path, text.includes("<script>"), /\S{200}/.test(doc.querySelector("h1").textContent),
-      all("h2, th, button", (e) => e.textContent.replace(/[\d,]+/g, "")),
-      all(".notice, .empty", (e) => e.className),
-    ]),
+    features: [
+      path, path + text.includes("<script>"), ...[
+        /\S{200}/.test(doc.querySelector("h1").textContent),
+        ...all("h2, th, button", (e) => e.textContent.replace(/[\d,]+/g, "")),
+        ...all(".notice, .empty, .pager", (e) => e.className),
+      ].map((feature) => path.split("/")[2] + " " + feature),
+    ],
   };
 }
 
+const addAll = (set, values) => set.size < values.reduce((s, v) => s.add(v), set).size;
+const openDetails = () => page.$$eval("details", (all) => all.forEach((d) => (d.open = true)));
 const shapeOf = (url) => url.pathname + [...url.searchParams.keys()].sort();
 
-// Reads pages without rendering them, and returns one URL for each layout.
+// Reads pages without rendering them, and returns those with a new feature.
 async function discover() {
-  const queue = [origin + "/ui/"], seen = new Set(queue), shapes = new Map(), found = new Map();
+  const queue = [origin + "/ui/"], seen = new Set(queue), shapes = new Map();
+  const features = new Set(), found = [];
   for (const url of queue) {
     const response = await fetch(url), body = await response.text();
     if (response.status !== 200) complain("status " + response.status, url);
     if (!response.headers.get("Content-Type").startsWith("text/html")) continue;
-    const { links, layout } = await page.evaluate(([html, path]) =>
+    const { links, features: own } = await page.evaluate(([html, path]) =>
       describe(new DOMParser().parseFromString(html, "text/html"), path),
     [body, new URL(url).pathname]);
-    if (!found.has(layout)) found.set(layout, url);
+    if (response.ok && addAll(features, own)) found.push(url);
     for (const link of links.map((href) => new URL(href, url))) {
       if (link.origin !== origin) complain("a link to " + link, url);
-      const shape = shapeOf(link), count = shapes.get(shape) ?? 0;
+      const shape = shapeOf(link), n = shapes.get(shape) ?? 0;
       const limit = link.searchParams.has("format") ? 1 : LINKS_PER_SHAPE;
-      if (link.origin !== origin || link.hash || seen.has(link.href) || count >= limit) continue;
-      shapes.set(shape, count + 1);
+      if (link.origin !== origin || link.hash || seen.has(link.href) || n >= limit) continue;
+      shapes.set(shape, n + 1);
       seen.add(link.href);
       queue.push(link.href);
     }
   }
   console.log(`followed ${queue.length} links`);
-  return found.values();
+  return found;
 }
 
 async function audit(options, name) {
@@ -95,13 +102,12 @@ async function audit(options, name) {
 // Checks the page as it is now: dark on a phone, and light on a desk.
 async function inspect(state = "") {
   const { pathname } = new URL(page.url());
-  const { layout } = await page.evaluate(() => describe(document, location.pathname));
+  const { features } = await page.evaluate(() => describe(document, location.pathname));
   if (!state) await noteButtons();
-  if (layouts.has(state || layout)) return;
-  layouts.add(state || layout);
-  const name = String(layouts.size).padStart(2, "0") + pathname.replaceAll("/", "-");
-  if (await page.locator("#injected, main script:not([src])").count()) complain("markup from a user");
-  await page.evaluate(() => document.querySelectorAll("details").forEach((d) => (d.open = true)));
+  if (!addAll(inspected, state ? [state] : features)) return;
+  const name = String(++count).padStart(2, "0") + pathname.replaceAll("/", "-");
+  if (await page.locator("#injected, script:not([src])").count()) complain("a user's markup");
+  await openDetails();
   await page.evaluate(axe.source);
   await page.emulateMedia({ colorScheme: "dark" });
   await page.setViewportSize({ width: 390, height: 800 });
@@ -113,7 +119,7 @@ async function inspect(state = "") {
 
 // A dialog's own buttons are pressed with the one that opens it.
 const listButtons = () => page.$$eval(BUTTONS, (all) => all.map((b) => ({
-  kind: b.closest("[popover]") ? "" : kindOf(b, location.pathname), risky: b.matches(".risky"),
+  kind: b.closest("[popover]") ? "" : kindOf(b), risky: b.matches(".risky"),
 })));
 
 async function noteButtons() {
@@ -127,11 +133,10 @@ async function noteButtons() {
 
 async function submit(button) {
   const form = button.locator("xpath=ancestor::form");
-  const path = (await form.getAttribute("action")).split("?")[0];
-  for (const [name, value] of Object.entries(typed[path] ?? {})) {
+  const action = new URL(await form.getAttribute("action"), origin);
+  for (const [name, value] of Object.entries(typed[action.pathname] ?? {})) {
     const field = form.locator(`[name="${name}"]`);
-    if (value.buffer) await field.setInputFiles(value);
-    else if (await field.count()) await field.fill(value);
+    if (await field.count()) await field.fill(value.call ? value(action) : value);
   }
   if (!(await form.evaluate((f) => f.checkValidity()))) throw new Error("its form needs values");
   await Promise.all([page.waitForEvent("load"), button.click()]);
@@ -162,7 +167,7 @@ async function pressAll() {
     for (const url of entry.urls) {
       if ((await fetch(url)).status !== 200) continue;
       await page.goto(url);
-      await page.evaluate(() => document.querySelectorAll("details").forEach((d) => (d.open = true)));
+      await openDetails();
       const i = (await listButtons()).findIndex((b) => b.kind === kind);
       if (i < 0) continue;
       failure = await press(page.locator(BUTTONS).nth(i), kind).then(() => "", (e) => e.message);
@@ -193,7 +198,7 @@ async function checkCharts() {
   const boxes = () => page.$$eval(".chart *:not(path), section", (all) =>
     JSON.stringify(all.map((e) => e.getBoundingClientRect())));
   const before = await boxes();
-  for (let i = 0; i < (SCREENSHOTS ? 10 : 2); i++) await page.waitForResponse(/ui\/traffic/);
+  for (let i = 0; i < 2; i++) await page.waitForResponse(/ui\/traffic/);
   await page.waitForFunction(() =>
     parseFloat(document.querySelector("[data-series=recordsIn]").textContent) > 0);
   if ((await boxes()) !== before) complain("new values move the page");
@@ -244,6 +249,6 @@ async function checkRefusals() {
   } finally {
     await browser.close();
   }
-  console.log(`inspected ${layouts.size} pages and dialogs, and ${buttons.size} kinds of buttons`);
+  console.log(`inspected ${count} pages and dialogs, and ${buttons.size} kinds of buttons`);
   process.exitCode = problems.size > 0 ? 1 : 0;
 })();

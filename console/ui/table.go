@@ -75,6 +75,7 @@ type Table[T any] struct {
 	Label   string // a plural noun, unique in the page
 	Columns []Column[T]
 	Empty   g.Node // shown instead if there are no entries at all
+	Stacked bool   // on a phone, a row's cells are below each other, instead of scrolling
 }
 
 // A Column is one column of a Table.
@@ -106,12 +107,13 @@ func (t Table[T]) render(rows []T, title func(Column[T]) g.Node) g.Node {
 	})
 	body := g.Map(rows, func(row T) g.Node {
 		return h.Tr(g.Map(t.Columns, func(c Column[T]) g.Node {
-			return h.Td(g.If(c.Numeric || c.Title == "", numeric), c.Cell(row))
+			return h.Td(g.If(c.Numeric || c.Title == "", numeric),
+				g.If(t.Stacked, h.Data("title", c.Title)), c.Cell(row))
 		}))
 	})
 	// The region takes the focus, so that a keyboard can scroll a wide table.
 	return h.Div(h.Class("table"), h.Role("region"), h.Aria("label", t.Label), h.TabIndex("0"),
-		h.Table(h.THead(h.Tr(head)), h.TBody(body)))
+		h.Table(g.If(t.Stacked, h.Class("stacked")), h.THead(h.Tr(head)), h.TBody(body)))
 }
 
 // Paged shows one page of a list, with its search, its sorting and links to the other pages.

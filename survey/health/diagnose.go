@@ -18,6 +18,7 @@ type Status struct {
 	Healthy    bool              `json:"healthy"`
 	Controller int32             `json:"controller"` // -1 if there is none
 	Topics     int               `json:"topics"`
+	Internal   int               `json:"internalTopics"` // among Topics
 	Partitions int               `json:"partitions"`
 	Nodes      []NodeStatus      `json:"nodes"`
 	Problems   []string          `json:"problems"` // of the quorum and of nodes
@@ -82,7 +83,7 @@ func (p PartitionStatus) name() string { return fmt.Sprint(p.Topic, "-", p.Parti
 func (s *answers) diagnose() *Status {
 	status := &Status{
 		ClusterID: s.clusterID, Controller: -1, Topics: s.topics, Partitions: len(s.partitions),
-		Problems: []string{}, Troubled: []PartitionStatus{},
+		Internal: s.internal, Problems: []string{}, Troubled: []PartitionStatus{},
 	}
 	if s.quorumErr == nil {
 		status.Controller = s.quorum.LeaderID

@@ -47,6 +47,7 @@ type answers struct {
 	quorum     quorumState
 	quorumErr  error
 	topics     int
+	internal   int
 	partitions map[survey.TopicPartition]partitionState
 	minISR     map[string]int // of the topics that have a partition in trouble
 	probes     map[int32]*probe
@@ -116,6 +117,9 @@ func (s *answers) readPartitions(ctx context.Context, c kmsg.Requestor) error {
 		}
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
+				if t.IsInternal && !topics[orEmpty(t.Topic)] {
+					s.internal++
+				}
 				topics[orEmpty(t.Topic)] = true
 				s.partitions[key(orEmpty(t.Topic), p.Partition)] = p
 			}

@@ -12,6 +12,8 @@ const BUTTONS = "button, summary";
 
 // What a person would type, by the form's path, where the default values do not do.
 const typed = {
+  "/ui/explain": { name: "billing" },
+  "/ui/transactions/view": { name: "payments-1" },
   "/ui/topics/create": { name: "created" },
   "/ui/topics/delete": { confirm: (action) => action.searchParams.get("name") },
   "/ui/topics/schemas/add": { name: "text.avsc", text: '"string"' },
@@ -125,7 +127,7 @@ const listButtons = () => page.$$eval(BUTTONS, (all) => all.map((b) => ({
 async function noteButtons() {
   for (const { kind, risky } of await listButtons()) {
     // What destroys comes last, and topics are destroyed after what depends on them.
-    const rank = risky ? 1 + kind.includes("/ui/topics/delete") : 0;
+    const rank = risky ? 1 + /delete$/.test(kind) + kind.endsWith("/ui/topics/delete") : 0;
     if (kind && !buttons.has(kind)) buttons.set(kind, { urls: new Set(), rank });
     buttons.get(kind)?.urls.add(page.url());
   }

@@ -12,6 +12,7 @@ import (
 	h "maragu.dev/gomponents/html"
 
 	"oncelog/console/ui"
+	"oncelog/protocol/report"
 	"oncelog/survey"
 	"oncelog/survey/health"
 )
@@ -40,7 +41,7 @@ type overview struct {
 	Concerns         []concern `json:"concerns"`
 	Nodes            int       `json:"nodes"`
 	NodesUp          int       `json:"nodesUp"`
-	Topics           int       `json:"topics"` // including the internal ones
+	Topics           int       `json:"topics"` // without the internal ones
 	Partitions       int       `json:"partitions"`
 	Groups           int       `json:"groups"`
 	OpenTransactions int       `json:"openTransactions"`
@@ -65,6 +66,7 @@ type disk struct {
 type census struct {
 	groups, open, longOpen int
 	disks                  []disk
+	concerns               []concern
 }
 
 func loadOverview(r *ui.Request) (o overview, err error) {
@@ -73,7 +75,8 @@ func loadOverview(r *ui.Request) (o overview, err error) {
 		return o, err
 	}
 	o = overview{
-		ClusterID: status.ClusterID, Nodes: len(status.Nodes), Topics: status.Topics,
+		ClusterID: status.ClusterID, Nodes: len(status.Nodes),
+		Topics:     status.Topics - status.Internal,
 		Partitions: status.Partitions, Concerns: concernsOf(status), Disks: []disk{},
 	}
 	up, addresses := map[int32]survey.Cluster{}, []string{}
@@ -92,7 +95,7 @@ func loadOverview(r *ui.Request) (o overview, err error) {
 		c := counts[n.ID]
 		o.Groups, o.OpenTransactions, old = o.Groups+c.groups, o.OpenTransactions+c.open,
 			old+c.longOpen
-		o.Disks = append(o.Disks, c.disks...)
+		o.Disks, o.Concerns = append(o.Disks, c.disks...), append(o.Concerns, c.concerns...)
 	}
 	add := func(page, format string, args ...any) {
 		o.Concerns = append(o.Concerns, concern{Text: fmt.Sprintf(format, args...), Page: page})
@@ -160,6 +163,14 @@ func takeCensus(ctx context.Context, node int32, cluster survey.Cluster) (c cens
 			c.disks = append(c.disks, disk{node, d.Dir, d.TotalBytes, d.UsableBytes})
 		}
 	}
+	// A node of an earlier release has no report, and no budget either.
+	usage, _ := survey.Report[report.DiskUsage](ctx, cluster, node, report.KindDisk, "")
+	for _, d := range usage.Disks {
+		if d.Stage == report.StageSlowing || d.Stage == report.StageRefusing {
+			c.concerns = append(c.concerns, concern{true, fmt.Sprintf(
+				"node %d is %s producers to keep its disk budget", node, d.Stage), "/ui/disk"})
+		}
+	}
 	return c, kerr.ErrorForCode(groups.ErrorCode)
 }
 
@@ -197,8 +208,7 @@ func verdict(concerns []concern) g.Node {
 		}
 	}
 	return ui.Notice(tone, h.Strong(g.Text(title)), h.Ul(g.Map(concerns, func(c concern) g.Node {
-		text := ui.Sentence(c.Text)
-		return h.Li(h.A(h.Href(c.Page), g.Text(text)))
+		return h.Li(h.A(h.Href(c.Page), g.Text(ui.Sentence(c.Text))))
 	})))
 }
 

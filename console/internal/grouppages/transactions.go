@@ -30,7 +30,7 @@ func (p pages) transactionsView(r *ui.Request, all survey.Transactions) ui.View 
 	return ui.View{
 		Title: "Transactions",
 		Lead: g.Text("A read_committed consumer stops at the first record of an open " +
-			"transaction, the last stable offset."),
+			"transaction, the last stable offset. " + abortEffect),
 		Actions: ui.Button(r.With(), "Refresh"),
 		Body: g.Group{
 			silences(all.Silent, "transactions"),
@@ -48,6 +48,10 @@ func (p pages) transactionsView(r *ui.Request, all survey.Transactions) ui.View 
 		},
 	}
 }
+
+// abortEffect stands on each page with an Abort button, because the button does not ask.
+const abortEffect = "Abort acts at once: it discards the transaction's records, and its " +
+	"producer's commit fails."
 
 func millis(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
 
@@ -126,10 +130,7 @@ func abortButton(r *ui.Request, t survey.Transaction) g.Node {
 	}
 	action := ui.URL(abortPath, "name", t.ID, "producer", itoa(t.ProducerID),
 		"epoch", itoa(t.ProducerEpoch), "started", itoa(t.Started.UnixMilli()))
-	return r.Confirm(action, "Abort", fmt.Sprintf("Abort this transaction of %.255s? "+
-		"What it wrote to %s is discarded, and its producer's commit fails. "+
-		"If it has ended meanwhile, nothing happens.",
-		t.ID, ui.Count(len(t.Partitions), "partition")))
+	return r.Form(action, "Abort")
 }
 
 // A hold is one transaction in one partition.
@@ -163,9 +164,7 @@ func (p pages) hangingSection(r *ui.Request, blocked []survey.BlockedPartition) 
 		{Cell: func(x hold) g.Node {
 			action := ui.URL(abortHangingPath, "topic", x.in.Topic,
 				"partition", itoa(x.in.Partition), "offset", itoa(x.FirstOffset))
-			return ui.Row(r.Confirm(action, "Abort", fmt.Sprintf("Abort the hanging transaction "+
-				"at offset %d of %s? Its records there are discarded, and consumers go on.",
-				x.FirstOffset, x.in.TopicPartition)))
+			return ui.Row(r.Form(action, "Abort"))
 		}},
 	}}
 	return ui.Section("Hanging transactions",
@@ -252,7 +251,7 @@ func (p pages) transactionView(r *ui.Request, d survey.TransactionDetail) ui.Vie
 	others := slices.DeleteFunc(slices.Clone(t.Partitions), func(p row) bool { return blocked[p] })
 	return ui.View{
 		Title:   t.ID,
-		Lead:    g.Text("The latest transaction of this transactional id."),
+		Lead:    g.Text("The latest transaction of this transactional id. " + abortEffect),
 		Actions: g.Group{p.explainButton("transaction", t.ID, "Explain"), abortButton(r, t)},
 		Body: g.Group{
 			ui.Stats(ui.Stat("State", transactionState(t)), ui.Stat("Age", ui.Duration(age)),

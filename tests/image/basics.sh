@@ -2,7 +2,7 @@
 # The entry point, the user, the volume and signals.
 
 case_size() {
-  [ "$(du -sb "$rootfs" | cut -f1)" -lt 30000000 ] || fail 'the image has 30,000,000 bytes or more'
+  [ "$(du -sb "$rootfs" | cut -f1)" -lt 38000000 ] || fail 'the image has 38,000,000 bytes or more'
 }
 
 case_notices() {

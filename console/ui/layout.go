@@ -35,7 +35,6 @@ var sections = []section{
 	{"Disk", "/ui/disk"},
 	{"Explain", "/ui/explain"},
 	{"Doctor", "/ui/doctor"},
-	{"Faults", "/ui/faults"},
 }
 
 func (r *Request) section() section {

@@ -75,7 +75,6 @@ type Table[T any] struct {
 	Label   string // a plural noun, unique in the page
 	Columns []Column[T]
 	Empty   g.Node // shown instead if there are no entries at all
-	Stacked bool   // on a phone, a row's cells are below each other, instead of scrolling
 }
 
 // A Column is one column of a Table.
@@ -107,13 +106,12 @@ func (t Table[T]) render(rows []T, title func(Column[T]) g.Node) g.Node {
 	})
 	body := g.Map(rows, func(row T) g.Node {
 		return h.Tr(g.Map(t.Columns, func(c Column[T]) g.Node {
-			return h.Td(g.If(c.Numeric || c.Title == "", numeric),
-				g.If(t.Stacked, h.Data("title", c.Title)), c.Cell(row))
+			return h.Td(g.If(c.Numeric || c.Title == "", numeric), c.Cell(row))
 		}))
 	})
 	// The region takes the focus, so that a keyboard can scroll a wide table.
 	return h.Div(h.Class("table"), h.Role("region"), h.Aria("label", t.Label), h.TabIndex("0"),
-		h.Table(g.If(t.Stacked, h.Class("stacked")), h.THead(h.Tr(head)), h.TBody(body)))
+		h.Table(h.THead(h.Tr(head)), h.TBody(body)))
 }
 
 // Paged shows one page of a list, with its search, its sorting and links to the other pages.
@@ -126,9 +124,10 @@ func (t Table[T]) Paged(r *Request, l List[T]) g.Node {
 		h.P(h.A(h.Href(r.With(q, "", page, "")), g.Text("Show all"))))
 	var search g.Node
 	if l.searchable {
+		noun, _, _ := strings.Cut(strings.ToLower(t.Label), " of ")
 		search = r.Query(r.With(page, ""), "Search", Field{
 			Name: q, Label: "Search " + strings.ToLower(t.Label), Type: "search", Value: l.search,
-			Placeholder: "Search " + strings.ToLower(t.Label),
+			Placeholder: "Search " + noun,
 		})
 	}
 	return g.Group{

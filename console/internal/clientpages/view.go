@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"unicode/utf8"
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
@@ -37,9 +38,10 @@ func loadView(r *ui.Request) (view, error) {
 
 func renderView(s *ui.Site, r *ui.Request, v view) ui.View {
 	c := v.Client
-	// link leads to the page of a resource, if the site has it.
+	// link leads to the page of a resource, if the site has it. The report cuts long names and
+	// replaces invalid UTF-8, so such a name would lead nowhere.
 	link := func(path, name string) g.Node {
-		if !s.Has(path) {
+		if !s.Has(path) || len(name) >= 255 || strings.ContainsRune(name, utf8.RuneError) {
 			return ui.Name(name)
 		}
 		return ui.Link(ui.URL(path, "name", name), name)

@@ -177,7 +177,7 @@ func (page recordsPage) table(r *ui.Request) g.Node {
 			g.If(s.Problem != "", h.Div(h.Class("aside"), ui.Muted(ui.Sentence(s.Problem)))),
 		}
 	}
-	table := ui.Table[record]{Label: "Records", Stacked: true, Columns: []ui.Column[record]{
+	table := ui.Table[record]{Label: "Records", Columns: []ui.Column[record]{
 		{Title: "Offset", Numeric: true, Cell: func(rec record) g.Node {
 			return h.A(h.Href(link(rec)), ui.Number(rec.Offset))
 		}},

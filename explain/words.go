@@ -16,9 +16,8 @@ var text = fmt.Sprintf
 
 // quoted returns a name for a sentence.
 func quoted(name string) string {
-	const limit = 255
-	if len(name) > limit {
-		name = name[:limit] + "…"
+	if start := fmt.Sprintf("%.255s", name); start != name { // whole characters
+		name = start + "…"
 	}
 	return strconv.Quote(name)
 }

@@ -104,7 +104,7 @@ func loadOverview(r *ui.Request) (o overview, err error) {
 		add(nodesPath, "the counts lack node %d: %s", s.Node, s.Reason)
 	}
 	if old > 0 {
-		add("/ui/transactions", "read_committed consumers wait for %s open for over a minute",
+		add("/ui/transactions", "%s open for over a minute: read_committed consumers wait",
 			ui.Count(old, "transaction"))
 	}
 	for _, d := range o.Disks {

@@ -72,7 +72,7 @@ func render(r *ui.Request, e explain.Explanation) ui.View {
 		form,
 		ui.Notice(tones[e.Verdict], h.Strong(g.Text(e.Summary))),
 		g.Map(e.Findings, finding),
-		g.If(len(e.InOrder) > 0, ui.Section("In order", list(e.InOrder))),
+		g.If(len(e.InOrder) > 0, ui.Section("Checked and found in order", list(e.InOrder))),
 		g.If(len(e.NotChecked) > 0, ui.Section("Not checked",
 			g.Map(e.NotChecked, func(gap explain.Gap) g.Node {
 				return list(gap.Checks, " ("+gap.Reason+")")

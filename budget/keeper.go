@@ -66,6 +66,7 @@ type Keeper struct {
 type state struct {
 	gates map[*partition.LogDir]*gate
 	times writeTimes
+	tight bool
 }
 
 type loggedStage struct {
@@ -106,6 +107,12 @@ func (k *Keeper) Reconsider() {
 	if running || k.state.Load() != nil || k.opts.Config().String(budgetSetting) != "" {
 		k.wake()
 	}
+}
+
+// Tight reports whether the last pass slowed or refused producers. It measures nothing.
+func (k *Keeper) Tight() bool {
+	s := k.state.Load()
+	return s != nil && s.tight
 }
 
 // ring is the alarm of the log directories.
@@ -187,6 +194,9 @@ func (k *Keeper) pass() (next time.Duration) {
 			next = idleInterval
 		}
 		gates[i], watch = g, watch || g.Produce-g.step < g.SlowBelow
+	}
+	for i := range plans {
+		s.tight = s.tight || plans[i].After.Stage() >= Slowing
 	}
 	k.state.Store(s)
 	k.watch.Store(watch || next != busyInterval)

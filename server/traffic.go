@@ -28,6 +28,7 @@ func (h *handlers) reportTraffic(context.Context, *network.Request, string) (any
 	}
 	m.mu.RUnlock()
 	t.TimeMillis, t.Connections = time.Now().UnixMilli(), h.traffic.network.Stats().Connections
+	t.BudgetTight = h.produce.budget.Tight()
 	t.ProduceErrors, t.FetchErrors = m.produceErrors.sum(), m.fetchErrors.sum()
 	for key, observer := range h.traffic.latency {
 		var metric dto.Metric

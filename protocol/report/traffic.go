@@ -8,6 +8,8 @@ const KindTraffic Kind = "traffic"
 type Traffic struct {
 	TimeMillis  int64 `json:"timeMs"` // on the node's clock
 	Connections int   `json:"connections"`
+	// BudgetTight is set if the disk budget held producers back when it last measured.
+	BudgetTight bool `json:"budgetTight,omitempty"`
 
 	RecordsIn int64 `json:"recordsIn"`
 	BytesIn   int64 `json:"bytesIn"`

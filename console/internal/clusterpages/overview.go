@@ -163,15 +163,23 @@ func takeCensus(ctx context.Context, node int32, cluster survey.Cluster) (c cens
 			c.disks = append(c.disks, disk{node, d.Dir, d.TotalBytes, d.UsableBytes})
 		}
 	}
-	// A node of an earlier release has no report, and no budget either.
-	usage, _ := survey.Report[report.DiskUsage](ctx, cluster, node, report.KindDisk, "")
+	c.concerns = budgetConcerns(ctx, node, cluster)
+	return c, kerr.ErrorForCode(groups.ErrorCode)
+}
+
+// budgetConcerns ignores errors: a node of an earlier release has no reports, and no budget either.
+func budgetConcerns(ctx context.Context, node int32, c survey.Cluster) (concerns []concern) {
+	if t, _ := survey.Report[report.Traffic](ctx, c, node, report.KindTraffic, ""); !t.BudgetTight {
+		return nil // the report on disks measures every segment
+	}
+	usage, _ := survey.Report[report.DiskUsage](ctx, c, node, report.KindDisk, "")
 	for _, d := range usage.Disks {
 		if d.Stage == report.StageSlowing || d.Stage == report.StageRefusing {
-			c.concerns = append(c.concerns, concern{true, fmt.Sprintf(
+			concerns = append(concerns, concern{true, fmt.Sprintf(
 				"node %d is %s producers to keep its disk budget", node, d.Stage), "/ui/disk"})
 		}
 	}
-	return c, kerr.ErrorForCode(groups.ErrorCode)
+	return concerns
 }
 
 func renderOverview(r *ui.Request, o overview) ui.View {

@@ -1,15 +1,18 @@
 package clusterpages
 
 import (
+	"context"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/console/ui"
 	"oncelog/console/ui/uitest"
 	"oncelog/protocol/report"
+	"oncelog/survey"
 	"oncelog/survey/surveytest"
 )
 
@@ -81,5 +84,29 @@ func TestALostNodeIsShownWithItsPartitions(t *testing.T) {
 		if page := b.Get(path); !strings.Contains(page, want) {
 			t.Errorf("%s lacks %s: %s", path, want, page)
 		}
+	}
+}
+
+func TestOverviewSaysThatTheBudgetRefusesProducers(t *testing.T) {
+	pages := func(tight bool) string {
+		c := surveytest.Start(t)
+		return uitest.Over(t, survey.ClusterFunc(func(
+			ctx context.Context, node int32, req kmsg.Request,
+		) (kmsg.Response, error) {
+			describe, ok := req.(*kmsg.DescribeClusterRequest)
+			if !ok || !report.Asked(describe) {
+				return c.Request(ctx, node, req)
+			}
+			var answer any = report.Traffic{BudgetTight: tight}
+			if q, _ := report.QueryOf(describe); q.Kind == report.KindDisk {
+				answer = report.DiskUsage{Disks: []report.Disk{{Stage: report.StageRefusing}}}
+			}
+			resp := kmsg.NewPtrDescribeClusterResponse()
+			return resp, report.Put(resp, answer)
+		}), Register).Get(ui.Root)
+	}
+	const want = `href="/ui/disk">Node 1 is refusing producers`
+	if page := pages(true); !strings.Contains(page, want) || strings.Contains(pages(false), want) {
+		t.Error(page)
 	}
 }

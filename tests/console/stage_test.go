@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"fmt"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -15,6 +16,8 @@ import (
 
 	"oncelog/tests/brokertest"
 )
+
+func TestMain(m *testing.M) { os.Exit(brokertest.Main(m.Run)) }
 
 // hostile breaks a page that takes it for anything but text.
 const hostile = `"><script>alert(1)</script><img src=x id=injected>../&a=%zz` + "\n\x00\xff\u202e"

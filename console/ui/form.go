@@ -91,6 +91,11 @@ func (r *Request) Form(action, button string, fields ...Field) g.Node {
 		g.Text(button)))
 }
 
+// Risky is a single button for a destructive action. It does not ask; see Confirm.
+func (r *Request) Risky(action, button string) g.Node {
+	return r.post(action, nil, h.Button(h.Class("risky"), g.Text(button)))
+}
+
 // Dialog is a button that opens a Form.
 func (r *Request) Dialog(action, button string, fields ...Field) g.Node {
 	return r.dialog(action, button, "primary", nil, fields)

@@ -130,7 +130,7 @@ func abortButton(r *ui.Request, t survey.Transaction) g.Node {
 	}
 	action := ui.URL(abortPath, "name", t.ID, "producer", itoa(t.ProducerID),
 		"epoch", itoa(t.ProducerEpoch), "started", itoa(t.Started.UnixMilli()))
-	return r.Form(action, "Abort")
+	return r.Risky(action, "Abort")
 }
 
 // A hold is one transaction in one partition.
@@ -164,7 +164,7 @@ func (p pages) hangingSection(r *ui.Request, blocked []survey.BlockedPartition) 
 		{Cell: func(x hold) g.Node {
 			action := ui.URL(abortHangingPath, "topic", x.in.Topic,
 				"partition", itoa(x.in.Partition), "offset", itoa(x.FirstOffset))
-			return ui.Row(r.Form(action, "Abort"))
+			return ui.Row(r.Risky(action, "Abort"))
 		}},
 	}}
 	return ui.Section("Hanging transactions",

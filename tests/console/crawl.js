@@ -1,11 +1,12 @@
-// node crawl.js ORIGIN
+// node crawl.js ORIGIN [PATH...]
 // Follows every link of the console, inspects each page that shows something new for its
 // section, and presses one button of each kind. Prints what is wrong, and exits with 1 if anything is.
+// With paths, it visits only those.
 "use strict";
 const { chromium } = require("playwright-core");
 const axe = require("axe-core");
 
-const origin = process.argv[2];
+const [origin, ...paths] = process.argv.slice(2);
 const { SCREENSHOTS, CHROMIUM = "/usr/bin/chromium" } = process.env;
 const LINKS_PER_SHAPE = 8;
 const BUTTONS = "button, summary";
@@ -107,7 +108,7 @@ async function inspect(state = "") {
   const { features } = await page.evaluate(() => describe(document, location.pathname));
   if (!state) await noteButtons();
   if (!addAll(inspected, state ? [state] : features)) return;
-  const name = String(++count).padStart(2, "0") + pathname.replaceAll("/", "-");
+  const name = String(++count).padStart(2, paths.length ? "x" : "0") + pathname.replaceAll("/", "-");
   if (await page.locator("#injected, script:not([src])").count()) complain("a user's markup");
   await openDetails();
   await page.evaluate(axe.source);
@@ -239,11 +240,13 @@ async function checkRefusals() {
     page.on("pageerror", (e) => complain(e.message));
     page.on("dialog", (d) => (complain("a user's script ran"), d.dismiss()));
     page.on("request", (r) => r.url().startsWith(origin + "/") || complain("loads " + r.url()));
-    await checkFrame();
-    await checkCharts();
-    await checkRefusals();
-    await page.goto(origin + "/ui/nodes");
-    for (const url of await discover()) {
+    if (!paths.length) {
+      await checkFrame();
+      await checkCharts();
+      await checkRefusals();
+      await page.goto(origin + "/ui/nodes");
+    }
+    for (const url of paths.length ? paths.map((path) => origin + path) : await discover()) {
       await page.goto(url);
       await inspect();
     }

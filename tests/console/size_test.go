@@ -22,8 +22,8 @@ const (
 	pageLimit      = 200 * time.Millisecond
 )
 
-// BenchmarkPages requests one page of each shape that links lead to. It fails if even the fastest
-// request of one takes longer than pageLimit.
+// BenchmarkPages requests one page of each shape that links lead to. It fails if one takes longer
+// than pageLimit on average. The first request, which finds caches empty, is reported apart.
 func BenchmarkPages(b *testing.B) {
 	s := newStage(b)
 	s.grow()
@@ -37,19 +37,19 @@ func BenchmarkPages(b *testing.B) {
 			continue
 		}
 		seen[shape] = true
-		for _, m := range links.FindAllStringSubmatch(get(b, s.URL()+link), -1) {
+		start := time.Now()
+		page := get(b, s.URL()+link)
+		first := time.Since(start)
+		for _, m := range links.FindAllStringSubmatch(page, -1) {
 			queue = append(queue, html.UnescapeString(m[1]))
 		}
 		b.Run(shape, func(b *testing.B) {
-			fastest := time.Hour
 			for b.Loop() {
-				start := time.Now()
 				get(b, s.URL()+link)
-				fastest = min(fastest, time.Since(start))
 			}
-			b.ReportMetric(fastest.Seconds()*1000, "fastest-ms")
-			if fastest > pageLimit {
-				b.Errorf("%s takes %v", link, fastest)
+			b.ReportMetric(first.Seconds()*1000, "first-ms")
+			if mean := b.Elapsed() / time.Duration(b.N); mean > pageLimit {
+				b.Errorf("%s takes %v", link, mean)
 			}
 		})
 	}

@@ -3,19 +3,20 @@
 package console
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"os/exec"
+	"strings"
 	"testing"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
-	"oncelog/survey"
-	"oncelog/survey/health"
-	"oncelog/survey/surveytest"
+	"oncelog/protocol"
 	"oncelog/tests/brokertest"
-	"oncelog/tools"
 )
 
 func crawl(t *testing.T, args ...string) {
@@ -40,43 +41,55 @@ func TestBrowser(t *testing.T) {
 func TestBrowserMendsACluster(t *testing.T) {
 	nodes := brokertest.StartCluster(t, 3, "transaction.partition.verification.enable=false",
 		"auto.leader.rebalance.enable=false")
-	admin, err := tools.NewAdmin(map[string]string{"bootstrap.servers": nodes.Node(1).Addr()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer admin.Close()
-	c := admin.Cluster()
-	create := kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: 60_000}
-	create.Topics = []kmsg.CreateTopicsRequestTopic{
-		{Topic: "orders", NumPartitions: 3, ReplicationFactor: 3},
-	}
-	if _, err := create.RequestWith(t.Context(), survey.At(c, survey.AnyNode)); err != nil {
-		t.Fatal(err)
-	}
-	surveytest.NewWriter(t, c, "payments-1").Hanging().
-		Write(survey.TopicPartition{Topic: "orders"}, 1)
+	s := &stage{t: t, Broker: &nodes.Node(1).Broker}
+	_, err := kadm.NewClient(s.client("admin")).CreateTopic(t.Context(), 3, 3, nil, "orders")
+	s.check(err)
+	s.leaveHanging("payments-1", "orders")
 	nodes.Node(2).Stop()
 	nodes.Node(2).Restart()
 
-	await := func(want string) {
-		surveytest.Until(t, func(ctx context.Context) error {
-			status, err := health.Examine(ctx, c)
-			if err != nil {
-				return err
-			}
-			open, err := survey.ListTransactions(ctx, c, nil)
-			if err != nil {
-				return err
-			}
-			got := fmt.Sprintf("%d troubled, %d hanging, balanced %t", len(status.Troubled),
-				open.Hanging(), status.Nodes[1].Leaders == status.Nodes[1].Preferred)
-			if got != want {
-				return fmt.Errorf("got %s, want %s", got, want)
-			}
-			return nil
-		})
+	const unbalanced, hanging = "Move leaders", "Hanging transactions"
+	s.await("/ui/nodes", "all of its replicas", true)
+	s.await("/ui/nodes", unbalanced, true)
+	s.await("/ui/transactions", hanging, true)
+	crawl(t, s.URL(), "/ui/nodes", "/ui/transactions")
+	s.await("/ui/nodes", unbalanced, false)
+	s.await("/ui/transactions", hanging, false)
+}
+
+// leaveHanging writes a transactional batch to partition 0 without telling the coordinator.
+func (s *stage) leaveHanging(id, topic string) {
+	versions := kversion.Stable()
+	versions.SetMaxKeyVersion(kmsg.Produce.Int16(), 10) // later ones add the partition
+	c := s.client(id, kgo.TransactionalID(id), kgo.MaxVersions(versions))
+	producer, epoch, err := c.ProducerID(s.t.Context())
+	s.check(err)
+	batch, err := protocol.AppendBatch(nil, protocol.BatchSpec{
+		ProducerID: producer, ProducerEpoch: epoch, Transactional: true,
+		BaseTimestamp: time.Now().UnixMilli(),
+	}, make([]protocol.Record, 1))
+	s.check(err)
+	req := kmsg.ProduceRequest{TransactionID: &id, Acks: -1, TimeoutMillis: 30_000}
+	req.Topics = []kmsg.ProduceRequestTopic{{
+		Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}},
+	}}
+	node := 0
+	s.until("a node accepts the batch", func() bool {
+		node = node%3 + 1
+		resp, err := req.RequestWith(s.t.Context(), c.Broker(node))
+		return err == nil && resp.Topics[0].Partitions[0].ErrorCode == 0
+	})
+}
+
+func (s *stage) await(path, text string, shown bool) {
+	s.until(fmt.Sprintf("%s shows %q: %t", path, text, shown),
+		func() bool { return strings.Contains(get(s.t, s.URL()+path), text) == shown })
+}
+
+func (s *stage) until(what string, done func() bool) {
+	for tick, end := time.Tick(20*time.Millisecond), time.Now().Add(time.Minute); !done(); {
+		if now := <-tick; now.After(end) {
+			s.t.Fatal("not within a minute: ", what)
+		}
 	}
-	await("0 troubled, 1 hanging, balanced false")
-	crawl(t, nodes.Node(1).URL(), "/ui/nodes", "/ui/transactions")
-	await("0 troubled, 0 hanging, balanced true")
 }

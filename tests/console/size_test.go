@@ -65,7 +65,7 @@ func shapeOf(link string) string {
 		strings.Join(slices.Sorted(maps.Keys(query)), ","), sort))
 }
 
-func get(b *testing.B, url string) string {
+func get(b testing.TB, url string) string {
 	resp, err := http.Get(url)
 	if err != nil {
 		b.Fatal(err)

@@ -113,12 +113,15 @@ func (f *facts) settledFor() time.Duration {
 	return f.since(last)
 }
 
-// advancing reports whether an offset of the group has moved within the patience.
+// advancing reports whether an offset of the group has moved within the patience. One at the log
+// start has been set, not reached.
 func (f *facts) advancing() bool {
 	return slices.ContainsFunc(f.partitions, func(p partitionFacts) bool {
-		return !p.moved.IsZero() && f.since(p.moved) < f.Patience
+		return p.Offset > p.Start && !p.moved.IsZero() && f.since(p.moved) < f.Patience
 	})
 }
+
+func (f *facts) caughtUp() bool { return f.group.Lag.Records == 0 }
 
 // working reports whether any client does the subject's work.
 func (f *facts) working() bool {
@@ -140,7 +143,9 @@ func (f *facts) readsWithoutJoining() bool {
 	}
 	return f.group.Type == survey.ClassicGroup && f.group.ProtocolType == "" &&
 		slices.ContainsFunc(f.own, func(c *report.Client) bool {
-			return f.ago(lastUse(c, "OffsetCommit", "TxnOffsetCommit")) < f.Patience ||
+			commits := f.ago(lastUse(c, "OffsetCommit", "TxnOffsetCommit")) < f.Patience
+			// A tool that resets offsets commits too. A consumer may fetch from other nodes.
+			return commits && (f.advancing() || f.caughtUp() || !lastUse(c, "Fetch").IsZero()) ||
 				c.Open > 0 && f.ago(lastUse(c, "Fetch")) < f.Patience
 		})
 }

@@ -87,6 +87,12 @@ var membershipScenes = []scene{{"no member", "", func(s *stage) {
 	s.stands("no-member", `"app" at 10.0.0.7 left: "closing"`, "4 records waiting")
 	c.start()
 	s.healthy(Group, "g", "1 member")
+}}, {"only reset", "", func(s *stage) {
+	s.write(5)
+	tool := s.consumer(classic, "tool")
+	tool.epoch = -1
+	tool.commit()
+	s.stands("no-member", "5 records waiting")
 }}, {"not rejoined", "", func(s *stage) {
 	a, b := s.member(classic, "busy"), s.consumer(classic, "new")
 	joined := b.joinLater()

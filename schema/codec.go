@@ -109,6 +109,9 @@ func (c *Codec) show(ctx context.Context, data []byte, limit int) (Shown, error)
 	return s, err
 }
 
+// maxLikelyID is the highest schema id whose failure a guess reports.
+const maxLikelyID = 1<<24 - 1
+
 func (c *Codec) guess(ctx context.Context, data []byte, limit int) (Shown, error) {
 	if isText(data) {
 		trimmed := bytes.TrimSpace(data)
@@ -119,7 +122,8 @@ func (c *Codec) guess(ctx context.Context, data []byte, limit int) (Shown, error
 	}
 	if id, payload, ok := splitFrame(data); ok && id > 0 {
 		s, err := c.showRegistered(ctx, data, limit)
-		if err == nil || len(data) == 8 { // the size of a long, which often starts with a zero
+		// A long often starts with a zero, and so does a record of an internal topic.
+		if err == nil || len(data) == 8 || id > maxLikelyID {
 			return orHex(s, err, data, limit), nil
 		}
 		if s, err := showJSON(payload, limit); err == nil && len(payload) > 1 {

@@ -63,6 +63,7 @@ func TestShow(t *testing.T) {
 		{Auto, "\x00\x00\x00\x01\x00\x00\x00\x31", Hex, "00 00 00 01 00 00 00 31", ""},
 		{Auto, "\x08\x01\x08\x02\x08\x03\x12\x05\n\x03tea\x1d\x01\x00\x00\x00", Protobuf,
 			`{"1": [1, 2, 3], "2": {"1": "tea"}, "3": "0x00000001"}`, ""},
+		{Auto, "\x00\x01\x00\x01g\x00", Hex, "00 01 00 01 67 00", ""},
 		{Auto, string(jsonRecord), JSON, `{"a":1}`, ""},
 		{Auto, string(protoRefund), Hex, "00 00 00 00 06 02 02 08 07", "schema id 6: set http."},
 		{Text, "a\x1b\xff", Text, `a\u001b\xff`, ""},

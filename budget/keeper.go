@@ -47,7 +47,8 @@ type Keeper struct {
 	metrics *metrics
 	// watch is false while no append before the next alarm needs admission.
 	watch  atomic.Bool
-	state  atomic.Pointer[state] // nil without a budget
+	state  atomic.Pointer[state]      // nil without a budget
+	shown  atomic.Pointer[writeTimes] // of the last report, which inspects more logs than a pass
 	passes sync.WaitGroup
 	active atomic.Bool // between Start and Stop; written under mu
 
@@ -181,7 +182,7 @@ func (k *Keeper) pass() (next time.Duration) {
 	gates, plans, watch := make([]*gate, len(volumes)), make([]Plan, len(volumes)), false
 	for i, v := range volumes {
 		pressed := v.Stage() >= Reclaiming
-		k.inspect(v, func(l *Log) bool { return pressed || l.Bytes >= v.Grain() }, s.times)
+		k.inspect(v, func(l *Log) bool { return pressed || l.Bytes >= v.Grain() }, nil, s.times)
 		plans[i] = Decide(&v.Disk)
 		g := newGate(v, &plans[i])
 		for _, dir := range v.dirs {

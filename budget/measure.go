@@ -99,7 +99,7 @@ type writeTimes map[fileKey]time.Time
 
 // inspect adds the segments to the logs that want selects, and their times to seen. A log that
 // cannot be read stays without segments, so nothing of it is deleted.
-func (k *Keeper) inspect(v *volume, want func(*Log) bool, seen writeTimes) {
+func (k *Keeper) inspect(v *volume, want func(*Log) bool, cached, seen writeTimes) {
 	slices.SortFunc(v.Logs, func(a, b *Log) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
@@ -121,6 +121,9 @@ func (k *Keeper) inspect(v *volume, want func(*Log) bool, seen writeTimes) {
 		for _, s := range f.Segments {
 			key := fileKey{l.replica, s.Base, s.Next, s.Size}
 			written, ok := known[key]
+			if !ok {
+				written, ok = cached[key]
+			}
 			if !ok && deletable && s.Size > 0 {
 				// Timestamps of records are the producer's, so they do not tell how long a
 				// consumer has had to read them.

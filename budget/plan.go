@@ -106,7 +106,7 @@ func Decide(d *Disk) Plan {
 			freed += v.Bytes
 		}
 		excess, ahead = excess-v.Bytes, ahead-v.Bytes
-		p.Next = append(p.Next, v)
+		p.Next = append(p.Next, *v)
 	}
 	p.After = d.without(freed)
 	if pressed {
@@ -125,8 +125,8 @@ func Decide(d *Disk) Plan {
 
 // victims returns all deletable segments in the order in which the largest topic always loses its
 // oldest one. Within a topic, the segments that are held come last.
-func (d *Disk) victims() []Victim {
-	var all []Victim
+func (d *Disk) victims() []*Victim {
+	var all []*Victim
 	sizes := map[string]int64{}
 	for _, l := range d.Logs {
 		if Kept(l.Topic, l.Config) != "" {
@@ -143,19 +143,18 @@ func (d *Disk) victims() []Victim {
 			}
 			v.Held = d.hold(&v)
 			sizes[l.Topic] += s.Bytes
-			all = append(all, v)
+			all = append(all, new(v))
 		}
 	}
-	slices.SortFunc(all, func(a, b Victim) int {
+	slices.SortFunc(all, func(a, b *Victim) int {
 		return cmp.Or(cmp.Compare(min(len(a.Held), 1), min(len(b.Held), 1)), a.age.Compare(b.age),
 			cmp.Compare(a.Log.Partition, b.Log.Partition), cmp.Compare(a.Base, b.Base))
 	})
-	for i := range all {
-		v := &all[i]
+	for _, v := range all {
 		v.level = sizes[v.Log.Topic]
 		sizes[v.Log.Topic] -= v.Bytes
 	}
-	slices.SortStableFunc(all, func(a, b Victim) int {
+	slices.SortStableFunc(all, func(a, b *Victim) int {
 		return cmp.Or(cmp.Compare(b.level, a.level), cmp.Compare(a.Log.Topic, b.Log.Topic))
 	})
 	return all

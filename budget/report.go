@@ -29,6 +29,8 @@ func (k *Keeper) Report(preview string) (report.DiskUsage, error) {
 	if err != nil {
 		return r, fmt.Errorf("%w: %w", kerr.KafkaStorageError, err)
 	}
+	shown, seen := cmp.Or(k.shown.Load(), new(writeTimes)), writeTimes{}
+	defer k.shown.Store(&seen)
 	for _, v := range volumes {
 		d := report.Disk{
 			Stage: report.StageOff, TotalBytes: v.Total, FreeBytes: v.Free, UsedBytes: v.Used,
@@ -39,7 +41,7 @@ func (k *Keeper) Report(preview string) (report.DiskUsage, error) {
 		}
 		var p Plan
 		if b != (config.DiskBudget{}) {
-			k.inspect(v, func(*Log) bool { return true }, writeTimes{})
+			k.inspect(v, func(*Log) bool { return true }, *shown, seen)
 			p = Decide(&v.Disk)
 			d.Stage = p.After.Stage().String()
 			d.BudgetBytes, d.LimitBytes, d.TargetBytes = v.Budget, v.Limit(), v.Target()

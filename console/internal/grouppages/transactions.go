@@ -249,9 +249,13 @@ func (p pages) transactionView(r *ui.Request, d survey.TransactionDetail) ui.Vie
 		blocked[b.TopicPartition] = true
 	}
 	others := slices.DeleteFunc(slices.Clone(t.Partitions), func(p row) bool { return blocked[p] })
+	lead := "The latest transaction of this transactional id."
+	if t.IsOngoing() {
+		lead += " " + abortEffect
+	}
 	return ui.View{
 		Title:   t.ID,
-		Lead:    g.Text("The latest transaction of this transactional id. " + abortEffect),
+		Lead:    g.Text(lead),
 		Actions: g.Group{p.explainButton("transaction", t.ID, "Explain"), abortButton(r, t)},
 		Body: g.Group{
 			ui.Stats(ui.Stat("State", transactionState(t)), ui.Stat("Age", ui.Duration(age)),

@@ -41,6 +41,7 @@ var checks = []check{
 	{"logins", always, needs(fromClients), logins},
 	{"joining", anyGroup, needs(fromClients), refusedJoins},
 	{"offset retention", anyGroup, needs(fromCoordinator), expiredOffsets},
+	{"", anyGroup, nil, awaitedTopics},
 	{"", always, nil, unknownName},
 	{"subscribed topics", withMembers, needs(fromTopics), missingTopics},
 	{"topology", aStreamsGroup, needs(fromCoordinator), topology},

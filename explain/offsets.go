@@ -134,7 +134,34 @@ func resetPolicy(f *facts) []Finding {
 				"anything.", clientName(c), span(f.ago(lastUse(c, "OffsetFetch"))))
 		}
 	}
-	return ifEvident(latest, none)
+	if found := ifEvident(latest, none); len(found) > 0 {
+		return found
+	}
+	return indistinct(f)
+}
+
+// indistinct warns of a group that has never committed, if its requests cannot be told from those
+// of other groups. That is common: some libraries give every application the same client id.
+func indistinct(f *facts) []Finding {
+	x := Finding{
+		Code: "shared-client-id", Severity: Warning,
+		Cause: "The group has never committed an offset. It may have started at the end, and " +
+			"skipped the records before.",
+		Remedy: "If it should read them, set auto.offset.reset=earliest. For a sure answer, give " +
+			"the application its own client.id, and ask again.",
+	}
+	hasRecords := func(p partitionFacts) bool { return p.Start < p.End }
+	if len(f.history.Offsets) > 0 || !withMembers(f) || f.settledFor() < f.Patience ||
+		!slices.ContainsFunc(f.partitions, hasRecords) {
+		return nil
+	}
+	for _, c := range f.own {
+		if len(c.Groups) > 1 {
+			x.show("Client %s stands for %d groups, so its fetches tell nothing about this one.",
+				clientName(c), len(c.Groups))
+		}
+	}
+	return ifEvident(x)
 }
 
 // busyMembers returns the members whose offset in some partition has moved within the patience.

@@ -220,6 +220,23 @@ var offsetScenes = []scene{{"started at the end", "", func(s *stage) {
 	s.write(1)
 	c.fetch()
 	s.healthy(Group, "g", "1 member")
+}}, {"one client id for two groups", "", func(s *stage) {
+	s.write(10)
+	c, other := s.member(classic, "rdkafka"), s.consumer(classic, "rdkafka")
+	other.send(&kmsg.HeartbeatRequest{Group: "other"})
+	other.fetch()
+	c.offset = 10
+	s.pass(2*time.Minute, c.beat, c.fetch)
+	s.expect(Group, "g", Warning, "shared-client-id", "stands for 2 groups")
+	c.commit()
+	s.healthy(Group, "g", "1 member")
+}}, {"waits for its topic", "", func(s *stage) {
+	c := s.connect("app")
+	c.send(&kmsg.FindCoordinatorRequest{CoordinatorKey: "g"})
+	c.send(&kmsg.MetadataRequest{
+		Version: 4, Topics: []kmsg.MetadataRequestTopic{{Topic: new("odres")}},
+	})
+	s.stands("missing-topic", `asked for the topic "odres"`, "--create --topic odres")
 }}, {"no offset and no policy", "", func(s *stage) {
 	c := s.member(classic, "app")
 	c.send(&kmsg.OffsetFetchRequest{Version: 7, Group: "g"})

@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"github.com/twmb/franz-go/pkg/kerr"
 	"maps"
 	"math"
 	"slices"
@@ -52,6 +53,24 @@ func unknownName(f *facts) []Finding {
 		x.Commands = []string{f.command("explain "+string(f.subject), f.suggestion)}
 	}
 	return []Finding{x}
+}
+
+// awaitedTopics finds a consumer of librdkafka, which does not join while its topics are missing.
+func awaitedTopics(f *facts) []Finding {
+	x := Finding{
+		Code: "missing-topic", Severity: Standstill,
+		Cause:  "The consumer does not join, because its topic does not exist.",
+		Remedy: "Correct the name in the application, or create the topic:",
+	}
+	for t := range f.troubles(report.Failed) {
+		if !withMembers(f) && t.client.OnlyAsked() && !t.over() &&
+			t.Code == kerr.UnknownTopicOrPartition.Code {
+			x.show("Client %s looked for the group, and asked for the topic %s %s.",
+				clientName(t.client), quoted(t.Topic), f.often(t))
+			x.run(f.createTopic(t.Topic))
+		}
+	}
+	return ifEvident(x)
 }
 
 func missingTopics(f *facts) []Finding {

@@ -1,10 +1,11 @@
 package explain
 
 import (
-	"github.com/twmb/franz-go/pkg/kerr"
 	"maps"
 	"math"
 	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"oncelog/internal/prose"
 	"oncelog/internal/spelling"

@@ -3,6 +3,7 @@
 package chaos
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"os"
@@ -21,6 +22,7 @@ const client = 0
 type network struct {
 	t       *testing.T
 	routes  map[int32]map[string]string // by node: the listener behind each proxy address
+	ctx     context.Context             // its end closes all links, also those that are still being dialed
 	running sync.WaitGroup
 
 	mu        sync.Mutex
@@ -45,9 +47,10 @@ func (l *link) close() {
 
 // newNetwork makes the nodes advertise proxies. They refuse connections until open is called.
 func newNetwork(t *testing.T, c *brokertest.Cluster) *network {
+	ctx, cancel := context.WithCancel(context.Background())
 	w := &network{
 		t: t, routes: map[int32]map[string]string{}, listeners: map[int32][]net.Listener{},
-		pids: map[int32]int{}, links: map[*link]bool{},
+		pids: map[int32]int{}, links: map[*link]bool{}, ctx: ctx,
 	}
 	for _, n := range c.Nodes {
 		broker, controller := brokertest.FreeAddr(t), brokertest.FreeAddr(t)
@@ -58,8 +61,8 @@ func newNetwork(t *testing.T, c *brokertest.Cluster) *network {
 		w.heal()
 		for id := range w.routes {
 			w.refuse(id)
-			w.reset(id)
 		}
+		cancel()
 		w.running.Wait()
 	})
 	return w
@@ -133,6 +136,7 @@ func (w *network) forward(in net.Conn, to int32, target string) {
 		return
 	}
 	l := &link{to: to, in: in, out: out, from: sync.OnceValue(func() int32 { return w.dialer(in) })}
+	defer context.AfterFunc(w.ctx, l.close)()
 	w.mu.Lock()
 	w.links[l] = true
 	w.mu.Unlock()

@@ -2,6 +2,7 @@ package surveytest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -91,6 +92,17 @@ func NewWriter(t testing.TB, c survey.Cluster, id string) *Writer {
 		}
 		w.spec.ProducerID, w.spec.ProducerEpoch = resp.ProducerID, resp.ProducerEpoch
 		return kerr.ErrorForCode(resp.ErrorCode)
+	})
+	// The first ID creates the coordinators' topic, whose other partitions may still be loading.
+	Until(t, func(ctx context.Context) error {
+		all, err := survey.ListTransactions(ctx, c, nil)
+		for _, s := range all.Silent {
+			err = errors.Join(err, s.Err)
+		}
+		if errors.Is(err, kerr.CoordinatorLoadInProgress) {
+			return err
+		}
+		return nil
 	})
 	return w
 }

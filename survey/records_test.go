@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -139,6 +140,14 @@ func TestRecordsShowTheirTransactions(t *testing.T) {
 	write := func(client *kgo.Client, ends ...kgo.TransactionEndTry) {
 		check(client.BeginTransaction())
 		check(client.ProduceSync(ctx, kgo.StringRecord("x")).FirstErr())
+		// franz-go may finish a topic's first record before it lists the partition. Ending the
+		// transaction then would pass that partition over.
+		surveytest.Until(t, func(context.Context) error {
+			if leader, _, _ := client.PartitionLeader("t", 0); leader < 0 {
+				return kerr.LeaderNotAvailable
+			}
+			return nil
+		})
 		for _, end := range ends {
 			check(client.EndTransaction(ctx, end))
 		}

@@ -61,6 +61,24 @@ func Commit(t testing.TB, c survey.Cluster, group string, p survey.TopicPartitio
 		}
 		return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
 	})
+	// The first group creates the coordinators' topic, whose other partitions may still be loading.
+	Until(t, func(ctx context.Context) error {
+		ask := func(ctx context.Context, node int32) (int16, error) {
+			req := &kmsg.ListGroupsRequest{Version: 4, StatesFilter: []string{"Dead"}}
+			resp, err := req.RequestWith(ctx, survey.At(c, node))
+			if err != nil {
+				return 0, err
+			}
+			return resp.ErrorCode, nil
+		}
+		codes, _, _ := survey.EachNode(ctx, c, ask)
+		for _, code := range codes {
+			if code == kerr.CoordinatorLoadInProgress.Code {
+				return kerr.CoordinatorLoadInProgress
+			}
+		}
+		return nil
+	})
 }
 
 // A Writer is a producer that keeps its epoch from one transaction to the next, as before KIP-890.

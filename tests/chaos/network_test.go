@@ -22,7 +22,7 @@ const client = 0
 type network struct {
 	t       *testing.T
 	routes  map[int32]map[string]string // by node: the listener behind each proxy address
-	ctx     context.Context             // its end closes all links, also those that are still being dialed
+	ctx     context.Context             // its end closes all links, also those being dialed
 	running sync.WaitGroup
 
 	mu        sync.Mutex

@@ -214,7 +214,7 @@ func (p *Partition) scheduleFlushLocked() {
 		return
 	}
 	p.mu.flushScheduled = true
-	p.env.scheduler.after(millis(ms), func(time.Time) {
+	p.env.scheduler.After(millis(ms), func(time.Time) {
 		p.mu.Lock()
 		p.mu.flushScheduled = false
 		p.mu.Unlock()

@@ -172,7 +172,7 @@ func (s *LogDir) checkLosses(initial checkpointOffsets, tailsCut int) {
 		}
 	}
 	if shorter { // the old recovery point would vouch for the next appends
-		s.env.recoveryCheckpoint.do()
+		s.env.recoveryCheckpoint.Do()
 	}
 	if s.brokerConfig().Clustered() {
 		s.markBoot(s.intactEpoch)

@@ -11,6 +11,7 @@ import (
 
 	"oncelog/config"
 	"oncelog/log"
+	"oncelog/partition/internal/background"
 	"oncelog/partition/internal/offsetmap"
 )
 
@@ -26,7 +27,7 @@ type cleaner struct {
 	env        *env
 	config     func() *config.Broker // returns the current settings
 	checkpoint func() error          // writes the cleaner checkpoint
-	throttle   throttle
+	throttle   background.Throttle
 	stats      cleanerStats
 	wake       chan struct{} // capacity 1; a signal is dropped if one is pending
 	evaluateMu sync.Mutex    // serializes evaluate; acquired before all other locks
@@ -65,7 +66,7 @@ func (c *cleaner) configure(cfg *config.Broker) {
 	if c == nil {
 		return
 	}
-	c.throttle.setRate(cfg.Double("log.cleaner.io.max.bytes.per.second"))
+	c.throttle.SetRate(cfg.Double("log.cleaner.io.max.bytes.per.second"))
 	threads := int(cfg.Int("log.cleaner.threads"))
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -120,7 +121,7 @@ func (c *cleaner) enqueueAfter(p *Partition, delay time.Duration) {
 	if !p.cleaning.setTimer(deadline) {
 		return
 	}
-	c.env.scheduler.after(delay, func(time.Time) {
+	c.env.scheduler.After(delay, func(time.Time) {
 		p.cleaning.clearTimer(deadline)
 		c.enqueue(p)
 	})
@@ -132,7 +133,7 @@ func (c *cleaner) backoff() time.Duration {
 
 // startBackoffTimer ends the current backoff after log.cleaner.backoff.ms.
 func (c *cleaner) startBackoffTimer() {
-	c.env.scheduler.after(c.backoff(), func(time.Time) {
+	c.env.scheduler.After(c.backoff(), func(time.Time) {
 		c.mu.Lock()
 		c.mu.backingOff = false
 		more := len(c.mu.queue) > 0
@@ -248,7 +249,7 @@ func (c *cleaner) clean(ctx context.Context, p *Partition, d dirtyRange, now tim
 		return
 	}
 	c.enqueue(p)
-	c.env.cleanerCheckpoint.trigger(&c.env.scheduler)
+	c.env.cleanerCheckpoint.Trigger(c.env.scheduler)
 }
 
 func (c *cleaner) compact(
@@ -287,7 +288,7 @@ func (c *cleaner) newCompaction(
 	threads := max(1, b.Int("log.cleaner.threads"))
 	mapBytes := b.Int("log.cleaner.dedupe.buffer.size") / threads
 	return &compaction{
-		dirtyRange: d, p: p, ctx: ctx, cfg: p.cfg.Load(), now: nowMillis, pace: c.throttle.wait,
+		dirtyRange: d, p: p, ctx: ctx, cfg: p.cfg.Load(), now: nowMillis, pace: c.throttle.Wait,
 		bufferBytes: int(b.Int("log.cleaner.io.buffer.size") / threads / 2),
 		keys:        offsetmap.New(mapBytes, b.Double("log.cleaner.io.buffer.load.factor")),
 	}

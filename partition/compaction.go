@@ -9,6 +9,7 @@ import (
 
 	"oncelog/config"
 	"oncelog/log"
+	"oncelog/partition/internal/cleanedtxns"
 	"oncelog/partition/internal/offsetmap"
 	"oncelog/protocol"
 )
@@ -42,7 +43,7 @@ type compaction struct {
 
 	highWatermark int64
 	last          map[int64]lastRecord // by producer ID
-	txns          *cleanedTxns
+	txns          *cleanedtxns.Tracker
 	kept          []uint64 // bitmap of the records to keep in the current batch
 	filtered      []byte   // buffer for the filtered batch
 	// removedMarkers maps a producer ID to the offset of its last marker that was removed from the
@@ -78,7 +79,7 @@ func (c *compaction) run() (end int64, err error) {
 		return c.from, err
 	}
 	end = c.keys.Latest + 1
-	c.txns = newCleanedTxns()
+	c.txns = cleanedtxns.New()
 	cfg := *c.cfg
 	if limit := c.p.env.mergeLimit.Load(); limit > 0 && limit < int64(cfg.SegmentBytes) {
 		cfg.SegmentBytes = int32(limit)
@@ -116,7 +117,11 @@ func (c *compaction) step(bytes int) error {
 	case bytes == 0:
 		return nil
 	}
-	return c.pace(c.ctx, bytes)
+	err := c.pace(c.ctx, bytes)
+	if c.ctx.Err() != nil {
+		return errStopped
+	}
+	return err
 }
 
 // buildMap fills the offset map from the dirty range, until the range ends or the map is full.
@@ -125,8 +130,8 @@ func (c *compaction) buildMap() error {
 	if err != nil {
 		return err
 	}
-	txns := newCleanedTxns()
-	txns.expect(aborted)
+	txns := cleanedtxns.New()
+	txns.Expect(aborted)
 	for b, err := range c.p.log.Batches(c.from) {
 		if err != nil {
 			return c.readError(err)
@@ -153,15 +158,17 @@ func (c *compaction) buildMap() error {
 }
 
 // mapBatch adds the keys of a batch to the offset map.
-func (c *compaction) mapBatch(txns *cleanedTxns, b protocol.Batch, h *protocol.BatchHeader) error {
+func (c *compaction) mapBatch(
+	txns *cleanedtxns.Tracker, b protocol.Batch, h *protocol.BatchHeader,
+) error {
 	if err := b.CheckCRC(); err != nil {
 		return err
 	}
 	if h.Control() {
-		_, err := txns.observeControl(b, h)
+		_, err := txns.ObserveControl(b, h)
 		return err
 	}
-	if txns.observeData(h) {
+	if txns.ObserveData(h) {
 		return nil
 	}
 	return b.WalkKeys(func(r protocol.RecordInfo, id *protocol.KeyID) error {
@@ -217,8 +224,8 @@ func (c *compaction) rewrite(group []log.Segment) error {
 	if err != nil {
 		return err
 	}
-	c.txns.expect(aborted)
-	c.txns.index, c.removedMarkers = nil, map[int64]int64{}
+	c.txns.Expect(aborted)
+	c.txns.Index, c.removedMarkers = nil, map[int64]int64{}
 	done, err := c.p.log.Rewrite(log.RewriteOptions{
 		From:               from,
 		To:                 to,
@@ -238,7 +245,7 @@ func (c *compaction) rewrite(group []log.Segment) error {
 	if !done.Changed {
 		return nil
 	}
-	c.p.txns.rewritten(from, to, len(c.txns.index) > 0)
+	c.p.txns.rewritten(from, to, len(c.txns.Index) > 0)
 	c.p.mu.Lock()
 	defer c.p.mu.Unlock()
 	var errs []error
@@ -258,7 +265,7 @@ func (c *compaction) finish(from, to int64) (index []byte, differs bool, err err
 	if len(c.removedMarkers) > 0 {
 		err = c.endTxnsInSnapshots()
 	}
-	return encodeTxnIndex(c.txns.index), !slices.Equal(old, c.txns.index), err
+	return encodeTxnIndex(c.txns.Index), !slices.Equal(old, c.txns.Index), err
 }
 
 // filterBatch returns the part of a batch to keep, or nil.
@@ -267,12 +274,12 @@ func (c *compaction) filterBatch(b protocol.Batch) (protocol.Batch, error) {
 	obsolete, drop := false, false
 	if h.Control() {
 		var err error
-		if obsolete, err = c.txns.observeControl(b, &h); err != nil {
+		if obsolete, err = c.txns.ObserveControl(b, &h); err != nil {
 			return nil, err
 		}
 		drop = obsolete && h.HasDeleteHorizon() && h.BaseTimestamp <= c.now
 	} else {
-		drop = c.txns.observeData(&h)
+		drop = c.txns.ObserveData(&h)
 	}
 	keepHeader := h.LastOffset()+1 == c.highWatermark || h.ProducerID >= 0 && c.isLastOfProducer(&h)
 	switch {

@@ -55,7 +55,7 @@ func (s *LogDir) Create(
 	p.mu.producers.StartJournal(0)
 	p.producersLoaded.Store(true)
 	s.register(p)
-	s.env.createPool.add(p.createFiles)
+	s.env.createPool.Add(p.createFiles)
 	return p, nil
 }
 

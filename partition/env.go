@@ -2,6 +2,7 @@ package partition
 
 import (
 	"log/slog"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"oncelog/internal/vfs"
 	"oncelog/log"
 	"oncelog/logdir"
+	"oncelog/partition/internal/background"
 )
 
 // env holds the resources that the partitions of one log directory share.
@@ -21,9 +23,9 @@ type env struct {
 	clock            *clock.Clock
 	openedAt         time.Time // when the directory was opened; the append time of replayed batches
 	fileCache        *log.FileCache
-	scheduler        scheduler
-	createPool       workerPool // creates the files of new partitions
-	syncPool         workerPool // runs background syncs
+	scheduler        *background.Scheduler
+	createPool       background.Pool // creates the files of new partitions
+	syncPool         background.Pool // runs background syncs
 	dirSync          dirSync
 	onStorageError   func()                          // may be nil
 	onReplicaFailure func(topic string, index int32) // may be nil
@@ -36,7 +38,7 @@ type env struct {
 	// See limits.go.
 	maxProducerIDs, maxDecompressedBytes appendLimit
 	// A change triggers the checkpoints that it affects.
-	watermarkCheckpoint, recoveryCheckpoint, cleanerCheckpoint debouncer
+	watermarkCheckpoint, recoveryCheckpoint, cleanerCheckpoint background.Debouncer
 
 	scratchPool sync.Pool // *[]byte, for recompressing batches
 }
@@ -50,8 +52,8 @@ func (e *env) loggerFor(k logdir.Key) *slog.Logger {
 // scheduleCheckpoints schedules the checkpoints of recovery points, log start offsets and high
 // watermarks.
 func (e *env) scheduleCheckpoints() {
-	e.watermarkCheckpoint.trigger(&e.scheduler)
-	e.recoveryCheckpoint.trigger(&e.scheduler)
+	e.watermarkCheckpoint.Trigger(e.scheduler)
+	e.recoveryCheckpoint.Trigger(e.scheduler)
 }
 
 // reportError calls onStorageError if err may mean that the whole log directory has failed.
@@ -67,4 +69,12 @@ func (e *env) scratch() *[]byte {
 		return b
 	}
 	return new([]byte)
+}
+
+// millis converts milliseconds to a duration, saturating on overflow.
+func millis(ms int64) time.Duration {
+	if ms > math.MaxInt64/int64(time.Millisecond) {
+		return math.MaxInt64
+	}
+	return time.Duration(ms) * time.Millisecond
 }

@@ -33,7 +33,7 @@ func (f partitionFiles) path(offset int64, ext string) string {
 // unlinkLater deletes the files of a removed segment after file.delete.delay.ms. If the broker
 // stops first, the next start deletes them.
 func (f partitionFiles) unlinkLater(r log.Removed, cfg *config.Topic) {
-	f.env.scheduler.after(millis(cfg.FileDeleteDelayMs), func(time.Time) {
+	f.env.scheduler.After(millis(cfg.FileDeleteDelayMs), func(time.Time) {
 		if err := r.Unlink(f.env.fsys); err != nil {
 			f.logger().Warn("cannot remove segment", "segment", r.Base, "err", err)
 		}

@@ -10,18 +10,18 @@ const idleFileInterval = 5 * time.Second
 func (s *LogDir) startHousekeeping() {
 	s.scheduleAfter("log.initial.task.delay.ms", s.checkRetention)
 	s.scheduleAfter("producer.id.expiration.check.interval.ms", s.expireProducers)
-	s.env.scheduler.after(idleFileInterval, s.closeIdleFiles)
+	s.env.scheduler.After(idleFileInterval, s.closeIdleFiles)
 }
 
 // scheduleAfter runs a task after the number of milliseconds in a broker setting.
 func (s *LogDir) scheduleAfter(setting string, task func(time.Time)) {
-	s.env.scheduler.after(millis(s.brokerConfig().Int(setting)), task)
+	s.env.scheduler.After(millis(s.brokerConfig().Int(setting)), task)
 }
 
 func (s *LogDir) closeIdleFiles(time.Time) {
-	s.idleCloser.add(func() { // its fsyncs must not block the scheduler
+	s.idleCloser.Add(func() { // its fsyncs must not block the scheduler
 		s.env.fileCache.CloseIdle()
-		s.env.scheduler.after(idleFileInterval, s.closeIdleFiles)
+		s.env.scheduler.After(idleFileInterval, s.closeIdleFiles)
 	})
 }
 

@@ -22,6 +22,7 @@ import (
 	"oncelog/internal/clock"
 	"oncelog/internal/vfs"
 	"oncelog/logdir"
+	"oncelog/partition/internal/background"
 	"oncelog/protocol"
 )
 
@@ -107,7 +108,7 @@ type LogDir struct {
 	recoveryWriter, watermarkWriter, cleanerWriter checkpointWriter
 	cleanerFileWritten                             bool // guarded by cleanerWriter
 
-	idleCloser workerPool // closes idle files
+	idleCloser background.Pool // closes idle files
 	stop       context.CancelFunc
 	stopped    sync.WaitGroup
 }
@@ -261,7 +262,7 @@ func (s *LogDir) retire(p *Partition, suffix string) error {
 		"topic", p.topic, "partition", p.index, "dir", filepath.Base(renamed))
 	s.env.scheduleCheckpoints()
 	if _, compacted := p.cleaning.checkpoint(); compacted {
-		s.env.cleanerCheckpoint.trigger(&s.env.scheduler)
+		s.env.cleanerCheckpoint.Trigger(s.env.scheduler)
 	}
 	if suffix == logdir.DeleteSuffix {
 		s.removeLater(renamed, p.cfg.Load().FileDeleteDelayMs)
@@ -274,7 +275,7 @@ func (s *LogDir) retire(p *Partition, suffix string) error {
 // the old name.
 func (s *LogDir) removeLater(dir string, delayMs int64) {
 	change := s.env.dirSync.changed()
-	s.env.scheduler.after(millis(delayMs), func(time.Time) {
+	s.env.scheduler.After(millis(delayMs), func(time.Time) {
 		err := s.env.dirSync.sync(change)
 		if err == nil {
 			err = s.env.fsys.RemoveAll(dir)
@@ -291,7 +292,7 @@ func (s *LogDir) Close() error {
 	s.stopBackground()
 	var unclean atomic.Bool
 	var failed atomic.Pointer[error]
-	forEachParallel(s.All(), max(s.workers(), maxConcurrentSyncs), func(p *Partition) {
+	background.ForEach(s.All(), max(s.workers(), maxConcurrentSyncs), func(p *Partition) {
 		clean, err := p.close()
 		if err != nil {
 			failed.CompareAndSwap(nil, &err)
@@ -329,7 +330,7 @@ func (s *LogDir) Abandon() {
 
 func (s *LogDir) closeFiles() {
 	s.env.fileCache.Close()
-	s.idleCloser.close() // it has nothing left to sync
+	s.idleCloser.Close() // it has nothing left to sync
 }
 
 // errClosed is returned by the partitions of a closed LogDir.
@@ -340,8 +341,8 @@ func (s *LogDir) stopBackground() {
 	s.stop()
 	s.stopped.Wait()
 	s.env.flusher.close()
-	s.env.createPool.close()
-	s.env.syncPool.close()
+	s.env.createPool.Close()
+	s.env.syncPool.Close()
 	if s.collector != nil {
 		s.registerer.Unregister(s.collector)
 	}

@@ -16,6 +16,7 @@ import (
 	"oncelog/internal/vfs"
 	"oncelog/log"
 	"oncelog/logdir"
+	"oncelog/partition/internal/background"
 	"oncelog/protocol"
 )
 
@@ -42,7 +43,7 @@ func OpenLogDir(o Options, now time.Time) (*LogDir, error) {
 	s.env.cleaner = newCleaner(s.env, s.brokerConfig, s.checkpointCleaned)
 	ctx, stop := context.WithCancel(context.Background())
 	s.stop = stop
-	s.stopped.Go(func() { s.env.scheduler.run(ctx) })
+	s.stopped.Go(func() { s.env.scheduler.Run(ctx) })
 	if !s.clean {
 		s.env.flusher.trigger() // so that another crash does not repeat this recovery
 	}
@@ -63,9 +64,9 @@ func newLogDir(o Options, lock *logdir.Lock, now time.Time) *LogDir {
 			onStorageError:   o.onStorageError,
 			onReplicaFailure: o.ReplicaFailed,
 			fileCache:        log.NewFileCache(o.FS, cached),
-			scheduler:        scheduler{wake: make(chan struct{}, 1)},
-			createPool:       workerPool{limit: runtime.GOMAXPROCS(0)},
-			syncPool:         workerPool{limit: maxConcurrentSyncs},
+			scheduler:        background.NewScheduler(),
+			createPool:       background.Pool{Limit: runtime.GOMAXPROCS(0)},
+			syncPool:         background.Pool{Limit: maxConcurrentSyncs},
 			dirSync:          dirSync{fsys: o.FS, dir: o.Dir},
 			flusher:          newRecoveryPointFlusher(),
 		},
@@ -74,7 +75,7 @@ func newLogDir(o Options, lock *logdir.Lock, now time.Time) *LogDir {
 		registerer:    o.Registerer,
 		brokerEpoch:   o.BrokerEpoch,
 		previousEpoch: -1,
-		idleCloser:    workerPool{limit: 1},
+		idleCloser:    background.Pool{Limit: 1},
 	}
 	s.env.dir = s
 	s.env.fileCache.KeepUnsynced(unsynced)
@@ -82,19 +83,19 @@ func newLogDir(o Options, lock *logdir.Lock, now time.Time) *LogDir {
 	if o.Logger == nil {
 		s.env.logger = slog.New(slog.DiscardHandler)
 	}
-	s.env.recoveryCheckpoint.delay = func() time.Duration {
+	s.env.recoveryCheckpoint.Delay = func() time.Duration {
 		b := s.brokerConfig()
 		return millis(min(b.Int("log.flush.offset.checkpoint.interval.ms"),
 			b.Int("log.flush.start.offset.checkpoint.interval.ms")))
 	}
-	s.env.recoveryCheckpoint.do = s.checkpointTask(s.checkpointRecoveryPoints)
+	s.env.recoveryCheckpoint.Do = s.checkpointTask(s.checkpointRecoveryPoints)
 	s.env.flusher.round = s.advanceRecoveryPoints
-	s.env.cleanerCheckpoint.delay = func() time.Duration { return cleanerCheckpointDelay }
-	s.env.cleanerCheckpoint.do = s.checkpointTask(s.checkpointCleaned)
-	s.env.watermarkCheckpoint.delay = func() time.Duration {
+	s.env.cleanerCheckpoint.Delay = func() time.Duration { return cleanerCheckpointDelay }
+	s.env.cleanerCheckpoint.Do = s.checkpointTask(s.checkpointCleaned)
+	s.env.watermarkCheckpoint.Delay = func() time.Duration {
 		return millis(s.brokerConfig().Int("replica.high.watermark.checkpoint.interval.ms"))
 	}
-	s.env.watermarkCheckpoint.do = s.checkpointTask(s.checkpointHighWatermarks)
+	s.env.watermarkCheckpoint.Do = s.checkpointTask(s.checkpointHighWatermarks)
 	s.mu.names = map[logdir.Key]*Partition{}
 	s.mu.ids = map[idKey]*Partition{}
 	s.mu.topics = map[string][]*Partition{}
@@ -135,7 +136,7 @@ func (s *LogDir) load(o Options, now time.Time) error {
 		}
 		entries[i].task = loading.addTask(work)
 	}
-	forEachParallel(slices.Values(entries), s.workers(), func(e loadEntry) {
+	background.ForEach(slices.Values(entries), s.workers(), func(e loadEntry) {
 		s.loadPartition(e, topicConfig(e.Topic), initial, now)
 		e.task.advance(e.task.remaining)
 	})

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"oncelog/partition/internal/background"
 )
 
 // A recoveryPointFlusher keeps the data that a recovery of one log directory would replay within
@@ -22,7 +24,7 @@ type recoveryPointFlusher struct {
 	began    atomic.Int64 // appended, when the last round began
 	alarm    atomic.Pointer[alarm]
 	running  atomic.Bool // a round is queued or running
-	rounds   workerPool
+	rounds   background.Pool
 	round    func()
 
 	mu      sync.Mutex
@@ -30,7 +32,7 @@ type recoveryPointFlusher struct {
 }
 
 func newRecoveryPointFlusher() *recoveryPointFlusher {
-	f := &recoveryPointFlusher{rounds: workerPool{limit: 1}}
+	f := &recoveryPointFlusher{rounds: background.Pool{Limit: 1}}
 	f.changed.L = &f.mu
 	return f
 }
@@ -69,7 +71,7 @@ func (f *recoveryPointFlusher) trigger() {
 	if f.running.Load() || f.running.Swap(true) {
 		return
 	}
-	f.rounds.add(func() {
+	f.rounds.Add(func() {
 		f.update(func() { f.began.Store(f.appended.Load()) })
 		f.round()
 		f.update(func() { f.running.Store(false) })
@@ -79,7 +81,7 @@ func (f *recoveryPointFlusher) trigger() {
 
 // close waits for the running round, prevents further ones and unblocks all callers of admit.
 func (f *recoveryPointFlusher) close() {
-	f.rounds.close()
+	f.rounds.Close()
 	f.update(func() { f.limit.Store(math.MaxInt64) })
 }
 
@@ -122,8 +124,9 @@ func (s *LogDir) advanceRecoveryPoints() {
 		}
 	}
 	// sync logs its error.
-	forEachParallel(slices.Values(lags[:n]), maxConcurrentSyncs, func(l lag) { _ = l.p.sync(true) })
-	s.env.recoveryCheckpoint.do()
+	background.ForEach(slices.Values(lags[:n]), maxConcurrentSyncs,
+		func(l lag) { _ = l.p.sync(true) })
+	s.env.recoveryCheckpoint.Do()
 }
 
 // writeOut writes most of the unsynced data to disk without blocking appends, so that the next

@@ -49,7 +49,7 @@ func TestRecoveryIsBounded(t *testing.T) {
 		s.seq = seqs[s.pid]
 		mustProduce(t, p, s)
 		seqs[s.pid]++
-		n.env.flusher.rounds.running.Wait()
+		n.env.flusher.rounds.Wait()
 	}
 	value := strings.Repeat("v", 5000)
 	for i := range 600 {

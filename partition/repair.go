@@ -11,7 +11,7 @@ import (
 // scheduleRepair schedules a rebuild of the indexes in which reads have found invalid entries.
 func (p *Partition) scheduleRepair() {
 	if p.repairScheduled.CompareAndSwap(false, true) {
-		p.env.scheduler.after(0, func(time.Time) { p.repairIndexes() })
+		p.env.scheduler.After(0, func(time.Time) { p.repairIndexes() })
 	}
 }
 

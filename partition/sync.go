@@ -70,14 +70,14 @@ func (s *syncState) finish() (again bool) {
 // requestSync schedules a background sync. All requests made before it starts share it.
 func (p *Partition) requestSync() {
 	if p.syncState.request() {
-		p.env.syncPool.add(p.runSync)
+		p.env.syncPool.Add(p.runSync)
 	}
 }
 
 func (p *Partition) runSync() {
 	_ = p.sync(p.syncState.start()) // sync logs its error
 	if p.syncState.finish() {
-		p.env.syncPool.add(p.runSync)
+		p.env.syncPool.Add(p.runSync)
 	}
 }
 

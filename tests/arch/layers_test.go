@@ -78,8 +78,10 @@ cluster            -> cluster/quorum cluster/raftstore security config protocol 
 cluster/quorum     -> config protocol internal/loglimit
 cluster/raftstore  ->
 replication        -> partition cluster config protocol
-partition          -> logdir log idempotence controlmarkers config protocol internal/timerheap
+partition          -> logdir log idempotence controlmarkers config protocol
                       internal/vfs internal/clock partition/internal/
+partition/internal/background -> internal/timerheap
+partition/internal/cleanedtxns -> controlmarkers protocol
 partition/internal/offsetmap -> protocol
 logdir             -> protocol internal/vfs
 log                -> protocol internal/vfs

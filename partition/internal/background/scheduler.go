@@ -1,8 +1,7 @@
-package partition
+package background
 
 import (
 	"context"
-	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -10,9 +9,9 @@ import (
 	"oncelog/internal/timerheap"
 )
 
-// A scheduler runs delayed tasks on one goroutine, which sleeps until the next is due. Only that
+// A Scheduler runs delayed tasks on one goroutine, which sleeps until the next is due. Only that
 // goroutine reads the clock.
-type scheduler struct {
+type Scheduler struct {
 	mu struct {
 		sync.Mutex
 		incoming []delayedTask // their delays start when the goroutine picks them up
@@ -22,13 +21,16 @@ type scheduler struct {
 	wake chan struct{} // signals incoming tasks; capacity 1, dropped if full
 }
 
+// NewScheduler returns a Scheduler that runs no task before Run.
+func NewScheduler() *Scheduler { return &Scheduler{wake: make(chan struct{}, 1)} }
+
 type delayedTask struct {
 	delay time.Duration
 	do    func(now time.Time)
 }
 
-// after schedules do to run after the delay.
-func (s *scheduler) after(delay time.Duration, do func(now time.Time)) {
+// After schedules do to run after the delay.
+func (s *Scheduler) After(delay time.Duration, do func(now time.Time)) {
 	s.mu.Lock()
 	s.mu.incoming = append(s.mu.incoming, delayedTask{delay, do})
 	s.mu.Unlock()
@@ -40,7 +42,7 @@ func (s *scheduler) after(delay time.Duration, do func(now time.Time)) {
 
 // due removes and returns the first due task, or returns the time until the next one. ok is false
 // if there are no tasks.
-func (s *scheduler) due(now time.Time) (do func(time.Time), wait time.Duration, ok bool) {
+func (s *Scheduler) due(now time.Time) (do func(time.Time), wait time.Duration, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, task := range s.mu.incoming {
@@ -58,8 +60,8 @@ func (s *scheduler) due(now time.Time) (do func(time.Time), wait time.Duration, 
 	return nil, s.mu.timers.Next().Sub(now), true
 }
 
-// run runs due tasks until ctx is canceled.
-func (s *scheduler) run(ctx context.Context) {
+// Run runs due tasks until ctx is canceled.
+func (s *Scheduler) Run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -83,28 +85,21 @@ func (s *scheduler) run(ctx context.Context) {
 	}
 }
 
-// A debouncer runs a task once, a delay after the first of any number of triggers. Further triggers
+// A Debouncer runs a task once, a delay after the first of any number of triggers. Further triggers
 // cost one atomic load.
-type debouncer struct {
+type Debouncer struct {
 	armed atomic.Bool
-	delay func() time.Duration
-	do    func()
+	Delay func() time.Duration
+	Do    func()
 }
 
-func (d *debouncer) trigger(s *scheduler) {
+// Trigger schedules the task on s, unless it is already scheduled.
+func (d *Debouncer) Trigger(s *Scheduler) {
 	if d.armed.Load() || d.armed.Swap(true) {
 		return
 	}
-	s.after(d.delay(), func(time.Time) {
+	s.After(d.Delay(), func(time.Time) {
 		d.armed.Store(false)
-		d.do()
+		d.Do()
 	})
-}
-
-// millis converts milliseconds to a duration, saturating on overflow.
-func millis(ms int64) time.Duration {
-	if ms > math.MaxInt64/int64(time.Millisecond) {
-		return math.MaxInt64
-	}
-	return time.Duration(ms) * time.Millisecond
 }

@@ -1,4 +1,4 @@
-package partition
+package background
 
 import (
 	"context"
@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// throttle limits a rate of bytes. It is safe for concurrent use.
-type throttle struct {
+// Throttle limits a rate of bytes. It is safe for concurrent use.
+type Throttle struct {
 	mu        sync.Mutex
 	rate      float64   // bytes per second; math.MaxFloat64 for no limit
 	busyUntil time.Time // when all reservations so far have elapsed
@@ -17,14 +17,15 @@ type throttle struct {
 // minThrottlePause is the shortest pause taken. Shorter ones accumulate.
 const minThrottlePause = 10 * time.Millisecond
 
-func (t *throttle) setRate(bytesPerSecond float64) {
+// SetRate changes the limit.
+func (t *Throttle) SetRate(bytesPerSecond float64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.rate = max(1, bytesPerSecond)
 }
 
-// wait blocks until the bytes may be read or written. It returns errStopped if ctx is canceled.
-func (t *throttle) wait(ctx context.Context, bytes int) error {
+// Wait blocks until the bytes may be read or written. It returns an error if ctx is canceled.
+func (t *Throttle) Wait(ctx context.Context, bytes int) error {
 	pause := t.reserve(bytes, time.Now())
 	if pause < minThrottlePause {
 		return nil
@@ -35,12 +36,12 @@ func (t *throttle) wait(ctx context.Context, bytes int) error {
 	case <-timer.C:
 		return nil
 	case <-ctx.Done():
-		return errStopped
+		return ctx.Err()
 	}
 }
 
 // reserve accounts for bytes and returns how long to wait.
-func (t *throttle) reserve(bytes int, now time.Time) time.Duration {
+func (t *Throttle) reserve(bytes int, now time.Time) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.rate == 0 || t.rate == math.MaxFloat64 {

@@ -1,4 +1,4 @@
-package partition
+package background
 
 import (
 	"context"
@@ -8,13 +8,13 @@ import (
 
 // The pool respects its limit, and close waits for running tasks and rejects new ones.
 func TestWorkerPool(t *testing.T) {
-	c := workerPool{limit: 2}
+	c := Pool{Limit: 2}
 	var mu sync.Mutex
 	var done []int
 	busy, maxBusy := 0, 0
 	turn := make(chan struct{})
 	for i := range 6 {
-		c.add(func() {
+		c.Add(func() {
 			mu.Lock()
 			busy++
 			maxBusy = max(maxBusy, busy)
@@ -33,7 +33,7 @@ func TestWorkerPool(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {
 		defer close(closed)
-		c.close()
+		c.Close()
 	}()
 	go func() {
 		for {
@@ -46,7 +46,7 @@ func TestWorkerPool(t *testing.T) {
 	}()
 	<-closed
 	cancel()
-	c.add(func() { t.Error("a task ran after close") })
+	c.Add(func() { t.Error("a task ran after close") })
 	if maxBusy > 2 || len(done) < 3 || busy != 0 {
 		t.Errorf("%d at once, done %v, %d busy", maxBusy, done, busy)
 	}

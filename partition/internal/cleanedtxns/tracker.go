@@ -1,4 +1,4 @@
-package partition
+package cleanedtxns
 
 import (
 	"cmp"
@@ -8,14 +8,14 @@ import (
 	"oncelog/protocol"
 )
 
-// cleanedTxns tracks transactions batch by batch during a compaction, like Kafka's
+// A Tracker follows transactions batch by batch during a compaction, like Kafka's
 // CleanedTransactionMetadata. It identifies aborted batches, and markers whose transaction has no
 // batches left.
-type cleanedTxns struct {
+type Tracker struct {
 	upcoming  []controlmarkers.Aborted // not reached yet, sorted by first offset
 	aborted   map[int64]*abortedTxn    // in progress, by producer ID
 	committed map[int64]bool           // producers with non-aborted data since their last marker
-	index     controlmarkers.Index     // for the new segment: aborts that still have batches
+	Index     controlmarkers.Index     // for the new segment: aborts that still have batches
 }
 
 type abortedTxn struct {
@@ -23,12 +23,13 @@ type abortedTxn struct {
 	seen bool // at least one of its batches was read
 }
 
-func newCleanedTxns() *cleanedTxns {
-	return &cleanedTxns{aborted: map[int64]*abortedTxn{}, committed: map[int64]bool{}}
+// New returns a Tracker without transactions.
+func New() *Tracker {
+	return &Tracker{aborted: map[int64]*abortedTxn{}, committed: map[int64]bool{}}
 }
 
-// expect registers upcoming aborted transactions. Duplicates are allowed.
-func (c *cleanedTxns) expect(list []controlmarkers.Aborted) {
+// Expect registers upcoming aborted transactions. Duplicates are allowed.
+func (c *Tracker) Expect(list []controlmarkers.Aborted) {
 	c.upcoming = append(c.upcoming, list...)
 	slices.SortStableFunc(c.upcoming, func(a, b controlmarkers.Aborted) int {
 		return cmp.Compare(a.First, b.First)
@@ -36,7 +37,7 @@ func (c *cleanedTxns) expect(list []controlmarkers.Aborted) {
 }
 
 // advanceTo activates the aborted transactions that start at or below offset.
-func (c *cleanedTxns) advanceTo(offset int64) {
+func (c *Tracker) advanceTo(offset int64) {
 	n := 0
 	for ; n < len(c.upcoming) && c.upcoming[n].First <= offset; n++ {
 		a := c.upcoming[n]
@@ -47,8 +48,8 @@ func (c *cleanedTxns) advanceTo(offset int64) {
 	c.upcoming = c.upcoming[n:]
 }
 
-// observeData records a data batch and reports whether it was aborted.
-func (c *cleanedTxns) observeData(h *protocol.BatchHeader) bool {
+// ObserveData records a data batch and reports whether it was aborted.
+func (c *Tracker) ObserveData(h *protocol.BatchHeader) bool {
 	c.advanceTo(h.LastOffset())
 	if !h.Transactional() {
 		return false
@@ -61,9 +62,9 @@ func (c *cleanedTxns) observeData(h *protocol.BatchHeader) bool {
 	return false
 }
 
-// observeControl records a control batch and reports whether it is obsolete: a marker whose
+// ObserveControl records a control batch and reports whether it is obsolete: a marker whose
 // transaction has no batches left.
-func (c *cleanedTxns) observeControl(b protocol.Batch, h *protocol.BatchHeader) (bool, error) {
+func (c *Tracker) ObserveControl(b protocol.Batch, h *protocol.BatchHeader) (bool, error) {
 	c.advanceTo(h.LastOffset())
 	if h.NumRecords == 0 {
 		return true, nil // emptied by an earlier compaction
@@ -82,6 +83,6 @@ func (c *cleanedTxns) observeControl(b protocol.Batch, h *protocol.BatchHeader) 
 	if a == nil || !a.seen {
 		return true, nil
 	}
-	c.index, err = c.index.Add(a.Aborted)
+	c.Index, err = c.Index.Add(a.Aborted)
 	return false, err
 }

@@ -1,14 +1,14 @@
-package partition
+package background
 
 import (
 	"iter"
 	"sync"
 )
 
-// A workerPool runs tasks in FIFO order on a bounded number of goroutines, which exit when the
+// A Pool runs tasks in FIFO order on a bounded number of goroutines, which exit when the
 // queue is empty. Callers bound the queue by adding at most one task per partition.
-type workerPool struct {
-	limit int // maximum number of goroutines; immutable
+type Pool struct {
+	Limit int // maximum number of goroutines; immutable
 
 	mu struct {
 		sync.Mutex
@@ -19,28 +19,28 @@ type workerPool struct {
 	running sync.WaitGroup
 }
 
-// add queues a task. It does nothing after close.
-func (w *workerPool) add(do func()) {
+// Add queues a task. It does nothing after Close.
+func (w *Pool) Add(do func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.mu.closed {
 		return
 	}
 	w.mu.queue = append(w.mu.queue, do)
-	if w.mu.workers < w.limit {
+	if w.mu.workers < w.Limit {
 		w.mu.workers++
 		w.running.Go(w.work)
 	}
 }
 
-func (w *workerPool) work() {
+func (w *Pool) work() {
 	for do := w.next(); do != nil; do = w.next() {
 		do()
 	}
 }
 
 // next dequeues a task. If there is none, it returns nil and the calling worker must exit.
-func (w *workerPool) next() func() {
+func (w *Pool) next() func() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.mu.queue) == 0 {
@@ -54,16 +54,19 @@ func (w *workerPool) next() func() {
 	return do
 }
 
-// close drops the queued tasks and waits for the running ones.
-func (w *workerPool) close() {
+// Wait blocks until the queue is empty and no task runs.
+func (w *Pool) Wait() { w.running.Wait() }
+
+// Close drops the queued tasks and waits for the running ones.
+func (w *Pool) Close() {
 	w.mu.Lock()
 	w.mu.closed, w.mu.queue = true, nil
 	w.mu.Unlock()
-	w.running.Wait()
+	w.Wait()
 }
 
-// forEachParallel calls do for every value on the given number of goroutines, and waits for them.
-func forEachParallel[T any](all iter.Seq[T], workers int, do func(T)) {
+// ForEach calls do for every value on the given number of goroutines, and waits for them.
+func ForEach[T any](all iter.Seq[T], workers int, do func(T)) {
 	var running sync.WaitGroup
 	next := make(chan T) // unbuffered: a worker takes one when it is free
 	for range workers {

@@ -115,7 +115,7 @@ var outside = map[string]string{
 	"examples":        "topology testbroker",
 	"tests/assignors": "groupcoordinator/assignor",
 	"tests/faults":    "testbroker",
-	"tests/sim":       "server network cluster tests/workload",
+	"tests/sim":       "server network cluster cluster/raftstore faults tests/workload",
 }
 
 // testImports may be imported by any test file.

@@ -4,6 +4,7 @@
 //
 //	go test ./tests/sim          three seeds
 //	tests/sim/run [FROM TO]      seeds 1 to 1,000 on all cores, with exact replay
+//	tests/sim/run --scenarios    the directed scenarios, with their recovery times
 //	tests/sim/run --trace SEED   the faults, the nodes' logs and every Kafka request of a seed
 //	tests/sim/run --mutants      shows that each bug in mutants/ is found within 100 seeds
 //
@@ -26,8 +27,8 @@
 //     disks; replacement by an empty node after UnregisterBroker.
 //
 // Without flush.messages=1, only one node loses data until the ISRs are whole again. With it, any
-// node may lose power at any time. Raft's stores are in memory and sync every write. All nodes
-// share one clock, and use neither TLS nor SASL.
+// node may lose power at any time. Raft uses its real store, in a temporary directory. All
+// nodes share one clock, and use neither TLS nor SASL.
 //
 // # Checks
 //
@@ -45,6 +46,12 @@
 //
 // As in Kafka, a late InitProducerId may fence its own producer, and a late OffsetCommit may
 // replace a newer offset. The checks allow these only if such a request has arrived.
+//
+// # Scenarios
+//
+// A scenario is a directed test on three nodes with the default timeouts. Most give the controller
+// or another node one of lastingFaults for ever, and measure when every partition takes writes and
+// every coordinator commits again. --scenarios takes a regular expression, and --trace a name.
 //
 // # Replay
 //

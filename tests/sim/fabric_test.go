@@ -39,6 +39,7 @@ type route struct {
 
 func (r route) reverse() route        { return route{r.to, r.from, r.dialer, r.port} }
 func (r route) touches(host int) bool { return r.from == host || r.to == host }
+func (r route) links(a, b int) bool   { return r.touches(a) && r.touches(b) }
 
 // A rule disturbs the matching routes until a time.
 type rule struct {
@@ -49,6 +50,7 @@ type rule struct {
 	delay     time.Duration // the most that is added to the latency
 	cut       float64       // the probability that a write resets its connection
 	duplicate float64       // the probability that a request is delivered again
+	redirect  int           // the host that a dial reaches instead, or 0
 }
 
 // A fabric is the network between all hosts.
@@ -147,6 +149,7 @@ func (s *stack) dial(ctx context.Context, _, address string) (net.Conn, error) {
 		return nil, err
 	}
 	r := route{s.host, int(addr.Addr().As4()[3]), s.host, int(addr.Port())}
+	r.to = s.net.resolve(r)
 	for {
 		if !sleep(ctx, time.Until(s.net.handshake(r))) {
 			return nil, opError("dial", ctx.Err())
@@ -158,6 +161,18 @@ func (s *stack) dial(ctx context.Context, _, address string) (net.Conn, error) {
 		}
 		sleep(ctx, time.Second)
 	}
+}
+
+// resolve returns the host that a dial reaches.
+func (f *fabric) resolve(r route) int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, rule := range f.rules {
+		if rule.redirect != 0 && !passed(rule.until) && rule.matches(r) {
+			return rule.redirect
+		}
+	}
+	return r.to
 }
 
 // handshake returns when a dial that starts now is answered.

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"context"
 	"errors"
 	"math/rand/v2"
 	"slices"
@@ -116,7 +115,7 @@ func (m *nemesis) partition(n *node, d time.Duration) {
 		{"what it receives", func(r route) bool { return r.to == n.id }},
 		{"the connections that it dials", func(r route) bool { return r.dialer == n.id }},
 		{"one way to the other", func(r route) bool { return r.from == n.id && r.to == other }},
-		{"link to the other", func(r route) bool { return r.touches(n.id) && r.touches(other) }},
+		{"link to the other", func(r route) bool { return r.links(n.id, other) }},
 		{"both and some clients", func(r route) bool { return inside(r.from) != inside(r.to) }},
 	}
 	kind := pick(m.rng, kinds...)
@@ -154,35 +153,39 @@ func (m *nemesis) pause(n *node, d time.Duration) {
 
 func (m *nemesis) fillDisk(n *node, d time.Duration) {
 	m.trace.notef("fault: the disk of node %d is full for %v", n.id, d)
-	n.full.extend(d)
+	n.disk.full.extend(d)
 	if oneIn(m.rng, 2) {
-		n.raftFull.extend(d)
+		n.disk.raftFull.extend(d)
 	}
 }
 
 func (m *nemesis) slowDisk(n *node, d time.Duration) {
 	m.trace.notef("fault: the disk of node %d is slow for %v", n.id, d)
-	n.slow.extend(d)
+	n.disk.slow.extend(d)
 }
 
-func downFor(d time.Duration) func() { return func() { sleep(context.Background(), d) } }
+func (s *sim) downFor(d time.Duration) func() { return func() { sleep(s.ctx, d) } }
 
 func (m *nemesis) restart(n *node, d time.Duration) {
 	m.trace.notef("fault: node %d stops and is down for %v", n.id, d)
 	until := time.Now().Add(d)
-	n.process.Load().terminate(ending{downtime: func() { downFor(time.Until(until))() }})
+	n.process.Load().terminate(ending{downtime: func() { m.downFor(time.Until(until))() }})
 }
 
-func (m *nemesis) kill(n *node, d time.Duration) { m.crash(n, ending{downtime: downFor(d)}) }
+func (m *nemesis) kill(n *node, d time.Duration) { m.crash(n, ending{downtime: m.downFor(d)}) }
 
-// cutPower falls back to a kill if the loss of unsynced data would exceed the fault model.
 func (m *nemesis) cutPower(n *node, d time.Duration) {
+	m.crash(n, ending{powerLoss: m.mayLoseData(), downtime: m.downFor(d)})
+}
+
+// mayLoseData reports whether the fault model allows a node to lose its unsynced data now.
+func (m *nemesis) mayLoseData() bool {
 	if m.lossy && m.whole() == nil {
 		m.lossy = false
 	}
 	allowed := m.flush || !m.lossy
 	m.lossy = m.lossy || !m.flush
-	m.crash(n, ending{powerLoss: allowed, downtime: downFor(d)})
+	return allowed
 }
 
 // crash ends a node's process now, or between two of its next disk operations.
@@ -200,7 +203,7 @@ func (m *nemesis) crash(n *node, how ending) {
 func (m *nemesis) crashAll(_ *node, d time.Duration) {
 	m.trace.notef("fault: all nodes crash")
 	for _, n := range m.nodes {
-		n.process.Load().end(ending{powerLoss: m.flush, downtime: downFor(upTo(m.rng, d))})
+		n.process.Load().end(ending{powerLoss: m.flush, downtime: m.downFor(upTo(m.rng, d))})
 	}
 }
 
@@ -217,12 +220,13 @@ func (m *nemesis) replace(n *node) {
 	n.process.Load().end(ending{
 		powerLoss: oneIn(m.rng, 2), wipe: true, downtime: func() { <-unregistered },
 	})
+	m.unregister(n)
+}
+
+func (m *nemesis) unregister(n *node) {
 	m.eventually("the dead node is unregistered", func() error {
 		req := &kmsg.UnregisterBrokerRequest{BrokerID: int32(n.id)}
-		resp, err := ask[*kmsg.UnregisterBrokerResponse](m.sim, n.id%m.size+1, req)
-		if err == nil {
-			err = kerr.ErrorForCode(resp.ErrorCode)
-		}
+		err := failure(ask[*kmsg.UnregisterBrokerResponse](m.sim, m.next(n).id, req))
 		if errors.Is(err, kerr.BrokerIDNotRegistered) {
 			return nil // an earlier attempt has succeeded
 		}

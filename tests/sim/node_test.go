@@ -3,10 +3,8 @@ package sim
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"oncelog/config"
@@ -26,9 +24,7 @@ type node struct {
 	id      int
 	config  *config.Broker
 	process atomic.Pointer[process] // the latest
-
-	// The faults of the disk outlast a process.
-	full, raftFull, slow period
+	disk    diskFaults
 }
 
 // A period is a state that ends at a time.
@@ -54,12 +50,12 @@ type process struct {
 	raft  *raftDisk
 	stack *stack
 
-	ctx     context.Context // done once the process has ended
-	cancel  context.CancelFunc
-	serving atomic.Bool
-	sigterm chan ending // capacity 1; a second signal is dropped
-	paused  period
-	hadFull atomic.Bool // a write has failed
+	ctx        context.Context // done once the process has ended
+	cancel     context.CancelFunc
+	serving    atomic.Bool
+	sigterm    chan ending // capacity 1; a second signal is dropped
+	paused     period
+	diskFailed atomic.Bool // an operation may have failed
 
 	// If armed is set, the process ends when fuse more changes have reached the disk.
 	armed atomic.Pointer[ending]
@@ -72,7 +68,7 @@ type process struct {
 // remains is what a process leaves to the next.
 type remains struct {
 	disk     *vfs.Mem
-	journal  []raftWrite
+	raftDir  string
 	downtime func()
 }
 
@@ -97,7 +93,7 @@ func (s *sim) newNode(id int) *node {
 		s.t.Fatal(err)
 	}
 	n := &node{sim: s, id: id, config: cfg}
-	n.boot(remains{disk: vfs.NewMem()})
+	n.boot(remains{disk: vfs.NewMem(), raftDir: s.newRaftDir()})
 	s.machines.Go(n.supervise)
 	return n
 }
@@ -107,7 +103,8 @@ func (n *node) boot(r remains) {
 		node: n, disk: r.disk, stack: n.sim.net.boot(n.id),
 		sigterm: make(chan ending, 1), remains: make(chan remains, 1),
 	}
-	p.raft = newRaftDisk(r.journal, p.raftRoom, p.awaitDisk)
+	p.raft = &raftDisk{process: p, dir: r.raftDir}
+	p.disk.SetCapacity(0)
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	n.process.Store(p)
 	n.sim.machines.Go(p.run)
@@ -143,6 +140,9 @@ func (p *process) run() {
 		return
 	}
 	p.serving.Store(true)
+	if s.snapshots {
+		s.machines.Go(func() { p.takeSnapshots(srv) })
+	}
 	how := crashLoop
 	select {
 	case <-p.ctx.Done():
@@ -159,11 +159,11 @@ func (p *process) run() {
 	p.end(how)
 }
 
-// report records an error of the whole server. Only a full disk excuses it.
+// report records an error of the whole server. Only a disk fault excuses it.
 func (p *process) report(what string, err error) {
 	switch {
 	case p.ended.Load():
-	case p.hadFull.Load():
+	case p.diskFailed.Load():
 		p.node.sim.trace.notef("node %d %s: %v", p.node.id, what, err)
 	default:
 		p.node.sim.failf("node %d %s: %v", p.node.id, what, err)
@@ -180,19 +180,21 @@ func (p *process) end(how ending) {
 	p.serving.Store(false)
 	s := p.node.sim
 	s.trace.notef("node %d is down (power loss: %t)", p.node.id, how.powerLoss)
-	r := remains{downtime: how.downtime}
+	r := remains{downtime: how.downtime, raftDir: s.newRaftDir()}
 	p.raft.mu.Lock()
-	if r.journal = p.raft.journal; how.powerLoss {
+	if how.powerLoss {
 		p.stack.powerOff()
 		r.disk = p.disk.CrashClone(s.stream(uint64(time.Now().UnixNano())))
 	} else {
 		p.stack.exit()
 		r.disk = p.disk.Clone()
 	}
-	p.raft.mu.Unlock()
 	if how.wipe {
-		r.disk, r.journal = vfs.NewMem(), nil
+		r.disk = vfs.NewMem()
+	} else if err := p.raft.copyLocked(r.raftDir); err != nil {
+		panic(err)
 	}
+	p.raft.mu.Unlock()
 	p.cancel()
 	p.remains <- r
 }
@@ -202,45 +204,4 @@ func (p *process) terminate(how ending) {
 	case p.sigterm <- how:
 	default:
 	}
-}
-
-func (p *process) beforeDiskOp(op vfs.Op) error {
-	if !op.Kind.Changes() || p.ended.Load() {
-		return nil
-	}
-	if how := p.armed.Load(); how != nil && p.fuse.Add(-1) < 0 {
-		p.end(*how)
-	}
-	switch op.Kind {
-	case vfs.OpSync, vfs.OpSyncDir:
-		p.awaitDisk()
-	case vfs.OpWrite, vfs.OpMkdir:
-		// The boot marker is overwritten in place, which takes no space.
-		if p.node.full.active() && op.Name != dataDir+"/.boot" {
-			p.hadFull.Store(true)
-			return &vfs.Partial{N: rand.IntN(max(op.Len, 1)), Err: syscall.ENOSPC}
-		}
-	}
-	return nil
-}
-
-// awaitDisk takes the time of an fsync. Callers hold mutexes, so time can pass only on the patched
-// runtime.
-func (p *process) awaitDisk() {
-	if !patched {
-		return
-	}
-	limit := 2 * time.Millisecond
-	if p.node.slow.active() {
-		limit = 400 * time.Millisecond
-	}
-	sleep(p.ctx, rand.N(limit))
-}
-
-func (p *process) raftRoom() error {
-	if p.node.raftFull.active() {
-		p.hadFull.Store(true)
-		return syscall.ENOSPC
-	}
-	return nil
 }

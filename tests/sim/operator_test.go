@@ -1,8 +1,10 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"reflect"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -15,7 +17,14 @@ import (
 func ask[R kmsg.Response](s *sim, node int, req kmsg.Request) (resp R, err error) {
 	ctx, cancel := context.WithTimeout(s.ctx, 2*time.Second)
 	defer cancel()
-	conn, err := s.operator.dial(ctx, "tcp", hostAddr(node, brokerPort).String())
+	return request[R](ctx, s.operator, node, req)
+}
+
+// request sends one request on a new connection.
+func request[R kmsg.Response](
+	ctx context.Context, from *stack, node int, req kmsg.Request,
+) (resp R, err error) {
+	conn, err := from.dial(ctx, "tcp", hostAddr(node, brokerPort).String())
 	if err != nil {
 		return resp, err
 	}
@@ -26,6 +35,99 @@ func ask[R kmsg.Response](s *sim, node int, req kmsg.Request) (resp R, err error
 		return resp, err
 	}
 	return answer.(R), nil
+}
+
+// failure returns err, or else the first error code in resp.
+func failure(resp kmsg.Response, err error) error {
+	if err != nil {
+		return err
+	}
+	return kerr.ErrorForCode(firstCode(reflect.ValueOf(resp).Elem()))
+}
+
+func firstCode(v reflect.Value) (code int16) {
+	switch v.Kind() {
+	case reflect.Struct:
+		for field, value := range v.Fields() {
+			if field.Name == "ErrorCode" {
+				code = cmp.Or(code, int16(value.Int()))
+			} else {
+				code = cmp.Or(code, firstCode(value))
+			}
+		}
+	case reflect.Slice:
+		for i := 0; i < v.Len() && v.Index(i).Kind() == reflect.Struct; i++ {
+			code = cmp.Or(code, firstCode(v.Index(i)))
+		}
+	}
+	return code
+}
+
+// createTopic asks a node to create a topic, which may exist.
+func (s *sim) createTopic(name string, node int) error {
+	req := kmsg.NewPtrCreateTopicsRequest()
+	req.Version, req.TimeoutMillis = 7, 1000
+	req.Topics = []kmsg.CreateTopicsRequestTopic{
+		{Topic: name, NumPartitions: partitions, ReplicationFactor: int16(s.replicas())},
+	}
+	err := failure(ask[*kmsg.CreateTopicsResponse](s, node, req))
+	if err != kerr.TopicAlreadyExists {
+		return err
+	}
+	return nil
+}
+
+func (s *sim) setConfig(node int, topic, key, value string) error {
+	req := &kmsg.IncrementalAlterConfigsRequest{Version: 1}
+	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic,
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: key, Value: &value}},
+	}}
+	return failure(ask[*kmsg.IncrementalAlterConfigsResponse](s, node, req))
+}
+
+// produceRequest returns a request with acks=all. The batch is the first of in, if that is not nil.
+func produceRequest(to topicPartition, in *producer, r protocol.Record) *kmsg.ProduceRequest {
+	req := &kmsg.ProduceRequest{Version: 12, Acks: -1, TimeoutMillis: 5000}
+	spec := protocol.BatchSpec{
+		LeaderEpoch: -1, BaseTimestamp: time.Now().UnixMilli(),
+		ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1,
+	}
+	if in != nil {
+		req.TransactionID, spec.Transactional = &in.name, true
+		spec.ProducerID, spec.ProducerEpoch, spec.BaseSequence = in.id, in.epoch, 0
+	}
+	batch, _ := protocol.AppendBatch(nil, spec, []protocol.Record{r})
+	req.Topics = []kmsg.ProduceRequestTopic{{
+		Topic:      to.topic,
+		Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: to.partition, Records: batch}},
+	}}
+	return req
+}
+
+// produceAt returns the offset of the request's batch.
+func produceAt(
+	ctx context.Context, from *stack, node int, req *kmsg.ProduceRequest,
+) (int64, error) {
+	resp, err := request[*kmsg.ProduceResponse](ctx, from, node, req)
+	if err = failure(resp, err); err != nil {
+		return 0, err
+	}
+	return resp.Topics[0].Partitions[0].BaseOffset, nil
+}
+
+// partitionState returns a partition as node 1 reports it.
+func (s *sim) partitionState(tp topicPartition) (p kmsg.MetadataResponseTopicPartition) {
+	s.eventually("node 1 reports "+tp.String(), func() error {
+		resp, err := ask[*kmsg.MetadataResponse](s, 1, &kmsg.MetadataRequest{
+			Version: 12, Topics: []kmsg.MetadataRequestTopic{{Topic: &tp.topic}},
+		})
+		if err = failure(resp, err); err == nil {
+			p = resp.Topics[0].Partitions[tp.partition]
+		}
+		return err
+	})
+	return p
 }
 
 func (s *sim) metadata(node int) (*kmsg.MetadataResponse, error) {

@@ -1,133 +1,123 @@
 package sim
 
 import (
-	"bytes"
-	"io"
+	"errors"
+	"fmt"
+	"io/fs"
 	"log/slog"
-	"slices"
+	"os"
+	"path/filepath"
+	"reflect"
 	"sync"
+	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
 	"oncelog/cluster"
+	"oncelog/cluster/raftstore"
+	"oncelog/internal/vfs"
+	"oncelog/server"
 )
 
-// A raftWrite is one durable change to raft's stores.
-type raftWrite func(*raft.InmemStore, *raft.InmemSnapshotStore) error
-
-// A raftDisk holds raft's stores for one process. Every write is synced, as in the real store, so
-// a crash leaves exactly the writes before it.
+// A raftDisk runs the real raft store of one process in a temporary directory. The store syncs
+// every write, so a crash of any kind leaves exactly the writes before it.
 type raftDisk struct {
-	*raft.InmemStore
-	snapshots *raft.InmemSnapshotStore
-	room      func() error // fails if the disk is full
-	sync      func()       // takes the time of an fsync
+	raft.LogStore
+	raft.StableStore
+	process *process
+	dir     string
 
-	mu      sync.Mutex
-	journal []raftWrite
+	mu sync.Mutex // held while the store is opened, written or copied
 }
 
-func newRaftDisk(journal []raftWrite, room func() error, sync func()) *raftDisk {
-	d := &raftDisk{
-		InmemStore: raft.NewInmemStore(), snapshots: raft.NewInmemSnapshotStore(),
-		room: room, sync: sync, journal: slices.Clone(journal),
+func (d *raftDisk) open(_ string, logger *slog.Logger) (cluster.Stores, error) {
+	open := raftstore.OpenMember
+	if d.process.node.sim.size == 1 {
+		open = raftstore.Open
 	}
-	for _, w := range journal {
-		w(d.InmemStore, d.snapshots)
+	var s *raftstore.Store
+	err := d.write(func() (err error) {
+		s, err = open(d.dir, logger, hclog.NewNullLogger())
+		return err
+	})
+	if err != nil {
+		return cluster.Stores{}, err
 	}
-	return d
-}
-
-func (d *raftDisk) open(string, *slog.Logger) (cluster.Stores, error) {
+	s.SkipSyncs()
+	d.LogStore, d.StableStore = s.Log(), s
 	return cluster.Stores{
-		Log: d, Stable: d, Snapshots: snapshotStore{d.snapshots, d},
-		Room: d.room, Close: func() error { return nil },
+		Log: d, Stable: d, Snapshots: s.Snapshots(),
+		Room: d.process.raftRoom, Err: s.Err, Interrupt: s.Interrupt, Close: s.Close,
 	}, nil
 }
 
-func (d *raftDisk) write(w raftWrite) error {
-	d.sync()
+func (d *raftDisk) write(change func() error) error {
+	if err := d.process.diskFault(vfs.Op{Kind: vfs.OpSync, Name: "/raft"}); err != nil {
+		return err
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.journal = append(d.journal, w)
-	return w(d.InmemStore, d.snapshots)
+	return change()
 }
 
 func (d *raftDisk) StoreLog(l *raft.Log) error { return d.StoreLogs([]*raft.Log{l}) }
 
 func (d *raftDisk) StoreLogs(logs []*raft.Log) error {
-	if err := d.room(); err != nil {
+	if err := d.process.raftRoom(); err != nil {
 		return err
 	}
-	copies := make([]*raft.Log, len(logs))
-	for i, l := range logs {
-		copies[i] = new(*l)
-		copies[i].Data = bytes.Clone(l.Data)
-	}
-	return d.write(func(s *raft.InmemStore, _ *raft.InmemSnapshotStore) error {
-		return s.StoreLogs(copies)
-	})
+	return d.write(func() error { return d.LogStore.StoreLogs(logs) })
 }
 
 func (d *raftDisk) DeleteRange(first, last uint64) error {
-	return d.write(func(s *raft.InmemStore, _ *raft.InmemSnapshotStore) error {
-		return s.DeleteRange(first, last)
-	})
+	return d.write(func() error { return d.LogStore.DeleteRange(first, last) })
 }
 
 func (d *raftDisk) Set(key, value []byte) error {
-	key, value = bytes.Clone(key), bytes.Clone(value)
-	return d.write(func(s *raft.InmemStore, _ *raft.InmemSnapshotStore) error {
-		return s.Set(key, value)
-	})
+	return d.write(func() error { return d.StableStore.Set(key, value) })
 }
 
 func (d *raftDisk) SetUint64(key []byte, value uint64) error {
-	key = bytes.Clone(key)
-	return d.write(func(s *raft.InmemStore, _ *raft.InmemSnapshotStore) error {
-		return s.SetUint64(key, value)
-	})
+	return d.write(func() error { return d.StableStore.SetUint64(key, value) })
 }
 
-// A snapshotStore stores a snapshot in one write when its sink is closed.
-type snapshotStore struct {
-	raft.SnapshotStore
-	disk *raftDisk
-}
-
-func (s snapshotStore) Create(
-	version raft.SnapshotVersion, index, term uint64, c raft.Configuration, cIndex uint64,
-	transport raft.Transport,
-) (raft.SnapshotSink, error) {
-	return &snapshotSink{disk: s.disk, create: func(to raft.SnapshotStore) (io.Writer, error) {
-		return to.Create(version, index, term, c, cIndex, transport)
-	}}, nil
-}
-
-type snapshotSink struct {
-	bytes.Buffer
-	disk   *raftDisk
-	create func(raft.SnapshotStore) (io.Writer, error)
-}
-
-func (s *snapshotSink) ID() string    { return "latest" }
-func (s *snapshotSink) Cancel() error { return nil }
-
-func (s *snapshotSink) Close() error {
-	return s.disk.write(func(_ *raft.InmemStore, to *raft.InmemSnapshotStore) error {
-		w, err := s.create(to)
-		if err == nil {
-			_, err = w.Write(s.Bytes())
+// copyLocked copies the store to dir, without its reserve file. A snapshot may vanish meanwhile.
+func (d *raftDisk) copyLocked(dir string) error {
+	return fs.WalkDir(os.DirFS(d.dir), ".", func(name string, e fs.DirEntry, err error) error {
+		var data []byte
+		if err == nil && e.IsDir() {
+			return os.MkdirAll(filepath.Join(dir, name), 0o750)
+		} else if err == nil && name != "reserve" {
+			if data, err = os.ReadFile(filepath.Join(d.dir, name)); err == nil {
+				err = os.WriteFile(filepath.Join(dir, name), data, 0o640)
+			}
+		}
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
 		}
 		return err
 	})
 }
 
-// Open ignores the id, because only the latest snapshot is kept.
-func (s snapshotStore) Open(string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	list, _ := s.List()
-	if len(list) == 0 {
-		return nil, nil, io.ErrUnexpectedEOF
+// takeSnapshots compacts raft's log every second, so that a node that was away needs a snapshot.
+// The server has no setting for the thresholds, hence the reflection.
+func (p *process) takeSnapshots(srv *server.Server) {
+	field := reflect.ValueOf(srv).Elem().FieldByName("ctrl")
+	r := (*cluster.Controller)(field.UnsafePointer()).Member().Raft()
+	c := r.ReloadableConfig()
+	c.TrailingLogs = 1
+	if err := r.ReloadConfig(c); err != nil {
+		panic(err)
 	}
-	return s.SnapshotStore.Open(list[0].ID)
+	for last := uint64(0); sleep(p.ctx, time.Second) && p.serving.Load(); {
+		if applied := r.AppliedIndex(); applied > last && r.Snapshot().Error() == nil {
+			last = applied
+		}
+	}
+}
+
+// newRaftDir returns the name of a directory for one process.
+func (s *sim) newRaftDir() string {
+	return filepath.Join(s.tempDir, fmt.Sprint(s.raftDirs.Add(1)))
 }

@@ -40,35 +40,39 @@ func TestSeeds(t *testing.T) {
 		seeds = []uint64{*seedFlag}
 	}
 	for _, seed := range seeds {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { simulate(t, seed) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { simulate(t, seed, (*sim).run) })
 	}
 }
 
 // A sim is one run.
 type sim struct {
 	// Set before the first node starts.
-	t        *testing.T
-	seed     uint64
-	size     int
-	flush    bool // flush.messages=1
-	compact  bool // segments roll often, so the internal topics are compacted
-	settings []string
-	trace    trace
-	net      *fabric
-	operator *stack
-	nodes    []*node
+	t         *testing.T
+	seed      uint64
+	size      int
+	flush     bool // flush.messages=1
+	compact   bool // segments roll often, so the internal topics are compacted
+	snapshots bool // raft compacts its log every second
+	settings  []string
+	tempDir   string
+	trace     trace
+	net       *fabric
+	operator  *stack
+	nodes     []*node
 
 	ctx      context.Context // ends the clients; canceled early by a violation
 	cancel   context.CancelFunc
 	machines sync.WaitGroup
+	healthy  bool        // every fault has ended
 	over     atomic.Bool // nodes stay down
 	trap     atomic.Pointer[trap]
 	groups   atomic.Pointer[workload.Groups]
 	history  history
+	raftDirs atomic.Int32
 }
 
-func simulate(t *testing.T, seed uint64) {
-	s := &sim{seed: seed, history: history{inits: map[string]int{}}}
+func simulate(t *testing.T, seed uint64, body func(*sim)) {
+	s := &sim{seed: seed, tempDir: t.TempDir(), history: history{inits: map[string]int{}}}
 	// With more processors, the nodes would tune the scheduler by sleeping in real time.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	if patched {
@@ -82,8 +86,14 @@ func simulate(t *testing.T, seed uint64) {
 		s.finish(t)
 	}()
 	synctest.Test(t, func(t *testing.T) {
-		s.t = t
-		s.run()
+		s.t, s.trace.start = t, time.Now()
+		s.ctx, s.cancel = context.WithCancel(context.Background())
+		s.net = &fabric{
+			ctx: s.ctx, rng: s.stream(1), stacks: map[int]*stack{},
+			flooded: func(r route) { s.failf("a loop floods the network, last on %+v", r) },
+		}
+		s.operator = s.net.boot(operatorHost)
+		body(s)
 	})
 }
 
@@ -108,24 +118,14 @@ func (s *sim) finish(t *testing.T) {
 
 func (s *sim) run() {
 	rng := s.stream(0)
-	s.trace.start = time.Now()
-	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.net = &fabric{
-		latency: pick(rng, 100*time.Microsecond, time.Millisecond, 4*time.Millisecond),
-		ctx:     s.ctx, rng: s.stream(1), stacks: map[int]*stack{},
-		flooded: func(r route) { s.failf("a loop floods the network, last on %+v", r) },
-	}
-	s.operator = s.net.boot(operatorHost)
+	s.net.latency = pick(rng, 100*time.Microsecond, time.Millisecond, 4*time.Millisecond)
 	s.configure(rng)
-	for id := 1; id <= s.size; id++ {
-		s.nodes = append(s.nodes, s.newNode(id))
-	}
 	w := &workloads{sim: s}
 	var ends map[topicPartition]int64
-	if s.eventually("the cluster forms", s.whole) && w.start(rng) {
+	if s.startNodes() && w.start(rng) {
 		(&nemesis{sim: s, rng: s.stream(2)}).run(faultTime)
 		s.trace.notef("the faults have ended")
-		ends = w.settle()
+		ends, s.healthy = w.settle(), true
 	}
 	s.cancel()
 	w.running.Wait()
@@ -133,6 +133,14 @@ func (s *sim) run() {
 	if !s.t.Failed() {
 		s.checkLogs(ends, w.readers)
 	}
+}
+
+// startNodes reports whether the cluster has formed.
+func (s *sim) startNodes() bool {
+	for id := 1; id <= s.size; id++ {
+		s.nodes = append(s.nodes, s.newNode(id))
+	}
+	return s.eventually("the cluster forms", s.whole)
 }
 
 // configure chooses the cluster. Timeouts are short, so that a run has many failovers.
@@ -181,7 +189,8 @@ func (s *sim) configure(rng *rand.Rand) {
 
 func (s *sim) replicas() int { return min(3, s.size) }
 
-// shutDown stops all nodes at once and waits for every process that has run.
+// shutDown stops all nodes at once, or kills them if a fault may last. It waits for every process
+// that has run.
 func (s *sim) shutDown() {
 	s.trace.notef("the run ends")
 	s.over.Store(true)
@@ -192,7 +201,8 @@ func (s *sim) shutDown() {
 		close(stopped)
 	}()
 	for _, n := range s.nodes {
-		if p, how := n.process.Load(), (ending{downtime: func() {}}); p.serving.Load() {
+		p, how := n.process.Load(), ending{downtime: func() {}}
+		if p.serving.Load() && s.healthy {
 			p.terminate(how)
 		} else {
 			p.end(how)
@@ -221,11 +231,13 @@ func (s *sim) observe(p *process, r *network.Request) {
 	}
 }
 
-// failf reports a violation and ends the run.
+// failf reports the first violation and ends the run.
 func (s *sim) failf(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	s.trace.notef("VIOLATION: %s", text)
-	s.t.Errorf("seed %d at %.3f s: %s", s.seed, time.Since(s.trace.start).Seconds(), text)
+	if !s.t.Failed() {
+		s.t.Errorf("seed %d at %.3f s: %s", s.seed, time.Since(s.trace.start).Seconds(), text)
+	}
 	s.cancel()
 }
 

@@ -178,20 +178,6 @@ func (w *worker) produce() {
 	cl.Flush(w.ctx)
 }
 
-// createTopic asks a node to create a topic, which may exist.
-func (w *workloads) createTopic(name string, node int) error {
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.Version, req.TimeoutMillis = 7, 1000
-	req.Topics = []kmsg.CreateTopicsRequestTopic{
-		{Topic: name, NumPartitions: partitions, ReplicationFactor: int16(w.replicas())},
-	}
-	resp, err := ask[*kmsg.CreateTopicsResponse](w.sim, node, req)
-	if err != nil || resp.Topics[0].ErrorCode == kerr.TopicAlreadyExists.Code {
-		return err
-	}
-	return kerr.ErrorForCode(resp.Topics[0].ErrorCode)
-}
-
 // commitOffsets commits rising offsets for a group and reads them back. A commit that the network
 // delivers late may replace a newer one, so an answer must be the offset of a request that a node
 // has handled since the last acknowledged commit began.

@@ -1,0 +1,196 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/protocol"
+)
+
+const (
+	probeTopic   = "probe"
+	probeHost    = 200
+	probeTimeout = 5 * time.Second // of one attempt
+)
+
+// A probe measures when a cluster makes progress. It starts attempts at a fixed rate and on new
+// connections, so that a request at a silent node delays no other.
+type probe struct {
+	*sim
+	stack        *stack
+	coordinators int32 // the partitions of __transaction_state
+	ids          int   // transactional ids used
+}
+
+// An outage tracks the attempts of one kind since a fault began.
+type outage struct {
+	what    string
+	maxGap  time.Duration // between two successes; a longer gap prolongs the outage
+	attempt func(ctx context.Context, via int, id string) error
+
+	mu          sync.Mutex
+	latest      time.Time     // of a success
+	lasted      time.Duration // until the first success, or the end of the last gap
+	lastFailure error
+}
+
+func (s *sim) newProbe(coordinators int32) *probe {
+	p := &probe{sim: s, stack: s.net.boot(probeHost), coordinators: coordinators}
+	s.eventually("the probe's topic is created", func() error {
+		return s.createTopic(probeTopic, 1)
+	})
+	for i := range coordinators {
+		s.eventually("a transaction of the probe commits", func() error {
+			ctx, cancel := context.WithTimeout(s.ctx, probeTimeout)
+			defer cancel()
+			return p.commit(ctx, 1, p.newID(i))
+		})
+	}
+	return p
+}
+
+// newID returns an unused transactional id that belongs to a partition of __transaction_state.
+func (p *probe) newID(coordinator int32) string {
+	for {
+		p.ids++
+		id := fmt.Sprint("probe-", p.ids)
+		if protocol.CoordinatorPartition(id, p.coordinators) == coordinator {
+			return id
+		}
+	}
+}
+
+// watch probes for d, with the metadata of the nodes other than sick. It returns after how long
+// every partition took writes and every coordinator committed for good, or why they did not.
+func (p *probe) watch(
+	sick *node, d, goal time.Duration,
+) (writes, commits time.Duration, err error) {
+	var outages []*outage
+	gap := max(time.Second, goal/2)
+	for i := range p.coordinators {
+		outages = append(outages,
+			&outage{what: fmt.Sprint("coordinator ", i), maxGap: gap, attempt: p.commit})
+	}
+	for i := range int32(partitions) {
+		outages = append(outages, &outage{what: fmt.Sprint("partition ", i), maxGap: gap,
+			attempt: func(ctx context.Context, via int, _ string) error {
+				return p.write(ctx, via, i, nil)
+			}})
+	}
+	ctx, cancel := context.WithTimeout(p.ctx, d)
+	defer cancel()
+	var attempts sync.WaitGroup
+	began, via := time.Now(), sick
+	for interval := 100 * time.Millisecond; ctx.Err() == nil; sleep(ctx, interval) {
+		if via = p.next(via); via == sick {
+			via = p.next(via)
+		}
+		for i, o := range outages {
+			via, id := via.id, p.newID(int32(i)%p.coordinators)
+			attempts.Go(func() { o.try(ctx, began, via, id) })
+		}
+		if time.Since(began) > networkGoal {
+			interval = gap / 4
+		}
+	}
+	attempts.Wait()
+	for i, o := range outages {
+		if time.Since(o.latest) > o.maxGap {
+			err = fmt.Errorf("%s is stalled after %v: %w", o.what, d, o.lastFailure)
+		}
+		if i < int(p.coordinators) {
+			commits = max(commits, o.lasted)
+		} else {
+			writes = max(writes, o.lasted)
+		}
+	}
+	return writes, commits, err
+}
+
+func (o *outage) try(watch context.Context, began time.Time, via int, id string) {
+	ctx, cancel := context.WithTimeout(watch, probeTimeout)
+	defer cancel()
+	err := o.attempt(ctx, via, id)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if err == nil {
+		if time.Since(o.latest) > o.maxGap {
+			o.lasted = time.Since(began)
+		}
+		o.latest = time.Now()
+	} else if o.lastFailure == nil || watch.Err() == nil {
+		o.lastFailure = err
+	}
+}
+
+// A producer identifies a transaction.
+type producer struct {
+	name  string
+	id    int64
+	epoch int16
+}
+
+// write appends a record with acks=all at the leader that node via reports.
+func (p *probe) write(ctx context.Context, via int, index int32, in *producer) error {
+	meta, err := request[*kmsg.MetadataResponse](ctx, p.stack, via, &kmsg.MetadataRequest{
+		Version: 12, Topics: []kmsg.MetadataRequestTopic{{Topic: new(probeTopic)}},
+	})
+	if err != nil {
+		return err
+	}
+	if err := kerr.ErrorForCode(meta.Topics[0].ErrorCode); err != nil {
+		return err
+	}
+	at := meta.Topics[0].Partitions[index]
+	if at.Leader < 0 {
+		return fmt.Errorf("no leader, ISR %v", at.ISR)
+	}
+	req := produceRequest(topicPartition{probeTopic, index}, in, protocol.Record{})
+	if _, err = produceAt(ctx, p.stack, int(at.Leader), req); err != nil {
+		return fmt.Errorf("leader %d, ISR %v: %w", at.Leader, at.ISR, err)
+	}
+	return nil
+}
+
+// commit runs a transaction on one partition, and returns when its marker is written.
+func (p *probe) commit(ctx context.Context, via int, id string) error {
+	found, err := request[*kmsg.FindCoordinatorResponse](ctx, p.stack, via,
+		&kmsg.FindCoordinatorRequest{Version: 3, CoordinatorKey: id, CoordinatorType: 1})
+	if err = failure(found, err); err != nil {
+		return fmt.Errorf("FindCoordinator: %w", err)
+	}
+	at := int(found.NodeID)
+	req := &kmsg.InitProducerIDRequest{
+		Version: 4, TransactionalID: &id, ProducerID: -1, ProducerEpoch: -1,
+		TransactionTimeoutMillis: int32(probeTimeout.Milliseconds()),
+	}
+	init, err := request[*kmsg.InitProducerIDResponse](ctx, p.stack, at, req)
+	if err = failure(init, err); err != nil {
+		return fmt.Errorf("InitProducerId at %d: %w", at, err)
+	}
+	in := &producer{id, init.ProducerID, init.ProducerEpoch}
+	if err := p.write(ctx, via, int32(in.id%partitions), in); err != nil {
+		return err
+	}
+	end, err := request[*kmsg.EndTxnResponse](ctx, p.stack, at, &kmsg.EndTxnRequest{
+		Version: 5, TransactionalID: id, ProducerID: in.id, ProducerEpoch: in.epoch, Commit: true,
+	})
+	if err = failure(end, err); err != nil {
+		return fmt.Errorf("EndTxn at %d: %w", at, err)
+	}
+	for state := ""; ; sleep(ctx, 200*time.Millisecond) {
+		resp, err := request[*kmsg.DescribeTransactionsResponse](ctx, p.stack, at,
+			&kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{id}})
+		if err = failure(resp, err); err != nil {
+			return fmt.Errorf("state %q at %d: %w", state, at, err)
+		}
+		if state = resp.TransactionStates[0].State; state == "CompleteCommit" {
+			return nil
+		}
+	}
+}

@@ -41,8 +41,13 @@ type Registration struct {
 	LogDirs     [][16]byte // directory ids
 
 	// PreviousEpoch is that of the last process, or at most 0 if records may have been lost since.
+	// It is EpochAfterLoss if the broker has evidence of that.
 	PreviousEpoch int64
 }
+
+// EpochAfterLoss is the previous epoch of a broker that has found records missing. To Kafka and to
+// earlier releases it means an unclean stop, like any unknown epoch.
+const EpochAfterLoss = -2
 
 // Register registers a broker and raises the leader epoch of each partition that it leads.
 // Registering the same Incarnation again has no effect.

@@ -25,6 +25,7 @@ const (
 	preferredLeader                 // the first replica, if it is in sync
 	uncleanLeader                   // as anyLeader, but an incomplete replica is better than none
 	nextLeader                      // another in-sync replica, if there is one
+	longestLog                      // the replica of the wish's broker; see longestlog.go
 )
 
 // loss is what may have happened to the records of a replica.
@@ -33,6 +34,7 @@ type loss int
 const (
 	lostNothing loss = iota
 	lostTail         // its broker stopped uncleanly, so unsynced records may be missing
+	lostSome         // its broker has found records missing
 	lostAll          // its disk or its broker has been replaced
 )
 
@@ -147,7 +149,13 @@ func (e *elector) next(old *Partition, cfg *config.Topic, w wish) Partition {
 	if e.d.clustered {
 		p.LastKnownELR = union(leavers(old, p.ISR), p.LastKnownELR)
 	}
-	if w.loss == lostAll && len(p.Replicas) > 1 {
+	switch {
+	case w.election == longestLog:
+		p.LastKnownELR = []int32{w.broker}
+	case len(p.Replicas) == 1, e.d.clustered && old.comparesLogs():
+	case w.loss == lostSome && len(p.ISR) == 0:
+		p.LastKnownELR = nil // the order in which replicas left no longer ranks their logs
+	case w.loss == lostAll:
 		e.forget(&p, w.broker)
 	}
 	if p.Leader = cleanLeader(&p, w.election, available); p.Leader == noLeader {

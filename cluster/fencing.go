@@ -55,6 +55,8 @@ func (d *decider) rejoin(b *Broker, previousEpoch int64) []record {
 			// The directory has been replaced. A replica that cannot be fetched again waits for
 			// its return, unless the whole node is new.
 			w.loss, w.directory = lostAll, new(d.directoryFor(b))
+		case previousEpoch == EpochAfterLoss:
+			w.loss = lostSome
 		case !clean || !old.canUse(dir): // a clean stop does not sync a failed directory
 			w.loss = lostTail
 		}

@@ -41,7 +41,7 @@ func (c *Controller) heartbeat(
 ) []record {
 	now, s := time.Now(), c.sessions.of(b)
 	s.lastHeartbeat, s.offset = now, req.CurrentMetadataOffset
-	s.declaration = declarationOf(req)
+	s.declaration, s.logEnds = declarationOf(req), logEndsOf(req)
 	resp.IsCaughtUp, resp.IsFenced = s.offset >= b.Epoch, b.Fenced
 	gone := c.doubt(b, s, now)
 	usable := slices.DeleteFunc(slices.Clone(b.LogDirs), func(dir [16]byte) bool {
@@ -69,7 +69,7 @@ func (c *Controller) heartbeat(
 		resp.IsFenced = false
 		return d.unfence(b.ID)
 	}
-	return d.enableFeatures(c.member.Voters())
+	return append(d.enableFeatures(c.member.Voters()), d.electLongestLogs(s)...)
 }
 
 // doubt reports whether a heartbeat may have outlived its sender.

@@ -70,7 +70,8 @@ type Partition struct {
 	// min.insync.replicas, which stops the high watermark, so they hold every committed record.
 	ELR []int32
 	// LastKnownELR lists the former members of the ISR in a cluster, latest first, except those
-	// whose disk was replaced. The first is elected once the ISR and the ELR are empty.
+	// whose disk was replaced. The first is elected once the ISR and the ELR are empty. If
+	// all three are empty, the replica with the longest log is.
 	LastKnownELR []int32
 	Adding       []int32 // replicas that a reassignment adds
 	Removing     []int32 // replicas that a reassignment removes

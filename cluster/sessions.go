@@ -27,6 +27,7 @@ type session struct {
 	lastHeartbeat time.Time
 	offset        int64            // index of the image that the broker has applied
 	declaration   map[string]int16 // highest supported levels; nil before the first heartbeat
+	logEnds       map[partitionID]logReport
 
 	doubtedAt    time.Time // first heartbeat since the broker seems gone, or zero
 	trustedUntil time.Time

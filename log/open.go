@@ -106,10 +106,17 @@ func (o *opener) create(offset int64) error {
 // reset empties a log that ends below its start. This happens when the log start checkpoint
 // survived a crash and the data did not.
 func (o *opener) reset() error {
+	o.beforeCut()
 	removed, err := o.log.ResetTo(o.recovery.LogStart, o.now)
 	o.report.Removed = append(o.report.Removed, removed...)
 	o.report.Reset = true
 	return err
+}
+
+func (o *opener) beforeCut() {
+	if o.recovery.BeforeCut != nil {
+		o.recovery.BeforeCut()
+	}
 }
 
 // list reads the directory, and completes or rolls back interrupted deletions and compactions.

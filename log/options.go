@@ -47,6 +47,9 @@ type Recovery struct {
 	// Segments is the result of Log.Segments after Close, or nil if unknown. It is used only if
 	// Clean is set.
 	Segments []Segment
+	// BeforeCut, if not nil, is called before Open removes a damaged tail or resets the log. Both
+	// destroy the evidence of a loss.
+	BeforeCut func()
 }
 
 // A Replay observes the recovery scan. If a method returns an error, Open fails.

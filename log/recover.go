@@ -68,6 +68,7 @@ func (o *opener) lostTail(end, nextBase int64) bool {
 // removes the later segments first. Otherwise a crash could hide the damage, and the next recovery
 // would accept them.
 func (o *opener) truncateAt(segs []*segment, i int, found extent, cause error) error {
+	o.beforeCut()
 	s := segs[i]
 	o.report.Cut = &Cut{Offset: found.next, Bytes: s.size.Load() - found.size, Cause: cause}
 	if cause == errPartial {

@@ -18,7 +18,7 @@ const (
 	LogStartFile        = "log-start-offset-checkpoint"
 	CleanerFile         = "cleaner-offset-checkpoint"
 	ManifestFile        = "segments-checkpoint" // ours; Kafka ignores it
-	BootFile            = ".boot"               // ours; see WriteBootMarker
+	BootFile            = ".boot"               // ours; see WriteIntegrity
 	SecureDir           = "secure"              // ours; Kafka refuses to start beside it
 	probeFile           = ".probe"              // ours; see Probe
 	lostAndFound        = "lost+found"

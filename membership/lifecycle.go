@@ -26,7 +26,8 @@ const (
 	formingTimeout = 2 * time.Second
 )
 
-// LifecycleOptions configure a [Lifecycle]. All but Registered are required.
+// LifecycleOptions configure a [Lifecycle]. Registered, Pending, Registering and LogEnd are
+// optional.
 type LifecycleOptions struct {
 	Link         *Link
 	Registration cluster.Registration // Incarnation is set by Register
@@ -35,8 +36,14 @@ type LifecycleOptions struct {
 	// Applied returns the index of the image that is in effect on this broker, and a channel that
 	// is closed when that changes.
 	Applied func() (int64, <-chan struct{})
-	// Registered, if not nil, receives the first broker epoch as soon as the controller grants it.
-	Registered func(epoch int64)
+	// Registering is called before the first registration is sent, and Registered as soon as the
+	// controller has granted an epoch. If the process ends in between, the next one passes that
+	// registration's incarnation as Pending, provided that it has lost no records.
+	Registering func(cluster.Registration)
+	Registered  func(epoch int64)
+	Pending     [16]byte
+	// LogEnd returns the end of a replica's log.
+	LogEnd func(topicID [16]byte, index int32) cluster.LogEnd
 	// LogDirs returns the log directories that are usable now.
 	LogDirs func() [][16]byte
 	Logger  *slog.Logger
@@ -58,12 +65,21 @@ type Lifecycle struct {
 // this node's image holds the registration.
 func Register(ctx context.Context, o LifecycleOptions) (*Lifecycle, error) {
 	o.Registration.Incarnation = o.Link.Controller.Member().Peer(o.Link.NodeID).Incarnation
+	if o.Pending != [16]byte{} {
+		if err := o.Link.Barrier(ctx); err != nil {
+			return nil, err
+		}
+		b := o.Link.Controller.Image().Broker(o.Link.NodeID)
+		if b != nil && b.Incarnation == o.Pending {
+			o.Registration.PreviousEpoch = b.Epoch
+		}
+	}
+	if o.Registering != nil {
+		o.Registering(o.Registration)
+	}
 	lc := &Lifecycle{opts: o, wake: make(chan struct{}, 1), released: make(chan struct{})}
 	if err := lc.register(ctx); err != nil {
 		return nil, err
-	}
-	if o.Registered != nil {
-		o.Registered(o.Epoch.Load())
 	}
 	if err := o.Link.awaitIndex(ctx, o.Epoch.Load()); err != nil {
 		return nil, err
@@ -91,6 +107,9 @@ func (lc *Lifecycle) register(ctx context.Context) error {
 		return fmt.Errorf("refused by the controller: %w", err)
 	}
 	lc.opts.Epoch.Store(resp.BrokerEpoch)
+	if lc.opts.Registered != nil {
+		lc.opts.Registered(resp.BrokerEpoch)
+	}
 	return nil
 }
 
@@ -207,6 +226,9 @@ func (lc *Lifecycle) request(applied int64) *kmsg.BrokerHeartbeatRequest {
 	req.Version, req.BrokerID, req.BrokerEpoch = 1, lc.opts.Link.NodeID, lc.opts.Epoch.Load()
 	req.CurrentMetadataOffset = applied
 	cluster.DeclareFeatures(req)
+	if lc.opts.LogEnd != nil {
+		cluster.ReportLogEnds(req, lc.opts.Link.Controller.Image(), lc.opts.LogEnd)
+	}
 	usable := lc.opts.LogDirs()
 	for _, dir := range lc.opts.Registration.LogDirs {
 		if !slices.Contains(usable, dir) {

@@ -157,31 +157,47 @@ func (s *LogDir) markRemoved(initial checkpointOffsets) {
 
 // checkLosses compares the loaded replicas with their checkpoints. A node that lacks records must
 // not stay in sync on the strength of its clean shutdown, or of a machine that kept running.
-func (s *LogDir) checkLosses(initial checkpointOffsets, tailsCut int) {
-	shorter := false
-	if s.intactEpoch = s.previousEpoch; !s.clean && tailsCut == 0 {
-		s.intactEpoch = logdir.ReadBootMarker(s.env.fsys, s.dir)
+// deleted lists the -delete directories, whose partitions a checkpoint may still list.
+func (s *LogDir) checkLosses(initial checkpointOffsets, deleted []string) {
+	removed, outdated := map[logdir.Key]bool{}, false
+	for _, name := range deleted {
+		topic, index, _, _ := logdir.ParseDirName(name)
+		removed[logdir.Key{Topic: topic, Index: index}] = true
 	}
-	for k, point := range initial.recovery {
-		switch p := s.Get(k.Topic, k.Index); {
-		case point == 0, p != nil && p.retryLoad:
-		case p == nil || p.log == nil:
-			s.intactEpoch = -1
-		case p.log.End() < point:
-			s.intactEpoch, shorter = -1, true
+	for _, offsets := range []map[logdir.Key]int64{initial.recovery, initial.highWatermark} {
+		for k, reached := range offsets {
+			switch p := s.Get(k.Topic, k.Index); {
+			case reached == 0, p != nil && p.retryLoad:
+			case p == nil && removed[k]:
+				outdated = true
+			case p == nil || p.log == nil || p.log.End() < reached:
+				s.markLost()
+				outdated = true
+			}
 		}
 	}
-	if shorter { // the old recovery point would vouch for the next appends
+	s.markBoot(*s.integrity.Load())
+	// The old offsets would vouch for the next appends. They go only once the marker has the loss.
+	if outdated {
 		s.env.recoveryCheckpoint.Do()
-	}
-	if s.brokerConfig().Clustered() {
-		s.markBoot(s.intactEpoch)
+		s.env.watermarkCheckpoint.Do()
 	}
 }
 
-// markBoot writes the boot marker. Without it, a killed node only counts as one that lost records.
-func (s *LogDir) markBoot(brokerEpoch int64) {
-	if err := logdir.WriteBootMarker(s.env.fsys, s.dir, brokerEpoch); err != nil {
+// markLost durably records evidence of lost records.
+func (s *LogDir) markLost() {
+	s.lossOnce.Do(func() {
+		s.integrity.Store(&logdir.Integrity{Epoch: -1, Lost: true})
+		s.markBoot(*s.integrity.Load())
+	})
+}
+
+// markBoot writes the boot marker. Without it, a kill counts as a restart of the machine.
+func (s *LogDir) markBoot(i logdir.Integrity) {
+	if !s.brokerConfig().Clustered() {
+		return
+	}
+	if err := logdir.WriteIntegrity(s.env.fsys, s.dir, i); err != nil {
 		s.env.logger.Warn("cannot write the boot marker", "dir", s.dir, "err", err)
 	}
 }

@@ -87,7 +87,8 @@ type LogDir struct {
 	registerer    prometheus.Registerer
 	collector     prometheus.Collector
 	previousEpoch int64                            // see PreviousBrokerEpoch
-	intactEpoch   int64                            // previousEpoch, or -1 after a loss
+	integrity     atomic.Pointer[logdir.Integrity] // as found by the start
+	lossOnce      sync.Once                        // see markLost
 	clean         bool                             // the last shutdown was clean
 	manifests     map[logdir.Key]*shutdownManifest // only while loading; nil if unavailable
 
@@ -357,7 +358,7 @@ func (s *LogDir) replicaCount() int {
 // markClean writes the clean-shutdown marker. A node that has not registered keeps its previous
 // epoch, because the controller has yet to learn of an earlier loss.
 func (s *LogDir) markClean() error {
-	epoch := s.intactEpoch
+	epoch := s.integrity.Load().Epoch
 	if s.brokerEpoch != nil && s.brokerEpoch() > 0 {
 		epoch = s.brokerEpoch()
 	}

@@ -120,6 +120,7 @@ func (s *LogDir) load(o Options, now time.Time) error {
 	if err != nil {
 		return err
 	}
+	s.integrity.Store(new(logdir.ReadIntegrity(s.env.fsys, s.dir, s.clean, s.previousEpoch)))
 	s.manifests = s.readManifests()
 	initial := s.readCheckpoints()
 	s.checkpoints.initial = initial
@@ -140,9 +141,9 @@ func (s *LogDir) load(o Options, now time.Time) error {
 		s.loadPartition(e, topicConfig(e.Topic), initial, now)
 		e.task.advance(e.task.remaining)
 	})
-	tailsCut := loading.count(s).TailsCut
+	loading.count(s)
 	s.markRemoved(initial)
-	s.checkLosses(initial, tailsCut)
+	s.checkLosses(initial, leftovers)
 	s.manifests = nil // free the memory
 	for _, dir := range leftovers {
 		s.removeLater(filepath.Join(s.dir, dir), o.Config.Int("log.segment.delete.delay.ms"))
@@ -213,12 +214,15 @@ func (s *LogDir) loadPartition(
 	if err == nil {
 		err = p.openWithManifest(log.Recovery{
 			Clean: s.clean, RecoveryPoint: initial.recovery[e.Key], LogStart: initial.start[e.Key],
-			AllowGaps: cfg.CleanupCompact || compacted,
+			AllowGaps: cfg.CleanupCompact || compacted, BeforeCut: s.markLost,
 		}, s.manifestOf(e.Key), initial.highWatermark[e.Key], e.task, now)
 	}
 	if err != nil {
 		p.retryLoad, p.damaged = isNoSpace(err), p.damaged || errors.Is(err, log.ErrCorrupt)
 		_ = p.fail(fmt.Errorf("load: %w", err))
+	}
+	if p.damaged {
+		s.markLost()
 	}
 	s.register(p)
 }

@@ -215,24 +215,34 @@ func (d *LogDirs) usable() iter.Seq[*LogDir] {
 // ClusterID returns the cluster ID that the directories share.
 func (d *LogDirs) ClusterID() string { return d.opened[0].ClusterID() }
 
-// Registered records the broker epoch of this process, for PreviousEpoch after a kill.
-func (d *LogDirs) Registered(brokerEpoch int64) {
+// SetIntegrity durably records the progress of a registration, for Integrity after a restart.
+func (d *LogDirs) SetIntegrity(i logdir.Integrity) {
 	for dir := range d.usable() {
-		dir.markBoot(brokerEpoch)
+		dir.markBoot(i)
 	}
 }
 
-// PreviousEpoch returns the broker epoch of the last process, or -1 if a replica may have lost
-// records since. Writes survive a clean shutdown, and a kill if the machine keeps running.
-func (d *LogDirs) PreviousEpoch() int64 {
-	epoch := d.opened[0].intactEpoch
+// Integrity returns what the start has found out about the records of the last process.
+func (d *LogDirs) Integrity() logdir.Integrity {
+	all := *d.opened[0].integrity.Load()
 	for _, dir := range d.dirs {
-		if dir.logDir == nil || dir.logDir.intactEpoch != epoch {
-			return -1
+		if dir.logDir == nil {
+			all = all.Merge(logdir.Integrity{Epoch: -1})
+		} else {
+			all = all.Merge(*dir.logDir.integrity.Load())
 		}
 	}
-	return epoch
+	return all
 }
+
+// Registered records the broker epoch of this process, for PreviousEpoch after a kill.
+func (d *LogDirs) Registered(brokerEpoch int64) {
+	d.SetIntegrity(logdir.Integrity{Epoch: brokerEpoch})
+}
+
+// PreviousEpoch returns the broker epoch of the last process, or -1 if a replica may have lost
+// records since.
+func (d *LogDirs) PreviousEpoch() int64 { return d.Integrity().Epoch }
 
 // IDs returns the IDs of the online directories, in configured order.
 func (d *LogDirs) IDs() [][16]byte {

@@ -80,3 +80,9 @@ func (p *Partition) EndOffsetForEpoch(currentLeaderEpoch, epoch int32) (EpochEnd
 	}
 	return p.epochs.get().end(epoch, o.End), nil
 }
+
+// LastEpoch returns the log end offset and the epoch of the last batch, or -1, in any role.
+func LastEpoch(p *Partition) EpochEnd {
+	end := p.Offsets().End
+	return EpochEnd{Epoch: p.epochs.get().at(end - 1), EndOffset: end}
+}

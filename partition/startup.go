@@ -57,8 +57,8 @@ func (l *loadProgress) addTask(work int64) *loadTask {
 	return &loadTask{loading: l, remaining: work}
 }
 
-// count adds the partitions of a loaded directory to the summary, and returns that.
-func (l *loadProgress) count(s *LogDir) Startup {
+// count adds the partitions of a loaded directory to the summary.
+func (l *loadProgress) count(s *LogDir) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for p := range s.All() {
@@ -68,7 +68,6 @@ func (l *loadProgress) count(s *LogDir) Startup {
 			l.summary.Offline++
 		}
 	}
-	return l.summary
 }
 
 // advance reports work as done.

@@ -15,6 +15,7 @@ import (
 	"oncelog/coordinator"
 	"oncelog/internal/loglevel"
 	"oncelog/internal/vfs"
+	"oncelog/logdir"
 	"oncelog/membership"
 	"oncelog/network"
 	"oncelog/partition"
@@ -98,18 +99,43 @@ func (m *member) register(
 	ctx context.Context, r cluster.Registration,
 	replicas *partition.LogDirs, reconciler *reconcile.Reconciler,
 ) error {
-	m.reconciler, r.PreviousEpoch = reconciler, replicas.PreviousEpoch()
+	found := replicas.Integrity()
+	m.reconciler, r.PreviousEpoch = reconciler, found.Epoch
+	if found.Lost {
+		r.PreviousEpoch = cluster.EpochAfterLoss
+	}
 	lc, err := membership.Register(ctx, membership.LifecycleOptions{
 		Link: m.link, Registration: r, Epoch: m.epoch,
 		Interval: m.Duration("broker.heartbeat.interval.ms"),
 		Applied:  reconciler.Progress, LogDirs: replicas.IDs,
-		// The image may take long. A kill meanwhile must not look like a loss of records.
-		Registered: replicas.Registered,
-		Logger:     m.loggers.Logger(loglevel.Metadata),
+		// A kill during the registration must neither look like a loss of records nor hide one.
+		Registering: func(r cluster.Registration) {
+			replicas.SetIntegrity(logdir.Integrity{
+				Epoch: max(r.PreviousEpoch, -1), Pending: r.Incarnation,
+				Lost: r.PreviousEpoch == cluster.EpochAfterLoss,
+			})
+		},
+		Registered: replicas.Registered, Pending: found.Pending,
+		LogEnd: func(topicID [16]byte, index int32) cluster.LogEnd {
+			return logEnd(replicas.GetByID(topicID, index))
+		},
+		Logger: m.loggers.Logger(loglevel.Metadata),
 	})
 	m.lifecycle.Store(lc)
 	m.Synced.Store(err == nil)
 	return err
+}
+
+// logEnd returns the end of a replica's log. A missing replica has an empty one.
+func logEnd(p *partition.Partition) cluster.LogEnd {
+	switch {
+	case p == nil:
+		return cluster.LogEnd{Epoch: -1}
+	case p.Err() != nil:
+		return cluster.LogEnd{Epoch: -1, Offset: -1}
+	}
+	last := partition.LastEpoch(p)
+	return cluster.LogEnd{Epoch: last.Epoch, Offset: last.EndOffset}
 }
 
 func (m *member) endHeartbeats(context.Context) error {

@@ -135,7 +135,7 @@ func candidates(p PartitionStatus) string {
 	case len(p.LastKnown) > 0:
 		return "no replica is known to be complete; last eligible: " + sorted(p.LastKnown)
 	}
-	return "no replica is known to be complete"
+	return "no replica is known to be complete; the longest log leads once all are back"
 }
 
 func joinIDs(ids []int32) string {

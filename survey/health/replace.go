@@ -35,7 +35,9 @@ func (s *Status) CheckReplace(id int32, o ReplaceOptions) error {
 		if len(holders) == 0 {
 			holders = p.LastKnown
 		}
+		// Without those, any replica may have the longest log.
 		if p.Leader < 0 && (slices.Equal(holders, []int32{id}) ||
+			len(holders) == 0 && slices.Contains(p.Replicas, id) ||
 			slices.Equal(p.Replicas, []int32{id})) {
 			only = append(only, p.name())
 		}

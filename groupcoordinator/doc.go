@@ -8,7 +8,7 @@
 //
 // Hard state is derived from the partition's records, and only Replay writes it. For each group it
 // holds the last GroupMetadata record, the committed offsets, and the pending offsets of open
-// transactions.
+// transactions. An offset belongs to a topic id, and is not returned once that topic is deleted.
 //
 // Soft state is the progress of a rebalance: joined members, parked requests and timers. After a
 // load, every group with members is Stable with full session timeouts. Members that were in a

@@ -99,6 +99,17 @@ func (g *group) hasPending(tp topicPartition) bool {
 	return false
 }
 
+// committed returns the committed offset of a partition. It omits that of a deleted topic, because
+// the deletion may have happened while no coordinator was loaded. An offset without a topic id
+// belongs to any topic of its name.
+func (g *group) committed(m *Machine, tp topicPartition) (commit, bool) {
+	c, ok := g.offsets[tp.topic][tp.partition]
+	if ok && c.topicID != [16]byte{} && m.topicID != nil {
+		ok = c.topicID == m.topicID(tp.topic)
+	}
+	return c, ok
+}
+
 // OffsetFetch replies with the committed offsets of one group, as a *kmsg.OffsetFetchResponseGroup.
 // A nil r.Topics selects all topics. Topics are looked up by name, and their ids are echoed.
 func (m *Machine) OffsetFetch(
@@ -118,7 +129,7 @@ func (m *Machine) OffsetFetch(
 	}
 	if r.Topics == nil {
 		if g != nil {
-			resp.Topics = g.fetchAll(requireStable)
+			resp.Topics = g.fetchAll(m, requireStable)
 		}
 		return to.Reply(&resp)
 	}
@@ -129,28 +140,33 @@ func (m *Machine) OffsetFetch(
 		t.Partitions = make([]kmsg.OffsetFetchResponseGroupTopicPartition,
 			len(r.Topics[i].Partitions))
 		for j, p := range r.Topics[i].Partitions {
-			t.Partitions[j] = g.fetch(topicPartition{t.Topic, p}, requireStable)
+			t.Partitions[j] = g.fetch(m, topicPartition{t.Topic, p}, requireStable)
 		}
 	}
 	return to.Reply(&resp)
 }
 
-func (g *group) fetchAll(requireStable bool) []kmsg.OffsetFetchResponseGroupTopic {
+func (g *group) fetchAll(m *Machine, requireStable bool) []kmsg.OffsetFetchResponseGroupTopic {
 	topics := make([]kmsg.OffsetFetchResponseGroupTopic, 0, len(g.offsets))
 	for _, name := range sortedKeys(g.offsets) {
 		t := kmsg.NewOffsetFetchResponseGroupTopic()
 		t.Topic = name
 		for _, p := range sortedKeys(g.offsets[name]) {
-			t.Partitions = append(t.Partitions, g.fetch(topicPartition{name, p}, requireStable))
+			tp := topicPartition{name, p}
+			if _, ok := g.committed(m, tp); ok {
+				t.Partitions = append(t.Partitions, g.fetch(m, tp, requireStable))
+			}
 		}
-		topics = append(topics, t)
+		if len(t.Partitions) > 0 {
+			topics = append(topics, t)
+		}
 	}
 	return topics
 }
 
 // fetch returns the response row for one partition. g is nil if the group does not exist.
 func (g *group) fetch(
-	tp topicPartition, requireStable bool,
+	m *Machine, tp topicPartition, requireStable bool,
 ) kmsg.OffsetFetchResponseGroupTopicPartition {
 	row := kmsg.NewOffsetFetchResponseGroupTopicPartition()
 	row.Partition = tp.partition
@@ -163,7 +179,7 @@ func (g *group) fetch(
 		row.ErrorCode = kerr.UnstableOffsetCommit.Code
 		return row
 	}
-	if c, ok := g.offsets[tp.topic][tp.partition]; ok {
+	if c, ok := g.committed(m, tp); ok {
 		row.Offset, row.LeaderEpoch = c.offset, c.leaderEpoch
 		if c.metadata != "" {
 			row.Metadata = kmsg.StringPtr(c.metadata)

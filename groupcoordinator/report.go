@@ -87,7 +87,10 @@ func reportGroup(m *Machine, now time.Time, id string) *report.Group {
 	}
 	for _, topic := range sortedKeys(g.offsets) {
 		for _, p := range sortedKeys(g.offsets[topic]) {
-			c := g.offsets[topic][p]
+			c, ok := g.committed(m, topicPartition{topic, p})
+			if !ok {
+				continue
+			}
 			r.Offsets = append(r.Offsets, report.GroupOffset{
 				Topic: topic, Partition: p, Offset: c.offset,
 				Committed: time.UnixMilli(c.commitTime), Moved: time.UnixMilli(c.moveTime),

@@ -38,6 +38,8 @@ type Options struct {
 	Admit func(id string) bool
 	// View returns the current metadata. Only consumer, share and streams groups need it.
 	View func() View
+	// TopicID returns the id of a topic, or zero. If it is nil, offsets apply by name alone.
+	TopicID func(name string) [16]byte
 	// Persister holds the state of share partitions. Only share groups need it.
 	Persister SharePersister
 	Logger    *slog.Logger // defaults to slog.Default()

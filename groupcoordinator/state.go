@@ -19,6 +19,7 @@ type Machine struct {
 	newUUID          func() string
 	hasRoom          func(id string) bool
 	view             func() View
+	topicID          func(string) [16]byte
 	persister        SharePersister
 	log              *slog.Logger
 	metrics          *Metrics
@@ -48,6 +49,7 @@ func New(partition, epoch int32, o Options) *Machine {
 		newUUID:       o.NewUUID,
 		hasRoom:       o.Admit,
 		view:          o.View,
+		topicID:       o.TopicID,
 		persister:     o.Persister,
 		log:           o.Logger,
 		metrics:       o.Metrics,

@@ -241,3 +241,32 @@ func TestOffsetOfRecreatedTopicSurvives(t *testing.T) {
 		}
 	})
 }
+
+// The topic is recreated while the coordinator's image lags, or while no coordinator is loaded.
+func TestOffsetBelongsToItsTopicID(t *testing.T) {
+	for _, lags := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			c := startLaggingCluster(t, 3)
+			c.createTopic("t", allReplicas)
+			c.guide = c.nodes[1].Server
+			p := c.init()
+			c.commit(&p, 7, true)
+			equal(t, "before", fmt.Sprint(c.stableOffset()), "7")
+			group := *c.partition(offsetsTopic, 0)
+			c.guide = c.nodes[others(group.Leader)[0]].Server
+			if lags {
+				time.AfterFunc(time.Second, c.lag(group.Leader))
+				c.recreate(others(group.Leader))
+			} else {
+				c.nodes[group.Leader].coordinators.unload(offsetsTopic, 0, group.LeaderEpoch)
+				c.recreate(others(group.Leader))
+				c.stop(group.Leader)
+			}
+			equal(t, "after", fmt.Sprint(c.stableOffset()), "-1")
+			all := &kmsg.OffsetFetchRequest{Version: 7, Group: routedID}
+			if got := do(c.client(c.partition(offsetsTopic, 0).Leader), all); len(got.Topics) > 0 {
+				t.Errorf("all offsets: %+v", got)
+			}
+		})
+	}
+}

@@ -164,6 +164,7 @@ func newGroupHost(
 		},
 		Persister: persister,
 		NewUUID:   uuid.NewString,
+		TopicID:   n.TopicID,
 		View:      func() groupcoordinator.View { return groupView{n.Image(), n.Config()} },
 		Logger:    log,
 		Metrics:   groupcoordinator.NewMetrics(reg),

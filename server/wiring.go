@@ -127,7 +127,7 @@ func (s *Server) stopReconciler(context.Context) error {
 }
 
 // topicsDeleted removes the share state and the committed offsets of deleted topics. Groups that
-// are loading keep their offsets until they expire, as in Kafka.
+// are loading keep their offsets until they expire, but no longer return them.
 func (s *Server) topicsDeleted(names []string) {
 	s.metrics.forgetTopics(names)
 	s.handlers.delivery.Host.Sweep()

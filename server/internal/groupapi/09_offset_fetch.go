@@ -17,6 +17,7 @@ import (
 // Behavior
 //   - Returns committed offsets. A partition without one gets -1 and no error, even if the
 //     partition or the group does not exist.
+//   - An offset belongs to a topic ID, so a recreated topic has none.
 //   - A null topic list selects all committed offsets.
 //   - With RequireStable, a partition with a pending transactional offset gets
 //     UNSTABLE_OFFSET_COMMIT.
@@ -85,6 +86,8 @@ type offsetFetch struct {
 	first    int                                  // index of the first identical entry
 	rejected []kmsg.OffsetFetchResponseGroupTopic // unknown topics
 	handler.Call[*kmsg.OffsetFetchResponseGroup]
+	// again repeats the read if the image has changed since. It is nil on a single node.
+	again func() (handler.Call[*kmsg.OffsetFetchResponseGroup], bool)
 }
 
 // groupOfOffsetFetch converts a request before v8 to the multi-group form.
@@ -112,11 +115,17 @@ func (h *Handler) fetchOffsets(
 		f.Err = err
 		return
 	}
-	stable := req.Version >= 7 && req.RequireStable
+	stable, im := req.Version >= 7 && req.RequireStable, h.Image()
 	f.Op = groupcoordinator.SubmitOffsetFetch(shard, &g, stable)
 	if h.Barrier != nil {
 		f.Confirm = leadership.Later(cluster.ConsumerOffsets, shard.Partition, shard.Epoch)
 		f.Final = func(_ *kmsg.OffsetFetchResponseGroup, err error) bool { return err == nil }
+		f.again = func() (c handler.Call[*kmsg.OffsetFetchResponseGroup], changed bool) {
+			if changed = h.Image() != im; changed {
+				c.Op = groupcoordinator.SubmitOffsetFetch(shard, &g, stable)
+			}
+			return c, changed
+		}
 	}
 }
 
@@ -154,6 +163,11 @@ func (h *Handler) finishOffsetFetch(
 	ctx context.Context, req *kmsg.OffsetFetchRequest, f *offsetFetch,
 ) kmsg.OffsetFetchResponseGroup {
 	result, err := f.Await(ctx)
+	if err == nil && f.again != nil { // the barrier may have revealed a recreated topic
+		if call, changed := f.again(); changed {
+			result, err = call.Await(ctx)
+		}
+	}
 	if err != nil {
 		g := kmsg.NewOffsetFetchResponseGroup()
 		g.Group, g.ErrorCode = f.group, h.CodeOf(err)

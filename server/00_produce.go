@@ -355,7 +355,7 @@ func (p *produceOp) append(e *produceEntry) {
 // confirmRejections keeps the errors that end a producer only if this node still leads. A deposed
 // leader lacks the batches and markers that its successor has appended.
 func (p *produceOp) confirmRejections() {
-	var leads func(topic string, index, epoch int32) bool
+	var leads func(handler.Replica, int32) bool
 	for i := range p.entries {
 		e := &p.entries[i]
 		if e.replica == nil || !errors.Is(e.err, kerr.OutOfOrderSequenceNumber) &&
@@ -365,7 +365,7 @@ func (p *produceOp) confirmRejections() {
 		if leads == nil {
 			leads = p.h.LeadershipCheck(p.request)
 		}
-		if !leads(e.topic, e.replica.Index(), e.appended.LeaderEpoch) {
+		if !leads(e.replica, e.appended.LeaderEpoch) {
 			e.err, e.appended.LogStart = kerr.NotLeaderForPartition, -1
 		}
 	}

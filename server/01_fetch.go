@@ -32,6 +32,8 @@ import (
 //   - A follower's fetch reports its progress. In a session, its long poll also ends for any error,
 //     and a few milliseconds after the high watermark or the log start offset has moved.
 //   - With replica.selector.class, the leader refers a consumer to a follower in its rack.
+//   - In a cluster, OFFSET_OUT_OF_RANGE and a diverging epoch move a consumer, so only a leader
+//     that the controller confirms returns them. Any other replica returns NOT_LEADER_OR_FOLLOWER.
 //
 // Version notes: v4 adds isolation levels and aborted transactions, v5 the log start offset, v7
 // sessions, v9 the current leader epoch, v11 the rack and reads from any replica, v12 flexible
@@ -65,12 +67,20 @@ type fetchOp struct {
 	access  access.Fetch
 	quota   *quota.Fetch // nil if the client has none
 	moved   bool         // a partition's leader epoch changed during the long poll
+	// unconfirmed lists the entries of the last read whose result moves a consumer.
+	unconfirmed []unconfirmedEntry
+}
+
+type unconfirmedEntry struct {
+	index int   // in Entries
+	epoch int32 // of the leader that has read it
 }
 
 // Release returns f to the pool.
 func (f *fetchOp) Release() {
 	f.Response.Release()
 	f.h, f.request, f.quota, f.access, f.moved = nil, nil, nil, access.Fetch{}, false
+	f.unconfirmed = nil
 	fetchPool.Put(f)
 }
 
@@ -105,13 +115,19 @@ func (h *fetchHandler) handleFetch(r *network.Request, req *kmsg.FetchRequest) n
 	}
 	f.setParams(req)
 	f.read(false)
-	if f.ready() || req.MaxWaitMillis <= 0 {
+	ready := f.ready() || req.MaxWaitMillis <= 0
+	if ready && f.unconfirmed == nil {
 		f.finish()
 		return network.Respond(f)
 	}
-	f.ReleaseRecords()
+	if !ready {
+		f.ReleaseRecords()
+	}
 	return network.LongPoll(func(ctx context.Context) kmsg.Response {
-		f.longPoll(ctx)
+		if !ready {
+			f.longPoll(ctx)
+		}
+		f.confirm(ctx)
 		f.finish()
 		return f
 	})
@@ -161,15 +177,20 @@ func (f *fetchOp) fromFollower() bool { return f.params.replicaID >= 0 && f.h.Le
 // because the long poll does not watch them.
 func (f *fetchOp) read(repeated bool) {
 	remaining, minOne := f.params.maxBytes, true
+	f.unconfirmed = nil
 	for i := range f.Entries {
 		e := &f.Entries[i]
 		if repeated && e.Unresolved {
 			continue
 		}
 		watched, epoch := e.Replica, e.Result.LeaderEpoch
-		f.readEntry(e, min(int64(e.MaxBytes), remaining), minOne)
+		readAt := f.readEntry(e, min(int64(e.MaxBytes), remaining), minOne)
 		if f.h.Leaders != nil && e.ErrorCode == 0 && e.Result.Diverging == nil {
 			f.replicate(e, repeated)
+		}
+		if f.h.Barrier != nil && f.params.replicaID == consumerID &&
+			(e.ErrorCode == kerr.OffsetOutOfRange.Code || e.Result.Diverging != nil) {
+			f.unconfirmed = append(f.unconfirmed, unconfirmedEntry{i, readAt})
 		}
 		f.moved = f.moved || repeated && watched != nil && e.Result.LeaderEpoch != epoch
 		if repeated && e.Replica == nil {
@@ -185,13 +206,29 @@ func (f *fetchOp) read(repeated bool) {
 	}
 }
 
-func (f *fetchOp) readEntry(e *fetch.Entry, limit int64, minOne bool) {
+// confirm replaces the unconfirmed results of the partitions that this node may no longer lead.
+func (f *fetchOp) confirm(ctx context.Context) {
+	if f.unconfirmed == nil {
+		return
+	}
+	leadership := &handler.Confirmer{Node: f.h.Node}
+	for _, u := range f.unconfirmed {
+		e := &f.Entries[u.index]
+		if _, err := e.Replica.Leader().Offsets(u.epoch); err != nil ||
+			!leadership.Leads(ctx, e.Replica, u.epoch) {
+			e.Fail(kerr.NotLeaderForPartition.Code)
+		}
+	}
+}
+
+// readEntry returns the leader epoch of the read, also if the offset is out of range.
+func (f *fetchOp) readEntry(e *fetch.Entry, limit int64, minOne bool) (epoch int32) {
 	e.ErrorCode, e.Unresolved = 0, false
 	e.Leader, e.LeaderEpoch = -1, -1
 	if err := f.resolve(e); err != nil {
 		e.Unresolved = !errors.Is(err, kerr.InconsistentTopicID)
 		e.Fail(handler.ErrorCode(err))
-		return
+		return -1
 	}
 	err := f.checkReplica(e)
 	if err == nil {
@@ -209,9 +246,10 @@ func (f *fetchOp) readEntry(e *fetch.Entry, limit int64, minOne bool) {
 		e.Result.Slice.Release()
 		err = kerr.UnknownServerError // Kafka's response to a negative limit
 	}
-	if err != nil {
+	if epoch = e.Result.LeaderEpoch; err != nil {
 		e.Fail(f.h.CodeOf(err, "topic", e.Topic, "partition", e.Partition))
 	}
+	return epoch
 }
 
 // replicate records a follower's progress, once per request, or chooses a consumer's replica. The

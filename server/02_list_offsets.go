@@ -16,7 +16,8 @@ import (
 //     If there is none, the offset is -1 without an error.
 //   - Each topic appears once in the response. A duplicate partition gets one INVALID_REQUEST.
 //   - A special timestamp that is newer than the request version gets UNSUPPORTED_VERSION.
-//   - Only the leader responds, except to replica ID -2.
+//   - Only the leader responds, except to replica ID -2. In a cluster, a consumer gets a result
+//     that depends on the end of the log only after the controller has confirmed the leader.
 //   - An invalid isolation level fails every entry with UNKNOWN_SERVER_ERROR.
 //
 // Version notes: v2 adds the isolation level, v4 leader epochs, v5 OFFSET_NOT_AVAILABLE (previously
@@ -35,10 +36,10 @@ var timestampVersions = map[int64]int16{
 }
 
 func (h *replicaHandler) handleListOffsets(
-	_ *network.Request, req *kmsg.ListOffsetsRequest,
+	r *network.Request, req *kmsg.ListOffsetsRequest,
 ) network.Pending {
 	resp := req.ResponseKind().(*kmsg.ListOffsetsResponse)
-	duplicates := duplicatePartitions(req)
+	duplicates, leads := duplicatePartitions(req), h.LeadershipCheck(r)
 	var topics handler.TopicIndex
 	if !validIsolation(req.IsolationLevel) {
 		duplicates = nil // every entry fails, including duplicates
@@ -69,7 +70,7 @@ func (h *replicaHandler) handleListOffsets(
 				}
 				duplicates[topicPartition{t.Topic, p.Partition}] = true
 				result.ErrorCode = kerr.InvalidRequest.Code
-			} else if found, err := h.listOffset(req, t.Topic, p); err != nil {
+			} else if found, err := h.listOffset(req, t.Topic, p, leads); err != nil {
 				result.ErrorCode = h.listOffsetsCode(req.Version, err, t.Topic, p.Partition)
 			} else {
 				result.Offset = found.Offset
@@ -111,6 +112,7 @@ func duplicatePartitions(req *kmsg.ListOffsetsRequest) map[topicPartition]bool {
 
 func (h *replicaHandler) listOffset(
 	req *kmsg.ListOffsetsRequest, topic string, p *kmsg.ListOffsetsRequestTopicPartition,
+	leads func(handler.Replica, int32) bool,
 ) (partition.FoundOffset, error) {
 	isolation := partition.ReadUncommitted
 	switch {
@@ -131,7 +133,14 @@ func (h *replicaHandler) listOffset(
 	if replica == nil {
 		return partition.FoundOffset{}, h.NoReplicaError(topic, p.Partition)
 	}
-	return replica.OffsetFor(p.Timestamp, isolation, p.CurrentLeaderEpoch)
+	epoch := replica.Offsets().LeaderEpoch
+	found, err := replica.OffsetFor(p.Timestamp, isolation, p.CurrentLeaderEpoch)
+	atEnd := p.Timestamp == partition.LatestTimestamp || p.Timestamp == partition.MaxTimestamp ||
+		p.Timestamp >= 0 && found.Offset < 0
+	if err == nil && atEnd && req.ReplicaID == consumerID && !leads(replica, epoch) {
+		err = kerr.NotLeaderForPartition
+	}
+	return found, err
 }
 
 func (h *replicaHandler) listOffsetsCode(

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -46,12 +47,13 @@ func (h *replicaHandler) handleDeleteRecords(
 		}
 	}
 	var deletions []recordDeletion
+	leads := h.LeadershipCheck(r)
 	for i := range resp.Topics {
 		t := &resp.Topics[i]
 		for j := range t.Partitions {
 			d := recordDeletion{topic: t.Topic, result: &t.Partitions[j]}
 			d.offset = offsets[topicPartition{t.Topic, d.result.Partition}]
-			low, err := h.deleteRecords(&d)
+			low, err := h.deleteRecords(&d, leads)
 			if h.setLowWatermark(&d, low, err); err == nil && h.Leaders != nil {
 				deletions = append(deletions, d)
 			}
@@ -81,15 +83,21 @@ type recordDeletion struct {
 	result  *kmsg.DeleteRecordsResponseTopicPartition
 }
 
-func (h *replicaHandler) deleteRecords(d *recordDeletion) (low int64, err error) {
+func (h *replicaHandler) deleteRecords(
+	d *recordDeletion, leads func(handler.Replica, int32) bool,
+) (low int64, err error) {
 	switch d.replica = h.replicas.Get(d.topic, d.result.Partition); {
 	case d.replica == nil:
 		return -1, h.NoReplicaError(d.topic, d.result.Partition)
 	case cluster.IsInternal(d.topic):
 		return -1, kerr.InvalidTopicException
 	}
+	epoch := d.replica.Offsets().LeaderEpoch
 	if low, err = d.replica.DeleteRecords(d.offset); d.offset == -1 {
 		d.offset = low
+	}
+	if errors.Is(err, kerr.OffsetOutOfRange) && !leads(d.replica, epoch) {
+		err = kerr.NotLeaderForPartition
 	}
 	return low, err
 }

@@ -5,6 +5,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/network"
+	"oncelog/partition"
 	"oncelog/server/internal/handler"
 )
 
@@ -14,8 +15,8 @@ import (
 //   - The leader returns the end offset of an epoch: the first offset of the next epoch, or the log
 //     end for the current one. An unknown epoch gets epoch -1 and offset -1.
 //   - If the requested epoch has no records, the result is for an earlier epoch.
-//   - In a cluster, a later epoch than the leader's gets UNKNOWN_LEADER_EPOCH unless the controller
-//     confirms the leader. Kafka's deposed leader makes the consumer reset its position.
+//   - In a cluster, only a leader that the controller confirms responds, because a wrong end offset
+//     moves the consumer. Any other returns UNKNOWN_LEADER_EPOCH for a later epoch than its own.
 //
 // Version notes: v3 adds the replica ID, which is ignored. v4 is flexible.
 
@@ -32,14 +33,8 @@ func (h *replicaHandler) handleOffsetForLeaderEpoch(
 			p := &t.Partitions[j]
 			result := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
 			result.Partition, result.LeaderEpoch, result.EndOffset = p.Partition, -1, -1
-			if replica := h.replicas.Get(t.Topic, p.Partition); replica == nil {
-				result.ErrorCode = handler.ErrorCode(h.NoReplicaError(t.Topic, p.Partition))
-			} else if end, err := replica.EndOffsetForEpoch(p.CurrentLeaderEpoch,
-				p.LeaderEpoch); err != nil {
+			if end, err := h.endOfEpoch(t.Topic, p, leads); err != nil {
 				result.ErrorCode = h.CodeOf(err, "topic", t.Topic, "partition", p.Partition)
-			} else if epoch := replica.Offsets().LeaderEpoch; h.Barrier != nil &&
-				p.LeaderEpoch > epoch && !leads(t.Topic, p.Partition, epoch) {
-				result.ErrorCode = kerr.UnknownLeaderEpoch.Code
 			} else {
 				result.LeaderEpoch, result.EndOffset = end.Epoch, end.EndOffset
 			}
@@ -48,4 +43,22 @@ func (h *replicaHandler) handleOffsetForLeaderEpoch(
 		resp.Topics = append(resp.Topics, rt)
 	}
 	return network.Respond(resp)
+}
+
+func (h *replicaHandler) endOfEpoch(
+	topic string, p *kmsg.OffsetForLeaderEpochRequestTopicPartition,
+	leads func(handler.Replica, int32) bool,
+) (end partition.EpochEnd, err error) {
+	replica := h.replicas.Get(topic, p.Partition)
+	if replica == nil {
+		return end, h.NoReplicaError(topic, p.Partition)
+	}
+	epoch := replica.Offsets().LeaderEpoch
+	switch end, err = replica.EndOffsetForEpoch(p.CurrentLeaderEpoch, p.LeaderEpoch); {
+	case err != nil || leads(replica, epoch):
+		return end, err
+	case p.LeaderEpoch > epoch:
+		return end, kerr.UnknownLeaderEpoch
+	}
+	return end, kerr.NotLeaderForPartition
 }

@@ -2,6 +2,9 @@ package server
 
 import (
 	"errors"
+	"fmt"
+	"math"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -79,6 +82,58 @@ func TestVerificationEndsWithItsLeaderEpoch(t *testing.T) {
 		resp := do(leader.client, leader.txnProduce(12, routedID, p, id-1, 0))
 		if code := resp.Topics[0].Partitions[0].ErrorCode; code != kerr.NotLeaderForPartition.Code {
 			t.Errorf("error %d", code)
+		}
+	})
+}
+
+// A successor may have records that an isolated leader or a follower lacks.
+func TestOnlyAConfirmedLeaderMovesAConsumer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t)
+		id := others(c.controller())[0]
+		c.createTopic("t", [][]int32{append([]int32{id}, others(id)...)})
+		answers := func(node int32) string {
+			at := c.client(node)
+			diverging := fetchRequest(12, "t", 5, 0)
+			diverging.Topics[0].Partitions[0].LastFetchedEpoch = 0
+			codes := []int16{
+				do(at, fetchRequest(12, "t", 5, 0)).Topics[0].Partitions[0].ErrorCode,
+				do(at, diverging).Topics[0].Partitions[0].ErrorCode,
+			}
+			for _, timestamp := range []int64{-1, -3, math.MaxInt64, -2} {
+				codes = append(codes, do(at, &kmsg.ListOffsetsRequest{
+					Version: 7, ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{{
+						Topic: "t", Partitions: []kmsg.ListOffsetsRequestTopicPartition{
+							{CurrentLeaderEpoch: -1, Timestamp: timestamp},
+						},
+					}},
+				}).Topics[0].Partitions[0].ErrorCode)
+			}
+			return fmt.Sprint(append(codes, do(at, &kmsg.OffsetForLeaderEpochRequest{
+				Version: 4, ReplicaID: -1, Topics: []kmsg.OffsetForLeaderEpochRequestTopic{{
+					Topic: "t", Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{
+						{CurrentLeaderEpoch: -1},
+					},
+				}},
+			}).Topics[0].Partitions[0].ErrorCode, do(at, &kmsg.DeleteRecordsRequest{
+				Topics: []kmsg.DeleteRecordsRequestTopic{{
+					Topic: "t", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 5}},
+				}},
+			}).Topics[0].Partitions[0].ErrorCode))
+		}
+		if code, _ := c.client(id).timedProduce(-1); code != 0 {
+			t.Fatalf("error %d", code)
+		}
+		want := func(codes ...int16) string { return fmt.Sprint(codes) }
+		outside, retry := kerr.OffsetOutOfRange.Code, kerr.NotLeaderForPartition.Code
+		equal(t, "leader", answers(id), want(outside, 0, 0, 0, 0, 0, 0, outside))
+		equal(t, "follower", answers(others(id)[0]), want(slices.Repeat([]int16{retry}, 8)...))
+		c.isolate(id)
+		c.await("a successor", func() bool { return c.partition("t", 0).Leader != id })
+		equal(t, "deposed", answers(id), want(retry, retry, retry, retry, retry, 0, retry, retry))
+		p := do(c.client(id), fetchRequest(12, "t", 0, 0)).Topics[0].Partitions[0]
+		if len(p.RecordBatches) == 0 {
+			t.Errorf("committed records are not served: %+v", p)
 		}
 	})
 }

@@ -110,7 +110,7 @@ func (h *replicaHandler) highWatermark(
 	}
 	req := &kmsg.ListOffsetsRequest{Version: 7, ReplicaID: consumerID}
 	if leader == h.NodeID {
-		found, err := h.listOffset(req, topic, &p)
+		found, err := h.listOffset(req, topic, &p, handler.AssumeLeader)
 		return found.Offset, err
 	}
 	req.Topics = []kmsg.ListOffsetsRequestTopic{

@@ -104,11 +104,32 @@ func (c *Confirmer) Later(topic string, index, epoch int32) func(context.Context
 	return func(ctx context.Context) error { return c.Check(ctx, topic, index, epoch) }
 }
 
-// LeadershipCheck returns a Confirmer's Check for a handler that blocks r's connection.
-func (n *Node) LeadershipCheck(r *network.Request) func(topic string, index, epoch int32) bool {
+// Leads reports whether this node leads a replica's partition at epoch, in the same topic. The
+// first call waits for the barrier.
+func (c *Confirmer) Leads(ctx context.Context, p Replica, epoch int32) bool {
+	return c.Check(ctx, p.Topic(), p.Index(), epoch) == nil &&
+		c.Node.TopicID(p.Topic()) == p.TopicID()
+}
+
+// A Replica is a local replica of a partition.
+type Replica interface {
+	Topic() string
+	TopicID() [16]byte
+	Index() int32
+}
+
+// AssumeLeader replaces a LeadershipCheck where no confirmation is needed.
+func AssumeLeader(Replica, int32) bool { return true }
+
+// LeadershipCheck returns a Confirmer's Leads for a handler that blocks r's connection. It always
+// reports true on a single node.
+func (n *Node) LeadershipCheck(r *network.Request) func(p Replica, epoch int32) bool {
+	if n.Barrier == nil {
+		return AssumeLeader
+	}
 	c := &Confirmer{Node: n}
-	return func(topic string, index, epoch int32) bool {
-		return r.WillBlock() == nil && c.Check(r.Context(), topic, index, epoch) == nil
+	return func(p Replica, epoch int32) bool {
+		return r.WillBlock() == nil && c.Leads(r.Context(), p, epoch)
 	}
 }
 

@@ -137,3 +137,36 @@ func TestOnlyAConfirmedLeaderMovesAConsumer(t *testing.T) {
 		}
 	})
 }
+
+// The successor has ended the transaction, so an append that passed would open one for ever.
+func TestDeposedCoordinatorVerifiesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startLaggingCluster(t, 3)
+		c.guide = c.nodes[c.rest[0]].Server
+		c.createTopic("t", [][]int32{c.rest})
+		p := c.init()
+		c.write(p, 0, false)
+		synctest.Wait()
+		c.isolate(c.coordinator)
+		c.await("a successor", func() bool {
+			return c.guide.coordinators.loaded(transactionsTopic, 0) ||
+				c.nodes[c.rest[1]].coordinators.loaded(transactionsTopic, 0)
+		})
+		c.end(p, false)
+		for _, verifyOnly := range []bool{true, false} {
+			resp := do(c.client(c.coordinator), &kmsg.AddPartitionsToTxnRequest{
+				Version: 5, Transactions: []kmsg.AddPartitionsToTxnRequestTransaction{{
+					TransactionalID: routedID, ProducerID: p.ID, ProducerEpoch: p.Epoch,
+					VerifyOnly: verifyOnly,
+					Topics: []kmsg.AddPartitionsToTxnRequestTransactionTopic{
+						{Topic: "t", Partitions: []int32{0}},
+					},
+				}},
+			})
+			code := resp.Transactions[0].Topics[0].Partitions[0].ErrorCode
+			if code != kerr.CoordinatorNotAvailable.Code {
+				t.Errorf("verify only %t: error %d", verifyOnly, code)
+			}
+		}
+	})
+}

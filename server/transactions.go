@@ -29,7 +29,8 @@ func (h *txnHandler) txnShard(id string) (*txncoordinator.Shard, error) {
 }
 
 // submitTxn is submit for an operation of a producer. In a cluster, a result that ends the producer
-// or its transaction is returned only by a confirmed coordinator.
+// or its transaction, or admits an append without a write, is returned only
+// by a confirmed coordinator.
 func submitTxn[Key, Arg, T any](
 	n *handler.Node, find func(Key) (*txncoordinator.Shard, error), key Key,
 	op func(*txncoordinator.Shard, Arg) coordinator.Call[T], arg Arg,
@@ -42,7 +43,7 @@ func submitTxn[Key, Arg, T any](
 	if n.Barrier != nil {
 		leadership := &handler.Confirmer{Node: n}
 		c.Confirm = leadership.Later(transactionsTopic, shard.Partition, shard.Epoch)
-		c.Final = txncoordinator.IsRejection[T]
+		c.Final = txncoordinator.NeedsConfirmation[T]
 	}
 	return c
 }

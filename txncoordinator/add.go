@@ -20,7 +20,7 @@ type AddPartitions struct {
 }
 
 // AddPartitions adds partitions to the transaction, and begins one if none is open. It replies with
-// nil.
+// nil, or with empty Partitions if it had nothing to write.
 func (m *Machine) AddPartitions(
 	now time.Time, to coordinator.Token, r AddPartitions,
 ) coordinator.Output {
@@ -38,7 +38,7 @@ func (m *Machine) AddPartitions(
 	case t.epoch != r.Producer.Epoch:
 		return to.Fail(kerr.ProducerFenced)
 	case t.state == Ongoing && t.partitions.contains(r.Partitions):
-		return to.Reply(nil)
+		return to.Reply(Partitions{})
 	case m.tooNew(r.ClientVersion):
 		return to.Fail(kerr.UnsupportedVersion)
 	}
@@ -68,8 +68,8 @@ type Verify struct {
 	Partitions      Partitions
 }
 
-// Verify replies with the requested Partitions that are not in the transaction. An error applies to
-// all partitions.
+// Verify replies with the requested Partitions that are not in the transaction. The list is never
+// nil. An error applies to all partitions.
 func (m *Machine) Verify(now time.Time, to coordinator.Token, r Verify) coordinator.Output {
 	t := m.txns[r.TransactionalID]
 	switch {
@@ -80,5 +80,5 @@ func (m *Machine) Verify(now time.Time, to coordinator.Token, r Verify) coordina
 	case t.completing():
 		return to.Fail(kerr.ConcurrentTransactions)
 	}
-	return to.Reply(r.Partitions.minus(t.partitions))
+	return to.Reply(append(Partitions{}, r.Partitions.minus(t.partitions)...))
 }

@@ -22,6 +22,14 @@ func IsRejection[T any](result T, err error) bool {
 		errors.Is(err, kerr.InvalidProducerIDMapping) || errors.Is(err, kerr.InvalidTxnState)
 }
 
+// NeedsConfirmation reports whether a result is valid only from the current coordinator. Besides a
+// rejection, that is a verification or an add that wrote no record. A successor may have ended the
+// transaction, and a late append would then open one that nobody ends.
+func NeedsConfirmation[T any](result T, err error) bool {
+	read, _ := any(result).(Partitions)
+	return read != nil || IsRejection(result, err)
+}
+
 // SubmitInitProducerID queues [Machine.InitProducerID] on s.
 func SubmitInitProducerID(s *Shard, r InitProducerID) coordinator.Call[Producer] {
 	op := func(m *Machine, now time.Time, to coordinator.Token) coordinator.Output {

@@ -146,9 +146,13 @@ func (d *decider) withElections(configs []record) []record {
 	before, after := d.elector(), d.elector()
 	after.im, after.records = *edit.commit(), configs
 	for t := range d.im.Topics() {
-		if t.any(func(p *Partition) bool { return p.Leader != noLeader && len(p.ELR) > 0 }) &&
-			before.config(t).MinInsyncReplicas != after.config(t).MinInsyncReplicas {
+		was, is := before.config(t).MinInsyncReplicas, after.config(t).MinInsyncReplicas
+		if was != is &&
+			t.any(func(p *Partition) bool { return p.Leader != noLeader && len(p.ELR) > 0 }) {
 			after.records = append(after.records, clearELR(t)...)
+		}
+		if was < is {
+			after.records = append(after.records, fenceProposals(t)...)
 		}
 	}
 	return after.changeAll(func(t *Topic, p *Partition) (wish, bool) {
@@ -172,6 +176,19 @@ func clearELR(t *Topic) []record {
 		rec, differs := difference(t.ID, int32(i), &cleared, p)
 		if differs && p.Leader == noLeader {
 			records = append(records, rec)
+		}
+	}
+	return records
+}
+
+// fenceProposals raises the partition epochs when min.insync.replicas rises. A leader learns of a
+// smaller ISR from the response to its proposal, which may overtake its image. With the old minimum
+// it would then commit records that the ELR lacks.
+func fenceProposals(t *Topic) (records []record) {
+	for i := range t.Partitions {
+		if p := &t.Partitions[i]; len(p.ISR) > 1 {
+			unchanged, _ := difference(t.ID, int32(i), p, p)
+			records = append(records, unchanged)
 		}
 	}
 	return records

@@ -170,3 +170,31 @@ func TestDeposedCoordinatorVerifiesNothing(t *testing.T) {
 		}
 	})
 }
+
+// The leader's image lacks the new minimum while it removes a follower from the ISR.
+func TestRaisedMinimumBindsALeaderWithAnOldImage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startLaggingCluster(t, 3)
+		c.guide = c.nodes[3].Server
+		c.createTopic("t", [][]int32{{1, 2}}, "min.insync.replicas=1")
+		c.lag(1)
+		altered := do(c.client(3), &kmsg.IncrementalAlterConfigsRequest{
+			Version: 1, Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+				ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "t",
+				Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
+					{Name: "min.insync.replicas", Value: new("2")},
+				},
+			}},
+		})
+		if code := altered.Resources[0].ErrorCode; code != 0 {
+			t.Fatalf("raising the minimum: error %d", code)
+		}
+		c.stall(2)
+		c.client(1).timedProduce(1)
+		time.Sleep(time.Minute)
+		committed, has := c.replica(1).Offsets().HW, c.replica(2).Offsets().End
+		if committed > has {
+			t.Errorf("committed up to %d, node 2 has %d: %+v", committed, has, c.partition("t", 0))
+		}
+	})
+}

@@ -210,6 +210,13 @@ func (l Leader) Reaffirm(old *Proposal) (proposal *Proposal) {
 	return proposal
 }
 
+// Unsettled reports whether the replica has moved while a proposal was pending. The high watermark
+// then waits for all replicas until the partition epoch rises, which Reaffirm brings about.
+func (l Leader) Unsettled() (unsettled bool) {
+	l.update(func(_ *view, s *replicaSet) { unsettled = s.unsettled() })
+	return unsettled
+}
+
 // Pending reports whether a proposal still awaits its outcome.
 func (l Leader) Pending(proposal *Proposal) (pending bool) {
 	l.update(func(_ *view, s *replicaSet) { pending = s.proposal == proposal })

@@ -253,6 +253,9 @@ func (m *move) successor(s *LogDir) *Partition {
 	old := m.p
 	p := s.newPartition(old.topic, old.id, old.index, old.cfg.Load())
 	p.cleaning.setCheckpoint(old.cleaning.checkpoint())
+	old.view.Lock()
+	defer old.view.Unlock()
+	p.view.replicas.settledAt = old.view.replicas.settledAt
 	return p
 }
 

@@ -23,6 +23,9 @@ type replicaSet struct {
 	selfInISR      bool
 	followers      []remoteReplica
 	proposal       *Proposal // the change that awaits its outcome, or nil
+	// settledAt is the first partition epoch that no proposal of this node was based on. A replica
+	// that moves to another log directory keeps only this.
+	settledAt int32
 }
 
 // remoteReplica is what the leader knows of one follower.
@@ -49,7 +52,7 @@ type remoteReplica struct {
 // another leader in between.
 func (s *replicaSet) reset(self int32) {
 	s.notify(true)
-	*s = replicaSet{self: self}
+	*s = replicaSet{self: self, settledAt: s.settledAt}
 }
 
 // assign sets the replicas. Followers that remain keep their state.
@@ -75,9 +78,15 @@ func (s *replicaSet) commit(partitionEpoch int32, isr []int32) {
 	s.isr, s.selfInISR = len(isr), slices.Contains(isr, s.self)
 	for i := range s.followers {
 		f := &s.followers[i]
-		f.inISR, f.proposed, f.joining = slices.Contains(isr, f.id), false, false
+		f.inISR, f.joining = slices.Contains(isr, f.id), false
+		f.proposed = !f.inISR && s.unsettled()
 	}
 	s.notify(false)
+}
+
+// unsettled reports whether the controller may have accepted a proposal that s does not know.
+func (s *replicaSet) unsettled() bool {
+	return s.proposal == nil && s.partitionEpoch >= 0 && s.partitionEpoch < s.settledAt
 }
 
 func (s *replicaSet) follower(id int32) *remoteReplica {
@@ -117,6 +126,7 @@ func (s *replicaSet) notify(urgent bool) {
 
 // propose starts a change of the ISR to the leader and the followers that keep selects.
 func (s *replicaSet) propose(leaderEpoch int32, keep func(*remoteReplica) bool) *Proposal {
+	s.settledAt = max(s.settledAt, s.partitionEpoch+1)
 	s.proposal = &Proposal{
 		LeaderEpoch: leaderEpoch, PartitionEpoch: s.partitionEpoch, ISR: []Member{{s.self, -1}},
 	}

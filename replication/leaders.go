@@ -83,7 +83,8 @@ func (l *Leaders) Lead(p *partition.Partition, state *cluster.Partition) error {
 	l.mu.Lock()
 	l.mu.led[p] = struct{}{}
 	l.mu.Unlock()
-	if state.Recovering { // an open log needs no further recovery (KIP-704)
+	// An open log needs no further recovery (KIP-704).
+	if state.Recovering || p.Leader().Unsettled() {
 		l.enqueue(isrChange{p: p, proposal: p.Leader().Reaffirm(nil)})
 	}
 	return nil

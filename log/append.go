@@ -183,6 +183,11 @@ func (l *Log) roll(old *segment, base int64, now time.Time) (*segment, error) {
 			return nil, err
 		}
 	}
+	if l.allowsGaps != nil && l.allowsGaps() {
+		if err := l.Flush(l.end.Load()); err != nil {
+			return nil, err
+		}
+	}
 	s := newSegment(l, base, now.UnixMilli())
 	if err := l.createSegment(s); err != nil {
 		return nil, err

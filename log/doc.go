@@ -99,7 +99,8 @@
 //  3. Create the new .log and publish the segment list. This is the commit point.
 //
 // Because of step 2, only the newest .log can be missing after a crash. The old segment need not be
-// durable before the new one is written, because Open detects gaps.
+// durable before the new one is written, because Open detects gaps. A log that may have gaps is
+// synced before step 3.
 //
 // # Sync and AdvanceRecoveryPoint
 //

@@ -22,8 +22,9 @@ type Log struct {
 	dir   string
 	files *FileCache
 
-	onFailure func(error) // may be nil
-	sidecars  sidecars
+	onFailure  func(error) // may be nil
+	allowsGaps func() bool // may be nil
+	sidecars   sidecars
 
 	// Invariant: there is at least one segment, bases ascend, and the last segment is the active
 	// one. The slice is immutable and replaced atomically.
@@ -71,7 +72,7 @@ const defaultCacheSize = 64
 
 // newLog returns a Log that has no segments yet.
 func newLog(fsys vfs.FS, dir string, o Options) *Log {
-	l := &Log{fs: fsys, dir: dir, files: o.Files, onFailure: o.OnFailure}
+	l := &Log{fs: fsys, dir: dir, files: o.Files, onFailure: o.OnFailure, allowsGaps: o.AllowsGaps}
 	l.SetSettings(o.Settings)
 	if l.files == nil {
 		l.files = NewFileCache(fsys, defaultCacheSize)

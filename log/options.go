@@ -25,6 +25,9 @@ type Options struct {
 	// OnFailure, if not nil, is called when the log fails because Files could not sync one of its
 	// files. Any user of the cache may call it, so it must not take the owner's lock.
 	OnFailure func(error)
+	// AllowsGaps, if not nil, reports whether the next Open may get Recovery.AllowGaps. Recovery
+	// would then miss a segment's lost tail, so a roll syncs the log first.
+	AllowsGaps func() bool
 }
 
 // Recovery is the state that the owner has stored about a log and passes to Open.

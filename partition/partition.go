@@ -230,6 +230,10 @@ func (p *Partition) logOptions() log.Options {
 	return log.Options{
 		Files: p.env.fileCache, Settings: segmentSettings(p.cfg.Load()),
 		OnFailure: func(err error) { _ = p.fail(err) },
+		AllowsGaps: func() bool {
+			_, compacted := p.cleaning.checkpoint()
+			return compacted || p.cfg.Load().CleanupCompact
+		},
 	}
 }
 

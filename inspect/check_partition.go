@@ -137,7 +137,8 @@ func (p *partitionCheck) classify(entries []fs.DirEntry) {
 		switch {
 		case err != nil:
 			p.reportf(Error, name, "%v", err)
-		case name == logdir.MetadataFile, name == logdir.LeaderEpochsFile:
+		case name == logdir.MetadataFile, name == logdir.LeaderEpochsFile,
+			name == logdir.HorizonFile:
 		case name == logdir.DamageFile:
 			p.reportf(Error, name, "%s", strings.TrimSpace(string(p.readFile(name))))
 		case e.IsDir(), !ok && !strings.HasSuffix(name, ".tmp"):

@@ -30,9 +30,10 @@ const (
 const (
 	MetadataFile     = "partition.metadata"
 	LeaderEpochsFile = "leader-epoch-checkpoint"
-	ExtWindow        = ".window"    // ours; Kafka ignores it
-	DamageFile       = "damage.txt" // ours; explains why the partition stays offline
-	badSuffix        = ".bad"       // marks an unreadable file that was replaced
+	ExtWindow        = ".window"         // ours; Kafka ignores it
+	DamageFile       = "damage.txt"      // ours; explains why the partition stays offline
+	HorizonFile      = "removal-horizon" // ours; see Horizon
+	badSuffix        = ".bad"            // marks an unreadable file that was replaced
 	tmpSuffix        = ".tmp"
 )
 

@@ -138,6 +138,8 @@ type ReadResult struct {
 	Aborted     []AbortedTxn // sorted by marker offset; never nil for ReadCommitted
 	Diverging   *EpochEnd    // if not nil, where the reader's log diverges; Slice is then empty
 
+	Removals protocol.Removals // set for ReadLogEnd if Slice is not empty
+
 	log         *log.Log // nil if Slice is empty
 	truncations int64    // of log, before the read
 }

@@ -338,7 +338,7 @@ func compareFiles(t *testing.T, fsys vfs.FS, dir, golden string) {
 		}
 	}
 	for name := range ours {
-		if filepath.Ext(name) != logdir.ExtWindow {
+		if filepath.Ext(name) != logdir.ExtWindow && name != logdir.HorizonFile {
 			t.Errorf("unexpected file %s", name)
 		}
 	}

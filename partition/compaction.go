@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"oncelog/config"
 	"oncelog/log"
@@ -31,6 +32,8 @@ var errMapFull = errors.New("offset map is full")
 //   - A marker gets a delete horizon once its transaction has no batches left.
 //   - An empty batch is kept as a header if it holds its producer's last sequence number, or the
 //     last offset below the high watermark.
+//
+// removals.go describes how followers learn of removed tombstones and markers.
 type compaction struct {
 	dirtyRange
 	p           *Partition
@@ -49,6 +52,9 @@ type compaction struct {
 	// removedMarkers maps a producer ID to the offset of its last marker that was removed from the
 	// current group of segments.
 	removedMarkers map[int64]int64
+	// For the current group: the latest delete horizon that has expired, in milliseconds, and the
+	// offset after the last tombstone or marker that was removed, or 0.
+	expiry, removedBelow int64
 	// openTxns maps a snapshot's offset to the producers with an open transaction in it. It is
 	// loaded lazily.
 	openTxns map[int64][]int64
@@ -79,6 +85,9 @@ func (c *compaction) run() (end int64, err error) {
 		return c.from, err
 	}
 	end = c.keys.Latest + 1
+	if err := c.saveHorizon(c.p.horizon.Cover, end); err != nil {
+		return c.from, err
+	}
 	c.txns = cleanedtxns.New()
 	cfg := *c.cfg
 	if limit := c.p.env.mergeLimit.Load(); limit > 0 && limit < int64(cfg.SegmentBytes) {
@@ -226,6 +235,11 @@ func (c *compaction) rewrite(group []log.Segment) error {
 	}
 	c.txns.Expect(aborted)
 	c.txns.Index, c.removedMarkers = nil, map[int64]int64{}
+	c.expiry, c.removedBelow = c.now, 0
+	if c.p.view.catchingUpBelow(c.to, time.Now()) {
+		c.expiry -= maxRemovalDelay.Milliseconds()
+	}
+	defer c.p.horizon.EndRemoval()
 	done, err := c.p.log.Rewrite(log.RewriteOptions{
 		From:               from,
 		To:                 to,
@@ -255,8 +269,8 @@ func (c *compaction) rewrite(group []log.Segment) error {
 	return errors.Join(errs...)
 }
 
-// finish encodes the transaction index of the group's new segment and updates the producer
-// snapshots. It runs before the new segment replaces the group.
+// finish encodes the transaction index of the group's new segment, and updates the producer
+// snapshots and the removal horizon. It runs before the new segment replaces the group.
 func (c *compaction) finish(from, to int64) (index []byte, differs bool, err error) {
 	old, err := c.p.txns.entriesIn(from, to)
 	if err != nil {
@@ -264,6 +278,9 @@ func (c *compaction) finish(from, to int64) (index []byte, differs bool, err err
 	}
 	if len(c.removedMarkers) > 0 {
 		err = c.endTxnsInSnapshots()
+	}
+	if err == nil && c.removedBelow > 0 {
+		err = c.saveHorizon(c.p.horizon.BeginRemoval, c.removedBelow)
 	}
 	return encodeTxnIndex(c.txns.Index), !slices.Equal(old, c.txns.Index), err
 }
@@ -277,7 +294,7 @@ func (c *compaction) filterBatch(b protocol.Batch) (protocol.Batch, error) {
 		if obsolete, err = c.txns.ObserveControl(b, &h); err != nil {
 			return nil, err
 		}
-		drop = obsolete && h.HasDeleteHorizon() && h.BaseTimestamp <= c.now
+		drop = obsolete && h.HasDeleteHorizon() && h.BaseTimestamp <= c.expiry
 	} else {
 		drop = c.txns.ObserveData(&h)
 	}
@@ -304,6 +321,9 @@ func (c *compaction) filterBatch(b protocol.Batch) (protocol.Batch, error) {
 func (c *compaction) noteRemoved(h *protocol.BatchHeader) {
 	if h.Control() {
 		c.removedMarkers[h.ProducerID] = h.LastOffset()
+		if h.NumRecords > 0 {
+			c.removedBelow = h.LastOffset() + 1
+		}
 	}
 }
 
@@ -325,7 +345,7 @@ func (c *compaction) filterRecords(
 ) (protocol.Batch, error) {
 	c.kept = c.kept[:0]
 	kept, tombstones := 0, false
-	expired := h.HasDeleteHorizon() && h.BaseTimestamp <= c.now
+	expired := h.HasDeleteHorizon() && h.BaseTimestamp <= c.expiry
 	decide := func(r protocol.RecordInfo, id *protocol.KeyID) error {
 		if r.Index%64 == 0 {
 			c.kept = append(c.kept, 0)
@@ -335,7 +355,11 @@ func (c *compaction) filterRecords(
 				c.keyless++
 				return nil
 			}
-			if offset < c.keys.Get(id) || r.NullValue && expired {
+			if offset < c.keys.Get(id) {
+				return nil
+			}
+			if r.NullValue && expired {
+				c.removedBelow = offset + 1
 				return nil
 			}
 		}

@@ -84,5 +84,7 @@
 //
 // Truncation of a follower: See truncate.go.
 //
+// Compaction while a follower is away: See removals.go.
+//
 // Moving to another log directory: See move.go.
 package partition

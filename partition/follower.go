@@ -26,6 +26,7 @@ type followerState struct {
 	highWatermark int64 // learned from a leader; at most the log end offset
 	// staleCheckpoints is set while a checkpoint file may be above its lowered value in memory.
 	staleCheckpoints bool
+	source           copySource // see removals.go
 }
 
 // NewFollower returns a Follower for the leader epoch that was passed to Partition.Follow.
@@ -44,6 +45,7 @@ type Fetched struct {
 	Records  []byte // may end in a partial batch
 	HW       int64
 	LogStart int64
+	Removals protocol.Removals
 }
 
 // checkEpochLocked returns an error unless the replica follows at f's epoch.
@@ -93,7 +95,8 @@ func (f *Follower) Position() (Position, error) {
 // A fetchedRun is a sequence of verified batches.
 type fetchedRun struct {
 	batches []byte
-	gap     bool // offsets are missing, so the leader has compacted its log
+	// gapEnd is the offset after the last gap, or 0. A gap means that the log was compacted.
+	gapEnd int64
 }
 
 // verify returns the batches of records that may be appended. It stops at a partial batch, and at
@@ -123,7 +126,9 @@ func (f *Follower) verify(records []byte) (run fetchedRun, err error) {
 			_, _, err = controlmarkers.Decode(b)
 		}
 		if err == nil {
-			run.gap = run.gap || h.BaseOffset > next
+			if h.BaseOffset > next {
+				run.gapEnd = h.BaseOffset
+			}
 			n, next = n+size, h.LastOffset()+1
 		}
 	}
@@ -135,16 +140,27 @@ func (f *Follower) verify(records []byte) (run fetchedRun, err error) {
 
 // Append appends the fetched batches unchanged, adopts the leader's high watermark and log start
 // offset, and returns the log end offset. After an error, some batches may have been appended. A
-// full disk fails only this call.
+// full disk fails only this call. If the batches cannot continue the log, Append restarts it at the
+// leader's log start offset instead.
 func (f *Follower) Append(r Fetched, now time.Time) (end int64, err error) {
 	p := f.p
 	defer p.failOnPanic(&err)
 	run, err := f.verify(r.Records)
+	if r.Removals.Version == 0 {
+		r.Removals.Horizon = run.gapEnd // the best estimate for a leader of an earlier release
+	}
 	if err == nil && len(run.batches) > 0 {
 		p.env.flusher.admit()
+		var missed bool
+		if missed, err = f.missedRemovals(r.Removals); missed {
+			p.logger().Info("copying the log again because the leader has compacted past its end",
+				"end", f.end, "horizon", r.Removals.Horizon)
+			err = f.Restart(r.LogStart, now)
+			return f.end, err
+		}
 		// An empty log may start within the leader's batch.
 		base := protocol.Batch(run.batches).Header().BaseOffset
-		if base < f.end && p.log.Start() == f.end {
+		if err == nil && base < f.end && p.log.Start() == f.end {
 			err = f.Restart(base, now)
 		}
 	}
@@ -157,7 +173,7 @@ func (f *Follower) Append(r Fetched, now time.Time) (end int64, err error) {
 		return f.end, err
 	}
 	if len(run.batches) > 0 {
-		err = f.writeLocked(run, now)
+		err = f.writeLocked(run, r.Removals.Horizon, now)
 	}
 	before := f.end
 	f.end = p.log.End()
@@ -178,7 +194,7 @@ func (f *Follower) Append(r Fetched, now time.Time) (end int64, err error) {
 }
 
 // writeLocked writes a run to the log and applies it to the derived state.
-func (f *Follower) writeLocked(run fetchedRun, now time.Time) error {
+func (f *Follower) writeLocked(run fetchedRun, horizon int64, now time.Time) error {
 	p := f.p
 	if base := protocol.Batch(run.batches).Header().BaseOffset; base < f.end {
 		return fmt.Errorf("fetched at %d, the batch starts at %d: %w",
@@ -190,7 +206,10 @@ func (f *Follower) writeLocked(run fetchedRun, now time.Time) error {
 	if err := p.syncNewFilesLocked(); err != nil {
 		return err
 	}
-	if run.gap {
+	if err := p.horizon.Extend(f.end, horizon); err != nil {
+		return p.storageErrorLocked(err)
+	}
+	if run.gapEnd > 0 {
 		if err := p.cleaning.markCompacted(p.log.Start(), p.env.dir.checkpointCleaned); err != nil {
 			return p.storageErrorLocked(err)
 		}

@@ -71,7 +71,7 @@ func (r *replicaOnDisk) fetchFrom(t testing.TB, leader *Partition, maxBytes int)
 		_, err = res.Slice.WriteTo(&records)
 		res.Slice.Release()
 		must(t, err)
-		end, err = f.Append(Fetched{records.Bytes(), res.HW, res.LogStart}, start)
+		end, err = f.Append(Fetched{records.Bytes(), res.HW, res.LogStart, res.Removals}, start)
 	}
 	must(t, err)
 	return end == o.End

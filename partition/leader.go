@@ -86,6 +86,9 @@ func (l Leader) Assign(a Assignment, now time.Time) (err error) {
 			a.LeaderEpoch, v.offsets.LeaderEpoch, kerr.FencedLeaderEpoch)
 	}
 	end := p.log.End()
+	if err := p.horizon.Extend(end, 0); err != nil { // it changes only in an unclean election
+		return p.storageErrorLocked(err)
+	}
 	p.epochs.begin(a.LeaderEpoch, end)
 	v.lead(&a, p.env.nodeID, end, now)
 	p.publishLocked()
@@ -133,6 +136,9 @@ func (l Leader) Fetched(r Progress) (standing Standing, err error) {
 		}
 		if r.LogStart != f.start {
 			v.wakeLogEndLocked() // the low watermark may have moved
+		}
+		if r.Offset != f.end && r.Offset < o.HW {
+			f.catchingUp = r.Now
 		}
 		keepsPace := f.record(&r, o.End)
 		switch {

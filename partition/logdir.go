@@ -212,6 +212,7 @@ func (s *LogDir) newPartition(
 	}
 	p.cfg.Store(cfg)
 	p.epochs.set(nil)
+	p.horizon.Init(s.env.fsys, p.dir)
 	p.view.offsets.LeaderEpoch = -1
 	p.cleaning.enqueueAt = math.MaxInt64
 	return p

@@ -332,7 +332,8 @@ func isReplicaFile(name string) bool {
 		log.ExtSnapshot, logdir.ExtWindow:
 		return ok
 	}
-	return name == logdir.MetadataFile || name == logdir.LeaderEpochsFile
+	return name == logdir.MetadataFile || name == logdir.LeaderEpochsFile ||
+		name == logdir.HorizonFile
 }
 
 // copyFile copies a file if it has changed. For an append-only file it copies only the new bytes.

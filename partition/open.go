@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"oncelog/log"
+	"oncelog/logdir"
 )
 
 // openWithManifest opens the partition and checks it against the manifest, if there is one. It
@@ -92,7 +94,9 @@ func (p *Partition) openDerivedState(r log.Report, rec *recovery) error {
 	p.txns = &txnIndex{partitionFiles: p.files(), snapshots: &p.snapshots}
 	p.mu.dir = dirState{change: p.env.dirSync.changed(), created: true, durable: p.log.End() > 0}
 	p.mu.unstableFloor = p.log.Start()
+	cleaned, _ := p.cleaning.checkpoint()
 	return errors.Join(
+		p.horizon.Load(slices.Contains(r.Others, logdir.HorizonFile), min(cleaned, p.log.End())),
 		p.snapshots.removeOrphans(r.Others, resumed),
 		p.txns.adopt(r.Others),
 		p.epochs.load(p.files()),

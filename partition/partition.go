@@ -16,6 +16,7 @@ import (
 	"oncelog/idempotence"
 	"oncelog/log"
 	"oncelog/logdir"
+	"oncelog/partition/internal/horizon"
 	"oncelog/protocol"
 )
 
@@ -40,6 +41,7 @@ type Partition struct {
 	cfg             atomic.Pointer[config.Topic]
 	snapshots       snapshotStore
 	epochs          epochCache
+	horizon         horizon.Horizon
 	producersLoaded atomic.Bool // mu.producers is not nil
 
 	syncState syncState

@@ -20,11 +20,14 @@ func (p *Partition) Read(r ReadRequest) (res ReadResult, err error) {
 		return res, err
 	}
 	for {
-		truncations := p.log.Truncations()
+		truncations, version := p.log.Truncations(), p.horizon.Version()
 		res, err = p.read(&r)
 		if p.log.Truncations() == truncations {
 			if res.Slice.Len > 0 {
 				res.log, res.truncations = p.log, truncations
+				if r.Isolation == ReadLogEnd {
+					res.Removals = removalsSince(p, version)
+				}
 			}
 			return res, err
 		}

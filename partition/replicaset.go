@@ -44,6 +44,8 @@ type remoteReplica struct {
 	// partition, so it counts as caught up until it is seen behind.
 	atEnd    bool
 	caughtUp time.Time // when it last had every record
+	// catchingUp is when it last made progress below the high watermark.
+	catchingUp time.Time
 
 	subscriber Subscriber
 }

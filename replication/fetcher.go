@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/partition"
+	"oncelog/protocol"
 )
 
 // maxDiskWorkers is the number of partitions of one response that may wait for an fsync at once.
@@ -252,6 +253,7 @@ func (u *update) apply(now time.Time) {
 	}
 	got := partition.Fetched{
 		Records: r.RecordBatches, HW: r.HighWatermark, LogStart: r.LogStartOffset,
+		Removals: protocol.RemovalsOf(r),
 	}
 	var refused error
 	if u.admit != nil && len(got.Records) > 0 {

@@ -143,7 +143,8 @@ func (resp *Response) appendEntry(dst []byte, e *Entry, flexible bool) []byte {
 	return appendLength(dst, e.Result.Slice.Len, flexible)
 }
 
-// appendEntryTags appends the diverging epoch (tag 0) and the current leader (tag 1), if set.
+// appendEntryTags appends the diverging epoch (tag 0), the current leader (tag 1) and the removals
+// of a compacted log, if set.
 func appendEntryTags(dst []byte, e *Entry) []byte {
 	diverging, hasLeader := e.Result.Diverging, e.Leader >= 0 || e.LeaderEpoch >= 0
 	n := byte(0)
@@ -151,6 +152,10 @@ func appendEntryTags(dst []byte, e *Entry) []byte {
 		n++
 	}
 	if hasLeader {
+		n++
+	}
+	hasRemovals := e.Result.Removals.Version != 0
+	if hasRemovals {
 		n++
 	}
 	dst = append(dst, n)
@@ -165,6 +170,9 @@ func appendEntryTags(dst []byte, e *Entry) []byte {
 		dst = binary.BigEndian.AppendUint32(dst, uint32(e.Leader))
 		dst = binary.BigEndian.AppendUint32(dst, uint32(e.LeaderEpoch))
 		dst = append(dst, 0)
+	}
+	if hasRemovals {
+		dst = e.Result.Removals.AppendTag(dst)
 	}
 	return dst
 }

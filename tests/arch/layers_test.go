@@ -82,6 +82,7 @@ partition          -> logdir log idempotence controlmarkers config protocol
                       internal/vfs internal/clock partition/internal/
 partition/internal/background -> internal/timerheap
 partition/internal/cleanedtxns -> controlmarkers protocol
+partition/internal/horizon -> logdir protocol internal/vfs
 partition/internal/offsetmap -> protocol
 logdir             -> protocol internal/vfs
 log                -> protocol internal/vfs

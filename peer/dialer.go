@@ -2,23 +2,72 @@ package peer
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
 	"oncelog/config"
+	"oncelog/protocol"
 	"oncelog/security/login"
 )
 
-// A Dialer opens secured connections. All fields are required.
+// A Dialer opens secured connections.
 type Dialer struct {
 	Dial     func(ctx context.Context, network, address string) (net.Conn, error)
 	Config   func() *config.Broker
 	ClientID string
+
+	// ClusterID returns "" while it is unknown. Only connections to a given node require it.
+	ClusterID func() string
+	// WrongNode, if not nil, is called when another node has answered at the endpoint of id.
+	WrongNode func(id int32, e cluster.Endpoint)
+}
+
+// errWrongNode means that an address leads elsewhere, for example because a name is stale.
+var errWrongNode = errors.New("another node or cluster answers there")
+
+// ConnectNode is like Connect, but fails unless the node with the given id answers at e.
+func (d *Dialer) ConnectNode(
+	ctx context.Context, id int32, e cluster.Endpoint,
+) (conn net.Conn, lifetime time.Duration, err error) {
+	if conn, lifetime, err = d.Connect(ctx, e); err != nil {
+		return nil, 0, err
+	}
+	if err = d.Greet(ctx, conn, id); err == nil {
+		return conn, lifetime, nil
+	}
+	conn.Close()
+	if errors.Is(err, errWrongNode) && d.WrongNode != nil {
+		d.WrongNode(id, e)
+	}
+	return nil, 0, err
+}
+
+// Greet checks with ApiVersions (KIP-1242) that the node with the given id answers on an idle
+// connection. It closes conn if ctx ends first.
+func (d *Dialer) Greet(ctx context.Context, conn net.Conn, id int32) error {
+	req := kmsg.NewPtrApiVersionsRequest()
+	req.Version, req.ClientSoftwareName, req.ClientSoftwareVersion = 5, "oncelog", "1"
+	if own := d.ClusterID(); own != "" {
+		req.ClusterID, req.NodeID = &own, id
+	}
+	disarm := context.AfterFunc(ctx, func() { conn.Close() })
+	resp, err := req.RequestWith(ctx, protocol.Lockstep(conn, d.ClientID))
+	switch {
+	case !disarm():
+		return ctx.Err()
+	case err != nil:
+		return err
+	case resp.ErrorCode == kerr.RebootstrapRequired.Code:
+		return errWrongNode
+	}
+	return kerr.ErrorForCode(resp.ErrorCode)
 }
 
 // Connect returns a connection that is ready for requests. A lifetime other than 0 is that of its

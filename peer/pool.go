@@ -20,9 +20,17 @@ type Pool struct {
 	dialer *Dialer
 
 	mu     sync.Mutex // guards the fields below, and target.idle
-	byAddr map[cluster.Endpoint]*target
+	byAddr map[destination]*target
 	open   map[*protocol.Client]struct{} // nil once the pool is closed
 }
+
+// A destination is an endpoint and the node that must answer there, or anyNode.
+type destination struct {
+	node     int32
+	endpoint cluster.Endpoint
+}
+
+const anyNode = -1
 
 // A target holds the connections to one endpoint.
 type target struct {
@@ -39,7 +47,7 @@ type connection struct {
 func NewPool(d *Dialer) *Pool {
 	return &Pool{
 		dialer: d,
-		byAddr: map[cluster.Endpoint]*target{},
+		byAddr: map[destination]*target{},
 		open:   map[*protocol.Client]struct{}{},
 	}
 }
@@ -48,14 +56,22 @@ func NewPool(d *Dialer) *Pool {
 func (p *Pool) Request(
 	ctx context.Context, e cluster.Endpoint, req kmsg.Request,
 ) (kmsg.Response, error) {
-	t := p.target(e)
+	return p.RequestNode(ctx, anyNode, e, req)
+}
+
+// RequestNode is like Request, but fails unless the node with the given id answers at e.
+func (p *Pool) RequestNode(
+	ctx context.Context, id int32, e cluster.Endpoint, req kmsg.Request,
+) (kmsg.Response, error) {
+	to := destination{id, e}
+	t := p.target(to)
 	select {
 	case t.slots <- struct{}{}:
 		defer func() { <-t.slots }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	c, err := p.connect(ctx, e, t)
+	c, err := p.connect(ctx, to, t)
 	if err != nil {
 		return nil, err
 	}
@@ -70,24 +86,24 @@ func (p *Pool) Request(
 	return resp, nil
 }
 
-func (p *Pool) target(e cluster.Endpoint) *target {
+func (p *Pool) target(to destination) *target {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.byAddr[e] == nil {
-		p.byAddr[e] = &target{slots: make(chan struct{}, maxConnections)}
+	if p.byAddr[to] == nil {
+		p.byAddr[to] = &target{slots: make(chan struct{}, maxConnections)}
 	}
-	return p.byAddr[e]
+	return p.byAddr[to]
 }
 
 // connect returns an idle connection that is still usable, or a new one.
-func (p *Pool) connect(ctx context.Context, e cluster.Endpoint, t *target) (connection, error) {
+func (p *Pool) connect(ctx context.Context, to destination, t *target) (connection, error) {
 	for c, ok := p.takeIdle(t); ok; c, ok = p.takeIdle(t) {
 		if c.Err() == nil && (c.expires.IsZero() || time.Now().Before(c.expires)) {
 			return c, nil
 		}
 		p.discard(c)
 	}
-	conn, lifetime, err := p.dialer.Connect(ctx, e)
+	conn, lifetime, err := p.dial(ctx, to)
 	if err != nil {
 		return connection{}, err
 	}
@@ -103,6 +119,13 @@ func (p *Pool) connect(ctx context.Context, e cluster.Endpoint, t *target) (conn
 	}
 	p.open[c.Client] = struct{}{}
 	return c, nil
+}
+
+func (p *Pool) dial(ctx context.Context, to destination) (net.Conn, time.Duration, error) {
+	if to.node == anyNode {
+		return p.dialer.Connect(ctx, to.endpoint)
+	}
+	return p.dialer.ConnectNode(ctx, to.node, to.endpoint)
 }
 
 func (p *Pool) takeIdle(t *target) (c connection, ok bool) {

@@ -26,6 +26,7 @@ import (
 //     software name and version (KIP-511). A malformed name or version is INVALID_REQUEST.
 //   - v4 also lists features with minimum level 0, which break v3 clients (KAFKA-17011).
 //   - v5 adds the expected cluster and node. A mismatch is REBOOTSTRAP_REQUIRED (KIP-1242).
+//     A voter whose image is still empty compares only the node.
 
 const apiVersionsKey = 18
 
@@ -47,7 +48,7 @@ func (h *versionsHandler) handleApiVersions(
 		resp.ErrorCode = kerr.InvalidRequest.Code
 		return network.Respond(resp)
 	case req.Version >= 5 && req.ClusterID != nil &&
-		(*req.ClusterID != im.ClusterID || req.NodeID != h.NodeID):
+		(im.ClusterID != "" && *req.ClusterID != im.ClusterID || req.NodeID != h.NodeID):
 		resp.ErrorCode = kerr.RebootstrapRequired.Code
 		return network.Respond(resp)
 	}

@@ -33,9 +33,12 @@ type testCluster struct {
 	mu        sync.Mutex
 	listeners map[string]*memoryListener // by address
 	conns     map[net.Conn][2]int32      // the nodes at both ends; 0 is a client
+	dialed    map[net.Conn]string
 	isolated  map[int32]bool
 	stalled   map[int32]bool       // nodes that cannot reach client listeners
 	watches   map[int32][]net.Conn // by the node that is watched
+	// route, if not nil, returns the address at which a node's dial arrives, or "" to drop it.
+	route func(from int32, address string) string
 }
 
 type testNode struct {
@@ -78,6 +81,7 @@ func newCluster(t *testing.T, n int32, settings ...string) *testCluster {
 		t: t, nodes: map[int32]*testNode{}, listeners: map[string]*memoryListener{},
 		conns: map[net.Conn][2]int32{}, isolated: map[int32]bool{},
 		watches: map[int32][]net.Conn{}, stalled: map[int32]bool{},
+		dialed: map[net.Conn]string{},
 	}
 	var voters []string
 	for id := int32(1); id <= n; id++ {
@@ -209,6 +213,18 @@ func (c *testCluster) stall(id int32) {
 	c.stalled[id] = true
 	for conn, ends := range c.conns {
 		if ends[0] == id {
+			conn.Close()
+		}
+	}
+}
+
+// reroute sets c.route, and closes the connections between nodes that it changes.
+func (c *testCluster) reroute(route func(from int32, address string) string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.route = route
+	for conn, ends := range c.conns {
+		if to := c.dialed[conn]; route != nil && ends[0] != 0 && route(ends[0], to) != to {
 			conn.Close()
 		}
 	}
@@ -361,6 +377,11 @@ func (c *testCluster) dialer(from int32) func(context.Context, string, string) (
 func (c *testCluster) connect(from int32, address string) (net.Conn, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.route != nil && from != 0 {
+		if address = c.route(from, address); address == "" {
+			return nil, nil
+		}
+	}
 	l, to := c.listeners[address], int32(netip.MustParseAddrPort(address).Addr().As4()[3])
 	if l == nil {
 		return nil, syscall.ECONNREFUSED
@@ -378,7 +399,7 @@ func (c *testCluster) connect(from int32, address string) (net.Conn, error) {
 	}
 	near, far := net.Pipe()
 	l.conns <- far
-	c.conns[far] = [2]int32{from, to}
+	c.conns[far], c.dialed[far] = [2]int32{from, to}, address
 	select {
 	case <-l.closed:
 		far.Close()

@@ -3,18 +3,14 @@ package server
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net"
 	"strconv"
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"oncelog/cluster"
 	"oncelog/doctor/host"
 	"oncelog/network"
-	"oncelog/protocol"
 	"oncelog/protocol/report"
 	"oncelog/server/internal/handler"
 )
@@ -72,8 +68,11 @@ func (h *hostReporter) checkLinks(ctx context.Context, im *cluster.Image) []repo
 		})
 		link := &links[len(links)-1]
 		wg.Go(func() {
-			if err := h.greet(ctx, e, im.ClusterID, id); err != nil {
+			// An open connection would outlast a lost name or an expired certificate.
+			if conn, _, err := h.peers.dialer.ConnectNode(ctx, id, e); err != nil {
 				link.Error = err.Error()
+			} else {
+				conn.Close()
 			}
 		})
 	}
@@ -90,24 +89,4 @@ func (h *hostReporter) checkLinks(ctx context.Context, im *cluster.Image) []repo
 	}
 	wg.Wait()
 	return links
-}
-
-// greet uses a new connection, because an open one outlasts a lost name or an expired certificate.
-func (h *hostReporter) greet(
-	ctx context.Context, e cluster.Endpoint, clusterID string, id int32,
-) error {
-	conn, _, err := h.peers.dialer.Connect(ctx, e)
-	if err != nil {
-		return err
-	}
-	client := protocol.NewClient(conn, h.peers.dialer.ClientID)
-	defer client.Close()
-	resp, err := (&kmsg.ApiVersionsRequest{
-		Version: 5, ClientSoftwareName: "oncelog", ClientSoftwareVersion: "1",
-		ClusterID: &clusterID, NodeID: id,
-	}).RequestWith(ctx, client)
-	if err == nil && resp.ErrorCode != 0 {
-		err = errors.New("another node or cluster answers there")
-	}
-	return err
 }

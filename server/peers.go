@@ -3,13 +3,16 @@ package server
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net"
+	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
 	"oncelog/peer"
+	"oncelog/server/internal/handler"
 )
 
 // peers reaches other nodes by their ids.
@@ -20,8 +23,23 @@ type peers struct {
 	image  func() *cluster.Image
 }
 
-func newPeers(d *peer.Dialer, image func() *cluster.Image) *peers {
-	return &peers{d, peer.NewPool(d), peer.NewPool(d), image}
+func newPeers(o Options, n *handler.Node) *peers {
+	d := &peer.Dialer{
+		Dial: o.Dial, Config: n.Config, ClientID: nodeClientPrefix + strconv.Itoa(int(n.NodeID)),
+		ClusterID: func() string {
+			if m := n.Metadata.Load().Member(); m != nil {
+				return m.ClusterID()
+			}
+			return n.Image().ClusterID
+		},
+		WrongNode: func(id int32, e cluster.Endpoint) {
+			n.Log.Log(context.Background(), n.Warnings.Level(e.Host),
+				"another node or cluster answers at the address of a node: check its name",
+				slog.Int("node", int(id)),
+				slog.String("address", net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port)))))
+		},
+	}
+	return &peers{d, peer.NewPool(d), peer.NewPool(d), n.Image}
 }
 
 // request sends req to a broker. Concurrent requests arrive in any order.
@@ -30,7 +48,7 @@ func (ps *peers) request(ctx context.Context, id int32, req kmsg.Request) (kmsg.
 	if err != nil {
 		return nil, err
 	}
-	resp, err := ps.pool.Request(ctx, e, req)
+	resp, err := ps.pool.RequestNode(ctx, id, e, req)
 	if err != nil {
 		return nil, fmt.Errorf("broker %d: %w", id, err)
 	}
@@ -45,7 +63,7 @@ func (ps *peers) requestVoter(
 	if err != nil {
 		return nil, err
 	}
-	return ps.pool.Request(ctx, e, req)
+	return ps.pool.RequestNode(ctx, id, e, req)
 }
 
 // connect returns a connection to a broker that the caller owns.
@@ -54,10 +72,11 @@ func (ps *peers) connect(ctx context.Context, id int32) (net.Conn, time.Duration
 	if err != nil {
 		return nil, 0, err
 	}
-	return ps.dialer.Connect(ctx, e)
+	return ps.dialer.ConnectNode(ctx, id, e)
 }
 
 // connectVoter returns a connection to the controller listener of a voter that the caller owns.
+// The quorum's handshake checks who has answered.
 func (ps *peers) connectVoter(ctx context.Context, id int32) (net.Conn, error) {
 	e, err := ps.dialer.Voter(id)
 	if err != nil {

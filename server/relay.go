@@ -74,7 +74,7 @@ func (r *relay) send(
 	if err != nil {
 		return nil, err
 	}
-	resp, err := r.peers.users.Request(ctx, e, envelope)
+	resp, err := r.peers.users.RequestNode(ctx, node, e, envelope)
 	if err != nil {
 		return nil, err
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"log/slog"
 	"net"
-	"strconv"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -21,7 +20,6 @@ import (
 	"oncelog/internal/vfs"
 	"oncelog/network"
 	"oncelog/partition"
-	"oncelog/peer"
 	"oncelog/reconcile"
 	"oncelog/security/login"
 	"oncelog/server/internal/handler"
@@ -126,9 +124,7 @@ func New(o Options) (*Server, error) {
 	if o.Config.Clustered() {
 		s.handlers.addClusterAPIs(s.apis)
 	}
-	s.peers = newPeers(&peer.Dialer{
-		Dial: o.Dial, Config: n.Config, ClientID: nodeClientPrefix + strconv.Itoa(int(n.NodeID)),
-	}, n.Image)
+	s.peers = newPeers(o, n)
 	n.Guard = s.apis.guard(o, n, loggers)
 	s.brokerEpoch.Store(-1)
 	s.node.Settings.Store(o.Config)

@@ -45,6 +45,12 @@ type refusal string
 
 func (r refusal) Error() string { return string(r) }
 
+// A misdirection is the refusal of another node than the one that was dialed. A stale name causes
+// it, so it says nothing about the caller.
+type misdirection string
+
+func (m misdirection) Error() string { return string(m) }
+
 func appendMessage(b []byte, message any) []byte {
 	data, _ := json.Marshal(message) // both types always encode, in a few hundred bytes
 	return append(binary.BigEndian.AppendUint16(b, uint16(len(data))), data...)
@@ -76,7 +82,7 @@ func (s *status) judge(h *hello, running bool) string {
 			"check cluster.id and log.dirs", from.NodeID, from.ClusterID, s.NodeID, s.ClusterID)
 	case h.To != s.NodeID:
 		return fmt.Sprintf("node %d answers at the address of voter %d: "+
-			"check node.id and controller.quorum.voters", s.NodeID, h.To)
+			"check its name, node.id and controller.quorum.voters", s.NodeID, h.To)
 	case !slices.Contains(s.Voters, from.NodeID):
 		return fmt.Sprintf("node %d is not among the voters %v, and only voters can join: "+
 			"check node.id and controller.quorum.voters", from.NodeID, s.Voters)
@@ -120,6 +126,9 @@ func (m *Member) open(
 		err = errors.New("no answer")
 	} else if err == nil && peer.Refusal != "" {
 		err = refusal(peer.Refusal)
+		if peer.NodeID >= 0 && peer.NodeID != to {
+			err = misdirection(peer.Refusal)
+		}
 	}
 	if err != nil {
 		conn.Close()

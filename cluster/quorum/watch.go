@@ -102,9 +102,10 @@ func (m *Member) watch(id int32, wake <-chan struct{}) {
 
 // noteStatus records the outcome of a watch's latest read or dial.
 func (m *Member) noteStatus(id int32, s status, conn net.Conn, err error) {
-	if r, ok := errors.AsType[refusal](err); ok {
-		m.opts.Logger.Log(m.ctx, m.warnings.Level("out", string(r)), "refused by a voter",
-			slog.Int("voter", int(id)), slog.String("reason", string(r)))
+	switch err.(type) {
+	case refusal, misdirection:
+		m.opts.Logger.Log(m.ctx, m.warnings.Level("out", err.Error()), "refused by a voter",
+			slog.Int("voter", int(id)), slog.String("reason", err.Error()))
 	}
 	leader := m.Leader()
 	m.mu.Lock()

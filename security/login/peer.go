@@ -17,9 +17,6 @@ import (
 	"oncelog/security/tlsconfig"
 )
 
-// maxLoginBytes limits a response during a login.
-const maxLoginBytes = 1 << 20
-
 // Peer is like [Connect], but returns a client.
 func Peer(
 	ctx context.Context, cfg *config.Broker, e *cluster.Endpoint, conn net.Conn, clientID string,
@@ -44,7 +41,7 @@ func Connect(
 		secured, err = handshake(ctx, cfg.ForListener(e.Name), e.Host, conn)
 	}
 	if err == nil && kind.UsesSASL() {
-		lifetime, err = logIn(ctx, static(cfg), e.Name, lockstep{secured, clientID})
+		lifetime, err = logIn(ctx, static(cfg), e.Name, protocol.Lockstep(secured, clientID))
 	}
 	if !disarm() {
 		err = ctx.Err()
@@ -54,26 +51,6 @@ func Connect(
 		return nil, 0, err
 	}
 	return secured, lifetime, nil
-}
-
-// lockstep sends one request at a time and reads nothing beyond its response, so that the
-// connection can be used for something else afterwards.
-type lockstep struct {
-	conn     net.Conn
-	clientID string
-}
-
-func (l lockstep) Request(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
-	if _, err := l.conn.Write(protocol.AppendRequest(nil, 0, &l.clientID, req)); err != nil {
-		return nil, err
-	}
-	frames := protocol.FrameReader{Max: maxLoginBytes}
-	frame, err := frames.Read(l.conn, nil)
-	if err != nil {
-		return nil, err
-	}
-	resp := req.ResponseKind()
-	return resp, protocol.ParseResponse(frame, resp)
 }
 
 func handshake(

@@ -81,8 +81,9 @@ func TestStreamsGroupSurvivesItsCoordinator(t *testing.T) {
 				store := kmsg.TopicInfo{Topic: "store", ReplicationFactor: 3}
 				equal(t, "join", c.streams(streamsJoin("a", store)),
 					"epoch 2: Internal topics are missing: store")
-				c.await("the changelog", func() bool { return c.image().Topic("store") != nil })
-				synctest.Wait()
+				c.await("the changelog", func() bool {
+					return c.nodes[coordinator].node.Image().Topic("store") != nil
+				})
 				equal(t, "ready", c.streams(streamsBeat("a", 2)), "epoch 3 [0 1 2]")
 				equal(t, "second", c.streams(streamsJoin("b", store)), "epoch 4")
 				equal(t, "revoke", c.streams(streamsBeat("a", 3, 0, 1, 2)), "epoch 3 [0 1]")

@@ -37,6 +37,9 @@ type Options struct {
 	CheckConfig func(next *config.Broker, keys []string) error
 	// Dial connects to the controller listener of a voter. It is required if Config is clustered.
 	Dial func(ctx context.Context, voter int32) (net.Conn, error)
+	// Examine returns a clustered node's health; see quorum.Options. If it is nil, the node takes
+	// no part in suspicion.
+	Examine func(elapsed time.Duration) quorum.Findings
 }
 
 // Stores holds raft's log, its term and vote, and its snapshots.
@@ -246,6 +249,8 @@ func (c *Controller) lead(ctx context.Context, term uint64) error {
 				return raft.ErrLeadershipLost
 			}
 			p = newProposal(duties.decide)
+		case <-duties.imageChanged:
+			p = newProposal(duties.decide)
 		case <-duties.timer.C:
 			p = newProposal(duties.decide)
 		}
@@ -283,7 +288,7 @@ func (c *Controller) commitBatch(term uint64, ps []*proposal) error {
 		clustered:   c.member != nil, index: int64(c.raft.LastIndex()) + 1,
 	}
 	if d.clustered {
-		d.sessions = &c.sessions
+		d.sessions, d.suspects = &c.sessions, c.member.Suspects()
 	}
 	var all []record
 	results := make([]error, len(ps))

@@ -3,6 +3,7 @@ package cluster
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/cluster/quorum"
 	"oncelog/config"
 	"oncelog/protocol"
 )
@@ -20,6 +21,7 @@ type decider struct {
 	index     int64 // raft index of the entry that is being decided; 0 means im.Index+1
 
 	sessions *sessions // nil on a single node
+	suspects []quorum.Suspect
 
 	mutations   func(partitions int) error           // see Controller.Metered; may be nil
 	checkConfig func(*config.Broker, []string) error // see Options.CheckConfig; may be nil

@@ -146,6 +146,8 @@ func (e *elector) next(old *Partition, cfg *config.Topic, w wish) Partition {
 
 	p.ISR = filter(p.ISR, func(id int32) bool { return available(id) && complete(id) })
 	p.ELR = filter(union(old.ELR, old.ISR), complete) // trimmed once the ISR is final
+	minISR := min(int(cfg.MinInsyncReplicas), len(p.Replicas))
+	candidates := e.avoid(&p, minISR)
 	if e.d.clustered {
 		p.LastKnownELR = union(leavers(old, p.ISR), p.LastKnownELR)
 	}
@@ -158,7 +160,7 @@ func (e *elector) next(old *Partition, cfg *config.Topic, w wish) Partition {
 	case w.loss == lostAll:
 		e.forget(&p, w.broker)
 	}
-	if p.Leader = cleanLeader(&p, w.election, available); p.Leader == noLeader {
+	if p.Leader = cleanLeader(&candidates, w.election, available); p.Leader == noLeader {
 		unclean := cfg.UncleanLeaderElection || w.election == uncleanLeader
 		if p.Leader = incompleteLeader(&p, unclean, available); p.Leader != noLeader {
 			p.ELR, p.Recovering = nil, true // its log now defines what is committed
@@ -167,7 +169,7 @@ func (e *elector) next(old *Partition, cfg *config.Topic, w wish) Partition {
 	if p.Leader != noLeader && len(p.ISR) == 0 {
 		p.ISR = []int32{p.Leader}
 	}
-	if len(p.ISR) >= min(int(cfg.MinInsyncReplicas), len(p.Replicas)) {
+	if len(p.ISR) >= minISR {
 		p.ELR = nil
 	}
 	outside := func(id int32) bool { return !slices.Contains(p.ISR, id) }

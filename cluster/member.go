@@ -63,13 +63,17 @@ func (c *Controller) openMember(ctx context.Context) (run func(), err error) {
 		conf.HeartbeatTimeout)
 	conf.LeaderLeaseTimeout, conf.CommitTimeout = conf.HeartbeatTimeout, commitTimeout
 	conf.TrailingLogs, conf.ShutdownOnRemove = memberTrailingLogs, false
+	var suspicion time.Duration
+	if o.Examine != nil {
+		suspicion = SuspicionTimeout(o.Config)
+	}
 	c.member, err = quorum.Open(quorum.Options{
 		NodeID: o.NodeID, Voters: o.Config.Voters(),
 		ClusterID: func() string { return cmp.Or(o.ClusterID, c.Image().ClusterID) },
 		Raft:      conf, Machine: c.machine,
 		Log: c.stores.Log, Stable: c.stores.Stable, Snapshots: c.stores.Snapshots,
 		Dial: o.Dial, RequestTimeout: timeout("controller.quorum.request.timeout.ms"),
-		Failed: c.fail, Logger: o.Logger,
+		Failed: c.fail, Logger: o.Logger, SuspicionTimeout: suspicion, Examine: o.Examine,
 	})
 	if err != nil {
 		return nil, errors.Join(err, c.stores.Close())

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -52,7 +53,7 @@ func newMetrics(r prometheus.Registerer, c *Controller) *metrics {
 			func() float64 { return float64(c.Image().tokens.Len()) }),
 	}
 	if c.member != nil {
-		m.collectors = append(m.collectors,
+		m.collectors = append(m.collectors, suspectCollector{c},
 			gauge("voters_reachable", "Voters that answer this node, including itself.",
 				func() float64 { return float64(c.member.Reachable()) }),
 			gauge("active_brokers", "Registered brokers that are not fenced (ActiveBrokerCount).",
@@ -69,6 +70,27 @@ func newMetrics(r prometheus.Registerer, c *Controller) *metrics {
 		r.MustRegister(m.collectors...)
 	}
 	return m
+}
+
+var suspectDesc = prometheus.NewDesc("oncelog_controller_suspect",
+	"1 if the active controller suspects the node.", []string{"suspect", "evidence"}, nil)
+
+type suspectCollector struct{ c *Controller }
+
+func (suspectCollector) Describe(ch chan<- *prometheus.Desc) { ch <- suspectDesc }
+
+func (sc suspectCollector) Collect(ch chan<- prometheus.Metric) {
+	suspects := sc.c.Suspects()
+	for _, id := range sc.c.member.Voters() {
+		value, evidence := 0.0, ""
+		for _, s := range suspects {
+			if s.Node == id {
+				value, evidence = 1, strings.ToValidUTF8(s.Evidence, "?")
+			}
+		}
+		ch <- prometheus.MustNewConstMetric(suspectDesc, prometheus.GaugeValue, value,
+			brokerName(id), evidence)
+	}
 }
 
 func (c *Controller) countBrokers(match func(*Broker) bool) func() float64 {

@@ -55,13 +55,16 @@ func (c *Controller) seemsGone(b *Broker, now time.Time) bool {
 }
 
 // duties are what the active controller of a cluster does without a request. The controller's
-// goroutine owns them. On a single node neither channel ever receives.
+// goroutine owns them. On a single node no channel ever receives.
 type duties struct {
 	c       *Controller
 	changed <-chan struct{} // the quorum's
 	timer   *time.Timer
 
 	nextBalance, nextUnclean time.Time
+
+	suspects     []int32         // the active brokers that were suspect at the last decision
+	imageChanged <-chan struct{} // nil unless there are any
 }
 
 func (c *Controller) newDuties() *duties {
@@ -106,6 +109,9 @@ func (du *duties) decide(d *decider) []record {
 			return d.fence(b.ID)
 		}
 		next = min(next, left)
+	}
+	if records := du.avoidSuspects(d); len(records) > 0 {
+		return records
 	}
 	switch {
 	case !now.Before(du.nextUnclean):

@@ -32,6 +32,9 @@ type Options[M Machine] struct {
 	// CommitTimeout, if positive, bounds how long a reply waits for the high watermark. Its caller
 	// then receives COORDINATOR_NOT_AVAILABLE, although the operation may still commit.
 	CommitTimeout time.Duration
+	// Withdrawn, if not nil, reports that another node has taken over a partition that is still
+	// loaded here. It must not block.
+	Withdrawn func(topic string, partition int32) bool
 
 	Clock      *clock.Clock   // nil: real time
 	Codec      protocol.Codec // compression of appended batches
@@ -225,6 +228,9 @@ func (h *Host[M]) changedLocked() {
 // Get returns the shard of a partition. It fails with kerr.CoordinatorLoadInProgress while the
 // partition is loading, and with kerr.NotCoordinator if this node does not lead it.
 func (h *Host[M]) Get(partition int32) (*Shard[M], error) {
+	if o := &h.options; o.Withdrawn != nil && o.Withdrawn(o.Topic, partition) {
+		return nil, kerr.NotCoordinator
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.getLocked(partition)

@@ -149,6 +149,16 @@ func (s *Service) Close(ctx context.Context) {
 	s.acceptors.Wait()
 }
 
+// Disconnect closes the open connections, except those of controller listeners. It does not wait
+// for their handlers.
+func (s *Service) Disconnect() {
+	for _, c := range s.conns.all() {
+		if !c.session.Listener.Controller {
+			c.close()
+		}
+	}
+}
+
 // Stats is a snapshot of a service's state.
 type Stats struct {
 	Connections  int

@@ -92,6 +92,8 @@ func (m *Manager) fromBroker(r *network.Request) bool {
 			req.Version >= 15 && req.ReplicaState.ID >= 0
 	case *kmsg.AddPartitionsToTxnRequest:
 		internal = req.Version >= 4
+	case *kmsg.ApiVersionsRequest: // a throttled probe would make this node suspect
+		internal = req.NodeID >= 0 && req.ClientSoftwareName == "oncelog"
 	case *kmsg.WriteTxnMarkersRequest, *kmsg.EnvelopeRequest, *kmsg.AlterPartitionRequest,
 		*kmsg.BrokerRegistrationRequest, *kmsg.BrokerHeartbeatRequest,
 		*kmsg.AllocateProducerIDsRequest, *kmsg.AssignReplicasToDirsRequest:

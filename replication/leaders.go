@@ -28,6 +28,8 @@ type LeaderOptions struct {
 	AlterPartition func(
 		context.Context, *kmsg.AlterPartitionRequest,
 	) (*kmsg.AlterPartitionResponse, error)
+	// Suspect, if not nil, reports whether the controller keeps a node out of the ISRs.
+	Suspect    func(id int32) bool
 	Logger     *slog.Logger          // nil to discard
 	Registerer prometheus.Registerer // nil for no metrics
 }
@@ -53,6 +55,9 @@ type Leaders struct {
 func NewLeaders(o LeaderOptions) *Leaders {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	if o.Suspect == nil {
+		o.Suspect = func(int32) bool { return false }
 	}
 	l := &Leaders{o: o, wake: partition.NewWaiter(), stopped: make(chan struct{})}
 	l.mu.led = make(map[*partition.Partition]struct{})
@@ -115,7 +120,7 @@ func (l *Leaders) Fetched(p *partition.Partition, r partition.Progress) (settled
 	leader := p.Leader()
 	standing, err := leader.Fetched(r)
 	if standing == partition.Candidate && isActive(b) &&
-		(r.BrokerEpoch < 0 || r.BrokerEpoch == b.Epoch) {
+		(r.BrokerEpoch < 0 || r.BrokerEpoch == b.Epoch) && !l.doesWithout(p, r.Replica) {
 		id := r.Replica
 		proposal, held := leader.Admit(id, r.Now)
 		if held {
@@ -124,6 +129,15 @@ func (l *Leaders) Fetched(p *partition.Partition, r partition.Progress) (settled
 		l.enqueue(isrChange{p: p, proposal: proposal, counter: l.metrics.expands})
 	}
 	return standing == partition.Settled, err
+}
+
+// doesWithout reports whether a follower is suspect, and the ISR has its minimum without it.
+func (l *Leaders) doesWithout(p *partition.Partition, id int32) bool {
+	if !l.o.Suspect(id) {
+		return false
+	}
+	r, _ := p.Leader().Replication(nil)
+	return r.ISR >= r.MinISR
 }
 
 func isActive(b *cluster.Broker) bool { return b != nil && !b.Fenced && !b.InControlledShutdown }
@@ -154,7 +168,7 @@ func (l *Leaders) lowWatermark(p *partition.Partition) (int64, error) {
 	r, err := p.Leader().Replication(nil)
 	low, im := p.Offsets().Start, l.o.Image()
 	for _, f := range r.Followers {
-		if b := im.Broker(f.ID); b != nil && !b.Fenced {
+		if b := im.Broker(f.ID); b != nil && !b.Fenced && (f.InISR || !l.o.Suspect(f.ID)) {
 			low = min(low, f.Start)
 		}
 	}

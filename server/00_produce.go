@@ -243,12 +243,14 @@ func (p *produceOp) replica(
 ) (*partition.Partition, error) {
 	h := p.h
 	if p.req.Version < 13 {
-		if replica := h.replicas.Get(t.Topic, index); replica != nil {
+		replica := h.replicas.Get(t.Topic, index)
+		if replica != nil && !h.Withdrawn(t.Topic, index) {
 			return replica, nil
 		}
 		return nil, h.NoReplicaError(t.Topic, index)
 	}
-	if replica := h.replicas.GetByID(t.TopicID, index); replica != nil {
+	replica := h.replicas.GetByID(t.TopicID, index)
+	if replica != nil && !h.Withdrawn(replica.Topic(), index) {
 		e.topic = replica.Topic()
 		return replica, nil
 	}

@@ -324,10 +324,13 @@ func (f *fetchOp) lookup(e *fetch.Entry) error {
 	return h.NoReplicaError(e.Topic, e.Partition)
 }
 
-// checkReplica rejects a follower that is not assigned to the partition.
+// checkReplica rejects a follower that is not assigned to the partition, and every fetch from a
+// replica that has withdrawn.
 func (f *fetchOp) checkReplica(e *fetch.Entry) error {
 	id := f.params.replicaID
-	if id < 0 {
+	if f.h.Withdrawn(e.Topic, e.Partition) {
+		return kerr.NotLeaderForPartition
+	} else if id < 0 {
 		return nil
 	}
 	t := f.h.Image().Topic(e.Topic)

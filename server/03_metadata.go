@@ -25,6 +25,7 @@ import (
 //   - If the request has any topic ID, names are ignored. Unknown IDs come first, with
 //     UNKNOWN_TOPIC_ID.
 //   - A partition without a live leader has leader -1 and LEADER_NOT_AVAILABLE.
+//   - A suspect node that has missed the elections leaves itself out, so that clients ask another.
 //   - Without an authorizer, all topic and cluster operations are authorized.
 //
 // Version notes
@@ -153,8 +154,9 @@ func (m *metadataBuilder) addBrokers() {
 	m.resp.ControllerID = -1
 	m.resp.ClusterID = &m.im.ClusterID
 	m.reachable = make(map[int32]bool)
+	outdated := m.node.Outdated()
 	for _, b := range m.im.Brokers() {
-		if b.Fenced {
+		if b.Fenced || outdated && b.ID == m.node.NodeID {
 			continue
 		}
 		host, port := m.node.Endpoint(m.r, b)
@@ -255,7 +257,8 @@ func (m *metadataBuilder) partition(
 	}
 	if !m.reachable[p.Leader] {
 		result.Leader, result.ErrorCode = -1, kerr.LeaderNotAvailable.Code
-		if b := m.im.Broker(p.Leader); b != nil && !b.Fenced && m.req.Version >= 6 {
+		if b := m.im.Broker(p.Leader); b != nil && !b.Fenced && m.req.Version >= 6 &&
+			b.ID != m.node.NodeID {
 			result.ErrorCode = kerr.ListenerNotFound.Code
 		}
 	}

@@ -153,7 +153,7 @@ func (h *metadataHandler) findCoordinator(
 	}
 	index := protocol.CoordinatorPartition(key, int32(len(t.Partitions)))
 	b := im.Broker(t.Partitions[index].Leader)
-	if b == nil || b.Fenced {
+	if b == nil || b.Fenced || b.ID == h.NodeID && h.Withdrawn(t.Name, index) {
 		return fail(kerr.CoordinatorNotAvailable)
 	}
 	host, port := h.Endpoint(r, b)

@@ -177,6 +177,7 @@ func newGroupHost(
 		},
 		Effects:       effects.Run,
 		CommitTimeout: commitTimeout(n),
+		Withdrawn:     n.Withdrawn,
 		Clock:         n.Clock,
 		Codec:         codec,
 		Logger:        log,
@@ -234,6 +235,7 @@ func newTxnHost(
 		// A partly loaded shard would make wrong decisions, so it stays unavailable.
 		LoadFailed:    kerr.CoordinatorLoadInProgress,
 		CommitTimeout: commitTimeout(n),
+		Withdrawn:     n.Withdrawn,
 		Clock:         n.Clock,
 		Logger:        log,
 		Registerer:    reg,

@@ -22,6 +22,7 @@ import (
 	"oncelog/reconcile"
 	"oncelog/replication"
 	"oncelog/server/internal/handler"
+	"oncelog/server/internal/watchdog"
 )
 
 // A member starts and stops the components that only a clustered node has.
@@ -37,6 +38,7 @@ type member struct {
 	failure  context.Context
 	ready    *atomic.Bool
 	budget   diskBudget
+	watchdog *watchdog.Watchdog
 	joining  func(context.Context, func() error) error // may be nil
 
 	// Set by Start.
@@ -161,7 +163,8 @@ func (m *member) startReplication(context.Context) error {
 	log := m.loggers.Logger(loglevel.Replicas)
 	m.Leaders = replication.NewLeaders(replication.LeaderOptions{
 		NodeID: m.NodeID, BrokerEpoch: m.epoch.Load, Config: m.Config, Image: m.Image,
-		AlterPartition: m.link.AlterPartition, Logger: log, Registerer: m.registry,
+		AlterPartition: m.link.AlterPartition, Suspect: m.Suspect,
+		Logger: log, Registerer: m.registry,
 	})
 	m.followers = replication.NewFollowers(replication.FollowerOptions{
 		NodeID: m.NodeID, BrokerEpoch: m.epoch.Load, Config: m.Config,
@@ -175,6 +178,19 @@ func (m *member) startReplication(context.Context) error {
 func (m *member) stopReplication(context.Context) error {
 	m.followers.Close()
 	m.Leaders.Close()
+	return nil
+}
+
+func (m *member) startWatchdog(context.Context) error {
+	m.watchdog.Start(func() int64 {
+		applied, _ := m.reconciler.Progress()
+		return applied
+	}, m.network.Disconnect)
+	return nil
+}
+
+func (m *member) stopWatchdog(context.Context) error {
+	m.watchdog.Stop()
 	return nil
 }
 

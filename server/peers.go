@@ -21,6 +21,7 @@ type peers struct {
 	pool   *peer.Pool
 	users  *peer.Pool // for relayed requests, which must not use up the connections of heartbeats
 	image  func() *cluster.Image
+	failed func(id int32) // is called after an error on the way to a broker
 }
 
 func newPeers(o Options, n *handler.Node) *peers {
@@ -39,7 +40,7 @@ func newPeers(o Options, n *handler.Node) *peers {
 				slog.String("address", net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port)))))
 		},
 	}
-	return &peers{d, peer.NewPool(d), peer.NewPool(d), n.Image}
+	return &peers{d, peer.NewPool(d), peer.NewPool(d), n.Image, func(int32) {}}
 }
 
 // request sends req to a broker. Concurrent requests arrive in any order.
@@ -50,6 +51,7 @@ func (ps *peers) request(ctx context.Context, id int32, req kmsg.Request) (kmsg.
 	}
 	resp, err := ps.pool.RequestNode(ctx, id, e, req)
 	if err != nil {
+		ps.failed(id)
 		return nil, fmt.Errorf("broker %d: %w", id, err)
 	}
 	return resp, nil
@@ -72,7 +74,11 @@ func (ps *peers) connect(ctx context.Context, id int32) (net.Conn, time.Duration
 	if err != nil {
 		return nil, 0, err
 	}
-	return ps.dialer.ConnectNode(ctx, id, e)
+	conn, lifetime, err := ps.dialer.ConnectNode(ctx, id, e)
+	if err != nil {
+		ps.failed(id)
+	}
+	return conn, lifetime, err
 }
 
 // connectVoter returns a connection to the controller listener of a voter that the caller owns.

@@ -84,7 +84,7 @@ func TestStuckFollowerDelaysOnlyUntilItLeavesTheISR(t *testing.T) {
 		if o := c.replica(3).Offsets(); o.End != 102 {
 			t.Errorf("back in the ISR with %+v", o)
 		}
-	}, "replica.lag.time.max.ms=10000")
+	}, "replica.lag.time.max.ms=10000", "broker.suspicion.timeout.ms=0")
 }
 
 func TestNothingCommitsBelowTheMinimumISR(t *testing.T) {
@@ -99,7 +99,7 @@ func TestNothingCommitsBelowTheMinimumISR(t *testing.T) {
 		equal(t, "a consumer", formatFetch(do(leader, fetchRequest(12, "t", 0, 0))), "t-0 0:0")
 		c.heal(2)
 		c.await("the commit", func() bool { return c.replica(1).Offsets().HW == 2 })
-	})
+	}, "broker.suspicion.timeout.ms=0")
 }
 
 // Node 1 is cut off with a record that only it has. The new leader commits another at that offset.

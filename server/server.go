@@ -23,6 +23,7 @@ import (
 	"oncelog/reconcile"
 	"oncelog/security/login"
 	"oncelog/server/internal/handler"
+	"oncelog/server/internal/watchdog"
 	"oncelog/telemetry"
 	"oncelog/tracing"
 	"oncelog/txncoordinator"
@@ -163,7 +164,9 @@ func New(o Options) (*Server, error) {
 			Node: n, fs: o.FS, registry: o.Registry, loggers: loggers, network: s.network,
 			peers: s.peers, epoch: &s.brokerEpoch, failure: s.failure, ready: &s.ready,
 			joining: o.Joining, budget: s.handlers.budget,
+			watchdog: watchdog.New(n, o.FS, s.peers.dialer),
 		}
+		s.peers.failed = s.member.watchdog.Redial
 	}
 	return s, nil
 }

@@ -52,6 +52,7 @@ func newShareHost(
 			}
 		},
 		CommitTimeout: n.Duration("share.coordinator.write.timeout.ms"),
+		Withdrawn:     n.Withdrawn,
 		Clock:         n.Clock,
 		Codec:         codec,
 		Logger:        log,

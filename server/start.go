@@ -74,6 +74,7 @@ func (s *Server) clusterSteps() []step {
 		{"create.topics", s.createInitialTopics, nil},
 		{"disk budget", s.handlers.budget.start, s.handlers.budget.stop},
 		{"connections", s.serve, s.stopServing},
+		{"watchdog", m.startWatchdog, m.stopWatchdog},
 		{"controlled shutdown", nil, m.handOver},
 	}
 }
@@ -128,8 +129,12 @@ func (s *Server) openReplicas(context.Context) error {
 	if err != nil {
 		return err
 	}
+	fsys := s.opts.FS
+	if s.member != nil {
+		fsys = s.member.watchdog.FS
+	}
 	s.replicas, err = partition.OpenLogDirs(partition.Options{
-		FS:          s.opts.FS,
+		FS:          fsys,
 		NodeID:      s.node.NodeID,
 		ClusterID:   cmp.Or(known, s.newClusterID()),
 		RaftDir:     raftDirName(s.opts.Config),
@@ -161,7 +166,7 @@ func (s *Server) openMetadata(context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.ctrl, err = cluster.Open(cluster.Options{
+	o := cluster.Options{
 		NodeID:     s.node.NodeID,
 		ClusterID:  cmp.Or(clusterID, s.newClusterID()),
 		Dial:       s.peers.connectVoter,
@@ -175,7 +180,11 @@ func (s *Server) openMetadata(context.Context) error {
 		CheckConfig: func(next *config.Broker, keys []string) error {
 			return s.logins.CheckUpdate(next, keys)
 		},
-	})
+	}
+	if s.member != nil {
+		o.Examine = s.member.watchdog.Examine
+	}
+	s.ctrl, err = cluster.Open(o)
 	s.node.Metadata.Store(s.ctrl)
 	h, ctrl := &s.handlers, &controllerClient{Controller: s.ctrl, log: s.node.Log, ctx: s.ctx}
 	if s.member == nil {

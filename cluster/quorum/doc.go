@@ -20,7 +20,8 @@
 //	callee:  | length u16 | status, JSON |
 //
 // Unless the status is a refusal, raft's own protocol follows if the hello names a directory.
-// Otherwise the stream is a watch: the callee sends its status at each change and once a second.
+// Otherwise the stream is a watch: the callee sends its status at each change, and four times a
+// second as its pulse.
 //
 // # Failure detection
 //
@@ -28,6 +29,16 @@
 // means that the process is gone. If that was the leader, the others start an election without
 // waiting for raft's timers, one after the other in the order of their ids. A wrong suspicion costs
 // an election and never data.
+//
+// # Suspicion
+//
+// A pulse carries the faults of the sender's disks and the nodes from which it gets no answer. Each
+// voter explains these complaints by as few nodes as possible, and finds no suspect unless a
+// majority remains without complaints. Silence is measured in time for which the listener has run.
+//
+// The leader's verdict counts. It travels in the pulses, so a suspect learns of it as long as it
+// hears any node. The healthy majority refuses raft's messages from a node that is certainly at
+// fault, and replaces it if it leads. That only drops messages, so raft's safety is unaffected.
 //
 // # Concurrency
 //

@@ -38,6 +38,7 @@ type status struct {
 	// Members is raft's configuration as the voter knows it. It is empty before it has joined.
 	Members map[int32]protocol.UUID `json:"members"`
 	Refusal string                  `json:"refusal,omitempty"`
+	Pulse   *pulse                  `json:"pulse,omitempty"` // nil from earlier releases
 }
 
 // A refusal is a peer's reason for closing a stream.

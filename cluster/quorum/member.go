@@ -13,11 +13,12 @@ import (
 	"github.com/hashicorp/raft"
 
 	"oncelog/config"
+	"oncelog/internal/diskwatch"
 	"oncelog/internal/loglimit"
 	"oncelog/protocol"
 )
 
-// Options configure a [Member]. All are required.
+// Options configure a [Member]. All are required, except for the last two.
 type Options struct {
 	NodeID int32
 	Voters []config.Voter
@@ -37,6 +38,12 @@ type Options struct {
 	// Failed is called if the node is refused or cannot store its vote. It is then cut off.
 	Failed func(error)
 	Logger *slog.Logger
+
+	// SuspicionTimeout is the silence that makes a voter suspect. With 0, this node takes no part.
+	SuspicionTimeout time.Duration
+	// Examine is called ten times a second if there is a SuspicionTimeout, with the time for which
+	// the process has run since. It must not block.
+	Examine func(elapsed time.Duration) Findings
 }
 
 // A Member is this node as one of several voters.
@@ -53,6 +60,8 @@ type Member struct {
 	offered     map[int32]*atomic.Uint64 // by follower; the last term in which Resign chose it
 	started     chan struct{}
 	warnings    loglimit.Limiter
+	disk        diskwatch.Disk // of the stores
+	opinion     atomic.Pointer[opinion]
 	ctx         context.Context
 	cancel      context.CancelFunc
 
@@ -60,7 +69,7 @@ type Member struct {
 	running    sync.WaitGroup // added to only until ctx is canceled
 	watches    map[int32]*watch
 	progress   map[int32]Progress
-	lostLeader bool          // the leader's process has ended, and supervise has not seen that
+	lostLeader bool          // the leader has ended or is shunned, and supervise has not seen that
 	changed    chan struct{} // closed and replaced by notify
 }
 
@@ -81,6 +90,8 @@ func Open(o Options) (*Member, error) {
 		warnings: loglimit.Limiter{Window: time.Minute},
 		watches:  map[int32]*watch{}, progress: map[int32]Progress{}, changed: make(chan struct{}),
 	}
+	m.disk.Name = "its metadata directory"
+	m.opinion.Store(new(opinion))
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	for _, id := range voters {
 		m.watches[id] = &watch{err: errNotDialed, wake: make(chan struct{}, 1)}
@@ -96,6 +107,9 @@ func Open(o Options) (*Member, error) {
 	m.spawn(func() { m.transport.pump(m.ctx) })
 	m.spawn(m.observe)
 	m.spawn(m.supervise)
+	if o.SuspicionTimeout > 0 {
+		m.spawn(m.monitor)
+	}
 	for _, id := range voters {
 		wake := m.watches[id].wake
 		m.spawn(func() { m.watch(id, wake) })
@@ -126,8 +140,8 @@ func (m *Member) openRaft() (err error) {
 		}),
 	}
 	o.Raft.LocalID = serverID(o.NodeID)
-	log := &guardedLog{LogStore: o.Log, closing: m.ctx.Done()}
-	m.raft, err = raft.NewRaft(o.Raft, o.Machine, log, guardedStable{o.Stable, m.fail},
+	log := &guardedLog{LogStore: o.Log, closing: m.ctx.Done(), disk: &m.disk}
+	m.raft, err = raft.NewRaft(o.Raft, o.Machine, log, guardedStable{o.Stable, m.fail, &m.disk},
 		o.Snapshots, m.transport)
 	close(m.started)
 	if err != nil {
@@ -263,7 +277,7 @@ func (m *Member) Resign() {
 	members, term := m.members(), m.raft.CurrentTerm()
 	for _, id := range m.self.Voters {
 		if directory, ok := members[id]; ok && id != m.self.NodeID && m.Peer(id).Reachable &&
-			m.offered[id].Swap(term) != term {
+			!m.IsSuspect(id) && m.offered[id].Swap(term) != term {
 			m.raft.LeadershipTransferToServer(serverID(id), address(id, directory)).Error()
 			return
 		}
@@ -283,7 +297,7 @@ func (m *Member) members() map[int32]protocol.UUID {
 func (m *Member) status() status {
 	return status{
 		identity: m.self, Incarnation: m.incarnation, ClusterID: m.opts.ClusterID(),
-		Leader: m.Leader(), Members: m.members(),
+		Leader: m.Leader(), Members: m.members(), Pulse: m.opinion.Load().pulse,
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"oncelog/internal/diskwatch"
 )
 
 // guardedStable cuts the member off if a term or vote cannot be stored. Raft would panic. It goes
@@ -13,18 +15,21 @@ import (
 type guardedStable struct {
 	raft.StableStore
 	failed func(error)
+	disk   *diskwatch.Disk
 }
 
 func (g guardedStable) Set(key, value []byte) error {
+	g.disk.Begin(diskwatch.Sync)
 	return g.check(g.StableStore.Set(key, value))
 }
 
 func (g guardedStable) SetUint64(key []byte, value uint64) error {
+	g.disk.Begin(diskwatch.Sync)
 	return g.check(g.StableStore.SetUint64(key, value))
 }
 
 func (g guardedStable) check(err error) error {
-	if err != nil {
+	if g.disk.End(diskwatch.Sync, err) != nil {
 		g.failed(fmt.Errorf("storing a vote: %w", err))
 	}
 	return nil
@@ -37,13 +42,15 @@ const storeRetryInterval = 200 * time.Millisecond
 type guardedLog struct {
 	raft.LogStore
 	closing <-chan struct{}
+	disk    *diskwatch.Disk
 	cut     atomic.Uint64 // the first index of a truncation that no append has followed, or 0
 }
 
 func (g *guardedLog) DeleteRange(lo, hi uint64) error {
 	last, err := g.LastIndex()
 	if err == nil {
-		err = g.LogStore.DeleteRange(lo, hi)
+		g.disk.Begin(diskwatch.Sync)
+		err = g.disk.End(diskwatch.Sync, g.LogStore.DeleteRange(lo, hi))
 	}
 	if err == nil && hi >= last {
 		g.cut.Store(lo)
@@ -54,7 +61,8 @@ func (g *guardedLog) DeleteRange(lo, hi uint64) error {
 func (g *guardedLog) StoreLogs(logs []*raft.Log) error {
 	cut := g.cut.Swap(0)
 	for {
-		err := g.LogStore.StoreLogs(logs)
+		g.disk.Begin(diskwatch.Sync)
+		err := g.disk.End(diskwatch.Sync, g.LogStore.StoreLogs(logs))
 		if err == nil || logs[0].Index != cut {
 			return err
 		}

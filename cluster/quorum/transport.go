@@ -3,6 +3,7 @@ package quorum
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -11,7 +12,7 @@ import (
 // resendInterval is the longest pause between two attempts to reach a follower.
 const resendInterval = 200 * time.Millisecond
 
-// transport is raft's network transport with three repairs.
+// transport is raft's network transport with a few repairs.
 type transport struct {
 	*raft.NetworkTransport
 	m        *Member
@@ -33,6 +34,10 @@ func (t *transport) pump(ctx context.Context) {
 	for {
 		select {
 		case rpc := <-t.NetworkTransport.Consumer():
+			if t.shuns(rpc) {
+				rpc.Respond(nil, errShunned)
+				continue
+			}
 			switch req := rpc.Command.(type) {
 			case *raft.RequestVoteRequest:
 				t.disguise(&req.RPCHeader)
@@ -44,6 +49,20 @@ func (t *transport) pump(ctx context.Context) {
 			return
 		}
 	}
+}
+
+var errShunned = errors.New("the sender is suspect")
+
+// shuns reports whether rpc comes from a suspect. Its heartbeats would keep it in office, although
+// its disk hangs or nobody can reach it. A snapshot passes, because its data follows on the stream.
+func (t *transport) shuns(rpc raft.RPC) bool {
+	shunned := t.m.opinion.Load().shunned
+	req, ok := rpc.Command.(raft.WithRPCHeader)
+	if len(shunned) == 0 || !ok || rpc.Reader != nil {
+		return false
+	}
+	id, _, ok := parseAddress(raft.ServerAddress(req.GetRPCHeader().Addr))
+	return ok && slices.Contains(shunned, id)
 }
 
 func (t *transport) disguise(candidate *raft.RPCHeader) {

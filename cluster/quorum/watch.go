@@ -31,14 +31,17 @@ type Peer struct {
 	Gone bool
 	// Incarnation identifies the process that answers. It is zero if none does.
 	Incarnation protocol.UUID
+	// Serving means that it reports that its broker accepts connections.
+	Serving bool
 }
 
 // A watch is the state of the connection to one voter. Member.mu guards it.
 type watch struct {
-	last status // the last status of the node, even if err is set
-	err  error  // nil while the watch is established
-	conn net.Conn
-	wake chan struct{} // capacity 1; ends the backoff; not guarded
+	last     status // the last status of the node, even if err is set
+	err      error  // nil while the watch is established
+	conn     net.Conn
+	received uint64        // the number of statuses
+	wake     chan struct{} // capacity 1; ends the backoff; not guarded
 }
 
 var errNotDialed = errors.New("not dialed yet")
@@ -53,7 +56,10 @@ func (m *Member) Peer(id int32) Peer {
 		return Peer{Gone: errors.Is(err, syscall.ECONNREFUSED)}
 	}
 	known, isMember := m.members()[id]
-	return Peer{Reachable: !isMember || known == s.Directory, Incarnation: s.Incarnation}
+	return Peer{
+		Reachable: !isMember || known == s.Directory, Incarnation: s.Incarnation,
+		Serving: s.Pulse != nil && s.Pulse.Serving,
+	}
 }
 
 // watched returns the last status of a voter, and why it is not current.
@@ -114,6 +120,7 @@ func (m *Member) noteStatus(id int32, s status, conn net.Conn, err error) {
 	before := *w
 	if w.conn, w.err = conn, err; err == nil {
 		w.last = s
+		w.received++
 	}
 	gone := errors.Is(err, syscall.ECONNREFUSED)
 	restarted := !before.last.Incarnation.IsZero() && w.last.Incarnation != before.last.Incarnation
@@ -151,7 +158,11 @@ func (m *Member) serveWatch(ctx context.Context, conn *stream) {
 		io.Copy(io.Discard, conn)
 		conn.Close()
 	})
-	tick := time.NewTicker(statusInterval)
+	interval := statusInterval
+	if m.opts.SuspicionTimeout > 0 {
+		interval = pulseInterval
+	}
+	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	var sent []byte
 	for {

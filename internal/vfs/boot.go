@@ -15,6 +15,8 @@ func BootID(fsys FS) string {
 		return strings.TrimSpace(string(id))
 	case *injectFS:
 		return BootID(fsys.fs)
+	case interface{ Unwrap() FS }:
+		return BootID(fsys.Unwrap())
 	case *Mem:
 		return strconv.Itoa(fsys.boots)
 	}

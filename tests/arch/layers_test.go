@@ -28,6 +28,8 @@ server/internal/shareapi -> server/internal/handler network sharecoordinator sha
                       partition cluster quota security config protocol internal/flex
 server/internal/handler  -> network coordinator replication cluster quota security security/access
                       config protocol internal/clock
+server/internal/watchdog -> server/internal/handler cluster cluster/quorum peer internal/diskwatch
+                      internal/vfs
 inspect            -> cluster partition logdir log idempotence controlmarkers config protocol
                       internal/vfs security
 console/internal/  -> schema explain
@@ -75,7 +77,7 @@ membership         -> cluster protocol
 peer               -> security/login cluster config protocol
 cluster            -> cluster/quorum cluster/raftstore security config protocol internal/flex
                       internal/clock
-cluster/quorum     -> config protocol internal/loglimit
+cluster/quorum     -> config protocol internal/loglimit internal/diskwatch
 cluster/raftstore  ->
 replication        -> partition cluster config protocol
 partition          -> logdir log idempotence controlmarkers config protocol
@@ -92,6 +94,7 @@ config             -> internal/spelling
 protocol           ->
 protocol/report    ->
 internal/clock     ->
+internal/diskwatch -> internal/vfs
 internal/fetch     -> network partition protocol
 internal/flex      ->
 internal/cgroup    ->

@@ -100,7 +100,7 @@ func (n *Node) NoReplicaError(topic string, index int32) error {
 // LeaderOf returns the leader and the leader epoch of a partition, or -1 for both if it is unknown.
 func (n *Node) LeaderOf(topic string, index int32) (leader, epoch int32) {
 	t := n.Image().Topic(topic)
-	if !HasPartition(t, index) {
+	if !HasPartition(t, index) || n.Suspect(n.NodeID) && n.superseded(&t.Partitions[index]) {
 		return -1, -1
 	}
 	return t.Partitions[index].Leader, t.Partitions[index].LeaderEpoch

@@ -113,7 +113,8 @@ func (x *exchange) resolve(e *entry, op kmsg.ACLOperation) (*partition.Partition
 		return nil, kerr.TopicAuthorizationFailed
 	}
 	e.topic = x.topic.Name
-	if replica := x.d.Replicas.GetByID(e.TopicID, e.Index); replica != nil {
+	replica := x.d.Replicas.GetByID(e.TopicID, e.Index)
+	if replica != nil && !x.d.Withdrawn(e.topic, e.Index) {
 		return replica, nil
 	}
 	return nil, x.d.NoReplicaError(e.topic, e.Index)

@@ -1,0 +1,199 @@
+package quorum
+
+import (
+	"reflect"
+	"slices"
+	"time"
+
+	"oncelog/protocol"
+)
+
+const (
+	pulseInterval = 250 * time.Millisecond
+	// sampleInterval is the resolution of all timeouts of suspicion.
+	sampleInterval = 100 * time.Millisecond
+	// After a silence that twice the timeout would have outlasted, that applies for leniency.
+	leniency = 10 * time.Minute
+)
+
+// Findings are what a node knows of its own health and of the other nodes' brokers.
+type Findings struct {
+	Serving     bool    // its broker accepts connections
+	Fault       string  // what is wrong with its disks, or ""
+	Unreachable []int32 // the nodes whose brokers do not answer it
+}
+
+// A pulse is the part of a status from which suspects are found. It is immutable.
+type pulse struct {
+	Serving bool             `json:"serving,omitempty"`
+	Fault   string           `json:"fault,omitempty"`
+	Misses  map[int32]string `json:"misses,omitempty"` // by node: the port that does not answer
+	// The verdict of the leader of Term, if the sender is that leader or hears it directly.
+	Term     uint64    `json:"term,omitempty"`
+	Suspects []Suspect `json:"suspects,omitempty"`
+}
+
+// An opinion is the published result of a monitor. It is immutable.
+type opinion struct {
+	pulse    *pulse    // nil if this node takes no part in suspicion
+	suspects []Suspect // the newest verdict of a leader
+	shunned  []int32   // nodes that this one neither follows nor votes for
+}
+
+// Suspects returns the nodes that the active controller suspects, as far as this node has heard.
+// The caller must not modify them.
+func (m *Member) Suspects() []Suspect { return m.opinion.Load().suspects }
+
+// IsSuspect reports whether a node is among the Suspects.
+func (m *Member) IsSuspect(id int32) bool {
+	return slices.ContainsFunc(m.Suspects(), func(s Suspect) bool { return s.Node == id })
+}
+
+// A monitor measures silences and judges the pulses. It never waits for a disk, raft or the log
+// output. One goroutine owns it.
+type monitor struct {
+	m        *Member
+	timeout  time.Duration
+	now      time.Duration // for how long this process has run
+	findings Findings
+	peers    map[int32]*silence
+	verdict  verdict
+}
+
+// A silence is the time since a voter's last status.
+type silence struct {
+	received     uint64 // the count of statuses at the last one
+	incarnation  protocol.UUID
+	length       time.Duration
+	lenientUntil time.Duration
+}
+
+func (m *Member) monitor() {
+	mo := &monitor{m: m, timeout: m.opts.SuspicionTimeout, peers: map[int32]*silence{}}
+	for _, id := range m.self.Voters {
+		mo.peers[id] = new(silence)
+	}
+	tick := time.NewTicker(sampleInterval)
+	defer tick.Stop()
+	for last, elapsed := time.Now(), time.Duration(0); ; {
+		changed := m.Changed()
+		mo.publish(mo.judge(mo.listen(elapsed)))
+		select {
+		case <-changed:
+			elapsed = 0
+		case <-tick.C:
+			// While this process was paused, the others had no chance to be heard.
+			now := time.Now()
+			last, elapsed = now, min(now.Sub(last), 2*sampleInterval)
+			mo.now += elapsed
+			mo.findings = m.opts.Examine(elapsed)
+			if fault := m.disk.Sample(elapsed, mo.timeout); fault != "" {
+				mo.findings.Fault = fault
+			}
+		case <-m.ctx.Done():
+			return
+		}
+	}
+}
+
+// listen returns the current pulses, including the first part of this node's own.
+func (mo *monitor) listen(elapsed time.Duration) (pulses map[int32]*pulse, leaders []int32) {
+	m := mo.m
+	own := &pulse{Serving: mo.findings.Serving, Fault: mo.findings.Fault}
+	own.Misses, pulses = map[int32]string{}, map[int32]*pulse{m.self.NodeID: own}
+	for _, id := range m.self.Voters {
+		if id == m.self.NodeID {
+			continue
+		}
+		m.mu.Lock()
+		w := *m.watches[id]
+		m.mu.Unlock()
+		if mo.silent(id, &w, elapsed) {
+			own.Misses[id] = "controller"
+			continue
+		}
+		if slices.Contains(mo.findings.Unreachable, id) {
+			own.Misses[id] = "broker"
+		}
+		if w.last.Pulse != nil {
+			if pulses[id] = w.last.Pulse; w.last.Leader == id {
+				leaders = append(leaders, id)
+			}
+		}
+	}
+	return pulses, leaders
+}
+
+// silent advances the silence of a voter, and reports whether it has reached the timeout.
+func (mo *monitor) silent(id int32, w *watch, elapsed time.Duration) bool {
+	s := mo.peers[id]
+	switch {
+	case w.last.Incarnation != s.incarnation:
+		*s = silence{received: w.received, incarnation: w.last.Incarnation}
+		mo.verdict.release(id)
+	case w.received != s.received:
+		if s.length >= mo.timeout && s.length < 2*mo.timeout {
+			s.lenientUntil = mo.now + leniency
+		}
+		s.received, s.length = w.received, 0
+	case w.last.Pulse != nil || w.err != nil: // an earlier release sends too few statuses
+		s.length += elapsed
+	}
+	return s.length >= 2*mo.timeout || s.length >= mo.timeout && mo.now >= s.lenientUntil
+}
+
+// judge completes this node's pulse. leaders are the other nodes that claim to lead.
+func (mo *monitor) judge(pulses map[int32]*pulse, leaders []int32) *opinion {
+	m, self := mo.m, mo.m.self.NodeID
+	o, leader := &opinion{pulse: pulses[self]}, m.Leader()
+	found := accuse(m.self.Voters, pulses, leader)
+	mo.verdict.update(found, mo.now, mo.timeout)
+	if leader == self {
+		o.pulse.Term, o.pulse.Suspects = m.raft.CurrentTerm(), mo.verdict.suspects
+	}
+	for _, id := range leaders {
+		if p := pulses[id]; p.Term > o.pulse.Term {
+			o.pulse.Term, o.pulse.Suspects = p.Term, p.Suspects
+		}
+	}
+	newest := o.pulse
+	for _, id := range m.self.Voters {
+		if p := pulses[id]; p != nil && p.Term > newest.Term {
+			newest = p // this node does not hear the leader
+		}
+	}
+	o.suspects = newest.Suspects
+
+	// A node is shunned only by a majority that will do the same and can elect without it.
+	healthy := len(pulses)
+	for _, f := range found {
+		if f.Node == self {
+			return &opinion{pulse: o.pulse, suspects: o.suspects}
+		} else if pulses[f.Node] != nil {
+			healthy--
+		}
+		if f.certain {
+			o.shunned = append(o.shunned, f.Node)
+		}
+	}
+	if n := len(m.self.Voters); o.shunned != nil && (healthy <= n/2 || len(m.members()) < n) {
+		o.shunned = nil
+	}
+	return o
+}
+
+func (mo *monitor) publish(o *opinion) {
+	m := mo.m
+	old := m.opinion.Load()
+	if reflect.DeepEqual(o, old) {
+		return
+	}
+	m.opinion.Store(o)
+	leader := m.Leader()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if slices.Contains(o.shunned, leader) && !slices.Contains(old.shunned, leader) {
+		m.lostLeader = true
+	}
+	m.notifyLocked()
+}

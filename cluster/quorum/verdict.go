@@ -1,0 +1,126 @@
+package quorum
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// A Suspect is a node that the healthy majority should do without.
+type Suspect struct {
+	Node     int32  `json:"node"`
+	Evidence string `json:"evidence"`
+}
+
+// A finding is a suspect as of one moment.
+type finding struct {
+	Suspect
+	// certain means that the node reports its own fault, or has trouble with a majority. Otherwise
+	// one link may be at fault, or the other complaints may be on their way.
+	certain bool
+}
+
+// accuse explains all complaints in pulses by as few nodes as it can. pulses lacks the voters that
+// are silent or do not take part. The result is empty unless the other nodes are a majority, so a
+// fault that all nodes share has no suspect.
+func accuse(voters []int32, pulses map[int32]*pulse, leader int32) (found []finding) {
+	majority := len(voters)/2 + 1
+	for rest := slices.Clone(voters); len(rest) >= majority; {
+		var worst charges
+		for _, id := range rest {
+			if c := chargesOf(id, rest, pulses); len(c.evidence) > 0 &&
+				(worst.evidence == nil || c.compare(&worst, leader) > 0) {
+				worst = c
+			}
+		}
+		if worst.evidence == nil {
+			return found
+		}
+		found = append(found, finding{
+			Suspect{worst.node, strings.Join(worst.evidence, "; ")},
+			worst.faulty || worst.links >= majority,
+		})
+		rest = slices.DeleteFunc(rest, func(id int32) bool { return id == worst.node })
+	}
+	return nil
+}
+
+// charges sum up the complaints that involve one node.
+type charges struct {
+	node     int32
+	faulty   bool // it reports a fault of its own
+	links    int  // nodes that it misses or that miss it
+	missedBy int
+	evidence []string
+}
+
+func chargesOf(id int32, among []int32, pulses map[int32]*pulse) charges {
+	c, own := charges{node: id}, cmp.Or(pulses[id], new(pulse))
+	if c.faulty = own.Fault != ""; c.faulty {
+		c.evidence = append(c.evidence, own.Fault)
+	}
+	for _, other := range among {
+		in, out := cmp.Or(pulses[other], new(pulse)).Misses[id], own.Misses[other]
+		if in != "" {
+			c.missedBy++
+			c.evidence = append(c.evidence,
+				fmt.Sprintf("node %d gets no answer from its %.20s port", other, in))
+		}
+		if out != "" {
+			c.evidence = append(c.evidence,
+				fmt.Sprintf("it gets no answer from the %.20s port of node %d", out, other))
+		}
+		if in != "" || out != "" {
+			c.links++
+		}
+	}
+	return c
+}
+
+// compare orders by guilt. Of the two ends of a link the leader stays, which saves an election.
+func (c *charges) compare(o *charges, leader int32) int {
+	rank := func(b bool) int {
+		if b {
+			return 1
+		}
+		return 0
+	}
+	return cmp.Or(rank(c.faulty)-rank(o.faulty), c.links-o.links,
+		rank(o.node == leader)-rank(c.node == leader), c.missedBy-o.missedBy,
+		cmp.Compare(c.node, o.node))
+}
+
+// A verdict smooths findings over time. Times are those for which this process has run.
+type verdict struct {
+	since    map[int32]time.Duration // of the current findings
+	suspects []Suspect
+	upheld   time.Duration // when a finding last supported suspects
+}
+
+// update adopts the findings that are certain or have lasted for timeout. It keeps the suspects for
+// twice that after their last finding, so that a fault that comes and goes moves leaders only once.
+func (v *verdict) update(found []finding, now, timeout time.Duration) {
+	var suspects []Suspect
+	since := make(map[int32]time.Duration, len(found))
+	for _, f := range found {
+		began, known := v.since[f.Node]
+		if !known {
+			began = now
+		}
+		if since[f.Node] = began; f.certain || now-began >= timeout {
+			suspects = append(suspects, f.Suspect)
+		}
+	}
+	if v.since = since; suspects != nil || now-v.upheld >= 2*timeout {
+		v.suspects, v.upheld = suspects, now
+	}
+}
+
+// release ends the suspicion of a node at once.
+func (v *verdict) release(id int32) {
+	delete(v.since, id)
+	v.suspects = slices.DeleteFunc(slices.Clone(v.suspects),
+		func(s Suspect) bool { return s.Node == id })
+}

@@ -1,0 +1,170 @@
+package server
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/vfs"
+)
+
+// dropping returns a route that drops what one node, or any for 0, dials at a prefix of addresses.
+func dropping(dialer int32, format string, args ...any) func(int32, string) string {
+	prefix := fmt.Sprintf(format, args...)
+	return func(from int32, address string) string {
+		if (dialer == 0 || from == dialer) && strings.HasPrefix(address, prefix) {
+			return ""
+		}
+		return address
+	}
+}
+
+// awaitWrites waits until each partition of t has taken a write at a node other than sick.
+func (c *testCluster) awaitWrites(sick int32) time.Duration {
+	c.t.Helper()
+	began := time.Now()
+	for index := range int32(len(allReplicas)) {
+		c.await("a write", func() bool {
+			return c.write("t", index) == nil && c.partition("t", index).Leader != sick
+		})
+	}
+	return time.Since(began)
+}
+
+func TestHealthyNodesTakeOverFromASickOne(t *testing.T) {
+	var full atomic.Int32
+	for name, f := range map[string]struct {
+		begin    func(c *testCluster, id int32)
+		goal     time.Duration
+		evidence string
+	}{
+		"silent": {(*testCluster).isolate, 2 * time.Second, "no answer from its controller port"},
+		"controller port": {
+			func(c *testCluster, id int32) { c.reroute(dropping(0, "127.0.0.%d:9093", id)) },
+			5 * time.Second, "no answer from its controller port",
+		},
+		"broker port": {
+			func(c *testCluster, id int32) { c.reroute(dropping(0, "127.0.0.%d:9092", id)) },
+			5 * time.Second, "no answer from its broker port",
+		},
+		"cannot dial": {
+			func(c *testCluster, id int32) { c.reroute(dropping(id, "127.")) },
+			5 * time.Second, "it gets no answer from the controller port of node",
+		},
+		"full disk": {
+			func(_ *testCluster, id int32) { full.Store(id) },
+			3 * time.Second, "writes in /data fail: no space left on device",
+		},
+	} {
+		for _, role := range []string{"controller", "other"} {
+			t.Run(name+"/"+role, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					c := newCluster(t, 3)
+					for id, n := range c.nodes {
+						n.inject = func(op vfs.Op) error {
+							if op.Kind == vfs.OpWrite && full.Load() == id {
+								return syscall.ENOSPC
+							}
+							return nil
+						}
+					}
+					c.start(1, 2, 3)
+					c.createTopic("t", allReplicas, "min.insync.replicas=2")
+					sick := c.controller()
+					if role == "other" {
+						sick = others(sick)[0]
+					}
+					c.createTopic("alone", [][]int32{{sick}})
+					time.Sleep(time.Second)
+					f.begin(c, sick)
+					if took := c.awaitWrites(sick); took > f.goal {
+						t.Errorf("writes resumed after %v", took)
+					}
+					s := c.nodes[others(sick)[0]].ctrl.Suspects()
+					if len(s) != 1 || s[0].Node != sick ||
+						!strings.Contains(s[0].Evidence, f.evidence) {
+						t.Errorf("suspects %v, want node %d with %q", s, sick, f.evidence)
+					}
+					if leader := c.partition("alone", 0).Leader; leader != sick {
+						t.Errorf("a partition with one replica has the leader %d", leader)
+					}
+					time.Sleep(15 * time.Second)
+					if took := c.awaitWrites(sick); took > 300*time.Millisecond {
+						t.Errorf("later writes took %v", took)
+					}
+					full.Store(0)
+					c.heal(sick)
+					c.reroute(nil)
+					c.await("trust", func() bool { return !c.nodes[sick].node.Suspect(sick) })
+					c.awaitFullISR("t")
+				})
+			})
+		}
+	}
+}
+
+func TestOneEndOfACutLinkStepsAside(t *testing.T) {
+	for _, link := range [][2]int32{{1, 2}, {2, 1}, {2, 3}} {
+		synctest.Test(t, func(t *testing.T) {
+			c := startCluster(t)
+			c.createTopic("t", allReplicas, "min.insync.replicas=2")
+			controller := c.controller()
+			time.Sleep(time.Second)
+			c.reroute(dropping(link[0], "127.0.0.%d:", link[1]))
+			took := c.awaitWrites(0)
+			s := c.nodes[controller].ctrl.Suspects()
+			if took > 5*time.Second || len(s) != 1 || !slices.Contains(link[:], s[0].Node) ||
+				s[0].Node == controller {
+				t.Errorf("link %v: suspects %v after %v", link, s, took)
+			}
+		})
+	}
+}
+
+func TestFaultOfAllNodesHasNoSuspect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t)
+		c.createTopic("t", allReplicas)
+		c.reroute(func(_ int32, address string) string {
+			if strings.HasSuffix(address, ":9092") {
+				return ""
+			}
+			return address
+		})
+		time.Sleep(10 * time.Second)
+		if s := c.nodes[c.controller()].ctrl.Suspects(); s != nil {
+			t.Errorf("suspects %v", s)
+		}
+	})
+}
+
+// The node hears no elections, because the leader of the quorum cannot dial it.
+func TestSuspectWithAnOldImageSendsClientsElsewhere(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t)
+		c.createTopic("t", allReplicas, "min.insync.replicas=2")
+		sick := others(c.controller())[0]
+		c.createTopic("alone", [][]int32{{sick}})
+		waiting := c.client(sick)
+		c.reroute(dropping(0, "127.0.0.%d:9093", sick))
+		waiting.expectClosed()
+		if err := c.writeAt(sick, "t", sick-1); err != kerr.NotLeaderForPartition {
+			t.Errorf("a partition that has moved: %v", err)
+		}
+		if err := c.writeAt(sick, "alone", 0); err != nil {
+			t.Errorf("a partition that has no other replica: %v", err)
+		}
+		m := do(c.client(sick), &kmsg.MetadataRequest{Version: 12})
+		if len(m.Brokers) != 2 || m.Brokers[0].NodeID == sick || m.Brokers[1].NodeID == sick {
+			t.Errorf("node %d lists the brokers %+v", sick, m.Brokers)
+		}
+	})
+}

@@ -1,0 +1,75 @@
+package watchdog
+
+import (
+	"context"
+	"net"
+	"sync/atomic"
+	"time"
+)
+
+const probeInterval = 500 * time.Millisecond
+
+// A probe checks that the inter-broker listener of another node answers.
+type probe struct {
+	node    int32
+	content atomic.Bool   // it has answered since the last Examine, or need not answer
+	redial  atomic.Bool   // see Watchdog.Redial
+	silence time.Duration // owned by Examine
+}
+
+// Redial makes the next probe of a node use a new connection. An open one outlasts a stale name or
+// a new firewall rule, so callers report here that a connection or request has failed.
+func (w *Watchdog) Redial(node int32) {
+	for _, p := range w.probes {
+		if p.node == node {
+			p.redial.Store(true)
+		}
+	}
+}
+
+func (w *Watchdog) probe(ctx context.Context, p *probe) {
+	var conn net.Conn
+	var expires time.Time // zero unless the session ends
+	hangUp := func() {
+		if conn != nil {
+			conn.Close()
+			conn = nil
+		}
+	}
+	defer hangUp()
+	greet := func() (err error) {
+		ctx, cancel := context.WithTimeout(ctx, 2*w.timeout)
+		defer cancel()
+		if conn != nil {
+			return w.dialer.Greet(ctx, conn, p.node)
+		}
+		e, err := w.dialer.Broker(w.node.Image(), p.node)
+		if err != nil {
+			return nil // this node's image lags
+		}
+		var lifetime time.Duration
+		conn, lifetime, err = w.dialer.ConnectNode(ctx, p.node, e)
+		if expires = (time.Time{}); lifetime > 0 {
+			expires = time.Now().Add(lifetime / 2)
+		}
+		return err
+	}
+	member, tick := w.node.Metadata.Load().Member(), time.NewTicker(probeInterval)
+	defer tick.Stop()
+	for {
+		serving := member.Peer(p.node).Serving
+		if p.redial.Swap(false) || !serving || !expires.IsZero() && time.Now().After(expires) {
+			hangUp()
+		}
+		if !serving || greet() == nil {
+			p.content.Store(true)
+		} else {
+			hangUp()
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}

@@ -22,6 +22,7 @@ type Facts struct {
 
 	Nodes    []Node // sorted by ID
 	Silent   []survey.Silence
+	Suspects map[int32]string // the evidence, by node
 	Attempts []Attempt
 	Budgets  map[int32]report.DiskUsage
 	Features []Feature
@@ -61,6 +62,7 @@ func Gather(ctx context.Context, c survey.Cluster, n Network) (f Facts, err erro
 	wg.Go(func() {
 		f.Budgets, _, _ = survey.Reports[report.DiskUsage](ctx, c, report.KindDisk, "")
 	})
+	wg.Go(func() { f.Suspects = survey.Suspects(ctx, c) })
 	others := map[int32]survey.Node{}
 	for _, b := range brokers {
 		if b.ID != entry.Node {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
@@ -65,6 +66,11 @@ func Judge(f Facts) Result {
 	r := &Result{Status: OK}
 	for _, s := range f.Silent {
 		judgeSilence(r.on("nodes", s.Node), s, f.Nodes)
+	}
+	for _, id := range slices.Sorted(maps.Keys(f.Suspects)) {
+		r.on("nodes", id).add(Failure, "The node is suspect: "+f.Suspects[id]+".",
+			"The other nodes serve its partitions. Repair the disk or the network; "+
+				"it then returns by itself.")
 	}
 	judgeAddresses(r, f)
 	for _, n := range f.Nodes {

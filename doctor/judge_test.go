@@ -89,6 +89,7 @@ var faults = []struct {
 	{"warning budget: slowed", budget(report.StageSlowing)},
 	{"failure budget: refused.advice", budget(report.StageRefusing)},
 	{"warning fsync: 60.0 ms", func(s scene) { s.d.SyncMicros[1] = 60_000 }},
+	{"failure nodes: suspect: x.", func(s scene) { s.Suspects = map[int32]string{1: "x"} }},
 	{"failure fsync", func(s scene) { s.d.SyncMicros = []int64{2e6} }},
 	{"warning clock: 2s behind", func(s scene) { s.n.Skew = -2 * time.Second }},
 	{"", func(s scene) { s.n.Skew, s.n.SkewError = 2*time.Second, 2*time.Second }},

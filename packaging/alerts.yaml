@@ -309,6 +309,17 @@ groups:
             dead node" if its disk is lost.
           runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelognodefenced
 
+      - alert: OncelogNodeSuspect
+        expr: max by (job, suspect, evidence) (max_over_time(oncelog_controller_suspect[2m])) > 0
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.suspect }} of {{ $labels.job }} is suspect"
+          description: >-
+            The other nodes have taken over its partitions, because {{ $labels.evidence }}. A
+            cluster of three does not survive a second failure. Repair the disk or the network.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelognodesuspect
+
       - alert: OncelogVoterUnreachable
         expr: >-
           oncelog_controller_voters_reachable

@@ -240,6 +240,14 @@ tests:
         exp_samples: *bad
   - interval: 1m
     input_series:
+      - {series: 'oncelog_controller_suspect{job="bad",suspect="2"}', values: 1x40}
+      - {series: 'oncelog_controller_suspect{job="good",suspect="2"}', values: _x38 1 stale}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="OncelogNodeSuspect",alertstate="firing"})
+        eval_time: 40m
+        exp_samples: *bad
+  - interval: 1m
+    input_series:
       - {series: 'oncelog_controller_voters_reachable{job="bad"}', values: 2x40}
       - {series: 'oncelog_controller_active_brokers{job="bad"}', values: 3x40}
       - {series: 'oncelog_controller_fenced_brokers{job="bad"}', values: 0x40}

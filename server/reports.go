@@ -24,9 +24,18 @@ func (h *handlers) reportTable() map[report.Kind]reporter {
 		report.KindTraffic:      h.reportTraffic,
 		report.KindHost:         h.host.report,
 		report.OpenTransactions: transactionsReporter(&h.txns, h.replicas.replicas),
+		report.KindSuspects:     h.metadata.reportSuspects,
 		report.KindGroup:        h.groups.Report,
 		report.KindTimeout:      h.txns.reportTimeout,
 	}
+}
+
+func (h *metadataHandler) reportSuspects(context.Context, *network.Request, string) (any, error) {
+	suspects := []report.Suspect{}
+	for _, s := range h.Metadata.Load().Suspects() {
+		suspects = append(suspects, report.Suspect(s))
+	}
+	return suspects, nil
 }
 
 func (h *metadataHandler) handleReport(

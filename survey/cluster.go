@@ -185,6 +185,17 @@ func Report[T any](
 	return answer, err
 }
 
+// Suspects returns the evidence against each suspect node. It is empty if the node that is asked
+// cannot tell, such as one of an earlier release.
+func Suspects(ctx context.Context, c Cluster) map[int32]string {
+	evidence := map[int32]string{}
+	suspects, _ := Report[[]report.Suspect](ctx, c, AnyNode, report.KindSuspects, "")
+	for _, s := range suspects {
+		evidence[s.Node] = s.Evidence
+	}
+	return evidence
+}
+
 // Reports returns a report of every node, as [EachNode] does.
 func Reports[T any](
 	ctx context.Context, c Cluster, kind report.Kind, name string,

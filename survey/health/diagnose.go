@@ -35,6 +35,8 @@ type NodeStatus struct {
 	Leaders     int    `json:"leaders"`
 	Preferred   int    `json:"preferred"` // partitions whose first replica it is
 	Replicas    int    `json:"replicas"`
+	// Suspicion is the evidence for which the other nodes have taken over from it, or "".
+	Suspicion string `json:"suspicion,omitempty"`
 }
 
 // PartitionStatus describes a partition that lacks a leader or an in-sync replica.
@@ -54,7 +56,8 @@ type PartitionStatus struct {
 // A Cause explains why a replica is not in sync.
 type Cause struct {
 	Node int32 `json:"node"`
-	// Reason is the node's state unless it is up, or else storage-failed, catching-up or no-leader.
+	// Reason is the node's state unless it is up, or else storage-failed, no-leader, suspect or
+	// catching-up.
 	Reason string `json:"reason"`
 	Behind int64  `json:"behind"` // offsets behind the leader; -1 if unknown
 }
@@ -69,6 +72,7 @@ const (
 	reasonStorage    = "storage-failed"
 	reasonCatchingUp = "catching-up"
 	reasonNoLeader   = "no-leader"
+	reasonSuspect    = "suspect"
 )
 
 // The states of a partition in trouble.
@@ -134,6 +138,7 @@ func (s *answers) nodes() nodeSet {
 	for _, b := range s.brokers {
 		n := nodes.get(b.NodeID)
 		n.Address = net.JoinHostPort(b.Host, fmt.Sprint(b.Port))
+		n.Suspicion = s.suspects[b.NodeID]
 		if b.Rack != nil {
 			n.Rack = *b.Rack
 		}
@@ -158,6 +163,9 @@ func (s *answers) nodes() nodeSet {
 func (s *answers) problemsOf(n NodeStatus) (problems []string) {
 	add := func(format string, args ...any) {
 		problems = append(problems, fmt.Sprint("node ", n.ID, " ")+fmt.Sprintf(format, args...))
+	}
+	if n.Suspicion != "" {
+		add("is suspect: %s", n.Suspicion)
 	}
 	switch p := s.probes[n.ID]; {
 	case n.State == Fenced:
@@ -202,6 +210,8 @@ func (s *answers) explain(p survey.TopicPartition, nodes nodeSet) PartitionStatu
 			cause.Reason = reasonStorage
 		case state.LeaderID < 0:
 			cause.Reason = reasonNoLeader
+		case nodes[id].Suspicion != "":
+			cause.Reason = reasonSuspect
 		default:
 			cause.Reason = reasonCatchingUp
 			if leaderEnd, ok := s.end(state.LeaderID, p); known && ok && leaderEnd >= 0 {

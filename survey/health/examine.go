@@ -51,6 +51,7 @@ type answers struct {
 	partitions map[survey.TopicPartition]partitionState
 	minISR     map[string]int // of the topics that have a partition in trouble
 	probes     map[int32]*probe
+	suspects   map[int32]string
 }
 
 // A probe holds the answers of one unfenced broker.
@@ -97,6 +98,7 @@ func Examine(ctx context.Context, cluster survey.Cluster) (*Status, error) {
 			}
 		})
 	}
+	s.suspects = survey.Suspects(limited, cluster)
 	s.quorum, s.quorumErr = describeQuorum(limited, c)
 	probing.Wait()
 	if errors.Is(s.quorumErr, kerr.ClusterAuthorizationFailed) {

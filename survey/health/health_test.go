@@ -152,3 +152,17 @@ func TestReplaceNeedsAStoppedNodeWithoutTheOnlyCopy(t *testing.T) {
 	s.quorumErr = errIncomplete
 	check(3, true, "no controller")
 }
+
+func TestStatusNamesASuspectAndTheEvidence(t *testing.T) {
+	s := threeNodes()
+	s.suspects = map[int32]string{2: "writes in /data hang for more than 1.8s"}
+	s.add(partitionState{LeaderID: 1, Replicas: ids(1, 2, 3), ISR: ids(1, 3)})
+	for _, want := range []string{
+		"is not healthy", "\nNode 2 is suspect: writes in /data hang for more than 1.8s.\n",
+		"    node 2 is suspect\n",
+	} {
+		if got := printed(s); !strings.Contains(got, want) {
+			t.Errorf("no %q in:\n%s", want, got)
+		}
+	}
+}

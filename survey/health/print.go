@@ -97,6 +97,7 @@ var reasonTexts = map[string]string{
 	Unreachable:      "cannot be reached",
 	Unregistered:     "is not registered",
 	reasonStorage:    "has a storage error; see its log",
+	reasonSuspect:    "is suspect",
 	reasonCatchingUp: "is catching up",
 	reasonNoLeader:   "is up, but may lack acknowledged records",
 }

@@ -27,6 +27,8 @@ type followerState struct {
 	// staleCheckpoints is set while a checkpoint file may be above its lowered value in memory.
 	staleCheckpoints bool
 	source           copySource // see removals.go
+	// matched is the last leader epoch, plus 1, at which the log was a prefix of the leader's.
+	matched int32
 }
 
 // NewFollower returns a Follower for the leader epoch that was passed to Partition.Follow.
@@ -145,6 +147,9 @@ func (f *Follower) verify(records []byte) (run fetchedRun, err error) {
 func (f *Follower) Append(r Fetched, now time.Time) (end int64, err error) {
 	p := f.p
 	defer p.failOnPanic(&err)
+	if err := f.DropUnmatched(r.LogStart, now); err != nil {
+		return f.end, err
+	}
 	run, err := f.verify(r.Records)
 	if r.Removals.Version == 0 {
 		r.Removals.Horizon = run.gapEnd // the best estimate for a leader of an earlier release
@@ -172,6 +177,7 @@ func (f *Follower) Append(r Fetched, now time.Time) (end int64, err error) {
 	if err := f.checkLocked(); err != nil {
 		return f.end, err
 	}
+	p.mu.following.matched = f.epoch + 1
 	if len(run.batches) > 0 {
 		err = f.writeLocked(run, r.Removals.Horizon, now)
 	}

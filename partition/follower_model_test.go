@@ -65,7 +65,8 @@ func (r *replicaOnDisk) fetchFrom(t testing.TB, leader *Partition, maxBytes int)
 	case isCode(err, kerr.OffsetOutOfRange):
 		err = f.Restart(o.Start, start)
 	case err == nil && res.Diverging != nil:
-		err = f.Diverged(*res.Diverging, start)
+		must(t, f.Diverged(*res.Diverging, start))
+		err = f.DropUnmatched(res.LogStart, start)
 	case err == nil:
 		var records bytes.Buffer
 		_, err = res.Slice.WriteTo(&records)

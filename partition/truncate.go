@@ -34,6 +34,23 @@ func (f *Follower) Diverged(leader EpochEnd, now time.Time) error {
 	return f.Truncate(offset, now)
 }
 
+// DropUnmatched restarts the log at leaderStart, the leader's log start offset, if it ends there or
+// earlier and has not been matched with this leader's. The leader has no epochs for deleted
+// records, so it cannot detect a divergence among them, which would leave wrong producer state.
+// Call it after Diverged.
+func (f *Follower) DropUnmatched(leaderStart int64, now time.Time) error {
+	if f.end > leaderStart {
+		return nil
+	}
+	f.p.mu.Lock()
+	unmatched := f.p.log.Start() < f.end && f.p.mu.following.matched != f.epoch+1
+	f.p.mu.Unlock()
+	if !unmatched {
+		return nil
+	}
+	return f.Restart(leaderStart, now)
+}
+
 // Truncate removes the batches that end at or above offset, which must be below the log end offset.
 func (f *Follower) Truncate(offset int64, now time.Time) error {
 	if offset < 0 || offset >= f.end {

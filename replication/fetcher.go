@@ -249,6 +249,9 @@ func (u *update) apply(now time.Time) {
 		u.err = u.slot.follower.Diverged(partition.EpochEnd{
 			Epoch: r.DivergingEpoch.Epoch, EndOffset: r.DivergingEpoch.EndOffset,
 		}, now)
+		if u.err == nil {
+			u.err = u.slot.follower.DropUnmatched(r.LogStartOffset, now)
+		}
 		return
 	}
 	got := partition.Fetched{

@@ -207,6 +207,67 @@ func TestLateLeaderIsRetriedPromptly(t *testing.T) {
 	})
 }
 
+// The follower's unreplicated tail opens a transaction at offset 0 and ends at offset 5.
+func TestDivergenceBelowTheLeadersLogStart(t *testing.T) {
+	for name, leader := range map[string]struct {
+		batches []int // records in each
+		start   int64
+	}{
+		"start within the tail":    {[]int{3, 4}, 3},
+		"start within a batch":     {[]int{7}, 3},
+		"start at the tail's end":  {[]int{5, 2}, 5},
+		"nothing left to copy":     {[]int{3}, 3},
+		"nothing left to truncate": {[]int{5}, 5},
+	} {
+		withPair(t, func(t *testing.T, c *pair) {
+			write := func(p *partition.Partition, producer int64, records int) {
+				b, err := protocol.AppendBatch(nil, protocol.BatchSpec{
+					ProducerID: producer, Transactional: producer >= 0,
+				}, make([]protocol.Record, records))
+				c.check(err)
+				_, err = p.Append(partition.AppendRequest{
+					Batch: b, Origin: partition.OriginCoordinator, ExpectEpoch: -1, Now: time.Now(),
+				})
+				c.check(err)
+			}
+			old := c.create(c.dir, 0, c.topic)
+			c.check(old.Lead(0, []int32{1, 2}, []int32{1, 2}))
+			for range 5 {
+				write(old, 7, 1)
+			}
+			for _, records := range leader.batches {
+				write(c.lead(0, 1), -1, records)
+			}
+			_, err := c.lead(0, 1).DeleteRecords(leader.start)
+			c.check(err)
+			t.Log(name)
+			c.follow(0, 1)
+			c.wantEqualAfter(shortPoll, 0)
+			if open, _ := old.OpenTransactions(time.Now()); open != 0 {
+				t.Errorf("%s: the transaction is still open", name)
+			}
+		})
+	}
+}
+
+func TestDeletingAllRecordsDoesNotRestartAFollower(t *testing.T) {
+	withPair(t, func(t *testing.T, c *pair) {
+		b, err := protocol.AppendBatch(nil, protocol.BatchSpec{ProducerID: 7},
+			[]protocol.Record{{}})
+		c.check(err)
+		leader, follower := c.lead(0, 1), c.follow(0, 1)
+		_, err = leader.Append(partition.AppendRequest{Batch: b, ExpectEpoch: -1, Now: time.Now()})
+		c.check(err)
+		c.wantEqualAfter(shortPoll, 0)
+		_, err = leader.DeleteRecords(1)
+		c.check(err)
+		c.wantEqualAfter(shortPoll, 0)
+		if producers, _ := follower.Producers(); len(producers) != 1 {
+			t.Errorf("producers %v", producers)
+		}
+	})
+}
+
 func TestFollowerMatchesLeaderAfterDivergenceAndOutOfRange(t *testing.T) {
 	withPair(t, func(t *testing.T, c *pair) {
 		own := func(index, epoch int32, batches int) *partition.Partition {

@@ -109,6 +109,9 @@ func (s *session) put(t Target) *sessionPartition {
 		if t.Topic == "" {
 			t.Topic = p.Topic
 		}
+		if s.privileged && t.Offset == p.Offset {
+			p.hw = -1 // the follower's role has changed, so it may have discarded the last response
+		}
 		p.Target = t
 		s.activate(p)
 		return p

@@ -201,3 +201,20 @@ func TestFollowersDisplaceConsumersAndNeverTheReverse(t *testing.T) {
 		}
 	}
 }
+
+// A follower that lists a partition again at the same offset may have discarded the last response.
+func TestRelistedPartitionGetsTheHighWatermarkAgain(t *testing.T) {
+	sessions, req := NewSessions(80), request(0, 1)
+	req.ReplicaID = 2
+	for epoch := range int32(2) {
+		resp := &Response{}
+		if err := sessions.Begin(resp, req, time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		resp.Entries[0].Result.HW = 7
+		if resp.UpdateSession(); resp.Entries[0].omit {
+			t.Errorf("response %d omits the partition", epoch)
+		}
+		req.SessionID, req.SessionEpoch = resp.SessionID, epoch+1
+	}
+}

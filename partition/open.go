@@ -72,6 +72,7 @@ func (p *Partition) open(
 	p.view.offsets.HW = min(max(highWatermark, l.Start()), l.End())
 	p.publishLocked()
 	if l.End() == 0 {
+		p.mu.producers = nil  // of an unfinished recovery; loaded on first use
 		return p.txns.drop(0) // a crash may have kept the index of removed records
 	}
 	if base, ok := recoveredFrom(report); ok && rec.base < 0 {

@@ -57,3 +57,16 @@ func TestRecreatedPartitionInheritsNoOffsetsAcrossKill(t *testing.T) {
 		t.Errorf("%+v, want the one record", o)
 	}
 }
+
+// Space reads the offsets under the partition's lock, which a lazy load would acquire again.
+func TestProducersLoadAfterRecoveryOfAnEmptyLog(t *testing.T) {
+	n := open(t, vfs.NewMem(), topicConfig(t))
+	p := n.lead()
+	mustProduce(t, p, spec{})
+	n.Abandon()
+	overwrite(t, n.fsys, p.files().path(0, ".log"), []byte("torn"))
+	p = open(t, n.fsys, n.topic).Get("t", 0)
+	if p.Offsets(); !p.producersLoaded.Load() {
+		t.Fatal("the producer state is not loaded")
+	}
+}

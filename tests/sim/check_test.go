@@ -8,7 +8,6 @@ import (
 	"path"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -26,41 +25,52 @@ type entry struct {
 }
 
 // checkLogs compares the disks of the stopped nodes with each other and with the history.
-func (s *sim) checkLogs(ends map[topicPartition]int64, readers []*reader) {
+func (w *workloads) checkLogs() {
 	logs := map[topicPartition][]entry{}
 	byName := func(a, b topicPartition) int { return cmp.Compare(a.String(), b.String()) }
-	for _, tp := range slices.SortedFunc(maps.Keys(ends), byName) {
-		batches, err := s.agreedLog(tp, ends[tp])
-		if err == nil && !internal(tp) {
+	all := slices.SortedFunc(maps.Keys(w.ends), byName)
+	for _, tp := range all {
+		batches, err := w.agreedLog(tp, w.ends[tp])
+		if err == nil && slices.Contains(w.history.topics, tp.topic) {
 			logs[tp], err = entriesOf(batches)
-			for _, r := range readers {
+			for _, r := range w.readers {
 				err = cmp.Or(err, r.check(r.read[tp], logs[tp]))
 			}
 		}
 		if err != nil {
-			s.failf("%v: %v", tp, err)
+			w.failf("%v: %v", tp, err)
 			return
 		}
 	}
-	visible, err := s.history.checkWrites(logs)
+	visible, err := w.history.checkWrites(logs)
 	if err == nil {
-		err = s.history.checkTransactions(visible)
+		err = w.history.checkTransactions(logs, visible)
 	}
 	if err != nil {
-		s.failf("%v", err)
+		w.failf("%v", err)
+		return
+	}
+	for _, tp := range all {
+		if slices.Contains(w.lossyTopics, tp.topic) {
+			err := w.checkView(tp, w.views[tp], visible)
+			for _, r := range w.readers {
+				err = cmp.Or(err, r.checkSubset(r.read[tp], visible))
+			}
+			if err != nil {
+				w.failf("%v: %v", tp, err)
+			}
+		}
 	}
 }
 
-func internal(tp topicPartition) bool { return strings.HasPrefix(tp.topic, "__") }
-
 // agreedLog returns the batches below the high watermark, which must be the same on all replicas.
-// Replicas compact independently, so a compacted log is compared by the headers that remain.
+// Replicas remove records independently, so a lossy log is compared by the headers that remain.
 func (s *sim) agreedLog(tp topicPartition, end int64) (agreed []protocol.Batch, err error) {
-	compacted := s.compact && internal(tp)
+	compacted := s.compacted(tp)
 	seen := map[int64]protocol.Batch{}
 	replicas := 0
 	for _, n := range s.nodes {
-		batches, found := readLog(n.process.Load().disk, tp)
+		batches, found := s.readLog(n.process.Load().disk, tp)
 		if !found {
 			continue
 		}
@@ -69,6 +79,11 @@ func (s *sim) agreedLog(tp topicPartition, end int64) (agreed []protocol.Batch, 
 			return b.Header().BaseOffset >= end
 		})
 		next, epoch := int64(0), int32(0)
+		if tp.topic == trimmedTopic {
+			if next = end; len(batches) > 0 {
+				next = batches[0].Header().BaseOffset
+			}
+		}
 		for _, b := range batches {
 			h := b.Header()
 			if h.BaseOffset < next || h.BaseOffset > next && !compacted || h.LeaderEpoch < epoch {
@@ -95,16 +110,18 @@ func (s *sim) agreedLog(tp topicPartition, end int64) (agreed []protocol.Batch, 
 	return agreed, nil
 }
 
-func readLog(disk *vfs.Mem, tp topicPartition) (batches []protocol.Batch, found bool) {
-	dir := path.Join(dataDir, tp.String())
-	files, err := disk.ReadDir(dir)
-	for _, f := range files {
-		if path.Ext(f.Name()) == ".log" {
-			data, _ := vfs.ReadFile(disk, path.Join(dir, f.Name()), 1<<30)
+func (s *sim) readLog(disk *vfs.Mem, tp topicPartition) (batches []protocol.Batch, found bool) {
+	for _, dir := range s.logDirs() {
+		dir = path.Join(dir, tp.String())
+		if _, err := disk.Stat(dir); err == nil {
+			found = true
+		}
+		for _, name := range segmentFiles(disk, dir) {
+			data, _ := vfs.ReadFile(disk, name, 1<<30)
 			batches = append(batches, splitBatches(data)...)
 		}
 	}
-	return batches, err == nil
+	return batches, found
 }
 
 func entriesOf(batches []protocol.Batch) (entries []entry, err error) {
@@ -141,7 +158,7 @@ func entriesOf(batches []protocol.Batch) (entries []entry, err error) {
 }
 
 func writeOf(r *kgo.Record) int {
-	index, _ := strconv.Atoi(string(r.Value))
+	index, _ := strconv.Atoi(string(r.Headers[0].Value))
 	return index
 }
 
@@ -154,8 +171,8 @@ func (r *reader) check(read []*kgo.Record, log []entry) error {
 		case here && !want:
 			return fmt.Errorf("%s has read the aborted offset %d", r.name, e.offset)
 		case here && writeOf(read[0]) != e.write:
-			return fmt.Errorf("%s has read record %s at offset %d, the log has record %d",
-				r.name, read[0].Value, e.offset, e.write)
+			return fmt.Errorf("%s has read record %d at offset %d, the log has record %d",
+				r.name, writeOf(read[0]), e.offset, e.write)
 		case here:
 			read = read[1:]
 		case want:
@@ -164,6 +181,22 @@ func (r *reader) check(read []*kgo.Record, log []entry) error {
 	}
 	if len(read) > 0 {
 		return fmt.Errorf("%s has read offset %d, which is not in the log", r.name, read[0].Offset)
+	}
+	return nil
+}
+
+// checkSubset is like check for a log that has lost records.
+func (r *reader) checkSubset(read []*kgo.Record, visible []bool) error {
+	for _, record := range read {
+		if record.Attrs.IsControl() || string(record.Key) == fillerKey {
+			continue
+		}
+		i := writeOf(record)
+		if at := r.history.writes[i].offset; at >= 0 && at != record.Offset {
+			return fmt.Errorf("%s has read record %d at %d, not %d", r.name, i, record.Offset, at)
+		} else if r.committedOnly && !visible[i] {
+			return fmt.Errorf("%s has read the aborted offset %d", r.name, record.Offset)
+		}
 	}
 	return nil
 }
@@ -185,7 +218,7 @@ func (h *history) checkWrites(logs map[topicPartition][]entry) (visible []bool, 
 		}
 	}
 	for i, w := range h.writes {
-		if w.offset >= 0 && w.offset != offsets[i] {
+		if _, kept := logs[w.to]; kept && w.offset >= 0 && w.offset != offsets[i] {
 			return nil, fmt.Errorf("%v: record %d of %s was acknowledged at offset %d and is at %d",
 				w.to, i, w.producer, w.offset, offsets[i])
 		}
@@ -195,10 +228,13 @@ func (h *history) checkWrites(logs map[topicPartition][]entry) (visible []bool, 
 
 // checkTransactions checks that the records and the offset of each transaction are visible
 // together or not at all, in accordance with what its producer was told.
-func (h *history) checkTransactions(visible []bool) error {
+// It completes visible for the writes to lossy topics, which share the fate of their transaction.
+func (h *history) checkTransactions(logs map[topicPartition][]entry, visible []bool) error {
 	shown, hidden := map[*txn][]topicPartition{}, map[*txn][]topicPartition{}
 	for i, w := range h.writes {
-		if visible[i] {
+		if _, kept := logs[w.to]; !kept {
+			visible[i] = w.txn == nil || shown[w.txn] != nil // its first write is in logs
+		} else if visible[i] {
 			shown[w.txn] = append(shown[w.txn], w.to)
 		} else {
 			hidden[w.txn] = append(hidden[w.txn], w.to)

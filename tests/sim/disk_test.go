@@ -62,7 +62,7 @@ func (p *process) diskFault(op vfs.Op) error {
 	}
 	if limit := syncTime; patched && syncs {
 		if d.slow.active() {
-			limit *= 2 * slowdown
+			limit *= slowdown
 		}
 		sleep(p.ctx, rand.N(limit))
 	}

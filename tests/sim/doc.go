@@ -3,46 +3,61 @@
 // nodes are ordinary servers: the simulator supplies only what server.Options accepts.
 //
 //	go test ./tests/sim          three seeds
-//	tests/sim/run [FROM TO]      seeds 1 to 1,000 on all cores, with exact replay
+//	tests/sim/run [FROM TO]      seeds 1 to 1,000 on all cores, with exact replay and coverage
 //	tests/sim/run --scenarios    the directed scenarios, with their recovery times
 //	tests/sim/run --trace SEED   the faults, the nodes' logs and every Kafka request of a seed
-//	tests/sim/run --mutants      shows that each bug in mutants/ is found within 100 seeds
+//	tests/sim/run --mutants      shows that each bug in mutants/ is found within 200 seeds
 //
 // # A run
 //
-// Three to five nodes form a cluster with three replicas and min.insync.replicas=2. For 20
+// Three to five nodes form a cluster with three replicas and min.insync.replicas=2. For about 20
 // simulated seconds, faults overlap while franz-go clients work: an idempotent producer, two
 // transactional producers that also create topics and commit offsets, a group that commits and
-// fetches offsets, and a consumer at each isolation level. A consumer, a streams and a share group
-// run beside them. Then the cluster must recover.
+// fetches offsets, and a consumer at each isolation level. Then the cluster must recover.
+//
+// Each seed enables a random subset of the features and faults in options_test.go. SIMFLAGS="-with
+// a,b" enables some in every seed, and "-only a,b" no others. The features add compaction,
+// retention, DeleteRecords, the disk budget, topic recreation, config changes, directory moves,
+// elections, the other group types, transactions of version 1 and raft snapshots.
 //
 // # Faults
 //
-//   - Network: partitions in one or both directions, delays, resets that lose a request or its
-//     response, and requests that arrive again on a new connection. As in TCP, a connection keeps
-//     its order, and data that a partition holds back arrives when it heals.
+//   - Network: partitions in one or both directions, ports that drop traffic, delays, names that
+//     point to another node, resets that lose a request or its response, and requests that arrive
+//     again on a new connection. As in TCP, a connection keeps its order, and data that a partition
+//     holds back arrives when it heals.
 //   - Process: pauses, clean restarts and kills. After a kill, written data stays and dials are
 //     refused. Many faults strike during a critical request, or between two disk operations.
-//   - Machine: power loss, which loses unsynced writes and leaves connections silent; full and slow
-//     disks; replacement by an empty node after UnregisterBroker.
+//   - Machine: power loss, which loses unsynced writes and leaves connections silent; replacement
+//     by an empty node after UnregisterBroker.
+//   - Disk: hung, slow, full, failing and unreadable; segments that are cut and replicas that are
+//     removed without a reboot.
+//   - Time: clocks that differ by up to an hour, and days that pass while a node is away. Both
+//     move only the clock by which records, transactions and sessions age.
 //
 // Without flush.messages=1, only one node loses data until the ISRs are whole again. With it, any
-// node may lose power at any time. Raft uses its real store, in a temporary directory. All
-// nodes share one clock, and use neither TLS nor SASL.
+// node may lose power at any time. Raft uses its real store, in a temporary directory. The nodes
+// use neither TLS nor SASL.
 //
 // # Checks
 //
 //   - Every acknowledged record is at its offset. No record is doubled or out of order.
 //   - The segment files of all replicas are equal below the high watermark.
+//   - All replicas serve the same committed records, or the same last value of each key, and have
+//     the same last stable offset. If nothing was removed from their logs, they also have the same
+//     aborted transactions and producers.
 //   - Each consumer has read exactly the records that its isolation level shows, in order.
 //   - A transaction's records and offsets are visible together or not at all, in accordance with
 //     what its producer was told.
-//   - An acknowledged group offset is never answered with an older one.
-//   - The checks of workload.Groups hold for the three groups.
+//   - An acknowledged group offset is never answered with an older one, or for a later topic of
+//     the same name.
+//   - No node reports that a log ends before an acknowledged record.
+//   - The checks of workload.Groups hold for a consumer, a streams and a share group.
 //   - Clients get only retriable and abortable errors.
+//   - While a single fault lasts, writes and commits resume within the goal of lastingFaults.
 //   - After the last fault, every client makes progress, the ISRs become whole, and the last stable
 //     offsets reach the high watermarks.
-//   - No server panics, fails without a full disk, floods the network, or leaves a goroutine.
+//   - No server panics, fails without a disk fault, floods the network, or leaves a goroutine.
 //
 // As in Kafka, a late InitProducerId may fence its own producer, and a late OffsetCommit may
 // replace a newer offset. The checks allow these only if such a request has arrived.
@@ -61,6 +76,8 @@
 // the trace. Any change to the code gives a seed another history.
 //
 // The patch also lets time pass while a goroutine waits for a mutex, and makes each Lock a point
-// at which a goroutine may yield or pause. Without it, syncs take no time, a pause affects only the
-// network, and a seed does not replay. Check the patch with each new Go release.
+// at which a goroutine may yield or pause. Without it, syncs take no time, disks do not hang, a
+// pause affects only the network, and a seed does not replay.
+//
+// Check the patch with each new Go release.
 package sim

@@ -13,47 +13,53 @@ import (
 // A nemesis injects faults. It is owned by the simulation's main goroutine.
 type nemesis struct {
 	*sim
-	rng    *rand.Rand
-	faults period // until the last fault ends
-	lossy  bool   // a replica has lost data, and the ISRs have not been whole since
+	rng     *rand.Rand
+	faults  period // until the last fault ends
+	lossy   bool   // a replica has lost data, and the ISRs have not been whole since
+	damaged bool   // likewise, and the data had been synced
 }
 
 // A fault affects a node for about d.
 type fault func(m *nemesis, n *node, d time.Duration)
 
-var faults = []fault{
-	(*nemesis).isolate, (*nemesis).isolate, (*nemesis).partition, (*nemesis).partition,
-	(*nemesis).delay, (*nemesis).lose, (*nemesis).duplicate, (*nemesis).reset, (*nemesis).pause,
-	(*nemesis).kill, (*nemesis).kill, (*nemesis).cutPower, (*nemesis).cutPower,
-	(*nemesis).restart, (*nemesis).fillDisk, (*nemesis).slowDisk, (*nemesis).crashAll,
-}
-
-// run injects faults for d and returns when the last one has ended. Each seed uses its own subset
-// of the faults, which reaches states that an even mix rarely does.
+// run injects faults for d and returns when the last one has ended.
 func (m *nemesis) run(d time.Duration) {
-	var chosen []fault
-	for len(chosen) < 2 {
-		chosen = slices.Clone(faults)
-		chosen = slices.DeleteFunc(chosen, func(fault) bool { return oneIn(m.rng, 2) })
+	chosen := slices.DeleteFunc(options(), func(o option) bool {
+		return o.inject == nil || !m.on[o.name]
+	})
+	// These happen once, in a cluster that has recovered.
+	var once []func(*node)
+	if m.on["replace"] && m.size > 1 {
+		once = append(once, m.replace)
+	}
+	if m.on["lasting"] {
+		p := m.newProbe(coordinators, 300*time.Millisecond)
+		once = append(once, func(n *node) { m.checkLasting(p, n) })
 	}
 	gap := pick(m.rng, time.Second, 2*time.Second, 4*time.Second)
-	end := time.Now().Add(d)
-	var replaceAt time.Time
-	if m.size > 1 && oneIn(m.rng, 6) {
-		replaceAt = time.Now().Add(upTo(m.rng, d/2))
-	}
-	for !passed(end) && !m.t.Failed() {
-		sleep(m.ctx, upTo(m.rng, gap))
-		if passed(replaceAt) {
-			replaceAt = time.Time{}
-			m.replace(pick(m.rng, m.nodes...))
-			continue
+	end, next := time.Now().Add(d), time.Now().Add(upTo(m.rng, d/2))
+	for !passed(end) && sleep(m.ctx, upTo(m.rng, gap)) {
+		if len(once) > 0 && passed(next) {
+			began := time.Now()
+			once[0](pick(m.rng, m.nodes...))
+			once, end = once[1:], end.Add(time.Since(began)/2)
+		} else if len(chosen) > 0 {
+			n, lasts := m.victim(), upTo(m.rng, pick(m.rng, 50*time.Millisecond, time.Second,
+				time.Second, 6*time.Second, 6*time.Second))
+			o := pick(m.rng, chosen...)
+			m.trace.notef("fault: %s, node %d, %v", o.name, n.id, lasts)
+			o.inject(m, n, lasts)
+			m.faults.extend(lasts)
 		}
-		n, lasts := m.victim(), upTo(m.rng, pick(m.rng, time.Second, 6*time.Second))
-		pick(m.rng, chosen...)(m, n, lasts)
-		m.faults.extend(lasts)
 	}
 	m.awaitCalm()
+}
+
+// absence keeps a node away for long enough that the others compact and delete what it lacks.
+func (m *nemesis) absence(n *node, d time.Duration) {
+	d += 5 * time.Second
+	pick(m.rng, (*nemesis).kill, (*nemesis).restart, (*nemesis).pause, (*nemesis).isolate)(m, n, d)
+	m.endure(d)
 }
 
 func (m *nemesis) awaitCalm() { sleep(m.ctx, time.Duration(m.faults.remaining())) }
@@ -95,7 +101,7 @@ func everywhere(route) bool { return true }
 // isolate separates a node from the other nodes. Clients still reach it.
 func (m *nemesis) isolate(n *node, d time.Duration) {
 	port := pick(m.rng, 0, 0, brokerPort, controllerPort)
-	m.trace.notef("fault: node %d is isolated for %v (port %d)", n.id, d, port)
+	m.trace.notef("on port %d", port)
 	m.disturb(d, rule{stall: true}, func(r route) bool {
 		return r.touches(n.id) && r.dialer < operatorHost && (port == 0 || r.port == port)
 	})
@@ -119,55 +125,45 @@ func (m *nemesis) partition(n *node, d time.Duration) {
 		{"both and some clients", func(r route) bool { return inside(r.from) != inside(r.to) }},
 	}
 	kind := pick(m.rng, kinds...)
-	m.trace.notef("fault: partition of node %d (other: %d) for %v: %s", n.id, other, d, kind.name)
+	m.trace.notef("%s (other: %d)", kind.name, other)
 	m.disturb(d, rule{stall: true}, kind.matches)
 }
 
 func (m *nemesis) delay(n *node, d time.Duration) {
 	most := pick(m.rng, 20*time.Millisecond, 200*time.Millisecond, time.Second)
-	m.trace.notef("fault: traffic of node %d is up to %v late for %v", n.id, most, d)
 	m.disturb(d, rule{delay: most}, func(r route) bool { return r.touches(n.id) })
 }
 
 func (m *nemesis) lose(_ *node, d time.Duration) {
-	m.trace.notef("fault: messages are lost for %v", d)
 	m.disturb(d, rule{cut: pick(m.rng, 0.01, 0.05, 0.15)}, everywhere)
 }
 
 func (m *nemesis) duplicate(_ *node, d time.Duration) {
-	m.trace.notef("fault: requests are duplicated for %v", d)
-	m.disturb(d, rule{duplicate: 0.3}, func(r route) bool { return r.port == brokerPort })
+	m.disturb(d, rule{duplicate: 0.3}, func(r route) bool {
+		return r.port == brokerPort && r.dialer != m.unrepeated
+	})
 	m.disturb(d, rule{duplicate: 0.05}, func(r route) bool { return r.port == controllerPort })
 }
 
 func (m *nemesis) reset(n *node, _ time.Duration) {
-	m.trace.notef("fault: the connections of node %d are reset", n.id)
 	m.net.reset(n.id)
 }
 
 func (m *nemesis) pause(n *node, d time.Duration) {
-	m.trace.notef("fault: node %d pauses for %v", n.id, d)
 	n.process.Load().paused.extend(d)
 	m.disturb(d, rule{stall: true}, func(r route) bool { return r.touches(n.id) })
 }
 
-func (m *nemesis) fillDisk(n *node, d time.Duration) {
-	m.trace.notef("fault: the disk of node %d is full for %v", n.id, d)
-	n.disk.full.extend(d)
-	if oneIn(m.rng, 2) {
-		n.disk.raftFull.extend(d)
-	}
-}
+// fillLogDirs leaves room for the metadata.
+func (m *nemesis) fillLogDirs(n *node, d time.Duration) { n.disk.full.extend(d) }
 
 func (m *nemesis) slowDisk(n *node, d time.Duration) {
-	m.trace.notef("fault: the disk of node %d is slow for %v", n.id, d)
 	n.disk.slow.extend(d)
 }
 
 func (s *sim) downFor(d time.Duration) func() { return func() { sleep(s.ctx, d) } }
 
 func (m *nemesis) restart(n *node, d time.Duration) {
-	m.trace.notef("fault: node %d stops and is down for %v", n.id, d)
 	until := time.Now().Add(d)
 	n.process.Load().terminate(ending{downtime: func() { m.downFor(time.Until(until))() }})
 }
@@ -181,10 +177,10 @@ func (m *nemesis) cutPower(n *node, d time.Duration) {
 // mayLoseData reports whether the fault model allows a node to lose its unsynced data now.
 func (m *nemesis) mayLoseData() bool {
 	if m.lossy && m.whole() == nil {
-		m.lossy = false
+		m.lossy, m.damaged = false, false
 	}
-	allowed := m.flush || !m.lossy
-	m.lossy = m.lossy || !m.flush
+	allowed := m.on["flush"] && !m.damaged || !m.lossy
+	m.lossy = m.lossy || !m.on["flush"]
 	return allowed
 }
 
@@ -201,9 +197,9 @@ func (m *nemesis) crash(n *node, how ending) {
 
 // crashAll ends all processes at once.
 func (m *nemesis) crashAll(_ *node, d time.Duration) {
-	m.trace.notef("fault: all nodes crash")
+	powerLoss := m.on["flush"] && m.mayLoseData()
 	for _, n := range m.nodes {
-		n.process.Load().end(ending{powerLoss: m.flush, downtime: m.downFor(upTo(m.rng, d))})
+		n.process.Load().end(ending{powerLoss: powerLoss, downtime: m.downFor(upTo(m.rng, d))})
 	}
 }
 

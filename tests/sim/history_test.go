@@ -19,18 +19,23 @@ func (tp topicPartition) String() string { return fmt.Sprint(tp.topic, "-", tp.p
 type history struct {
 	mu      sync.Mutex
 	topics  []string
-	writes  []*write // the value of a record is its index
+	writes  []*write // a header of a record holds its index
 	txns    []*txn
 	inits   map[string]int // how often nodes have handled InitProducerId for the id
 	commits []int64        // the offsets of the OffsetCommit requests, as nodes handled them
+
+	acknowledged map[topicPartition]int64 // the end of the acknowledged records
+	deleted      map[topicPartition]int64 // the highest offset that DeleteRecords was sent
 }
 
 // A write is one record. The fields are guarded by history.mu.
 type write struct {
-	producer string
-	to       topicPartition
-	txn      *txn  // nil outside a transaction
-	offset   int64 // -1 until it is acknowledged
+	producer  string
+	to        topicPartition
+	key       string
+	tombstone bool
+	txn       *txn  // nil outside a transaction
+	offset    int64 // -1 until it is acknowledged
 }
 
 type outcome int
@@ -54,15 +59,28 @@ const notFetched = -2
 
 func (t *txn) String() string { return fmt.Sprintf("transaction %d of %s", t.number, t.id) }
 
-// add returns a new record, and the function that acknowledges it.
-func (h *history) add(producer string, to topicPartition, t *txn) (*kgo.Record, func(int64)) {
+// newRecord adds a record to the history, and returns it with the function that acknowledges it.
+func (w *worker) newRecord(to topicPartition, t *txn) (*kgo.Record, func(int64)) {
+	h, added := &w.history, &write{producer: w.name, to: to, txn: t, offset: -1}
+	if to.topic == keyedTopic {
+		added.key, added.tombstone = fmt.Sprint(w.rng.IntN(pick(w.rng, 3, 12))), oneIn(w.rng, 3)
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	r := kgo.StringRecord(fmt.Sprint(len(h.writes)))
-	r.Topic, r.Partition = to.topic, to.partition
-	w := &write{producer, to, t, -1}
-	h.writes = append(h.writes, w)
-	return r, func(offset int64) { h.locked(func() { w.offset = offset }) }
+	index := []byte(fmt.Sprint(len(h.writes)))
+	r := &kgo.Record{
+		Topic: to.topic, Partition: to.partition, Timestamp: w.now(),
+		Key: []byte(added.key), Value: index, Headers: []kgo.RecordHeader{{Value: index}},
+	}
+	if added.tombstone {
+		r.Value = nil
+	}
+	h.writes = append(h.writes, added)
+	return r, func(offset int64) {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		added.offset, h.acknowledged[to] = offset, max(h.acknowledged[to], offset+1)
+	}
 }
 
 func (h *history) locked(f func()) {

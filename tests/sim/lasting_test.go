@@ -1,10 +1,15 @@
 package sim
 
-import "time"
+import (
+	"slices"
+	"strings"
+	"time"
+)
 
 // A lastingFault is a fault of one node that must not stop the others, however long it lasts.
 type lastingFault struct {
 	name   string
+	oneIn  int           // of the seeds mix it with other faults
 	goal   time.Duration // within which writes and commits resume, with the default settings
 	inject fault
 }
@@ -16,53 +21,93 @@ const (
 )
 
 var lastingFaults = []lastingFault{
-	{"killed", silenceGoal, func(m *nemesis, n *node, d time.Duration) {
+	{"killed", 12, silenceGoal, func(m *nemesis, n *node, d time.Duration) {
 		n.process.Load().end(ending{downtime: m.downFor(d)})
 	}},
-	{"powered-off", silenceGoal, func(m *nemesis, n *node, d time.Duration) {
+	{"powered-off", 12, silenceGoal, func(m *nemesis, n *node, d time.Duration) {
 		n.process.Load().end(ending{powerLoss: m.mayLoseData(), downtime: m.downFor(d)})
 	}},
-	{"paused", silenceGoal, (*nemesis).pause},
-	{"cut-off", silenceGoal, drop(func(r route, id, _ int) bool { return r.touches(id) })},
-	{"cannot-send", silenceGoal, drop(func(r route, id, _ int) bool { return r.from == id })},
+	{"paused", 3, silenceGoal, (*nemesis).pause},
+	{"cut-off", 12, silenceGoal, drop(func(r route, id, _ int) bool { return r.touches(id) })},
+	{"cannot-send", 12, silenceGoal, drop(func(r route, id, _ int) bool { return r.from == id })},
 
-	{"disk-hangs", diskGoal, func(_ *nemesis, n *node, d time.Duration) { n.disk.hung.extend(d) }},
-	{"syncs-hang", diskGoal, func(_ *nemesis, n *node, d time.Duration) {
+	{"disk-hangs", 5, diskGoal, func(_ *nemesis, n *node, d time.Duration) {
+		n.disk.hung.extend(d)
+	}},
+	{"syncs-hang", 12, diskGoal, func(_ *nemesis, n *node, d time.Duration) {
 		n.disk.syncsHung.extend(d)
 	}},
-	{"disk-full", diskGoal, func(_ *nemesis, n *node, d time.Duration) {
+	{"disk-full", 6, diskGoal, func(_ *nemesis, n *node, d time.Duration) {
 		n.disk.full.extend(d)
 		n.disk.raftFull.extend(d)
 	}},
-	{"writes-fail", diskGoal, func(_ *nemesis, n *node, d time.Duration) {
+	{"writes-fail", 12, diskGoal, func(m *nemesis, n *node, d time.Duration) {
 		n.disk.only.Store(nil)
-		n.disk.failing.extend(d)
+		m.failDisk(n, &n.disk.failing, d)
 	}},
-	{"reads-fail", diskGoal, func(_ *nemesis, n *node, d time.Duration) {
+	{"reads-fail", 12, diskGoal, func(m *nemesis, n *node, d time.Duration) {
 		n.disk.only.Store(nil)
-		n.disk.unreadable.extend(d)
+		m.failDisk(n, &n.disk.unreadable, d)
 	}},
-	{"disk-slow", networkGoal, (*nemesis).slowDisk},
+	{"disk-slow", 4, networkGoal, (*nemesis).slowDisk},
 
-	{"cannot-receive", networkGoal, drop(func(r route, id, _ int) bool { return r.to == id })},
-	{"cannot-dial", networkGoal, drop(func(r route, id, _ int) bool { return r.dialer == id })},
-	{"cannot-be-dialed", networkGoal, dropInbound(0)},
-	{"broker-port-drops", networkGoal, dropInbound(brokerPort)},
-	{"controller-port-drops", networkGoal, dropInbound(controllerPort)},
-	{"link-cut", networkGoal, drop(func(r route, id, peer int) bool { return r.links(id, peer) })},
-	{"link-cut-outbound", networkGoal, drop(func(r route, id, peer int) bool {
+	{"cannot-receive", 12, networkGoal, drop(func(r route, id, _ int) bool { return r.to == id })},
+	{"cannot-dial", 12, networkGoal, drop(func(r route, id, _ int) bool { return r.dialer == id })},
+	{"cannot-be-dialed", 12, networkGoal, dropInbound(0)},
+	{"broker-port-drops", 12, networkGoal, dropInbound(brokerPort)},
+	{"controller-port-drops", 12, networkGoal, dropInbound(controllerPort)},
+	{"link-cut", 12, networkGoal, drop(func(r route, id, peer int) bool {
+		return r.links(id, peer)
+	})},
+	{"link-cut-outbound", 12, networkGoal, drop(func(r route, id, peer int) bool {
 		return r.from == id && r.to == peer
 	})},
-	{"link-cut-inbound", networkGoal, drop(func(r route, id, peer int) bool {
+	{"link-cut-inbound", 12, networkGoal, drop(func(r route, id, peer int) bool {
 		return r.from == peer && r.to == id
 	})},
-	{"link-slow", networkGoal, func(m *nemesis, n *node, d time.Duration) {
+	{"link-slow", 12, networkGoal, func(m *nemesis, n *node, d time.Duration) {
 		peer := m.next(n).id
 		m.disturb(d, rule{delay: 2 * slowdown * time.Millisecond}, func(r route) bool {
 			return r.links(n.id, peer)
 		})
 	}},
-	{"misdirected", networkGoal, (*nemesis).misdirect},
+	{"misdirected", 6, networkGoal, (*nemesis).misdirect},
+}
+
+// checkLasting gives a node of a whole cluster one fault, and checks progress while it lasts.
+func (m *nemesis) checkLasting(p *probe, n *node) {
+	candidates := slices.DeleteFunc(slices.Clone(lastingFaults), func(f lastingFault) bool {
+		if named := *onlyFlag + *withFlag; strings.Contains(named, f.name) {
+			return false
+		}
+		return *onlyFlag != "" || !*optInFlag &&
+			(slices.Contains(unmetGoals, f.name) || slices.Contains(optIn, f.name))
+	})
+	m.awaitCalm()
+	if len(candidates) == 0 || !m.eventually("the ISRs are whole before a fault", m.whole) {
+		return
+	}
+	sleep(m.ctx, 2*time.Second) // for the preferred leaders and the coordinators
+	if oneIn(m.rng, 3) {
+		n = m.nodes[m.controller()-1]
+	}
+	f := pick(m.rng, candidates...)
+	// A transaction of the probe takes about thirty round trips.
+	goal := f.goalFor(n.id == m.controller()) + p.interval + 100*m.net.latency
+	d := goal + 3*time.Second
+	m.trace.notef("fault: %s, node %d, %v, with a check of progress", f.name, n.id, d)
+	f.inject(m, n, d)
+	m.faults.extend(d)
+	if _, err := p.watch(n, d, goal); err != nil {
+		m.failf("while node %d has the fault %s: %v", n.id, f.name, err)
+	}
+}
+
+func (f lastingFault) goalFor(controller bool) time.Duration {
+	if controller {
+		return max(f.goal, silentControllerGoal)
+	}
+	return f.goal
 }
 
 // drop returns a fault that holds back the traffic that matches. peer is the node after id.
@@ -83,7 +128,6 @@ func dropInbound(port int) fault {
 // misdirect makes a node's name point to the next node. Connections that are dialed meanwhile stay
 // there afterwards.
 func (m *nemesis) misdirect(n *node, d time.Duration) {
-	m.trace.notef("fault: the name of node %d points to node %d for %v", n.id, m.next(n).id, d)
 	m.disturb(d, rule{redirect: m.next(n).id}, func(r route) bool {
 		return r.to == n.id && r.dialer != n.id
 	})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"oncelog/config"
+	"oncelog/faults"
 	"oncelog/internal/vfs"
 	"oncelog/network"
 	"oncelog/server"
@@ -25,6 +26,7 @@ type node struct {
 	config  *config.Broker
 	process atomic.Pointer[process] // the latest
 	disk    diskFaults
+	skew    time.Duration // by which its clock is ahead
 }
 
 // A period is a state that ends at a time.
@@ -39,16 +41,18 @@ func (p *period) active() bool     { return p.remaining() > 0 }
 // An ending is the way in which a process ends.
 type ending struct {
 	powerLoss bool
-	wipe      bool   // the node gets an empty disk
-	downtime  func() // blocks until the node may start again
+	wipe      bool           // the node gets an empty disk
+	damage    func(*vfs.Mem) // if not nil, changes the disk
+	downtime  func()         // blocks until the node may start again
 }
 
 // A process is one run of a server.
 type process struct {
-	node  *node
-	disk  *vfs.Mem
-	raft  *raftDisk
-	stack *stack
+	node   *node
+	disk   *vfs.Mem
+	raft   *raftDisk
+	stack  *stack
+	faults *faults.Injector // supplies the clock; nil if that never moves
 
 	ctx        context.Context // done once the process has ended
 	cancel     context.CancelFunc
@@ -76,7 +80,7 @@ func (s *sim) newNode(id int) *node {
 	settings := append([]string{
 		fmt.Sprint("node.id=", id),
 		fmt.Sprint("broker.rack=rack", id),
-		"log.dirs=" + dataDir,
+		"log.dirs=" + strings.Join(s.logDirs(), ","),
 		"process.roles=broker,controller",
 		"controller.listener.names=CONTROLLER",
 		fmt.Sprintf("listeners=PLAINTEXT://%s,CONTROLLER://%s",
@@ -93,6 +97,9 @@ func (s *sim) newNode(id int) *node {
 		s.t.Fatal(err)
 	}
 	n := &node{sim: s, id: id, config: cfg}
+	if rng := s.namedStream(fmt.Sprint("clock ", id)); s.on["skew"] {
+		n.skew = upTo(rng, pick(rng, time.Second, 10*time.Second, time.Hour))
+	}
 	n.boot(remains{disk: vfs.NewMem(), raftDir: s.newRaftDir()})
 	s.machines.Go(n.supervise)
 	return n
@@ -104,9 +111,13 @@ func (n *node) boot(r remains) {
 		sigterm: make(chan ending, 1), remains: make(chan remains, 1),
 	}
 	p.raft = &raftDisk{process: p, dir: r.raftDir}
+	if n.sim.on["skew"] || n.sim.on["days"] {
+		p.faults = faults.New()
+	}
 	p.disk.SetCapacity(0)
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	n.process.Store(p)
+	p.setClock()
 	n.sim.machines.Go(p.run)
 }
 
@@ -128,7 +139,7 @@ func (p *process) run() {
 	crashLoop := ending{downtime: func() { sleep(context.Background(), time.Second) }}
 	srv, err := server.New(server.Options{
 		Config: n.config, FS: vfs.Inject(p.disk, p.beforeDiskOp), RaftStores: p.raft.open,
-		Listen: p.stack.listen, Dial: p.stack.dial, Logger: s.trace.logger(p),
+		Listen: p.stack.listen, Dial: p.stack.dial, Logger: s.trace.logger(p), Faults: p.faults,
 		Observe: func(r *network.Request) { s.observe(p, r) },
 	})
 	if err == nil {
@@ -140,7 +151,7 @@ func (p *process) run() {
 		return
 	}
 	p.serving.Store(true)
-	if s.snapshots {
+	if s.on["snapshots"] {
 		s.machines.Go(func() { p.takeSnapshots(srv) })
 	}
 	how := crashLoop
@@ -195,6 +206,9 @@ func (p *process) end(how ending) {
 		panic(err)
 	}
 	p.raft.mu.Unlock()
+	if how.damage != nil {
+		how.damage(r.disk)
+	}
 	p.cancel()
 	p.remains <- r
 }

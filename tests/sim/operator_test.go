@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"reflect"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -65,39 +66,52 @@ func firstCode(v reflect.Value) (code int16) {
 
 // createTopic asks a node to create a topic, which may exist.
 func (s *sim) createTopic(name string, node int) error {
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.Version, req.TimeoutMillis = 7, 1000
-	req.Topics = []kmsg.CreateTopicsRequestTopic{
-		{Topic: name, NumPartitions: partitions, ReplicationFactor: int16(s.replicas())},
-	}
-	err := failure(ask[*kmsg.CreateTopicsResponse](s, node, req))
-	if err != kerr.TopicAlreadyExists {
+	if _, err := s.create(node, name, s.topicConfigs(name)...); err != kerr.TopicAlreadyExists {
 		return err
 	}
 	return nil
 }
 
-func (s *sim) setConfig(node int, topic, key, value string) error {
+func (s *sim) create(node int, name string, configs ...string) (id [16]byte, err error) {
+	t := kmsg.CreateTopicsRequestTopic{
+		Topic: name, NumPartitions: partitions, ReplicationFactor: int16(s.replicas()),
+	}
+	for _, c := range configs {
+		key, value, _ := strings.Cut(c, "=")
+		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})
+	}
+	resp, err := ask[*kmsg.CreateTopicsResponse](s, node, &kmsg.CreateTopicsRequest{
+		Version: 7, TimeoutMillis: 1000, Topics: []kmsg.CreateTopicsRequestTopic{t},
+	})
+	if err = failure(resp, err); err != nil {
+		return id, err
+	}
+	return resp.Topics[0].TopicID, nil
+}
+
+func (s *sim) setConfig(node int, kind kmsg.ConfigResourceType, name, key, value string) error {
 	req := &kmsg.IncrementalAlterConfigsRequest{Version: 1}
 	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
-		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic,
+		ResourceType: kind, ResourceName: name,
 		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: key, Value: &value}},
 	}}
 	return failure(ask[*kmsg.IncrementalAlterConfigsResponse](s, node, req))
 }
 
 // produceRequest returns a request with acks=all. The batch is the first of in, if that is not nil.
-func produceRequest(to topicPartition, in *producer, r protocol.Record) *kmsg.ProduceRequest {
+func produceRequest(
+	to topicPartition, in *producer, at time.Time, records ...protocol.Record,
+) *kmsg.ProduceRequest {
 	req := &kmsg.ProduceRequest{Version: 12, Acks: -1, TimeoutMillis: 5000}
 	spec := protocol.BatchSpec{
-		LeaderEpoch: -1, BaseTimestamp: time.Now().UnixMilli(),
+		LeaderEpoch: -1, BaseTimestamp: at.UnixMilli(),
 		ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1,
 	}
 	if in != nil {
 		req.TransactionID, spec.Transactional = &in.name, true
 		spec.ProducerID, spec.ProducerEpoch, spec.BaseSequence = in.id, in.epoch, 0
 	}
-	batch, _ := protocol.AppendBatch(nil, spec, []protocol.Record{r})
+	batch, _ := protocol.AppendBatch(nil, spec, records)
 	req.Topics = []kmsg.ProduceRequestTopic{{
 		Topic:      to.topic,
 		Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: to.partition, Records: batch}},
@@ -119,15 +133,45 @@ func produceAt(
 // partitionState returns a partition as node 1 reports it.
 func (s *sim) partitionState(tp topicPartition) (p kmsg.MetadataResponseTopicPartition) {
 	s.eventually("node 1 reports "+tp.String(), func() error {
-		resp, err := ask[*kmsg.MetadataResponse](s, 1, &kmsg.MetadataRequest{
-			Version: 12, Topics: []kmsg.MetadataRequestTopic{{Topic: &tp.topic}},
-		})
-		if err = failure(resp, err); err == nil {
-			p = resp.Topics[0].Partitions[tp.partition]
+		t, err := s.topic(s.ctx, s.operator, 1, tp.topic)
+		if err == nil {
+			p = t.Partitions[tp.partition]
 		}
 		return err
 	})
 	return p
+}
+
+// topic returns a topic as a node reports it.
+func (s *sim) topic(
+	ctx context.Context, from *stack, node int, name string,
+) (t kmsg.MetadataResponseTopic, err error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	resp, err := request[*kmsg.MetadataResponse](ctx, from, node, &kmsg.MetadataRequest{
+		Version: 12, Topics: []kmsg.MetadataRequestTopic{{Topic: &name}},
+	})
+	if err != nil {
+		return t, err
+	}
+	return resp.Topics[0], kerr.ErrorForCode(resp.Topics[0].ErrorCode)
+}
+
+// fetch reads from one replica with read_committed.
+func (s *sim) fetch(
+	node int, version int16, tp topicPartition, offset int64,
+) (p kmsg.FetchResponseTopicPartition, err error) {
+	req, from := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
+	req.Version, req.IsolationLevel, req.SessionEpoch = version, 1, -1
+	from.Partition, from.FetchOffset, from.PartitionMaxBytes = tp.partition, offset, 1<<24
+	req.Topics = []kmsg.FetchRequestTopic{
+		{Topic: tp.topic, Partitions: []kmsg.FetchRequestTopicPartition{from}},
+	}
+	resp, err := ask[*kmsg.FetchResponse](s, node, req)
+	if err = failure(resp, err); err != nil {
+		return p, err
+	}
+	return resp.Topics[0].Partitions[0], nil
 }
 
 func (s *sim) metadata(node int) (*kmsg.MetadataResponse, error) {

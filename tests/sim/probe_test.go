@@ -2,11 +2,11 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/protocol"
@@ -23,8 +23,9 @@ const (
 type probe struct {
 	*sim
 	stack        *stack
-	coordinators int32 // the partitions of __transaction_state
-	ids          int   // transactional ids used
+	coordinators int32         // the partitions of __transaction_state
+	interval     time.Duration // between attempts
+	ids          int           // transactional ids used
 }
 
 // An outage tracks the attempts of one kind since a fault began.
@@ -39,8 +40,9 @@ type outage struct {
 	lastFailure error
 }
 
-func (s *sim) newProbe(coordinators int32) *probe {
-	p := &probe{sim: s, stack: s.net.boot(probeHost), coordinators: coordinators}
+func (s *sim) newProbe(coordinators int32, interval time.Duration) *probe {
+	p := &probe{sim: s, coordinators: coordinators, interval: interval}
+	p.stack = s.net.boot(probeHost)
 	s.eventually("the probe's topic is created", func() error {
 		return s.createTopic(probeTopic, 1)
 	})
@@ -65,11 +67,9 @@ func (p *probe) newID(coordinator int32) string {
 	}
 }
 
-// watch probes for d, with the metadata of the nodes other than sick. It returns after how long
-// every partition took writes and every coordinator committed for good, or why they did not.
-func (p *probe) watch(
-	sick *node, d, goal time.Duration,
-) (writes, commits time.Duration, err error) {
+// watch probes for d, with the metadata of the nodes other than sick. It describes after how long
+// every partition took writes and every coordinator committed for good, which must be within goal.
+func (p *probe) watch(sick *node, d, goal time.Duration) (string, error) {
 	var outages []*outage
 	gap := max(time.Second, goal/2)
 	for i := range p.coordinators {
@@ -79,14 +79,14 @@ func (p *probe) watch(
 	for i := range int32(partitions) {
 		outages = append(outages, &outage{what: fmt.Sprint("partition ", i), maxGap: gap,
 			attempt: func(ctx context.Context, via int, _ string) error {
-				return p.write(ctx, via, i, nil)
+				return p.write(ctx, via, topicPartition{probeTopic, i}, nil)
 			}})
 	}
 	ctx, cancel := context.WithTimeout(p.ctx, d)
 	defer cancel()
 	var attempts sync.WaitGroup
 	began, via := time.Now(), sick
-	for interval := 100 * time.Millisecond; ctx.Err() == nil; sleep(ctx, interval) {
+	for interval := p.interval; ctx.Err() == nil; sleep(ctx, interval) {
 		if via = p.next(via); via == sick {
 			via = p.next(via)
 		}
@@ -95,13 +95,14 @@ func (p *probe) watch(
 			attempts.Go(func() { o.try(ctx, began, via, id) })
 		}
 		if time.Since(began) > networkGoal {
-			interval = gap / 4
+			interval = max(interval, gap/4)
 		}
 	}
 	attempts.Wait()
+	var writes, commits time.Duration
 	for i, o := range outages {
 		if time.Since(o.latest) > o.maxGap {
-			err = fmt.Errorf("%s is stalled after %v: %w", o.what, d, o.lastFailure)
+			return "", fmt.Errorf("%s is stalled after %v: %v", o.what, d, o.lastFailure)
 		}
 		if i < int(p.coordinators) {
 			commits = max(commits, o.lasted)
@@ -109,7 +110,12 @@ func (p *probe) watch(
 			writes = max(writes, o.lasted)
 		}
 	}
-	return writes, commits, err
+	result := fmt.Sprintf("writes after %.2f s, commits after %.2f s, goal %.1f s",
+		writes.Seconds(), commits.Seconds(), goal.Seconds())
+	if max(writes, commits) > goal {
+		return "", errors.New(result)
+	}
+	return result, nil
 }
 
 func (o *outage) try(watch context.Context, began time.Time, via int, id string) {
@@ -136,29 +142,32 @@ type producer struct {
 }
 
 // write appends a record with acks=all at the leader that node via reports.
-func (p *probe) write(ctx context.Context, via int, index int32, in *producer) error {
-	meta, err := request[*kmsg.MetadataResponse](ctx, p.stack, via, &kmsg.MetadataRequest{
-		Version: 12, Topics: []kmsg.MetadataRequestTopic{{Topic: new(probeTopic)}},
-	})
+func (p *probe) write(ctx context.Context, via int, to topicPartition, in *producer) error {
+	t, err := p.topic(ctx, p.stack, via, to.topic)
 	if err != nil {
 		return err
 	}
-	if err := kerr.ErrorForCode(meta.Topics[0].ErrorCode); err != nil {
-		return err
-	}
-	at := meta.Topics[0].Partitions[index]
+	at := t.Partitions[to.partition]
 	if at.Leader < 0 {
 		return fmt.Errorf("no leader, ISR %v", at.ISR)
 	}
-	req := produceRequest(topicPartition{probeTopic, index}, in, protocol.Record{})
+	req := produceRequest(to, in, p.now(), protocol.Record{})
 	if _, err = produceAt(ctx, p.stack, int(at.Leader), req); err != nil {
 		return fmt.Errorf("leader %d, ISR %v: %w", at.Leader, at.ISR, err)
 	}
 	return nil
 }
 
-// commit runs a transaction on one partition, and returns when its marker is written.
 func (p *probe) commit(ctx context.Context, via int, id string) error {
+	return p.transact(ctx, via, id, func(in *producer) error {
+		return p.write(ctx, via, topicPartition{probeTopic, int32(in.id % partitions)}, in)
+	})
+}
+
+// transact commits a transaction, and returns when its markers are written.
+func (p *probe) transact(
+	ctx context.Context, via int, id string, body func(*producer) error,
+) error {
 	found, err := request[*kmsg.FindCoordinatorResponse](ctx, p.stack, via,
 		&kmsg.FindCoordinatorRequest{Version: 3, CoordinatorKey: id, CoordinatorType: 1})
 	if err = failure(found, err); err != nil {
@@ -174,7 +183,7 @@ func (p *probe) commit(ctx context.Context, via int, id string) error {
 		return fmt.Errorf("InitProducerId at %d: %w", at, err)
 	}
 	in := &producer{id, init.ProducerID, init.ProducerEpoch}
-	if err := p.write(ctx, via, int32(in.id%partitions), in); err != nil {
+	if err := body(in); err != nil {
 		return err
 	}
 	end, err := request[*kmsg.EndTxnResponse](ctx, p.stack, at, &kmsg.EndTxnRequest{

@@ -21,14 +21,6 @@ var (
 	listFlag     = flag.String("scenarios", "", "list the scenarios that match this")
 )
 
-// optIn lists what runs only when it is named, because the broker does not pass with it yet.
-var optIn = []string{
-	"powered-off", "paused", "cut-off", "cannot-send", "cannot-receive", "cannot-dial",
-	"cannot-be-dialed", "broker-port-drops", "controller-port-drops.controller",
-	"link-cut", "link-cut-inbound", "link-cut-outbound", "misdirected", "name-corrected",
-	"disk-hangs", "disk-full", "reads-fail", "failed-creation", "failed-sole-leader",
-}
-
 const forever = 24 * time.Hour
 
 // scenarios returns the directed tests by name. Each runs on three nodes with the default timeouts.
@@ -43,13 +35,10 @@ func scenarios() map[string]func(*nemesis, *probe) {
 		// A link fault is between a node and the next, so "other" has no link to the controller.
 		for distance, role := range []string{"controller", "other"} {
 			all[f.name+"."+role] = func(m *nemesis, p *probe) {
-				n, goal := m.nodes[(m.controller()-1+distance)%m.size], f.goal
-				if role == "controller" {
-					goal = max(goal, silentControllerGoal)
-				}
+				n := m.nodes[(m.controller()-1+distance)%m.size]
 				m.trace.notef("fault: %s, node %d", f.name, n.id)
 				f.inject(m, n, forever)
-				m.expectRecovery(p, n, goal)
+				m.expectRecovery(p, n, f.goalFor(distance == 0))
 			}
 		}
 	}
@@ -62,7 +51,7 @@ func TestScenario(t *testing.T) {
 	if pattern := *listFlag; pattern != "" {
 		for _, name := range slices.Sorted(maps.Keys(all)) {
 			kind, _, _ := strings.Cut(name, ".")
-			usual := !slices.Contains(optIn, kind) && !slices.Contains(optIn, name)
+			usual := !slices.Contains(unmetGoals, kind)
 			if pattern == "default" && usual || regexp.MustCompile(pattern).MatchString(name) {
 				fmt.Println("scenario", name)
 			}
@@ -73,13 +62,14 @@ func TestScenario(t *testing.T) {
 	}
 	simulate(t, max(1, *seedFlag), func(s *sim) {
 		s.size, s.net.latency, s.net.flooded = 3, time.Millisecond/2, func(route) {}
-		s.snapshots = *scenarioFlag == "catch-up-by-snapshot"
+		s.on = map[string]bool{"snapshots": *scenarioFlag == "catch-up-by-snapshot"}
 		s.settings = []string{
 			"min.insync.replicas=2", "transaction.state.log.num.partitions=3",
 			"auto.create.topics.enable=false", "queued.max.request.bytes=268435456",
 		}
 		if s.startNodes() {
-			if p := s.newProbe(3); s.eventually("the ISRs are whole", s.whole) {
+			p := s.newProbe(3, 100*time.Millisecond)
+			if s.eventually("the ISRs are whole", s.whole) {
 				sleep(s.ctx, 2*time.Second+upTo(s.stream(0), time.Second))
 				all[*scenarioFlag](&nemesis{sim: s, rng: s.stream(2)}, p)
 			}
@@ -92,15 +82,9 @@ func TestScenario(t *testing.T) {
 // expectRecovery watches for longer than a session and replica.lag.time.max.ms, whose expiry must
 // not cause another outage.
 func (m *nemesis) expectRecovery(p *probe, sick *node, goal time.Duration) {
-	writes, commits, err := p.watch(sick, 50*time.Second, goal)
-	result := fmt.Sprintf("writes after %.2f s, commits after %.2f s, goal %.1f s",
-		writes.Seconds(), commits.Seconds(), goal.Seconds())
-	switch {
-	case err != nil:
+	if result, err := p.watch(sick, 50*time.Second, goal); err != nil {
 		m.failf("node %d is sick: %v", sick.id, err)
-	case max(writes, commits) > goal:
-		m.failf("node %d is sick: %s", sick.id, result)
-	default:
+	} else {
 		fmt.Println("result", result)
 	}
 }
@@ -126,7 +110,7 @@ func failedSoleLeader(m *nemesis, p *probe) {
 	tp := topicPartition{probeTopic, 0}
 	n := m.nodes[m.partitionState(tp).Leader-1]
 	write := func() {
-		req := produceRequest(tp, nil, protocol.Record{Value: []byte("x")})
+		req := produceRequest(tp, nil, m.now(), protocol.Record{Value: []byte("x")})
 		req.Acks = 1
 		produceAt(m.ctx, m.operator, n.id, req)
 	}
@@ -147,7 +131,7 @@ func nameCorrected(m *nemesis, p *probe) {
 	for _, n := range m.nodes {
 		m.misdirect(n, 3*time.Second)
 		p.watch(n, 3*time.Second, networkGoal)
-		if _, _, err := p.watch(n, 10*time.Second, networkGoal); err != nil {
+		if _, err := p.watch(n, 10*time.Second, networkGoal); err != nil {
 			m.failf("after the name of node %d was corrected: %v", n.id, err)
 		}
 		m.eventually("the ISRs are whole", m.whole)
@@ -164,7 +148,8 @@ func catchUpBySnapshot(m *nemesis, _ *probe) {
 			sleep(m.ctx, time.Second)
 			changes++
 			m.eventually("a config changes", func() error {
-				return m.setConfig(1, probeTopic, "retention.ms", fmt.Sprint(1e9+changes))
+				return m.setConfig(1, kmsg.ConfigResourceTypeTopic, probeTopic,
+					"retention.ms", fmt.Sprint(1e9+changes))
 			})
 		}
 		if wipe {

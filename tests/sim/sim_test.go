@@ -2,7 +2,6 @@ package sim
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -10,6 +9,7 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -47,32 +47,35 @@ func TestSeeds(t *testing.T) {
 // A sim is one run.
 type sim struct {
 	// Set before the first node starts.
-	t         *testing.T
-	seed      uint64
-	size      int
-	flush     bool // flush.messages=1
-	compact   bool // segments roll often, so the internal topics are compacted
-	snapshots bool // raft compacts its log every second
-	settings  []string
-	tempDir   string
-	trace     trace
-	net       *fabric
-	operator  *stack
-	nodes     []*node
+	t        *testing.T
+	seed     uint64
+	size     int
+	on       map[string]bool // the options
+	settings []string
+	tempDir  string
+	trace    trace
+	net      *fabric
+	operator *stack
+	nodes    []*node
 
-	ctx      context.Context // ends the clients; canceled early by a violation
-	cancel   context.CancelFunc
-	machines sync.WaitGroup
-	healthy  bool        // every fault has ended
-	over     atomic.Bool // nodes stay down
-	trap     atomic.Pointer[trap]
-	groups   atomic.Pointer[workload.Groups]
-	history  history
-	raftDirs atomic.Int32
+	ctx        context.Context // ends the clients; canceled early by a violation
+	cancel     context.CancelFunc
+	machines   sync.WaitGroup
+	unrepeated int         // a host whose requests the network does not duplicate
+	healthy    bool        // every fault has ended
+	over       atomic.Bool // nodes stay down
+	trap       atomic.Pointer[trap]
+	groups     atomic.Pointer[workload.Groups]
+	history    history
+	raftDirs   atomic.Int32
+	aged       atomic.Int64 // see now
 }
 
 func simulate(t *testing.T, seed uint64, body func(*sim)) {
-	s := &sim{seed: seed, tempDir: t.TempDir(), history: history{inits: map[string]int{}}}
+	s := &sim{seed: seed, tempDir: t.TempDir(), history: history{
+		inits:        map[string]int{},
+		acknowledged: map[topicPartition]int64{}, deleted: map[topicPartition]int64{},
+	}}
 	// With more processors, the nodes would tune the scheduler by sleeping in real time.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	if patched {
@@ -102,6 +105,7 @@ func (s *sim) finish(t *testing.T) {
 		fmt.Printf("seed %d trace %x\n", s.seed, s.trace.hash(s.net.packets))
 	}
 	if t.Failed() {
+		t.Logf("options: %s", strings.Join(s.enabled(), ","))
 		t.Logf("for the trace with the nodes' logs: tests/sim/run --trace %d", s.seed)
 	}
 	if *traceFlag != "" {
@@ -121,17 +125,17 @@ func (s *sim) run() {
 	s.net.latency = pick(rng, 100*time.Microsecond, time.Millisecond, 4*time.Millisecond)
 	s.configure(rng)
 	w := &workloads{sim: s}
-	var ends map[topicPartition]int64
-	if s.startNodes() && w.start(rng) {
+	if s.startNodes() && w.start() {
 		(&nemesis{sim: s, rng: s.stream(2)}).run(faultTime)
 		s.trace.notef("the faults have ended")
-		ends, s.healthy = w.settle(), true
+		w.settle()
+		s.healthy = true
 	}
 	s.cancel()
 	w.running.Wait()
 	s.shutDown()
 	if !s.t.Failed() {
-		s.checkLogs(ends, w.readers)
+		w.checkLogs()
 	}
 }
 
@@ -142,52 +146,6 @@ func (s *sim) startNodes() bool {
 	}
 	return s.eventually("the cluster forms", s.whole)
 }
-
-// configure chooses the cluster. Timeouts are short, so that a run has many failovers.
-func (s *sim) configure(rng *rand.Rand) {
-	s.size = cmp.Or(*nodesFlag, pick(rng, 3, 3, 3, 3, 4, 5))
-	s.flush, s.compact = oneIn(rng, 3) || s.size == 1, oneIn(rng, 3)
-	set := func(key string, value any) {
-		s.settings = append(s.settings, fmt.Sprintf("%s=%v", key, value))
-	}
-	for _, prefix := range []string{
-		"offsets.topic", "transaction.state.log", "share.coordinator.state.topic",
-	} {
-		set(prefix+".num.partitions", 2)
-		set(prefix+".replication.factor", s.replicas())
-	}
-	set("min.insync.replicas", min(2, s.size))
-	set("transaction.state.log.min.isr", min(2, s.size))
-	set("share.coordinator.state.topic.min.isr", min(2, s.size))
-	set("share.coordinator.snapshot.update.records.per.snapshot", pick(rng, 3, 500))
-	s.settings = append(s.settings, workload.GroupSettings()...)
-	set("auto.create.topics.enable", false)
-	set("replica.selector.class", "org.apache.kafka.common.replica.RackAwareReplicaSelector")
-	set("queued.max.request.bytes", 1<<28)
-	set("broker.heartbeat.interval.ms", 500)
-	set("broker.session.timeout.ms", 2000)
-	set("replica.lag.time.max.ms", pick(rng, 1500, 4000))
-	set("replica.fetch.backoff.ms", pick(rng, 100, 1000))
-	set("replica.fetch.max.bytes", pick(rng, 200, 1<<20, 1<<20))
-	set("replica.socket.timeout.ms", 3000)
-	set("replica.high.watermark.checkpoint.interval.ms", pick(rng, 1000, 5000))
-	set("log.flush.offset.checkpoint.interval.ms", pick(rng, 3000, 60000))
-	set("request.timeout.ms", 3000)
-	set("offsets.commit.timeout.ms", 2000)
-	set("leader.imbalance.check.interval.seconds", pick(rng, 3, 300))
-	set("transaction.abort.timed.out.transaction.cleanup.interval.ms", 1000)
-	if s.flush {
-		set("log.flush.interval.messages", 1)
-	}
-	if s.compact {
-		set("log.roll.ms", 3000)
-		set("log.cleaner.backoff.ms", 2000)
-		set("log.cleaner.dedupe.buffer.size", 1<<21)
-	}
-	s.trace.notef("%d nodes, latency %v, %v", s.size, s.net.latency, s.settings)
-}
-
-func (s *sim) replicas() int { return min(3, s.size) }
 
 // shutDown stops all nodes at once, or kills them if a fault may last. It waits for every process
 // that has run.

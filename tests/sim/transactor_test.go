@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -19,8 +20,10 @@ const transactionTimeout = 8 * time.Second
 type transactor struct {
 	*worker
 	// oldProtocol selects the protocol before KIP-890. In that one a late request can end the next
-	// transaction of the same epoch, so each transaction gets a new client.
-	oldProtocol bool
+	// transaction of the same epoch. So each transaction gets a new client, or with sharedEpoch
+	// each that follows a request without a response.
+	oldProtocol, sharedEpoch bool
+	unanswered               atomic.Bool
 
 	client *kgo.Client
 	inits  int // the InitProducerId requests that cannot fence client
@@ -29,7 +32,7 @@ type transactor struct {
 
 func (x *transactor) run() {
 	for x.pace(800*time.Millisecond) && x.connect() {
-		if !x.transact(x.finish) || x.oldProtocol {
+		if !x.transact(x.finish) || x.oldProtocol && (!x.sharedEpoch || x.unanswered.Load()) {
 			x.disconnect()
 		}
 	}
@@ -49,9 +52,17 @@ func (x *transactor) connect() bool {
 		versions = kversion.V3_7_0()
 	}
 	x.client = x.newClient(kgo.TransactionalID(x.name), kgo.MaxVersions(versions),
-		kgo.TransactionTimeout(transactionTimeout))
+		kgo.TransactionTimeout(transactionTimeout), kgo.WithHooks(x))
+	x.unanswered.Store(false)
 	x.inits = x.initsHandled() + 1
 	return x.initProducer(x.client)
+}
+
+// OnBrokerE2E implements kgo.HookBrokerE2E.
+func (x *transactor) OnBrokerE2E(_ kgo.BrokerMetadata, _ int16, e kgo.BrokerE2E) {
+	if e.Err() != nil {
+		x.unanswered.Store(true)
+	}
 }
 
 func (x *transactor) initsHandled() (n int) {
@@ -72,10 +83,13 @@ func (x *transactor) transact(finish func(*txn) error) bool {
 	t := &txn{id: x.name, number: x.number, fetched: notFetched}
 	x.history.locked(func() { x.history.txns = append(x.history.txns, t) })
 	topics := x.chooseTopics()
-	began, inits := time.Now(), x.initsHandled()
+	began, aged, inits := time.Now(), x.now(), x.initsHandled()
 	err := x.client.BeginTransaction()
 	for rounds := 1 + x.rng.IntN(2); err == nil && rounds > 0; rounds-- {
 		err = x.write(t, topics)
+	}
+	if err == nil && len(x.lossyTopics) > 0 {
+		err = x.write(t, x.lossyTopics)
 	}
 	if err == nil && oneIn(x.rng, 2) {
 		t.offsets = true
@@ -85,7 +99,7 @@ func (x *transactor) transact(finish func(*txn) error) bool {
 		err = finish(t)
 	}
 	if err != nil {
-		x.judge(t, began, err)
+		x.judge(t, aged, err)
 		return false
 	}
 	x.trace.notef("%v has ended (committed: %t)", t, t.outcome == committed)
@@ -101,9 +115,10 @@ func (x *transactor) transact(finish func(*txn) error) bool {
 }
 
 // judge reports a violation unless err is tolerable. A producer may be fenced by the transaction
-// timeout, or by an InitProducerId that was repeated or delivered late.
+// timeout, which skew can shorten, or by an InitProducerId that was repeated or delivered late.
 func (x *transactor) judge(t *txn, began time.Time, err error) {
-	excused := time.Since(began) >= transactionTimeout || x.initsHandled() > x.inits
+	excused := x.now().Sub(began) >= transactionTimeout || x.on["skew"] ||
+		x.initsHandled() > x.inits
 	fenced := errors.Is(err, kerr.ProducerFenced) || errors.Is(err, kerr.InvalidProducerEpoch)
 	if fenced && excused {
 		x.trace.notef("%v is fenced: %v", t, err)
@@ -137,7 +152,7 @@ func (x *transactor) write(t *txn, topics []string) (err error) {
 	n := 1 + x.rng.IntN(partitions)
 	for _, p := range x.rng.Perm(partitions)[:n] {
 		to := topicPartition{pick(x.rng, topics...), int32(p)}
-		r, acknowledge := x.history.add(x.name, to, t)
+		r, acknowledge := x.newRecord(to, t)
 		x.client.Produce(x.ctx, r, func(r *kgo.Record, err error) {
 			if err == nil {
 				acknowledge(r.Offset)

@@ -36,6 +36,12 @@ type workloads struct {
 	running  sync.WaitGroup // all clients
 	writing  atomic.Int32   // the number of workers that have not returned
 	draining atomic.Bool    // workers start nothing new
+
+	lossyTopics []string // keyedTopic and trimmedTopic, if an option uses them
+
+	// Set by settle.
+	ends  map[topicPartition]int64 // the high watermarks
+	views map[topicPartition]view
 }
 
 // A worker is a client on its own host.
@@ -54,9 +60,18 @@ func (w *workloads) newWorker(name string) *worker {
 	return &worker{workloads: w, name: name, rng: w.stream(uint64(host)), stack: w.net.boot(host)}
 }
 
-func (w *workloads) start(rng *rand.Rand) bool {
-	if !w.eventually("a topic is created", func() error { return w.createTopic(firstTopic, 1) }) {
-		return false
+func (w *workloads) start() bool {
+	if w.on["compaction"] {
+		w.lossyTopics = append(w.lossyTopics, keyedTopic)
+	}
+	if w.on["retention"] || w.on["delete-records"] || w.on["budget"] {
+		w.lossyTopics = append(w.lossyTopics, trimmedTopic)
+	}
+	w.lossyTopics = slices.Clip(w.lossyTopics)
+	for _, topic := range append(w.lossyTopics, firstTopic) {
+		if !w.eventually("a topic is created", func() error { return w.createTopic(topic, 1) }) {
+			return false
+		}
 	}
 	w.history.topics = []string{firstTopic}
 	for _, level := range []kgo.IsolationLevel{kgo.ReadCommitted(), kgo.ReadUncommitted()} {
@@ -65,19 +80,33 @@ func (w *workloads) start(rng *rand.Rand) bool {
 	run := func(name string, f func(*worker)) {
 		worker := w.newWorker(name)
 		w.workers = append(w.workers, worker)
-		w.writing.Add(1)
-		w.running.Go(func() {
-			defer w.writing.Add(-1)
-			f(worker)
-		})
+		w.spawn(func() { f(worker) })
 	}
 	run("producer", (*worker).produce)
 	run(committer, (*worker).commitOffsets)
 	run("txn-a", func(w *worker) { (&transactor{worker: w}).run() })
-	old := oneIn(rng, 3)
-	run("txn-b", func(w *worker) { (&transactor{worker: w, oldProtocol: old}).run() })
-	w.startGroups()
+	shared := w.on["shared-epoch"]
+	if shared {
+		w.unrepeated = clientHost + w.hosts
+	}
+	run("txn-b", func(w *worker) {
+		old := shared || w.on["old-protocol"]
+		(&transactor{worker: w, oldProtocol: old, sharedEpoch: shared}).run()
+	})
+	w.startAdmins()
+	if w.on["groups"] {
+		w.startGroups()
+	}
 	return true
+}
+
+// spawn runs a client that ends when draining is set.
+func (w *workloads) spawn(f func()) {
+	w.writing.Add(1)
+	w.running.Go(func() {
+		defer w.writing.Add(-1)
+		f()
+	})
 }
 
 func (w *workloads) startGroups() {
@@ -162,15 +191,16 @@ func (w *worker) produce() {
 	w.initProducer(cl)
 	for w.pace(400 * time.Millisecond) {
 		began := time.Now()
-		to := topicPartition{firstTopic, w.rng.Int32N(partitions)}
+		topic := pick(w.rng, append(w.lossyTopics, firstTopic)...)
+		to := topicPartition{topic, w.rng.Int32N(partitions)}
 		for range 1 + w.rng.IntN(3) {
-			r, acknowledge := w.history.add(w.name, to, nil)
+			r, acknowledge := w.newRecord(to, nil)
 			cl.Produce(w.ctx, r, func(r *kgo.Record, err error) {
 				if err == nil {
 					acknowledge(r.Offset)
 					w.succeeded.Store(began.UnixNano())
 				} else if w.ctx.Err() == nil {
-					w.failf("record %s for %v has failed: %v", r.Value, to, err)
+					w.failf("record %d for %v has failed: %v", writeOf(r), to, err)
 				}
 			})
 		}
@@ -239,91 +269,18 @@ func (w *worker) fetchOffset(cl *kgo.Client) (int64, error) {
 	return p.Offset, kerr.ErrorForCode(p.ErrorCode)
 }
 
-// A reader consumes all topics from their start, markers included.
-type reader struct {
-	*worker
-	committedOnly bool
-	client        *kgo.Client
-
-	mu   sync.Mutex
-	read map[topicPartition][]*kgo.Record
-}
-
-func (w *workloads) newReader(level kgo.IsolationLevel) *reader {
-	r := &reader{committedOnly: level == kgo.ReadCommitted()}
-	r.read = map[topicPartition][]*kgo.Record{}
-	r.worker = w.newWorker(fmt.Sprint("reader-committed-", r.committedOnly))
-	// Rack 0 has no node, so that reader fetches from leaders.
-	r.client = r.newClient(
-		kgo.ConsumeTopics(firstTopic), kgo.FetchIsolationLevel(level), kgo.KeepControlRecords(),
-		kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()),
-		kgo.ConsumeResetOffset(kgo.NoResetOffset()), kgo.FetchMaxWait(time.Second),
-		kgo.Rack(fmt.Sprint("rack", r.rng.IntN(2)*r.rng.IntN(w.size+1))),
-		kgo.RecheckPreferredReplicaInterval(5*time.Second))
-	w.running.Go(r.run)
-	return r
-}
-
-func (r *reader) run() {
-	defer r.client.Close()
-	for sleep(r.ctx, upTo(r.rng, 600*time.Millisecond)) {
-		fetches := r.client.PollFetches(r.ctx)
-		fetches.EachError(func(topic string, partition int32, err error) {
-			if _, lost := errors.AsType[*kgo.ErrDataLoss](err); lost {
-				r.failf("%s: %v", r.name, err)
-			}
-			r.tolerate(fmt.Sprint("Fetch of ", topicPartition{topic, partition}), err)
-		})
-		r.mu.Lock()
-		fetches.EachRecord(func(record *kgo.Record) {
-			tp := topicPartition{record.Topic, record.Partition}
-			r.read[tp] = append(r.read[tp], record)
-		})
-		r.mu.Unlock()
-	}
-}
-
-// caughtUp returns an error unless the reader has reached the ends. Every log ends with a marker
-// or a plain record, which both isolation levels return.
-func (r *reader) caughtUp(ends map[topicPartition]int64) (err error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for tp, end := range ends {
-		next := int64(0)
-		if read := r.read[tp]; len(read) > 0 {
-			next = read[len(read)-1].Offset + 1
-		}
-		if next < end && slices.Contains(r.history.topics, tp.topic) {
-			err = cmp.Or(err, fmt.Errorf("%s is at %d of %d in %v", r.name, next, end, tp))
-		}
-	}
-	return err
-}
-
-// offsets returns the offsets of the records that the reader has read, by partition.
-func (r *reader) offsets(topic string) map[int32][]int64 {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	offsets := map[int32][]int64{}
-	for p := range int32(partitions) {
-		for _, record := range r.read[topicPartition{topic, p}] {
-			if !record.Attrs.IsControl() {
-				offsets[p] = append(offsets[p], record.Offset)
-			}
-		}
-	}
-	return offsets
-}
-
-// settle checks that the cluster recovers from the faults. It ends the workers, and returns the
-// high watermarks once no transaction is open and the readers have read everything.
-func (w *workloads) settle() (ends map[topicPartition]int64) {
+// settle checks that the cluster recovers from the faults. It ends the workers, and returns
+// once no transaction is open, the readers have read everything and the replicas agree.
+func (w *workloads) settle() {
 	calm, groups := time.Now(), w.groups.Load()
 	w.eventually("every client makes progress", func() error {
 		for _, worker := range w.workers {
 			if worker.succeeded.Load() < calm.UnixNano() {
 				return errors.New(worker.name + " does not")
 			}
+		}
+		if groups == nil {
+			return nil
 		}
 		if stalled := groups.Stalled(calm); len(stalled) > 0 {
 			return fmt.Errorf("the groups %v do not", stalled)
@@ -339,19 +296,28 @@ func (w *workloads) settle() (ends map[topicPartition]int64) {
 	})
 	w.eventually("the ISRs are whole", w.whole)
 	stable := func() (err error) {
-		ends, err = w.stableEnds()
+		w.ends, err = w.stableEnds()
 		return err
 	}
 	w.eventually("the last stable offsets reach the high watermarks", stable)
 	for _, r := range w.readers {
-		w.eventually("the readers catch up", func() error { return r.caughtUp(ends) })
+		w.eventually("the readers catch up", func() error { return r.caughtUp(w.ends) })
 	}
-	committed := w.readers[0].offsets(firstTopic)
-	w.eventually("the share group catches up", func() error { return groups.CheckQueue(committed) })
-	groups.Close()
+	if groups != nil {
+		read := w.readers[0].offsets(firstTopic)
+		w.eventually("the share group catches up", func() error { return groups.CheckQueue(read) })
+		groups.Close()
+	}
+	compare := func() (err error) {
+		w.views, err = w.compareReplicas()
+		return cmp.Or(err, stable())
+	}
+	if w.on["days"] {
+		w.eventually("all replicas serve the same", compare)
+		w.age(expiry + day)
+	}
 	sleep(w.ctx, 5*time.Second) // the internal topics grow until sessions and locks have expired
-	w.eventually("the logs have their final ends", stable)
-	return ends
+	w.eventually("all replicas serve the same", compare)
 }
 
 // dial gives up after a second. A client's default would outlast most faults.

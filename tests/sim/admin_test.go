@@ -1,0 +1,158 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/protocol"
+)
+
+// An admin repeats one operation from the operator's host, each time through a random node.
+type admin struct {
+	*workloads
+	rng *rand.Rand
+}
+
+func (w *workloads) startAdmins() {
+	every := func(name string, on bool, most time.Duration, do func(a admin, node int) error) {
+		if !on {
+			return
+		}
+		a := admin{w, w.namedStream("admin " + name)}
+		w.spawn(func() {
+			for sleep(w.ctx, upTo(a.rng, most)) && !w.draining.Load() {
+				if err := do(a, 1+a.rng.IntN(w.size)); err != nil {
+					w.trace.notef("%s: %v", name, err)
+				}
+			}
+		})
+	}
+	every("filler", len(w.lossyTopics) > 0, 500*time.Millisecond, admin.fill)
+	every("DeleteRecords", w.on["delete-records"], time.Second, admin.deleteRecords)
+	every("configs", w.on["configs"], 2*time.Second, admin.changeConfig)
+	every("moves", w.on["moves"], 3*time.Second, admin.move)
+	every("elections", w.on["elections"], 3*time.Second, admin.elect)
+	every("stale reads", w.on["stale-reads"], 300*time.Millisecond, admin.readLatest)
+	every("recreation", w.on["recreation"], 500*time.Millisecond, w.newRecreator().step)
+}
+
+// fill writes records that are not in the history to the partitions that node leads in its own
+// view. They roll segments, and with acks=1 they give a deposed leader a tail that diverges.
+func (a admin) fill(node int) error {
+	r := protocol.Record{Key: []byte(fillerKey), Value: []byte{}}
+	req := produceRequest(topicPartition{}, nil, a.now(), r)
+	req.Acks, req.Topics = 1, nil
+	for _, topic := range a.lossyTopics {
+		if r.Value = []byte{}; a.on["budget"] && topic == trimmedTopic {
+			r.Value = make([]byte, budget/64)
+		}
+		records := slices.Repeat([]protocol.Record{r}, 1+a.rng.IntN(3))
+		t := produceRequest(topicPartition{topic, 0}, nil, a.now(), records...).Topics[0]
+		t.Partitions = slices.Repeat(t.Partitions, partitions)
+		for i := range t.Partitions {
+			t.Partitions[i].Partition = int32(i)
+		}
+		req.Topics = append(req.Topics, t)
+	}
+	_, err := ask[*kmsg.ProduceResponse](a.sim, node, req)
+	return err
+}
+
+// deleteRecords moves the start of the partitions that node leads to just below their ends.
+func (a admin) deleteRecords(node int) (err error) {
+	for index := range int32(partitions) {
+		tp := topicPartition{trimmedTopic, index}
+		end, err := a.latest(node, tp, 0)
+		if err != nil {
+			continue
+		}
+		offset := max(0, end-a.rng.Int64N(pick[int64](a.rng, 3, 20)))
+		a.history.locked(func() { a.history.deleted[tp] = max(a.history.deleted[tp], offset) })
+		_, err = ask[*kmsg.DeleteRecordsResponse](a.sim, node, &kmsg.DeleteRecordsRequest{
+			Version: 2, TimeoutMillis: 200, Topics: []kmsg.DeleteRecordsRequestTopic{{
+				Topic: tp.topic,
+				Partitions: []kmsg.DeleteRecordsRequestTopicPartition{
+					{Partition: index, Offset: offset},
+				},
+			}},
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// changeConfig sets a config that leaves the guarantees as they are.
+func (a admin) changeConfig(node int) error {
+	kind, name := kmsg.ConfigResourceTypeTopic, pick(a.rng, append(a.lossyTopics, firstTopic)...)
+	choices := []string{
+		fmt.Sprint("min.insync.replicas=", a.replicas(), ",", min(2, a.size)),
+		"segment.ms=500,5000", "flush.ms=100,10000", "compression.type=lz4,producer",
+		"message.timestamp.type=LogAppendTime,CreateTime", "index.interval.bytes=64,4096",
+		"min.compaction.lag.ms=0,2000", "max.compaction.lag.ms=3000,60000",
+	}
+	if oneIn(a.rng, 4) {
+		kind, name = kmsg.ConfigResourceTypeBroker, ""
+		choices = []string{"num.replica.fetchers=1,2", "log.cleaner.threads=1,2"}
+	}
+	key, values, _ := strings.Cut(pick(a.rng, choices[0], pick(a.rng, choices...)), "=")
+	return a.setConfig(node, kind, name, key, pick(a.rng, strings.Split(values, ",")...))
+}
+
+func (a admin) move(node int) error {
+	dir := kmsg.AlterReplicaLogDirsRequestDir{Dir: pick(a.rng, a.logDirs()...)}
+	for _, topic := range []string{
+		firstTopic, keyedTopic, trimmedTopic, cycledTopic,
+		"__transaction_state", "__consumer_offsets",
+	} {
+		dir.Topics = append(dir.Topics, kmsg.AlterReplicaLogDirsRequestDirTopic{
+			Topic: topic, Partitions: []int32{a.rng.Int32N(partitions)},
+		})
+	}
+	_, err := ask[*kmsg.AlterReplicaLogDirsResponse](a.sim, node, &kmsg.AlterReplicaLogDirsRequest{
+		Version: 2, Dirs: []kmsg.AlterReplicaLogDirsRequestDir{dir},
+	})
+	return err
+}
+
+func (a admin) elect(node int) error {
+	req := &kmsg.ElectLeadersRequest{Version: 2, TimeoutMillis: 1000}
+	if oneIn(a.rng, 2) { // only cycledTopic may lose records
+		req.ElectionType = int8(a.rng.IntN(2))
+		req.Topics = []kmsg.ElectLeadersRequestTopic{
+			{Topic: cycledTopic, Partitions: []int32{0, 1}},
+		}
+	}
+	_, err := ask[*kmsg.ElectLeadersResponse](a.sim, node, req)
+	return err
+}
+
+// readLatest acts as a new consumer, which has no leader epoch. No node may tell it that the log
+// ends before an acknowledged record.
+func (a admin) readLatest(node int) error {
+	for index := range int32(partitions) {
+		tp, end := topicPartition{firstTopic, index}, int64(0)
+		a.history.locked(func() { end = a.history.acknowledged[tp] })
+		if latest, err := a.latest(node, tp, 0); err == nil && latest < end {
+			a.failf("node %d reports the latest offset %d of %v after %d was acknowledged",
+				node, latest, tp, end-1)
+		} else if errors.Is(err, context.DeadlineExceeded) {
+			return err
+		}
+		// Only a leader answers version 10.
+		if _, err := a.fetch(node, 10, tp, end); err == kerr.OffsetOutOfRange {
+			a.failf("node %d reports that the committed offset %d of %v is out of range",
+				node, end, tp)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,38 @@
+package sim
+
+import "time"
+
+const (
+	day = 24 * time.Hour
+	// expiry is the lifetime of idle producers, transactional ids and group offsets. Only the end
+	// of a run exceeds it, because the clients rely on that state.
+	expiry = 24 * day
+)
+
+// now returns the time by which records, transactions and sessions age. No node's clock is behind
+// it. The timeouts of the network, replication and raft follow time.Now.
+func (s *sim) now() time.Time { return time.Now().Add(time.Duration(s.aged.Load())) }
+
+// age moves all clocks forward, also those of the nodes that are down.
+func (s *sim) age(d time.Duration) {
+	s.trace.notef("%v pass", d)
+	s.aged.Add(int64(d))
+	for _, n := range s.nodes {
+		n.process.Load().setClock()
+	}
+}
+
+func (p *process) setClock() {
+	if c := p.faults.Clock(); c != nil {
+		c.Advance(time.Duration(p.node.sim.aged.Load()) + p.node.skew - c.Offset())
+	}
+}
+
+// endure blocks for d. With the option "days", half a day passes in each second.
+func (m *nemesis) endure(d time.Duration) {
+	for end := time.Now().Add(d); !passed(end) && sleep(m.ctx, min(time.Second, time.Until(end))); {
+		if m.on["days"] && time.Duration(m.aged.Load()) < expiry-2*day {
+			m.age(day / 2)
+		}
+	}
+}

@@ -1,0 +1,112 @@
+package sim
+
+import (
+	"fmt"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"oncelog/internal/vfs"
+)
+
+// failFiles makes the changes to some files fail.
+func (m *nemesis) failFiles(n *node, d time.Duration) {
+	part := pick(m.rng, "/t0-0/", "/t0-1/", "/t1-", "/"+keyedTopic, "/"+trimmedTopic,
+		"/"+cycledTopic, "/__transaction_state-0/", "/__consumer_offsets-1/",
+		".txnindex", ".snapshot", "checkpoint")
+	m.trace.notef("the names contain %q", part)
+	n.disk.only.Store(&part)
+	m.failDisk(n, &n.disk.failing, d)
+}
+
+// failDisk starts a period of I/O errors. Then the operator restarts the node.
+func (m *nemesis) failDisk(n *node, errors *period, d time.Duration) {
+	errors.extend(d)
+	m.faults.extend(d + time.Second)
+	clean := oneIn(m.rng, 2)
+	m.net.late.Go(func() {
+		if !sleep(m.ctx, d) {
+			return
+		}
+		if p, how := n.process.Load(), (ending{downtime: func() {}}); clean {
+			p.terminate(how)
+		} else {
+			p.end(how)
+		}
+	})
+}
+
+// shortenLogs cuts segments below their checkpointed high watermarks, so the node can know it.
+func (m *nemesis) shortenLogs(n *node, d time.Duration) {
+	m.damage(n, d, func(disk *vfs.Mem, dir string, highWatermark int64) {
+		segments := segmentFiles(disk, dir)
+		if len(segments) == 0 {
+			return
+		}
+		name := segments[len(segments)-1]
+		data, _ := vfs.ReadFile(disk, name, 1<<30)
+		var sizes []int
+		size := 0
+		for _, b := range splitBatches(data) {
+			if b.Header().BaseOffset < highWatermark {
+				sizes = append(sizes, size, size+m.rng.IntN(len(b)))
+			}
+			size += len(b)
+		}
+		if f, err := disk.OpenFile(name, os.O_WRONLY, 0); err == nil && len(sizes) > 0 {
+			m.trace.notef("%s is cut", name)
+			f.Truncate(int64(pick(m.rng, sizes...)))
+			f.Sync()
+		}
+	})
+}
+
+func (m *nemesis) removeReplicas(n *node, d time.Duration) {
+	m.damage(n, d, func(disk *vfs.Mem, dir string, _ int64) {
+		m.trace.notef("%s is removed", dir)
+		disk.RemoveAll(dir)
+		disk.SyncDir(path.Dir(dir))
+	})
+}
+
+// damage kills a node of a whole cluster, and changes some of its replicas without a reboot. Often
+// the others are killed too, which leaves it a candidate in the elections.
+func (m *nemesis) damage(n *node, d time.Duration, change func(*vfs.Mem, string, int64)) {
+	m.awaitCalm()
+	if m.size == 1 || !m.eventually("the ISRs are whole before a replica is damaged", m.whole) {
+		return
+	}
+	m.lossy, m.damaged = true, true
+	m.faults.extend(d)
+	all := !oneIn(m.rng, 3)
+	n.process.Load().end(ending{downtime: m.downFor(upTo(m.rng, d)), damage: func(disk *vfs.Mem) {
+		for _, dir := range m.logDirs() {
+			text, _ := vfs.ReadFile(disk, dir+"/replication-offset-checkpoint", 1<<20)
+			for line := range strings.Lines(string(text)) {
+				var tp topicPartition
+				var offset int64
+				_, err := fmt.Sscan(line, &tp.topic, &tp.partition, &offset)
+				if err == nil && offset > 0 && oneIn(m.rng, 2) {
+					change(disk, path.Join(dir, tp.String()), offset)
+				}
+			}
+		}
+	}})
+	for _, other := range slices.Backward(m.nodes) {
+		if all && other != n {
+			other.process.Load().end(ending{downtime: m.downFor(upTo(m.rng, d))})
+		}
+	}
+}
+
+func segmentFiles(disk *vfs.Mem, dir string) (names []string) {
+	files, _ := disk.ReadDir(dir)
+	for _, f := range files {
+		if path.Ext(f.Name()) == ".log" {
+			names = append(names, path.Join(dir, f.Name()))
+		}
+	}
+	return names
+}

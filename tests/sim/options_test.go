@@ -1,0 +1,114 @@
+package sim
+
+import (
+	"flag"
+	"hash/fnv"
+	"math/rand/v2"
+	"slices"
+	"strings"
+)
+
+var (
+	onlyFlag  = flag.String("only", "", "enable exactly these features and faults")
+	withFlag  = flag.String("with", "", "enable these features and faults in every seed")
+	optInFlag = flag.Bool("optin", false, "let the seeds draw from optIn too")
+)
+
+// An option is a feature or a fault. Each seed enables its own subset, which reaches states that an
+// even mix rarely does.
+type option struct {
+	name   string
+	oneIn  int   // of the seeds enable it
+	inject fault // nil for a feature
+}
+
+// optIn lists the options that run only when they are named, because the broker does not pass with
+// them yet. unmetGoals does the same for the scenarios and for the check of a lasting fault.
+var (
+	optIn = []string{
+		"tombstones", "days", "delete-records", "removed-replica", "misdirected",
+	}
+
+	unmetGoals = []string{
+		"powered-off", "paused", "cut-off", "cannot-send", "cannot-receive", "cannot-dial",
+		"cannot-be-dialed", "broker-port-drops", "controller-port-drops",
+		"link-cut", "link-cut-inbound", "link-cut-outbound", "misdirected", "name-corrected",
+		"link-slow",
+		"disk-hangs", "syncs-hang",
+		"disk-full", "reads-fail", "failed-creation", "failed-sole-leader",
+	}
+)
+
+func options() []option {
+	all := []option{
+		{"groups", 2, nil},         // a consumer, a streams and a share group
+		{"flush", 3, nil},          // flush.messages=1
+		{"compaction", 2, nil},     // of keyedTopic and the internal topics
+		{"tombstones", 2, nil},     // compaction removes tombstones and markers after a second
+		{"retention", 4, nil},      // of trimmedTopic
+		{"delete-records", 3, nil}, // of trimmedTopic
+		{"budget", 12, nil},        // log.disk.budget deletes from trimmedTopic
+		{"recreation", 3, nil},     // of cycledTopic, with group offsets and open transactions
+		{"configs", 3, nil},        // of topics and brokers change
+		{"moves", 4, nil},          // between two log directories
+		{"elections", 4, nil},      // of the preferred leaders
+		{"stale-reads", 3, nil},    // any node is asked for the latest offsets
+		{"old-protocol", 3, nil},   // transactions of version 1, one for each epoch
+		{"shared-epoch", 4, nil},   // consecutive transactions of version 1 in one epoch
+		{"snapshots", 4, nil},      // raft compacts its log every second
+		{"skew", 6, nil},           // the nodes' clocks differ
+		{"days", 4, nil},           // days pass during a long fault
+		{"lasting", 3, nil},        // progress is checked while one of lastingFaults lasts
+
+		{"isolate", 2, (*nemesis).isolate}, {"partition", 2, (*nemesis).partition},
+		{"delay", 3, (*nemesis).delay}, {"lose", 3, (*nemesis).lose},
+		{"duplicate", 3, (*nemesis).duplicate}, {"reset", 3, (*nemesis).reset},
+		{"kill", 2, (*nemesis).kill}, {"cut-power", 2, (*nemesis).cutPower},
+		{"restart", 3, (*nemesis).restart}, {"crash-all", 3, (*nemesis).crashAll},
+		{"replace", 6, nil}, // once, by an empty node
+		{"absence", 3, (*nemesis).absence}, {"logs-full", 4, (*nemesis).fillLogDirs},
+		{"files-fail", 5, (*nemesis).failFiles}, {"short-log", 5, (*nemesis).shortenLogs},
+		{"removed-replica", 8, (*nemesis).removeReplicas},
+	}
+	for _, f := range lastingFaults {
+		all = append(all, option{f.name, f.oneIn, f.inject})
+	}
+	return all
+}
+
+// chooseOptions draws each option from its own sequence, so a new one changes no other's draw.
+func (s *sim) chooseOptions() {
+	named := strings.FieldsFunc(*onlyFlag+","+*withFlag, func(r rune) bool { return r == ',' })
+	s.on = map[string]bool{}
+	for _, o := range options() {
+		allowed := *onlyFlag == "" && (*optInFlag || !slices.Contains(optIn, o.name))
+		s.on[o.name] = slices.Contains(named, o.name) ||
+			allowed && oneIn(s.namedStream(o.name), o.oneIn)
+	}
+	for _, name := range named {
+		if !s.on[name] {
+			s.t.Fatalf("there is no feature or fault %q", name)
+		}
+	}
+	// The checks of the groups rely on the lengths of sessions and locks, and the budget slows
+	// producers.
+	s.on["groups"] = s.on["groups"] && !s.on["skew"] && !s.on["days"]
+	s.on["lasting"] = s.on["lasting"] && !s.on["budget"] && s.size > 1
+	s.on["snapshots"] = s.on["snapshots"] && s.size > 1
+	s.on["flush"] = s.on["flush"] || s.size == 1
+}
+
+func (s *sim) enabled() (names []string) {
+	for _, o := range options() {
+		if s.on[o.name] {
+			names = append(names, o.name)
+		}
+	}
+	return names
+}
+
+func (s *sim) namedStream(name string) *rand.Rand {
+	h := fnv.New64a()
+	h.Write([]byte(name))
+	return s.stream(h.Sum64())
+}

@@ -1,0 +1,122 @@
+package sim
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+
+	"oncelog/tests/workload"
+)
+
+const (
+	keyedTopic   = "keyed"   // is compacted
+	trimmedTopic = "trimmed" // loses its oldest records
+	cycledTopic  = "cycled"  // is deleted and created again
+	fillerKey    = "filler"  // of the records that are not in the history
+
+	coordinators = 2        // the partitions of each internal topic
+	budget       = 16 << 20 // bytes; the least that is allowed
+)
+
+// configure chooses the cluster. Timeouts are short, so that a run has many failovers.
+func (s *sim) configure(rng *rand.Rand) {
+	s.size = cmp.Or(*nodesFlag, pick(rng, 3, 3, 3, 3, 4, 5))
+	s.chooseOptions()
+	set := func(key string, value any) {
+		s.settings = append(s.settings, fmt.Sprintf("%s=%v", key, value))
+	}
+	for _, prefix := range []string{
+		"offsets.topic", "transaction.state.log", "share.coordinator.state.topic",
+	} {
+		set(prefix+".num.partitions", coordinators)
+		set(prefix+".replication.factor", s.replicas())
+	}
+	set("min.insync.replicas", min(2, s.size))
+	set("transaction.state.log.min.isr", min(2, s.size))
+	set("share.coordinator.state.topic.min.isr", min(2, s.size))
+	set("share.coordinator.snapshot.update.records.per.snapshot", pick(rng, 3, 500))
+	s.settings = append(s.settings, workload.GroupSettings()...)
+	set("auto.create.topics.enable", false)
+	set("replica.selector.class", "org.apache.kafka.common.replica.RackAwareReplicaSelector")
+	set("queued.max.request.bytes", 1<<28)
+	set("broker.heartbeat.interval.ms", 500)
+	set("broker.session.timeout.ms", 2000)
+	set("replica.lag.time.max.ms", pick(rng, 1500, 4000))
+	set("replica.fetch.backoff.ms", pick(rng, 100, 1000))
+	set("replica.fetch.max.bytes", pick(rng, 200, 1<<20, 1<<20))
+	set("replica.socket.timeout.ms", 3000)
+	set("replica.high.watermark.checkpoint.interval.ms", pick(rng, 1000, 5000))
+	set("log.flush.offset.checkpoint.interval.ms", pick(rng, 3000, 60000))
+	set("request.timeout.ms", 3000)
+	set("offsets.commit.timeout.ms", 2000)
+	set("leader.imbalance.check.interval.seconds", pick(rng, 3, 300))
+	set("transaction.abort.timed.out.transaction.cleanup.interval.ms", 1000)
+	s.configureCleanup(set)
+	if s.on["flush"] {
+		set("log.flush.interval.messages", 1)
+	}
+	s.trace.notef("%d nodes, latency %v, %v, %v", s.size, s.net.latency, s.enabled(), s.settings)
+}
+
+func (s *sim) configureCleanup(set func(string, any)) {
+	set("log.retention.ms", -1)
+	set("log.initial.task.delay.ms", 500)
+	set("log.retention.check.interval.ms", 1000)
+	set("log.segment.delete.delay.ms", 1000)
+	set("producer.id.expiration.ms", expiry.Milliseconds())
+	if s.on["compaction"] {
+		set("log.roll.ms", 1000)
+		set("log.cleaner.backoff.ms", 500)
+		set("log.cleaner.min.cleanable.ratio", 0.01)
+		set("log.cleaner.dedupe.buffer.size", 1<<21)
+		if s.on["tombstones"] {
+			set("log.cleaner.delete.retention.ms", 1000)
+		}
+	}
+	if s.on["budget"] {
+		set("log.disk.budget", budget)
+		set("log.disk.budget.min.age.ms", 500)
+	}
+	if s.on["days"] {
+		set("transactional.id.expiration.ms", expiry.Milliseconds())
+		set("offsets.retention.minutes", int(expiry.Minutes()))
+		set("producer.id.expiration.check.interval.ms", 1000)
+		set("transaction.remove.expired.transaction.cleanup.interval.ms", 1000)
+		set("offsets.retention.check.interval.ms", 1000)
+	}
+}
+
+// topicConfigs returns the configs with which a topic of the workloads is created.
+func (s *sim) topicConfigs(topic string) []string {
+	switch {
+	case topic == keyedTopic:
+		return []string{"cleanup.policy=compact"}
+	case topic != trimmedTopic:
+		return []string{"disk.budget.exempt=true"}
+	case s.on["retention"]:
+		return []string{"segment.ms=1000", "retention.ms=3000"}
+	}
+	// The budget does not delete from a topic with retention.ms=-1.
+	return []string{"segment.ms=2000", "retention.ms=1000000000000"}
+}
+
+func internal(tp topicPartition) bool { return strings.HasPrefix(tp.topic, "__") }
+
+// compacted reports whether compaction may have removed records.
+func (s *sim) compacted(tp topicPartition) bool {
+	return tp.topic == keyedTopic ||
+		internal(tp) && (s.on["compaction"] || s.on["days"] || s.on["budget"])
+}
+
+// lossy reports whether records may have been removed in any way.
+func (s *sim) lossy(tp topicPartition) bool { return s.compacted(tp) || tp.topic == trimmedTopic }
+
+func (s *sim) logDirs() []string {
+	if s.on["moves"] {
+		return []string{dataDir, "/second"}
+	}
+	return []string{dataDir}
+}
+
+func (s *sim) replicas() int { return min(3, s.size) }

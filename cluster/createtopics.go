@@ -138,6 +138,10 @@ func (d *decider) createTopic(
 	if err != nil {
 		return nil, err
 	}
+	if _, set := overrides.values[minInsyncReplicas]; !set && d.needsSafeMinimum(t) {
+		overrides.order = append(overrides.order, minInsyncReplicas)
+		overrides.values[minInsyncReplicas] = "2"
+	}
 	records := []record{topicRecord{t.Topic, id, partitions}}
 	for _, key := range overrides.order {
 		value := overrides.values[key]
@@ -150,6 +154,18 @@ func (d *decider) createTopic(
 		result.Configs = d.describeTopic(overrides.values)
 	}
 	return records, nil
+}
+
+// needsSafeMinimum reports whether t gets three replicas by default, and no broker setting chooses
+// its min.insync.replicas. Every cluster is formatted with a cluster-wide value, so 1 there is no
+// choice. The minimum becomes an override, because other topics must keep theirs.
+func (d *decider) needsSafeMinimum(t *kmsg.CreateTopicsRequestTopic) bool {
+	byDefault := t.ReplicationFactor == -1 && len(t.ReplicaAssignment) == 0 ||
+		t.Topic == ConsumerOffsets && t.ReplicationFactor == d.replicationFactor() &&
+			!d.static.IsSet("offsets.topic.replication.factor")
+	return byDefault && d.replicationFactor() > 1 &&
+		!d.static.IsSet("default.replication.factor") && !d.static.IsSet(minInsyncReplicas) &&
+		d.broker().Int(minInsyncReplicas) == 1
 }
 
 // describeTopic returns all settings of a topic for a CreateTopics response. Overrides appear

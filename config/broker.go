@@ -76,11 +76,22 @@ func (b *Broker) setting(d *Def) setting {
 	if d.NullDefault || d.NoDefault {
 		return setting{null: true, source: Default}
 	}
-	v, err := d.parse(d.Default)
+	v, err := d.parse(b.defaultOf(d))
 	if err != nil {
 		panic(err) // TestTablesAreConsistent checks every default
 	}
 	return setting{value: v, source: Default}
+}
+
+// defaultOf returns the default of a key. Unlike in Kafka, three voters imply three replicas.
+func (b *Broker) defaultOf(d *Def) string {
+	if d.Name == "default.replication.factor" {
+		voters := b.setting(brokerKeys().find("controller.quorum.voters"))
+		if len(voters.list) >= 3 {
+			return "3"
+		}
+	}
+	return d.Default
 }
 
 type layer struct {

@@ -102,7 +102,7 @@ func (b *Broker) Synonyms(name string) []Synonym {
 	}
 	for _, d := range keys {
 		if !d.NullDefault && !d.NoDefault {
-			add(d, d.Default, Default)
+			add(d, b.defaultOf(d), Default)
 		}
 	}
 	return all

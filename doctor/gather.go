@@ -13,6 +13,7 @@ import (
 
 	"oncelog/protocol/report"
 	"oncelog/survey"
+	"oncelog/survey/health"
 )
 
 // Facts are everything that Judge looks at.
@@ -27,6 +28,7 @@ type Facts struct {
 	Budgets  map[int32]report.DiskUsage
 	Features []Feature
 	Clients  []survey.Client // nil if no node has listed them
+	Fragile  []health.Warning
 }
 
 // A Node is a node's report, and how far its clock is ahead of ours.
@@ -63,6 +65,7 @@ func Gather(ctx context.Context, c survey.Cluster, n Network) (f Facts, err erro
 		f.Budgets, _, _ = survey.Reports[report.DiskUsage](ctx, c, report.KindDisk, "")
 	})
 	wg.Go(func() { f.Suspects = survey.Suspects(ctx, c) })
+	wg.Go(func() { f.Fragile, _ = health.Warnings(ctx, c, len(brokers)) })
 	others := map[int32]survey.Node{}
 	for _, b := range brokers {
 		if b.ID != entry.Node {

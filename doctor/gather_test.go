@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"regexp"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -112,5 +113,17 @@ func TestAttemptTellsTLSServersApart(t *testing.T) {
 			t.Errorf("%+v: outcome %d, %v, mismatch %v", c, got, err, a.Mismatch)
 		}
 		s.Close()
+	}
+}
+
+func TestTopicWithOneReplicaIsAWarning(t *testing.T) {
+	c := surveytest.StartThree(t)
+	surveytest.NewTopics(t, c, 1, "orders")
+	f, _ := gather(t, c, nil)
+	if !slices.ContainsFunc(Judge(f).Findings, func(found Finding) bool {
+		return found.Check == "topics" && found.Status == Warning &&
+			strings.HasSuffix(found.Evidence, ": orders")
+	}) {
+		t.Errorf("%+v", f.Fragile)
 	}
 }

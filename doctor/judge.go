@@ -36,7 +36,7 @@ type Finding struct {
 // checks are in the order of the output.
 var checks = []string{
 	"nodes", "address", "links", "disk", "budget", "fsync", "clock", "files", "cpu", "memory",
-	"versions", "features", "clients",
+	"versions", "features", "clients", "topics",
 }
 
 // A Result has the findings, the worst first.
@@ -89,6 +89,9 @@ func Judge(f Facts) Result {
 		judgeVersions(r.on("versions", AllNodes), f.Nodes)
 		judgeFeatures(r.on("features", AllNodes), f.Features)
 		judgeClients(r.on("clients", AllNodes), f.Clients)
+	}
+	for _, w := range f.Fragile {
+		r.on("topics", AllNodes).add(Warning, w.Text, w.Remedy)
 	}
 	r.summarize(f.Stopped)
 	return *r

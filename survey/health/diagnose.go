@@ -23,6 +23,7 @@ type Status struct {
 	Nodes      []NodeStatus      `json:"nodes"`
 	Problems   []string          `json:"problems"` // of the quorum and of nodes
 	Troubled   []PartitionStatus `json:"troubledPartitions"`
+	Warnings   []Warning         `json:"warnings"`
 }
 
 // NodeStatus describes a registered broker or a voter.
@@ -119,6 +120,7 @@ func (s *answers) diagnose() *Status {
 	for _, n := range status.Nodes {
 		status.Problems = append(status.Problems, s.problemsOf(n)...)
 	}
+	status.Warnings = s.warnings(len(nodes))
 	status.Healthy = len(status.Problems)+len(status.Troubled) == 0
 	return status
 }

@@ -49,7 +49,7 @@ type answers struct {
 	topics     int
 	internal   int
 	partitions map[survey.TopicPartition]partitionState
-	minISR     map[string]int // of the topics that have a partition in trouble
+	minISR     map[string]int // of the topics that are replicated or in trouble
 	probes     map[int32]*probe
 	suspects   map[int32]string
 }
@@ -146,7 +146,7 @@ func (s *answers) readMinISR(ctx context.Context, c kmsg.Requestor) error {
 	s.minISR = map[string]int{}
 	topics := map[string]bool{}
 	for p, state := range s.partitions {
-		if inTrouble(state) {
+		if inTrouble(state) || len(state.Replicas) > 1 {
 			topics[p.Topic] = true
 		}
 	}

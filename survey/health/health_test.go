@@ -90,6 +90,10 @@ Under min ISR, no writes with acks=all: 1 partition
 Under-replicated: 6 partitions
     t-1, t-2, t-3, t-4 and 2 more
     node 3 is fenced
+
+Warning: 1 topic would not survive the loss of a node, because writes with acks=all need every ` +
+		`replica: t
+    Set min.insync.replicas below the number of replicas.
 `
 	if got := printed(s); got != want {
 		t.Errorf("got:\n%swant:\n%s", got, want)
@@ -164,5 +168,30 @@ func TestStatusNamesASuspectAndTheEvidence(t *testing.T) {
 		if got := printed(s); !strings.Contains(got, want) {
 			t.Errorf("no %q in:\n%s", want, got)
 		}
+	}
+}
+
+func TestWarningsNameTopicsThatNeedEveryNode(t *testing.T) {
+	s := threeNodes()
+	for topic, replicas := range map[string][]int32{
+		"a": {1}, "b": {2}, "tight": {1, 2}, "safe": {1, 2, 3},
+	} {
+		s.minISR[topic] = 2
+		s.partitions[key(topic, 0)] = partitionState{
+			LeaderID: replicas[0], Replicas: replicas, ISR: replicas,
+		}
+	}
+	text := printed(s)
+	for _, want := range []string{
+		"is healthy",
+		"2 topics would not survive the loss of a node, with only one replica: a, b\n",
+		"need every replica: tight\n",
+	} {
+		if !strings.Contains(text, want) {
+			t.Errorf("%q is missing in:\n%s", want, text)
+		}
+	}
+	if got := s.warnings(1); len(got) > 0 {
+		t.Errorf("a single node has %+v", got)
 	}
 }

@@ -48,6 +48,9 @@ func (s *Status) Print(w io.Writer) {
 			fmt.Fprintf(w, "    %s\n", cause)
 		}
 	}
+	for _, warning := range s.Warnings {
+		fmt.Fprintf(w, "\nWarning: %s\n    %s\n", prose.Visible(warning.Text), warning.Remedy)
+	}
 }
 
 // A Trouble is what several partitions have in common, in words.

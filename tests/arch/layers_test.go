@@ -42,7 +42,7 @@ schema             -> config
 survey/surveytest  -> survey server tools cluster config internal/vfs protocol
 survey/health      -> survey internal/prose
 explain            -> survey protocol protocol/report internal/prose internal/spelling
-doctor             -> survey protocol protocol/report internal/prose
+doctor             -> survey survey/health protocol protocol/report internal/prose
 doctor/host        -> logdir config protocol/report internal/cgroup internal/vfs
 tools              -> config protocol internal/spelling security security/sasl security/tlsconfig
                       survey/health internal/prose

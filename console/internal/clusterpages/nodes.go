@@ -51,6 +51,9 @@ func renderNodes(r *ui.Request, n nodes) ui.View {
 			g.Map(n.Problems, func(problem string) g.Node {
 				return ui.Notice(ui.Bad, g.Text(ui.Sentence(problem)))
 			}),
+			g.Map(n.Warnings, func(w health.Warning) g.Node {
+				return ui.Notice(ui.Warn, g.Text(ui.Sentence(w.Text)+" "+w.Remedy))
+			}),
 			nodeTable(n.Controller).Of(n.Nodes),
 			h.P(h.Small(g.Text("Preferred is what a node leads in a balanced cluster. " +
 				"Metadata lag counts the entries that it is behind the controller."))),

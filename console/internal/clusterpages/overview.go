@@ -132,6 +132,9 @@ func concernsOf(status *health.Status) []concern {
 			n = 0
 		}
 	}
+	for _, w := range status.Warnings {
+		concerns = append(concerns, concern{Text: w.Text, Page: nodesPath})
+	}
 	return concerns
 }
 

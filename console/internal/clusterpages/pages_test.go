@@ -85,6 +85,11 @@ func TestALostNodeIsShownWithItsPartitions(t *testing.T) {
 			t.Errorf("%s lacks %s: %s", path, want, page)
 		}
 	}
+	for _, path := range []string{ui.Root, nodesPath} {
+		if page := b.Get(path); !strings.Contains(page, "with only one replica: orders") {
+			t.Errorf("%s lacks the warning: %s", path, page)
+		}
+	}
 }
 
 func TestOverviewSaysThatTheBudgetRefusesProducers(t *testing.T) {

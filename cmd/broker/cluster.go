@@ -37,7 +37,7 @@ func setupCluster(p *process, fs *flag.FlagSet) func([]string) int {
 	asJSON := fs.Bool("json", false, "print one JSON object instead")
 	return func(args []string) int {
 		if !impliesServe(args) {
-			return p.usageError("unexpected %q: use replace, or a FILE", args[0])
+			return p.usageError("unexpected %q: use replace, verify, or a FILE", args[0])
 		}
 		if err := t.takeFile(args); err != nil {
 			return p.usageError("%v", err)

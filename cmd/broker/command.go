@@ -35,6 +35,7 @@ func commands() []command {
 		diskCommand(),
 		clusterCommand(),
 		clusterReplaceCommand(),
+		clusterVerifyCommand(),
 		clientsCommand(),
 		explainCommand(explain.Group),
 		explainCommand(explain.Topic),

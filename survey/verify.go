@@ -1,0 +1,170 @@
+package survey
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+const (
+	// verifyAttempts covers a change of leaders or of the log start offset during a comparison.
+	verifyAttempts = 3
+	verifyBackoff  = 500 * time.Millisecond
+	// progressSteps is the resolution of the progress within one partition.
+	progressSteps = 1000
+)
+
+// VerifyOptions configure [Verify].
+type VerifyOptions struct {
+	Topics         []string                // nil for all
+	BytesPerSecond int64                   // of all reads together; 0 for no limit
+	Progress       func(done, total int64) // may be nil
+}
+
+// A Verification is the result of comparing replicas.
+type Verification struct {
+	Equal        int   `json:"equalPartitions"`
+	Unreplicated int   `json:"unreplicatedPartitions"`
+	Bytes        int64 `json:"bytesRead"`
+	// Faults lists the other partitions: those that differ or were not compared in full.
+	Faults []PartitionFault `json:"faults"`
+}
+
+// A PartitionFault is a partition whose replicas differ, or could not all be compared.
+type PartitionFault struct {
+	TopicPartition
+	Count       int64        `json:"differenceCount"`
+	Differences []Difference `json:"differences"` // the first maxDifferences
+	// Odd is the replica that all differences are on, if at least two others agree. Else it is -1.
+	Odd   int32  `json:"oddNode"`
+	Error string `json:"error,omitempty"` // why a replica was left out, or the comparison failed
+}
+
+// A Difference is one thing for which a read_committed consumer depends on the replica.
+type Difference struct {
+	Kind   string           `json:"kind"` // last-stable-offset, record or key
+	Offset int64            `json:"offset"`
+	Key    []byte           `json:"key,omitempty"` // for the kind key; at most maxShownKey bytes
+	Served map[int32]string `json:"served"`        // by node, in words
+}
+
+// Verify compares what the in-sync replicas of each partition would serve to a read_committed
+// consumer: the last stable offset, and each record or, in a compacted topic, each key's last
+// value. Offsets below the highest log start offset are left out. Clients may go on meanwhile.
+func Verify(ctx context.Context, c Cluster, o VerifyOptions) (*Verification, error) {
+	topics, err := topicsToVerify(ctx, c, o.Topics)
+	if err != nil {
+		return nil, err
+	}
+	var done, total int64
+	for _, t := range topics {
+		total += int64(t.Partitions) * progressSteps
+	}
+	r := &replicaReader{cluster: c, rate: o.BytesPerSecond}
+	progress := func(steps int64) {
+		if o.Progress != nil {
+			o.Progress(done+steps, total)
+		}
+	}
+	v := &Verification{Faults: []PartitionFault{}}
+	for _, t := range topics {
+		for _, row := range t.rows {
+			p := comparison{reader: r, progress: progress}
+			p.TopicPartition = TopicPartition{t.Name, row.Partition}
+			if len(row.Replicas) == 1 {
+				v.Unreplicated++
+			} else if fault := p.verify(ctx, t); fault.Count == 0 && fault.Error == "" {
+				v.Equal++
+			} else {
+				v.Faults = append(v.Faults, fault)
+			}
+			if done += progressSteps; ctx.Err() != nil {
+				return nil, ctx.Err()
+			}
+			progress(0)
+		}
+	}
+	slices.SortFunc(v.Faults, func(a, b PartitionFault) int { return a.Compare(b.TopicPartition) })
+	v.Bytes = r.bytes
+	return v, nil
+}
+
+func topicsToVerify(ctx context.Context, c Cluster, names []string) (topics []Topic, err error) {
+	if len(names) == 0 {
+		return ListTopics(ctx, c)
+	}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		t, err := FindTopic(ctx, c, name)
+		if err != nil {
+			return nil, err
+		}
+		topics = append(topics, t)
+	}
+	return topics, nil
+}
+
+// verify reports a difference only if a second comparison finds one too, because compaction may
+// remove a tombstone just before the reader gets to it.
+func (c *comparison) verify(ctx context.Context, t Topic) PartitionFault {
+	confirmed, failures := false, 0
+	for {
+		c.PartitionFault = PartitionFault{
+			TopicPartition: c.TopicPartition, Differences: []Difference{}, Odd: -1,
+		}
+		err := c.attempt(ctx, t)
+		transient := kerr.IsRetriable(err) || errors.Is(err, kerr.OffsetOutOfRange)
+		switch failures++; {
+		case err == nil && c.Count > 0 && !confirmed:
+			confirmed, failures = true, 0
+		case err == nil:
+			return c.PartitionFault
+		case failures == verifyAttempts || !transient:
+			c.Odd, c.Error = -1, err.Error()
+			return c.PartitionFault
+		default:
+			pause(ctx, verifyBackoff)
+		}
+		if fresh, err := FindTopic(ctx, c.reader.cluster, t.Name); err == nil {
+			t = fresh
+		}
+	}
+}
+
+func (c *comparison) attempt(ctx context.Context, t Topic) error {
+	c.nodes = nil
+	for _, row := range t.rows {
+		if row.Partition != c.Partition {
+			continue
+		}
+		c.nodes = slices.Sorted(slices.Values(row.ISR))
+		for _, id := range row.Replicas {
+			if !slices.Contains(row.ISR, id) {
+				c.Error = fmt.Sprintf("node %d is not in sync", id)
+			}
+		}
+	}
+	if len(c.nodes) < 2 {
+		c.Error = "fewer than two replicas are in sync"
+		return nil
+	}
+	settings, err := TopicSettings(ctx, c.reader.cluster, t.Name)
+	if err != nil {
+		return err
+	}
+	return c.compare(ctx, slices.ContainsFunc(settings, func(s Setting) bool {
+		return s.Name == "cleanup.policy" && strings.Contains(s.Value, "compact")
+	}))
+}
+
+// pause blocks for d, or until ctx is done.
+func pause(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}

@@ -40,8 +40,9 @@ type process struct {
 	ready  chan string // receives the ready line; closed if the process exits first
 	exited chan struct{}
 	err    error // result of Wait, valid once exited is closed
-	// refused is set if the test expects the process to fail. Owned by the test's goroutine.
-	refused bool
+	// errorsAllowed is set if the test expects the process to log errors. Owned by the test's
+	// goroutine.
+	errorsAllowed bool
 
 	mu struct {
 		sync.Mutex

@@ -110,7 +110,7 @@ func (c *Cluster) cleanup() {
 	for _, n := range c.Nodes {
 		for _, p := range n.runs {
 			for line := range strings.Lines(p.log()) {
-				if !p.refused && hasError(line) {
+				if !p.errorsAllowed && hasError(line) {
 					c.t.Errorf("node %d logged an error: %s", n.id, line)
 					break
 				}

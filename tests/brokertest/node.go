@@ -102,7 +102,7 @@ func (n *Node) WaitLog(text string) {
 // that log do not fail the test.
 func (n *Node) WaitRefused() string {
 	n.t.Helper()
-	n.process.refused = true
+	n.process.errorsAllowed = true
 	select {
 	case <-n.process.exited:
 	case <-time.After(readyTimeout):
@@ -142,3 +142,6 @@ func (n *Node) Logs() string {
 	}
 	return all.String()
 }
+
+// AllowErrors keeps the errors that the running process logs from failing the test.
+func (n *Node) AllowErrors() { n.process.errorsAllowed = true }

@@ -15,7 +15,7 @@ type fault struct {
 	apply  func(r *run, nodes []*brokertest.Node, d time.Duration)
 }
 
-var faults = []fault{
+var faults = append(sicknessFaults(), []fault{
 	{"kill", 4, func(r *run, nodes []*brokertest.Node, d time.Duration) {
 		r.kill(nodes[0])
 		r.wait(d)
@@ -27,32 +27,11 @@ var faults = []fault{
 		r.wait(d)
 		r.start()
 	}},
-	{"pause", 3, func(r *run, nodes []*brokertest.Node, d time.Duration) {
-		nodes[0].Pause()
-		r.wait(d)
-		nodes[0].Resume()
-	}},
 	{"reset", 2, func(r *run, nodes []*brokertest.Node, d time.Duration) {
 		for range 10 {
 			r.network.reset(nodes[0].ID())
 			r.wait(d / 10)
 		}
-	}},
-	{"isolate", 3, func(r *run, nodes []*brokertest.Node, d time.Duration) {
-		id := nodes[0].ID()
-		r.network.cut(func(from, to int32) bool {
-			return from != client && (from == id) != (to == id)
-		})
-		r.wait(d)
-		r.network.heal()
-	}},
-	{"cut", 2, func(r *run, nodes []*brokertest.Node, d time.Duration) {
-		a, b := nodes[0].ID(), nodes[1].ID()
-		r.network.cut(func(from, to int32) bool {
-			return from == a && to == b || from == b && to == a
-		})
-		r.wait(d)
-		r.network.heal()
 	}},
 	{"kill-two", 1, func(r *run, nodes []*brokertest.Node, d time.Duration) {
 		for _, n := range nodes[:2] {
@@ -69,7 +48,7 @@ var faults = []fault{
 		r.wait(d)
 		r.start()
 	}},
-}
+}...)
 
 func (r *run) kill(n *brokertest.Node) {
 	r.network.refuse(n.ID())

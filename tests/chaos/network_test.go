@@ -11,8 +11,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"oncelog/tests/brokertest"
+	"oncelog/tests/workload"
 )
 
 // client stands for any process that is not a node.
@@ -21,24 +23,38 @@ const client = 0
 // A network forwards all connections to the nodes, and can hold or close them.
 type network struct {
 	t       *testing.T
-	routes  map[int32]map[string]string // by node: the listener behind each proxy address
-	ctx     context.Context             // its end closes all links, also those being dialed
+	routes  map[int32][2]route // by node and port
+	ctx     context.Context    // its end closes all links, also those being dialed
 	running sync.WaitGroup
 
 	mu        sync.Mutex
 	listeners map[int32][]net.Listener
 	pids      map[int32]int
 	links     map[*link]bool
-	blocks    func(from, to int32) bool // nil while nothing is cut
-	healed    chan struct{}             // closed when blocks is reset
+	blocks    func(*link) bool // nil while nothing is cut
+	delay     time.Duration    // for which blocks holds each read; 0 means until heal
+	healed    chan struct{}    // closed when blocks is reset
+	aliases   map[int32]int32  // the node at which new connections to another arrive
 }
 
 // A link is one forwarded connection.
 type link struct {
 	to      int32
+	port    port
 	from    func() int32
 	in, out net.Conn
 }
+
+// A port is one of the two listeners of a node.
+type port int
+
+const (
+	brokerPort port = iota
+	controllerPort
+)
+
+// A route leads from a proxy to a listener.
+type route struct{ proxy, target string }
 
 func (l *link) close() {
 	l.in.Close()
@@ -49,13 +65,13 @@ func (l *link) close() {
 func newNetwork(t *testing.T, c *brokertest.Cluster) *network {
 	ctx, cancel := context.WithCancel(context.Background())
 	w := &network{
-		t: t, routes: map[int32]map[string]string{}, listeners: map[int32][]net.Listener{},
+		t: t, routes: map[int32][2]route{}, listeners: map[int32][]net.Listener{},
 		pids: map[int32]int{}, links: map[*link]bool{}, ctx: ctx,
 	}
 	for _, n := range c.Nodes {
 		broker, controller := brokertest.FreeAddr(t), brokertest.FreeAddr(t)
 		n.Advertise(broker, controller)
-		w.routes[n.ID()] = map[string]string{broker: n.Addr(), controller: n.ControllerAddr()}
+		w.routes[n.ID()] = [2]route{{broker, n.Addr()}, {controller, n.ControllerAddr()}}
 	}
 	t.Cleanup(func() {
 		w.heal()
@@ -73,8 +89,8 @@ func (w *network) open(n *brokertest.Node) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.pids[n.ID()] = n.PID()
-	for proxy, target := range w.routes[n.ID()] {
-		l, err := net.Listen("tcp", proxy)
+	for p, r := range w.routes[n.ID()] {
+		l, err := net.Listen("tcp", r.proxy)
 		if err != nil {
 			w.t.Fatal(err)
 		}
@@ -85,7 +101,7 @@ func (w *network) open(n *brokertest.Node) {
 				if err != nil {
 					return
 				}
-				w.running.Go(func() { w.forward(in, n.ID(), target) })
+				w.running.Go(func() { w.forward(in, n.ID(), port(p)) })
 			}
 		})
 	}
@@ -112,30 +128,47 @@ func (w *network) reset(id int32) {
 	}
 }
 
-// cut holds the bytes of the connections that blocks selects, in both directions, until heal. They
-// are then delivered, even if their sender has closed the connection.
-func (w *network) cut(blocks func(from, to int32) bool) {
+// slow delays each read of up to 32 KiB on the connections that blocks selects, in both directions.
+// A delay of 0 holds the bytes until heal. They are then delivered, even if their sender has closed
+// the connection.
+func (w *network) slow(delay time.Duration, blocks func(*link) bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.blocks, w.healed = blocks, make(chan struct{})
+	w.blocks, w.delay, w.healed = blocks, delay, make(chan struct{})
+}
+
+// misdirect closes the connections to a node, and sends the other nodes' new ones to another.
+func (w *network) misdirect(id, to int32) {
+	w.mu.Lock()
+	w.aliases = map[int32]int32{id: to}
+	w.mu.Unlock()
+	w.reset(id)
 }
 
 func (w *network) heal() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.blocks != nil {
+	if w.aliases = nil; w.blocks != nil {
 		w.blocks = nil
 		close(w.healed)
 	}
 }
 
-func (w *network) forward(in net.Conn, to int32, target string) {
+func (w *network) forward(in net.Conn, to int32, p port) {
+	from := sync.OnceValue(func() int32 { return w.dialer(in) })
+	w.mu.Lock()
+	alias, misdirected := w.aliases[to]
+	w.mu.Unlock()
+	target := w.routes[to][p].target
+	if misdirected && from() != client {
+		target = w.routes[alias][p].target
+	}
 	out, err := net.Dial("tcp", target)
 	if err != nil {
 		in.Close()
 		return
 	}
-	l := &link{to: to, in: in, out: out, from: sync.OnceValue(func() int32 { return w.dialer(in) })}
+	l := &link{to: to, port: p, in: in, out: out, from: from}
 	defer context.AfterFunc(w.ctx, l.close)()
 	w.mu.Lock()
 	w.links[l] = true
@@ -153,10 +186,14 @@ func (w *network) copy(l *link, dst, src net.Conn) {
 	for {
 		n, err := src.Read(buf)
 		w.mu.Lock()
-		blocks, healed := w.blocks, w.healed
+		blocks, delay, healed := w.blocks, w.delay, w.healed
 		w.mu.Unlock()
-		if blocks != nil && blocks(l.from(), l.to) {
+		switch {
+		case blocks == nil || !blocks(l):
+		case delay == 0:
 			<-healed
+		default:
+			workload.Wait(w.ctx, delay)
 		}
 		if _, writeErr := dst.Write(buf[:n]); err != nil || writeErr != nil {
 			return

@@ -11,6 +11,24 @@ import (
 // to the directory with the fewest replicas and stays there. While that directory is unusable the
 // replica is offline, and a partition without another replica has no leader.
 
+// The ids of directories that no broker has. A replica in one of them is offline.
+var (
+	// LostDirectory is Kafka's id for a replica that has failed.
+	LostDirectory = [16]byte{15: 1}
+	// DiscardedDirectory makes the broker replace its replica with a new copy. The replica stops
+	// being eligible to lead, so the assignment is ignored unless another one is in sync.
+	DiscardedDirectory = [16]byte{15: 3}
+)
+
+// HasSubstitute reports whether a broker other than the given one has an available replica of p
+// with all committed records.
+func (im *Image) HasSubstitute(p *Partition, brokerID int32) bool {
+	return slices.ContainsFunc(union(p.ISR, p.ELR), func(id int32) bool {
+		b := im.Broker(id)
+		return id != brokerID && b != nil && b.active() && b.canUse(p.Directory(id))
+	})
+}
+
 // Directory returns the id of the log directory of a broker's replica, or zero if it is unknown.
 func (p *Partition) Directory(brokerID int32) [16]byte {
 	if i := slices.Index(p.Replicas, brokerID); i >= 0 && i < len(p.Directories) {
@@ -83,10 +101,15 @@ func (d *decider) assignDirectories(brokerID int32, placements []Placement) []re
 		if t == nil || a.Index < 0 || int(a.Index) >= len(t.Partitions) {
 			continue
 		}
-		p := &t.Partitions[a.Index]
+		p, w := &t.Partitions[a.Index], wish{broker: brokerID, directory: &a.Directory}
+		if a.Directory == DiscardedDirectory {
+			if w.loss = lostAll; len(without(p.ISR, brokerID)) == 0 {
+				continue
+			}
+		}
 		if slices.Contains(p.Replicas, brokerID) && p.Directory(brokerID) != a.Directory &&
 			!e.changed[partitionID{t.ID, a.Index}] {
-			e.changeOnce(t, a.Index, wish{broker: brokerID, directory: &a.Directory})
+			e.changeOnce(t, a.Index, w)
 		}
 	}
 	return e.records

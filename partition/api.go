@@ -140,14 +140,14 @@ type ReadResult struct {
 
 	Removals protocol.Removals // set for ReadLogEnd if Slice is not empty
 
-	log         *log.Log // nil if Slice is empty
-	truncations int64    // of log, before the read
+	p           *Partition // nil if Slice is empty
+	truncations int64      // of its log, before the read
 }
 
 // Truncated reports whether the log has been truncated since the read. If so, the file under Slice
 // may hold other records, and what was copied from it must be discarded.
 func (r *ReadResult) Truncated() bool {
-	return r.log != nil && r.log.Truncations() != r.truncations
+	return r.p != nil && r.p.log.Truncations() != r.truncations
 }
 
 // AbortedTxn is a transaction whose records a reader must skip up to its marker.

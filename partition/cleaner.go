@@ -329,6 +329,7 @@ func (c *cleaner) handleError(p *Partition, err error) {
 		}
 		c.enqueueAfter(p, c.backoff())
 	default:
+		noteReadError(p, err)
 		p.cleaning.markUncleanable()
 		p.logger().Error("log cannot be cleaned, skipping it until the next start", "err", err)
 	}

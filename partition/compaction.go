@@ -149,7 +149,7 @@ func (c *compaction) buildMap() error {
 		if h.BaseOffset >= c.to {
 			break
 		}
-		if err := c.step(len(b)); err != nil {
+		if err := errors.Join(c.step(len(b)), b.CheckCRC()); err != nil {
 			return err
 		}
 		c.read += int64(len(b))
@@ -158,7 +158,7 @@ func (c *compaction) buildMap() error {
 			return nil
 		}
 		if err != nil {
-			return fmt.Errorf("batch %d: %w", h.BaseOffset, err)
+			return fmt.Errorf("batch %d: %w: %w", h.BaseOffset, errUndecodable, err)
 		}
 		c.keys.Latest = h.LastOffset()
 	}
@@ -170,9 +170,6 @@ func (c *compaction) buildMap() error {
 func (c *compaction) mapBatch(
 	txns *cleanedtxns.Tracker, b protocol.Batch, h *protocol.BatchHeader,
 ) error {
-	if err := b.CheckCRC(); err != nil {
-		return err
-	}
 	if h.Control() {
 		_, err := txns.ObserveControl(b, h)
 		return err
@@ -292,7 +289,7 @@ func (c *compaction) filterBatch(b protocol.Batch) (protocol.Batch, error) {
 	if h.Control() {
 		var err error
 		if obsolete, err = c.txns.ObserveControl(b, &h); err != nil {
-			return nil, err
+			return nil, fmt.Errorf("%w: %w", errUndecodable, err)
 		}
 		drop = obsolete && h.HasDeleteHorizon() && h.BaseTimestamp <= c.expiry
 	} else {
@@ -369,7 +366,7 @@ func (c *compaction) filterRecords(
 		return nil
 	}
 	if err := b.WalkKeys(decide); err != nil {
-		return nil, fmt.Errorf("%w: %w", log.ErrCorrupt, err)
+		return nil, fmt.Errorf("%w: %w", errUndecodable, err)
 	}
 	horizon := int64(0)
 	if tombstones && !h.HasDeleteHorizon() {

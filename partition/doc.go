@@ -77,6 +77,9 @@
 // are discarded. A partition without a readable partition.metadata is offline until Create supplies
 // its topic ID or Stray retires it.
 //
+// Faults: A replica that has failed or has unreadable records reports a [Fault]. Its owner may
+// Discard it and copy it again.
+//
 // Checkpoints: They are replaced atomically and durably. An unreadable one counts as empty, which
 // lengthens recovery.
 //

@@ -140,6 +140,10 @@ func (l Leader) Fetched(r Progress) (standing Standing, err error) {
 		if r.Offset != f.end && r.Offset < o.HW {
 			f.catchingUp = r.Now
 		}
+		if r.Offset == f.end && f.end < f.leaderEnd && f.checked != f.end+1 {
+			f.checked = f.end + 1 // the follower may have rejected the batch
+			checkBatchLater(l.p, f.end)
+		}
 		keepsPace := f.record(&r, o.End)
 		switch {
 		case f.inISR && f.atEnd:

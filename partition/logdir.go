@@ -60,7 +60,7 @@ type Options struct {
 	// DirectoryFailed is called with the IDs of the remaining directories when one fails.
 	// OpenLogDirs only.
 	DirectoryFailed func(remaining [][16]byte)
-	// ReplicaFailed, if not nil, is called when a replica goes offline. It must not block.
+	// ReplicaFailed, if not nil, is called when a replica gets a Fault. It must not block.
 	ReplicaFailed func(topic string, index int32)
 	Clock         *clock.Clock          // nil: real time
 	Logger        *slog.Logger          // nil logs nothing

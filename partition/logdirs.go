@@ -382,17 +382,6 @@ func (d *LogDirs) Stray(p *Partition) error {
 	return nil
 }
 
-// DiscardDamaged turns a replica into a stray if it could not be loaded because records are corrupt
-// or missing. Create then starts an empty one. The caller must know that the leader is another node
-// and that this replica is neither in the ISR nor eligible to lead.
-func (d *LogDirs) DiscardDamaged(p *Partition) error {
-	if !p.damaged {
-		return nil
-	}
-	p.logger().Warn("replica is damaged, copying it again from the leader")
-	return d.Stray(p)
-}
-
 // SetConfig changes the settings of a topic's partitions.
 func (d *LogDirs) SetConfig(topic string, cfg *config.Topic) {
 	for _, s := range d.opened {

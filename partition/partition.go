@@ -66,6 +66,7 @@ type Partition struct {
 	view            view
 	cleaning        cleanerState
 	repairScheduled atomic.Bool
+	unreadable      atomic.Bool // see Unreadable
 }
 
 // Topic returns the topic's name.

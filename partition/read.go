@@ -24,7 +24,7 @@ func (p *Partition) Read(r ReadRequest) (res ReadResult, err error) {
 		res, err = p.read(&r)
 		if p.log.Truncations() == truncations {
 			if res.Slice.Len > 0 {
-				res.log, res.truncations = p.log, truncations
+				res.p, res.truncations = p, truncations
 				if r.Isolation == ReadLogEnd {
 					res.Removals = removalsSince(p, version)
 				}
@@ -126,6 +126,7 @@ func (p *Partition) readError(err error) error {
 	if errors.Is(err, log.ErrCorrupt) {
 		return p.fail(err)
 	}
+	noteReadError(p, err)
 	return readError(err)
 }
 
@@ -143,10 +144,23 @@ func (p *Partition) Readable(offset int64, i Isolation) int64 {
 }
 
 // Batches iterates from the batch that contains the offset to the current log end. Each batch is
-// valid only until the next iteration.
+// valid only until the next iteration. A wrong CRC marks the replica as Unreadable, but is not an
+// error.
 func (p *Partition) Batches(from int64) iter.Seq2[protocol.Batch, error] {
 	if err := p.Err(); err != nil {
 		return func(yield func(protocol.Batch, error) bool) { yield(nil, err) }
 	}
-	return p.log.Batches(from)
+	return func(yield func(protocol.Batch, error) bool) {
+		result := ReadResult{p: p, truncations: p.log.Truncations()}
+		for b, err := range p.log.Batches(from) {
+			if err != nil {
+				result.Failed(err)
+			} else {
+				result.Failed(b.CheckCRC())
+			}
+			if !yield(b, err) {
+				return
+			}
+		}
+	}
 }

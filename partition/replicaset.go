@@ -46,6 +46,7 @@ type remoteReplica struct {
 	caughtUp time.Time // when it last had every record
 	// catchingUp is when it last made progress below the high watermark.
 	catchingUp time.Time
+	checked    int64 // the last offset that it fetched twice, plus 1
 
 	subscriber Subscriber
 }

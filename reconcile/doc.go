@@ -5,6 +5,8 @@
 //
 //   - A replica stops leading before its coordinator is unloaded, and it fetches only after that.
 //     So no coordinator appends to a log that may be truncated.
+//   - A replica is discarded only while another node leads and the metadata no longer counts it as
+//     a complete copy. See repair.go.
 //   - Images may be skipped. Only the difference between two of them counts.
 //
 // A [Reconciler] is safe for concurrent use. Reconciler.mu is a leaf.

@@ -38,8 +38,9 @@ type Reconciler struct {
 	log      *slog.Logger
 
 	// Owned by the goroutine.
-	image  *cluster.Image  // the last image applied, except for the topics in failed
-	failed map[string]bool // topics to retry after a storage error
+	image   *cluster.Image  // the last image applied, except for the topics in failed
+	failed  map[string]bool // topics to retry after a storage error
+	repairs map[replicaID]*repair
 
 	mu      sync.Mutex
 	applied int64            // index of image
@@ -82,7 +83,7 @@ func New(
 ) *Reconciler {
 	return &Reconciler{
 		nodeID: nodeID, images: images, replicas: replicas, hooks: hooks, log: log,
-		roles:  singleRoles{},
+		roles: singleRoles{}, repairs: map[replicaID]*repair{},
 		failed: map[string]bool{}, changed: make(chan struct{}), wake: make(chan struct{}, 1),
 	}
 }
@@ -121,6 +122,10 @@ func (r *Reconciler) run(ctx context.Context) {
 			r.apply(im)
 			continue
 		}
+		var tick <-chan time.Time
+		if r.repairAll(time.Now()); len(r.repairs) > 0 {
+			tick = time.After(repairInterval)
+		}
 		if len(r.failed) == 0 {
 			retry, backoff = nil, minBackoff
 		} else if retry == nil {
@@ -128,6 +133,7 @@ func (r *Reconciler) run(ctx context.Context) {
 		}
 		select {
 		case <-changed:
+		case <-tick:
 		case <-retry:
 			retry = nil
 			r.retryFailed()
@@ -339,6 +345,7 @@ func (r *Reconciler) misplaced(im *cluster.Image) (found []cluster.Placement) {
 		t := im.Topic(p.Topic())
 		switch {
 		case t == nil || t.ID != p.TopicID() || int(p.Index()) >= len(t.Partitions):
+		case r.discarded(&t.Partitions[p.Index()]):
 		case r.replicas.DirectoryOf(p) == t.Partitions[p.Index()].Directory(r.nodeID):
 			assigned[topicPartition{p.Topic(), p.Index()}] = true
 		default:
@@ -357,7 +364,8 @@ func (r *Reconciler) misplaced(im *cluster.Image) (found []cluster.Placement) {
 	return found
 }
 
-// Revisit schedules a replica that has moved or failed to be reconciled again. It does not block.
+// Revisit schedules a replica that has moved or has a fault to be reconciled again. It does not
+// block.
 func (r *Reconciler) Revisit(topic string, index int32) {
 	r.mu.Lock()
 	r.stale = append(r.stale, topicPartition{topic, index})
@@ -376,7 +384,9 @@ func (r *Reconciler) revisit() {
 	var names []string
 	for _, name := range stale {
 		t := r.image.Topic(name.topic)
-		if t != nil && t.Internal && int(name.index) < len(t.Partitions) {
+		p := r.replicas.Get(name.topic, name.index)
+		serves := p != nil && r.replicas.Fault(p) == partition.Unreadable
+		if t != nil && t.Internal && int(name.index) < len(t.Partitions) && !serves {
 			r.hooks.Unload(name.topic, name.index, t.Partitions[name.index].LeaderEpoch)
 		}
 		names = append(names, name.topic)

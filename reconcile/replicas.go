@@ -1,13 +1,9 @@
 package reconcile
 
 import (
-	"errors"
 	"runtime"
-	"slices"
 	"sync"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"oncelog/cluster"
 	"oncelog/config"
@@ -57,34 +53,14 @@ func (r *Reconciler) applyReplicas(work []replicaWork) {
 		default:
 			r.hooks.Unload(w.topic.Name, w.index, p.LeaderEpoch)
 		}
-		if w.err == nil && w.replica != nil && p.Leader != r.nodeID {
+		switch {
+		case w.err != nil || w.replica == nil || p.Leader == r.nodeID:
+		case r.withdrawn(p):
+			r.roles.forget(w.replica) // the controller would not admit it to the ISR
+		default:
 			r.roles.follow(w.replica, p)
 		}
-	}
-	r.surrender(work)
-}
-
-// lostDirectory is Kafka's id for a log directory that no broker has.
-var lostDirectory = [16]byte{15: 1}
-
-// surrender takes failed replicas out of their ISRs, so that others lead and nobody waits for them.
-// The next start records their real directory again. After an error, the topic's retry repeats it.
-func (r *Reconciler) surrender(work []replicaWork) {
-	var lost []cluster.Placement
-	for i := range work {
-		w := &work[i]
-		isr := w.topic.Partitions[w.index].ISR
-		if w.err != nil && w.replica != nil && errors.Is(w.replica.Err(), kerr.KafkaStorageError) &&
-			len(isr) > 1 && slices.Contains(isr, r.nodeID) {
-			lost = append(lost,
-				cluster.Placement{TopicID: w.topic.ID, Index: w.index, Directory: lostDirectory})
-		}
-	}
-	if len(lost) == 0 {
-		return
-	}
-	if err := r.hooks.Assign(lost); err != nil {
-		r.log.Warn("cannot report offline replicas to the controller", "error", err)
+		r.watch(w.topic, w.index)
 	}
 }
 
@@ -94,9 +70,7 @@ func (r *Reconciler) applyReplica(w *replicaWork) (*partition.Partition, error) 
 	t, index := w.topic, w.index
 	p := &t.Partitions[index]
 	replica := r.replicas.Get(t.Name, index)
-	// A replica that is neither in sync nor eligible has nothing that another leader lacks.
-	if replica != nil && p.Leader >= 0 && !w.offline &&
-		!slices.Contains(p.ISR, r.nodeID) && !slices.Contains(p.ELR, r.nodeID) {
+	if replica != nil && !w.offline && r.dispensable(p) {
 		if err := r.replicas.DiscardDamaged(replica); err != nil {
 			return nil, err
 		}

@@ -456,7 +456,7 @@ func TestWaitingProduceHoldsNoRequestMemory(t *testing.T) {
 }
 
 // One file fails while the rest of its disk works.
-func TestFailedReplicaLeavesTheISRUntilARestart(t *testing.T) {
+func TestFailedReplicaLeavesTheISR(t *testing.T) {
 	for _, id := range []int32{1, 2} { // the leader, then a follower
 		synctest.Test(t, func(t *testing.T) {
 			var failing atomic.Bool

@@ -125,6 +125,7 @@ func (p *Partition) scanLocked(r *partition.ReadResult, from int64, f *Fetch) ([
 		return h.LastOffset() < horizon
 	})
 	p.batches = batches
+	r.Failed(err)
 	if r.Truncated() {
 		return nil, kerr.NotLeaderForPartition
 	}

@@ -264,6 +264,7 @@ func (resp *Response) WriteBody(w *network.FrameWriter) error {
 			err = errTruncated
 		}
 		if err != nil {
+			e.Result.Failed(err)
 			if errors.Is(err, network.ErrSource) {
 				resp.Log.Error("records cannot be read",
 					"topic", e.Topic, "partition", e.Partition, "offset", e.Offset, "error", err)

@@ -139,6 +139,7 @@ func (r *response) WriteBody(w *network.FrameWriter) error {
 				"offset", p.records.Acquired[0].First, "error", err)
 		}
 		if err != nil {
+			p.records.Failed(err)
 			return fmt.Errorf("%s-%d: %w", p.topic, p.Index, err)
 		}
 	}

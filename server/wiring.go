@@ -119,7 +119,8 @@ func (s *Server) startReconciler(ctx context.Context) error {
 	return nil
 }
 
-func (s *Server) stopReconciler(context.Context) error {
+func (s *Server) stopReconciler(ctx context.Context) error {
+	defer context.AfterFunc(ctx, s.cancel)() // a round may be waiting for the controller
 	s.mover.close()
 	s.reconciler.Stop()
 	s.producerIDs.close()

@@ -41,6 +41,7 @@ func (w *workloads) startAdmins() {
 	every("moves", w.on["moves"], 3*time.Second, admin.move)
 	every("elections", w.on["elections"], 3*time.Second, admin.elect)
 	every("stale reads", w.on["stale-reads"], 300*time.Millisecond, admin.readLatest)
+	every("inspection", w.on["inspection"], 500*time.Millisecond, admin.inspect)
 	every("recreation", w.on["recreation"], 500*time.Millisecond, w.newRecreator().step)
 }
 

@@ -22,6 +22,14 @@ func (s *sim) age(d time.Duration) {
 	}
 }
 
+// expireAll moves the clocks of a whole cluster beyond expiry, and waits for what is then due.
+func (s *sim) expireAll() {
+	s.aged.Add(int64(expiry + day))
+	if err := s.nodes[0].process.Load().faults.AdvanceTime(s.ctx, expiry+day); err != nil {
+		s.failf("the idle state does not expire: %v", err)
+	}
+}
+
 func (p *process) setClock() {
 	if c := p.faults.Clock(); c != nil {
 		c.Advance(time.Duration(p.node.sim.aged.Load()) + p.node.skew - c.Offset())

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path"
-	"slices"
 	"strings"
 	"time"
 
@@ -71,6 +70,34 @@ func (m *nemesis) removeReplicas(n *node, d time.Duration) {
 	})
 }
 
+// damageDerivedFiles cuts or removes files that a replica can rebuild from its log.
+func (m *nemesis) damageDerivedFiles(n *node, d time.Duration) {
+	rng := m.stream(m.rng.Uint64()) // a stop ends on another goroutine
+	how := ending{downtime: m.downFor(d), damage: func(disk *vfs.Mem) {
+		kind := pick(rng, ".index", ".timeindex", ".txnindex", ".snapshot", "epoch-checkpoint")
+		for _, topic := range []string{firstTopic, keyedTopic, "__consumer_offsets"} {
+			dir := path.Join(dataDir, topicPartition{topic, rng.Int32N(coordinators)}.String())
+			files, _ := disk.ReadDir(dir)
+			for _, f := range files {
+				if name := path.Join(dir, f.Name()); strings.HasSuffix(name, kind) {
+					m.trace.notef("%s is damaged", name)
+					data, _ := vfs.ReadFile(disk, name, 1<<30)
+					if len(data) > 3 && oneIn(rng, 2) {
+						vfs.WriteFileAtomic(disk, name, data[:len(data)-3])
+					} else {
+						disk.Remove(name)
+					}
+				}
+			}
+		}
+	}}
+	if p := n.process.Load(); oneIn(m.rng, 2) {
+		p.terminate(how)
+	} else {
+		p.end(how)
+	}
+}
+
 // damage kills a node of a whole cluster, and changes some of its replicas without a reboot. Often
 // the others are killed too, which leaves it a candidate in the elections.
 func (m *nemesis) damage(n *node, d time.Duration, change func(*vfs.Mem, string, int64)) {
@@ -94,7 +121,7 @@ func (m *nemesis) damage(n *node, d time.Duration, change func(*vfs.Mem, string,
 			}
 		}
 	}})
-	for _, other := range slices.Backward(m.nodes) {
+	for _, other := range m.nodes {
 		if all && other != n {
 			other.process.Load().end(ending{downtime: m.downFor(upTo(m.rng, d))})
 		}

@@ -10,10 +10,11 @@
 //
 // # A run
 //
-// Three to five nodes form a cluster with three replicas and min.insync.replicas=2. For about 20
-// simulated seconds, faults overlap while franz-go clients work: an idempotent producer, two
-// transactional producers that also create topics and commit offsets, a group that commits and
-// fetches offsets, and a consumer at each isolation level. Then the cluster must recover.
+// Three to five nodes form a cluster with three replicas and min.insync.replicas=2, or one node
+// runs alone. For about 20 simulated seconds, faults overlap while franz-go clients work: an
+// idempotent producer, two transactional producers that also create topics and commit offsets, a
+// group that commits and fetches offsets, and a consumer at each isolation level. Then the cluster
+// must recover.
 //
 // Each seed enables a random subset of the features and faults in options_test.go. SIMFLAGS="-with
 // a,b" enables some in every seed, and "-only a,b" no others. The features add compaction,
@@ -30,8 +31,8 @@
 //     refused. Many faults strike during a critical request, or between two disk operations.
 //   - Machine: power loss, which loses unsynced writes and leaves connections silent; replacement
 //     by an empty node after UnregisterBroker.
-//   - Disk: hung, slow, full, failing and unreadable; segments that are cut and replicas that are
-//     removed without a reboot.
+//   - Disk: hung, slow, full, failing and unreadable; segments, indexes, snapshots and whole
+//     replicas that are cut or removed without a reboot.
 //   - Time: clocks that differ by up to an hour, and days that pass while a node is away. Both
 //     move only the clock by which records, transactions and sessions age.
 //

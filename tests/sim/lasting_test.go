@@ -2,7 +2,6 @@ package sim
 
 import (
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -18,6 +17,9 @@ const (
 	silenceGoal           = 1500 * time.Millisecond
 	silentControllerGoal  = 2 * time.Second
 	diskGoal, networkGoal = 3 * time.Second, 5 * time.Second
+
+	// leniency is what a short silence adds to the node's next suspicion timeouts.
+	leniency = 1200 * time.Millisecond
 )
 
 var lastingFaults = []lastingFault{
@@ -77,11 +79,10 @@ var lastingFaults = []lastingFault{
 // checkLasting gives a node of a whole cluster one fault, and checks progress while it lasts.
 func (m *nemesis) checkLasting(p *probe, n *node) {
 	candidates := slices.DeleteFunc(slices.Clone(lastingFaults), func(f lastingFault) bool {
-		if named := *onlyFlag + *withFlag; strings.Contains(named, f.name) {
+		if slices.Contains(namedOptions(), f.name) {
 			return false
 		}
-		return *onlyFlag != "" || !*optInFlag &&
-			(slices.Contains(unmetGoals, f.name) || slices.Contains(optIn, f.name))
+		return *onlyFlag != "" || !*optInFlag && slices.Contains(optIn, "lasting "+f.name)
 	})
 	m.awaitCalm()
 	if len(candidates) == 0 || !m.eventually("the ISRs are whole before a fault", m.whole) {
@@ -93,7 +94,7 @@ func (m *nemesis) checkLasting(p *probe, n *node) {
 	}
 	f := pick(m.rng, candidates...)
 	// A transaction of the probe takes about thirty round trips.
-	goal := f.goalFor(n.id == m.controller()) + p.interval + 100*m.net.latency
+	goal := f.goalFor(n.id == m.controller()) + p.interval + 100*m.net.latency + leniency
 	d := goal + 3*time.Second
 	m.trace.notef("fault: %s, node %d, %v, with a check of progress", f.name, n.id, d)
 	f.inject(m, n, d)
@@ -126,10 +127,10 @@ func dropInbound(port int) fault {
 }
 
 // misdirect makes a node's name point to the next node. Connections that are dialed meanwhile stay
-// there afterwards.
+// there afterwards. It spares the clients, which do not check who answers.
 func (m *nemesis) misdirect(n *node, d time.Duration) {
 	m.disturb(d, rule{redirect: m.next(n).id}, func(r route) bool {
-		return r.to == n.id && r.dialer != n.id
+		return r.to == n.id && r.dialer != n.id && r.dialer < operatorHost
 	})
 	m.net.reset(n.id)
 }

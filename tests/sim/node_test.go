@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"oncelog/config"
 	"oncelog/faults"
 	"oncelog/internal/vfs"
@@ -48,11 +50,12 @@ type ending struct {
 
 // A process is one run of a server.
 type process struct {
-	node   *node
-	disk   *vfs.Mem
-	raft   *raftDisk
-	stack  *stack
-	faults *faults.Injector // supplies the clock; nil if that never moves
+	node    *node
+	disk    *vfs.Mem
+	raft    *raftDisk
+	stack   *stack
+	metrics *prometheus.Registry
+	faults  *faults.Injector // supplies the clock; nil if that never moves
 
 	ctx        context.Context // done once the process has ended
 	cancel     context.CancelFunc
@@ -107,7 +110,7 @@ func (s *sim) newNode(id int) *node {
 
 func (n *node) boot(r remains) {
 	p := &process{
-		node: n, disk: r.disk, stack: n.sim.net.boot(n.id),
+		node: n, disk: r.disk, stack: n.sim.net.boot(n.id), metrics: prometheus.NewRegistry(),
 		sigterm: make(chan ending, 1), remains: make(chan remains, 1),
 	}
 	p.raft = &raftDisk{process: p, dir: r.raftDir}
@@ -140,7 +143,8 @@ func (p *process) run() {
 	srv, err := server.New(server.Options{
 		Config: n.config, FS: vfs.Inject(p.disk, p.beforeDiskOp), RaftStores: p.raft.open,
 		Listen: p.stack.listen, Dial: p.stack.dial, Logger: s.trace.logger(p), Faults: p.faults,
-		Observe: func(r *network.Request) { s.observe(p, r) },
+		Registry: p.metrics,
+		Observe:  func(r *network.Request) { s.observe(p, r) },
 	})
 	if err == nil {
 		err = srv.Start(p.ctx)

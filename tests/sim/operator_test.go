@@ -232,11 +232,15 @@ func (s *sim) stableEnds() (map[topicPartition]int64, error) {
 }
 
 func (s *sim) latest(leader int, tp topicPartition, isolation int8) (int64, error) {
+	return s.listOffset(leader, tp, isolation, -1)
+}
+
+func (s *sim) listOffset(leader int, tp topicPartition, isolation int8, at int64) (int64, error) {
 	resp, err := ask[*kmsg.ListOffsetsResponse](s, leader, &kmsg.ListOffsetsRequest{
 		Version: 7, ReplicaID: -1, IsolationLevel: isolation,
 		Topics: []kmsg.ListOffsetsRequestTopic{{
 			Topic: tp.topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{
-				{Partition: tp.partition, CurrentLeaderEpoch: -1, Timestamp: -1},
+				{Partition: tp.partition, CurrentLeaderEpoch: -1, Timestamp: at},
 			},
 		}},
 	})

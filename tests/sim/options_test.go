@@ -22,22 +22,9 @@ type option struct {
 	inject fault // nil for a feature
 }
 
-// optIn lists the options that run only when they are named, because the broker does not pass with
-// them yet. unmetGoals does the same for the scenarios and for the check of a lasting fault.
-var (
-	optIn = []string{
-		"tombstones", "days", "delete-records", "removed-replica", "misdirected",
-	}
-
-	unmetGoals = []string{
-		"powered-off", "paused", "cut-off", "cannot-send", "cannot-receive", "cannot-dial",
-		"cannot-be-dialed", "broker-port-drops", "controller-port-drops",
-		"link-cut", "link-cut-inbound", "link-cut-outbound", "misdirected", "name-corrected",
-		"link-slow",
-		"disk-hangs", "syncs-hang",
-		"disk-full", "reads-fail", "failed-creation", "failed-sole-leader",
-	}
-)
+// optIn lists what runs only when it is named, because the broker does not pass with it yet:
+// options, scenarios, and as "lasting NAME" the check of progress during a fault in the seeds.
+var optIn = []string{"failed-creation", "failed-sole-leader", "lasting link-slow"}
 
 func options() []option {
 	all := []option{
@@ -53,6 +40,7 @@ func options() []option {
 		{"moves", 4, nil},          // between two log directories
 		{"elections", 4, nil},      // of the preferred leaders
 		{"stale-reads", 3, nil},    // any node is asked for the latest offsets
+		{"inspection", 4, nil},     // metrics, admin queries and invalid records
 		{"old-protocol", 3, nil},   // transactions of version 1, one for each epoch
 		{"shared-epoch", 4, nil},   // consecutive transactions of version 1 in one epoch
 		{"snapshots", 4, nil},      // raft compacts its log every second
@@ -69,6 +57,7 @@ func options() []option {
 		{"absence", 3, (*nemesis).absence}, {"logs-full", 4, (*nemesis).fillLogDirs},
 		{"files-fail", 5, (*nemesis).failFiles}, {"short-log", 5, (*nemesis).shortenLogs},
 		{"removed-replica", 8, (*nemesis).removeReplicas},
+		{"derived-files", 5, (*nemesis).damageDerivedFiles},
 	}
 	for _, f := range lastingFaults {
 		all = append(all, option{f.name, f.oneIn, f.inject})
@@ -76,9 +65,13 @@ func options() []option {
 	return all
 }
 
+func namedOptions() []string {
+	return strings.FieldsFunc(*onlyFlag+","+*withFlag, func(r rune) bool { return r == ',' })
+}
+
 // chooseOptions draws each option from its own sequence, so a new one changes no other's draw.
 func (s *sim) chooseOptions() {
-	named := strings.FieldsFunc(*onlyFlag+","+*withFlag, func(r rune) bool { return r == ',' })
+	named := namedOptions()
 	s.on = map[string]bool{}
 	for _, o := range options() {
 		allowed := *onlyFlag == "" && (*optInFlag || !slices.Contains(optIn, o.name))

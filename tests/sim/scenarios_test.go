@@ -7,7 +7,6 @@ import (
 	"maps"
 	"regexp"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -50,8 +49,7 @@ func TestScenario(t *testing.T) {
 	all := scenarios()
 	if pattern := *listFlag; pattern != "" {
 		for _, name := range slices.Sorted(maps.Keys(all)) {
-			kind, _, _ := strings.Cut(name, ".")
-			usual := !slices.Contains(unmetGoals, kind)
+			usual := !slices.Contains(optIn, name)
 			if pattern == "default" && usual || regexp.MustCompile(pattern).MatchString(name) {
 				fmt.Println("scenario", name)
 			}
@@ -66,6 +64,9 @@ func TestScenario(t *testing.T) {
 		s.settings = []string{
 			"min.insync.replicas=2", "transaction.state.log.num.partitions=3",
 			"auto.create.topics.enable=false", "queued.max.request.bytes=268435456",
+		}
+		if *scenarioFlag == "failed-sole-leader" { // suspicion would not leave a leader alone
+			s.settings = append(s.settings, "broker.suspicion.timeout.ms=0")
 		}
 		if s.startNodes() {
 			p := s.newProbe(3, 100*time.Millisecond)
@@ -118,8 +119,10 @@ func failedSoleLeader(m *nemesis, p *probe) {
 		return r.touches(n.id) && r.dialer != n.id && r.port == brokerPort
 	})
 	write()
-	sleep(m.ctx, time.Minute-10*time.Millisecond)
-	m.trace.notef("fault: the replica of node %d fails in %+v", n.id, m.partitionState(tp))
+	sleep(m.ctx, time.Minute-50*time.Millisecond)
+	if state := m.partitionState(tp); !slices.Equal(state.ISR, []int32{int32(n.id)}) {
+		m.failf("the ISR is %v, want node %d alone", state.ISR, n.id)
+	}
 	n.disk.only.Store(new("/" + tp.String() + "/"))
 	n.disk.failing.extend(forever)
 	write()

@@ -21,7 +21,7 @@ const (
 
 // configure chooses the cluster. Timeouts are short, so that a run has many failovers.
 func (s *sim) configure(rng *rand.Rand) {
-	s.size = cmp.Or(*nodesFlag, pick(rng, 3, 3, 3, 3, 4, 5))
+	s.size = cmp.Or(*nodesFlag, pick(rng, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 5, 5, 1))
 	s.chooseOptions()
 	set := func(key string, value any) {
 		s.settings = append(s.settings, fmt.Sprintf("%s=%v", key, value))
@@ -41,8 +41,12 @@ func (s *sim) configure(rng *rand.Rand) {
 	set("replica.selector.class", "org.apache.kafka.common.replica.RackAwareReplicaSelector")
 	set("queued.max.request.bytes", 1<<28)
 	set("broker.heartbeat.interval.ms", 500)
-	set("broker.session.timeout.ms", 2000)
-	set("replica.lag.time.max.ms", pick(rng, 1500, 4000))
+	session, lag := 2000, pick(rng, 1500, 4000)
+	if s.on["lasting"] { // the goals must be met before these expire
+		session, lag = 9000, 10000
+	}
+	set("broker.session.timeout.ms", session)
+	set("replica.lag.time.max.ms", lag)
 	set("replica.fetch.backoff.ms", pick(rng, 100, 1000))
 	set("replica.fetch.max.bytes", pick(rng, 200, 1<<20, 1<<20))
 	set("replica.socket.timeout.ms", 3000)

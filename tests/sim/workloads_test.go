@@ -314,7 +314,7 @@ func (w *workloads) settle() {
 	}
 	if w.on["days"] {
 		w.eventually("all replicas serve the same", compare)
-		w.age(expiry + day)
+		w.expireAll()
 	}
 	sleep(w.ctx, 5*time.Second) // the internal topics grow until sessions and locks have expired
 	w.eventually("all replicas serve the same", compare)

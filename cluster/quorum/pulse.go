@@ -21,17 +21,25 @@ type Findings struct {
 	Serving     bool    // its broker accepts connections
 	Fault       string  // what is wrong with its disks, or ""
 	Unreachable []int32 // the nodes whose brokers do not answer it
+	Slow        []int32 // those that answer far more slowly than they used to
 }
 
 // A pulse is the part of a status from which suspects are found. It is immutable.
 type pulse struct {
 	Serving bool             `json:"serving,omitempty"`
 	Fault   string           `json:"fault,omitempty"`
-	Misses  map[int32]string `json:"misses,omitempty"` // by node: the port that does not answer
+	Misses  map[int32]string `json:"misses,omitempty"` // by node: one of the complaints
 	// The verdict of the leader of Term, if the sender is that leader or hears it directly.
 	Term     uint64    `json:"term,omitempty"`
 	Suspects []Suspect `json:"suspects,omitempty"`
 }
+
+// The complaints of one node about another.
+const (
+	silentController = "controller"
+	silentBroker     = "broker"
+	slowBroker       = "slow"
+)
 
 // An opinion is the published result of a monitor. It is immutable.
 type opinion struct {
@@ -109,11 +117,13 @@ func (mo *monitor) listen(elapsed time.Duration) (pulses map[int32]*pulse, leade
 		w := *m.watches[id]
 		m.mu.Unlock()
 		if mo.silent(id, &w, elapsed) {
-			own.Misses[id] = "controller"
+			own.Misses[id] = silentController
 			continue
 		}
 		if slices.Contains(mo.findings.Unreachable, id) {
-			own.Misses[id] = "broker"
+			own.Misses[id] = silentBroker
+		} else if slices.Contains(mo.findings.Slow, id) {
+			own.Misses[id] = slowBroker
 		}
 		if w.last.Pulse != nil {
 			if pulses[id] = w.last.Pulse; w.last.Leader == id {

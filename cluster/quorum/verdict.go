@@ -66,17 +66,24 @@ func chargesOf(id int32, among []int32, pulses map[int32]*pulse) charges {
 		if in != "" {
 			c.missedBy++
 			c.evidence = append(c.evidence,
-				fmt.Sprintf("node %d gets no answer from its %.20s port", other, in))
+				fmt.Sprintf("node %d gets %s", other, describe(in, "its")))
 		}
 		if out != "" {
 			c.evidence = append(c.evidence,
-				fmt.Sprintf("it gets no answer from the %.20s port of node %d", out, other))
+				fmt.Sprintf("it gets %s of node %d", describe(out, "the"), other))
 		}
 		if in != "" || out != "" {
 			c.links++
 		}
 	}
 	return c
+}
+
+func describe(complaint, article string) string {
+	if complaint == slowBroker {
+		return fmt.Sprintf("slow answers from %s broker port", article)
+	}
+	return fmt.Sprintf("no answer from %s %.20s port", article, complaint)
 }
 
 // compare orders by guilt. Of the two ends of a link the leader stays, which saves an election.

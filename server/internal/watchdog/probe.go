@@ -3,11 +3,18 @@ package watchdog
 import (
 	"context"
 	"net"
+	"slices"
 	"sync/atomic"
 	"time"
 )
 
-const probeInterval = 500 * time.Millisecond
+const (
+	probeInterval = 500 * time.Millisecond
+	// A link is slow if its round trips take slowRoundTrip, and slowdown times as long as both its
+	// own best one and those of another link. So neither distance nor this node's load counts.
+	slowRoundTrip = 100 * time.Millisecond
+	slowdown      = 10
+)
 
 // A probe checks that the inter-broker listener of another node answers.
 type probe struct {
@@ -15,6 +22,26 @@ type probe struct {
 	content atomic.Bool   // it has answered since the last Examine, or need not answer
 	redial  atomic.Bool   // see Watchdog.Redial
 	silence time.Duration // owned by Examine
+
+	typical, best atomic.Int64     // nanoseconds: the median of recent, and the shortest ever
+	recent        [5]time.Duration // round trips, owned by the probe's goroutine
+}
+
+func (p *probe) noteRoundTrip(d time.Duration) {
+	copy(p.recent[1:], p.recent[:])
+	p.recent[0] = d
+	p.typical.Store(int64(slices.Sorted(slices.Values(p.recent[:]))[len(p.recent)/2]))
+	if best := p.best.Load(); best == 0 || int64(d) < best {
+		p.best.Store(max(int64(d), 1))
+	}
+}
+
+func (p *probe) isSlow(all []*probe) bool {
+	typical := p.typical.Load()
+	return typical >= max(int64(slowRoundTrip), slowdown*p.best.Load()) &&
+		slices.ContainsFunc(all, func(other *probe) bool {
+			return typical >= slowdown*other.typical.Load()
+		})
 }
 
 // Redial makes the next probe of a node use a new connection. An open one outlasts a stale name or
@@ -41,7 +68,11 @@ func (w *Watchdog) probe(ctx context.Context, p *probe) {
 		ctx, cancel := context.WithTimeout(ctx, 2*w.timeout)
 		defer cancel()
 		if conn != nil {
-			return w.dialer.Greet(ctx, conn, p.node)
+			began := time.Now()
+			if err = w.dialer.Greet(ctx, conn, p.node); err == nil {
+				p.noteRoundTrip(time.Since(began))
+			}
+			return err
 		}
 		e, err := w.dialer.Broker(w.node.Image(), p.node)
 		if err != nil {
@@ -60,6 +91,10 @@ func (w *Watchdog) probe(ctx context.Context, p *probe) {
 		serving := member.Peer(p.node).Serving
 		if p.redial.Swap(false) || !serving || !expires.IsZero() && time.Now().After(expires) {
 			hangUp()
+		}
+		if !serving {
+			p.recent = [len(p.recent)]time.Duration{}
+			p.typical.Store(0)
 		}
 		if !serving || greet() == nil {
 			p.content.Store(true)

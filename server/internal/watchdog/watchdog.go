@@ -83,6 +83,8 @@ func (w *Watchdog) Examine(elapsed time.Duration) quorum.Findings {
 		}
 		if p.silence >= 2*w.timeout {
 			f.Unreachable = append(f.Unreachable, p.node)
+		} else if f.Serving && p.isSlow(w.probes) {
+			f.Slow = append(f.Slow, p.node)
 		}
 	}
 	return f

@@ -7,8 +7,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/cluster"
 	"oncelog/network"
 	"oncelog/partition"
+	"oncelog/protocol/report"
 	"oncelog/server/internal/handler"
 )
 
@@ -21,6 +23,8 @@ import (
 //   - Success means that the move is queued. DescribeLogDirs shows the copy in progress. To
 //     clients, the end of the move looks like a leader change.
 //   - If a partition is listed twice, its last directory wins and it gets one result.
+//   - The directory report.CopyAgain replaces the replica with a new copy. It returns
+//     NOT_ENOUGH_REPLICAS unless two other replicas are in sync.
 //
 // Version notes: v2 is flexible.
 //
@@ -73,6 +77,9 @@ func addMoveResult(
 
 // moveReplica queues the move of a replica to the log directory with the given absolute path.
 func (h *logDirHandler) moveReplica(path, topic string, index int32) error {
+	if path == report.CopyAgain {
+		return h.copyAgain(topic, index)
+	}
 	if len(topic)+len(strconv.Itoa(int(index))) > maxMovedNameLen {
 		return kerr.InvalidTopicException
 	}
@@ -94,6 +101,25 @@ func (h *logDirHandler) moveReplica(path, topic string, index int32) error {
 	}
 	h.mover.enqueue(name, dirs[i].ID)
 	return nil
+}
+
+// copyAgain records that this node's replica is to be replaced. The reconciler then does that.
+func (h *logDirHandler) copyAgain(topic string, index int32) error {
+	t := h.Image().Topic(topic)
+	if !handler.HasPartition(t, index) {
+		return kerr.UnknownTopicOrPartition
+	}
+	p := &t.Partitions[index]
+	others := slices.DeleteFunc(slices.Clone(p.ISR), func(id int32) bool { return id == h.NodeID })
+	switch {
+	case !slices.Contains(p.Replicas, h.NodeID):
+		return kerr.ReplicaNotAvailable
+	case len(others) < 2:
+		return kerr.NotEnoughReplicas
+	}
+	return h.mover.assign([]cluster.Placement{
+		{TopicID: t.ID, Index: index, Directory: cluster.DiscardedDirectory},
+	})
 }
 
 // maxMovedNameLen limits the combined length of a topic name and a partition number. The directory

@@ -9,6 +9,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/protocol/report"
 )
 
 const (
@@ -23,6 +26,7 @@ const (
 type VerifyOptions struct {
 	Topics         []string                // nil for all
 	BytesPerSecond int64                   // of all reads together; 0 for no limit
+	Repair         bool                    // copy a replica again if it is the odd one
 	Progress       func(done, total int64) // may be nil
 }
 
@@ -43,6 +47,9 @@ type PartitionFault struct {
 	// Odd is the replica that all differences are on, if at least two others agree. Else it is -1.
 	Odd   int32  `json:"oddNode"`
 	Error string `json:"error,omitempty"` // why a replica was left out, or the comparison failed
+	// Repairing means that the odd replica is being copied again. RepairError is why it is not.
+	Repairing   bool   `json:"repairing"`
+	RepairError string `json:"repairError,omitempty"`
 }
 
 // A Difference is one thing for which a read_committed consumer depends on the replica.
@@ -81,6 +88,9 @@ func Verify(ctx context.Context, c Cluster, o VerifyOptions) (*Verification, err
 			} else if fault := p.verify(ctx, t); fault.Count == 0 && fault.Error == "" {
 				v.Equal++
 			} else {
+				if o.Repair && fault.Odd >= 0 {
+					fault.repair(ctx, c)
+				}
 				v.Faults = append(v.Faults, fault)
 			}
 			if done += progressSteps; ctx.Err() != nil {
@@ -159,6 +169,30 @@ func (c *comparison) attempt(ctx context.Context, t Topic) error {
 	return c.compare(ctx, slices.ContainsFunc(settings, func(s Setting) bool {
 		return s.Name == "cleanup.policy" && strings.Contains(s.Value, "compact")
 	}))
+}
+
+func (f *PartitionFault) repair(ctx context.Context, c Cluster) {
+	ctx, cancel := context.WithTimeout(ctx, changeTimeoutMillis*time.Millisecond)
+	defer cancel()
+	topic := kmsg.AlterReplicaLogDirsRequestDirTopic{Topic: f.Topic}
+	topic.Partitions = []int32{f.Partition}
+	req := kmsg.AlterReplicaLogDirsRequest{Version: 2, Dirs: []kmsg.AlterReplicaLogDirsRequestDir{
+		{Dir: report.CopyAgain, Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{topic}},
+	}}
+	resp, err := req.RequestWith(ctx, At(c, f.Odd))
+	if err == nil && (len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1) {
+		err = errNoAnswer
+	} else if err == nil {
+		err = CodeError(resp.Topics[0].Partitions[0].ErrorCode, nil)
+	}
+	switch {
+	case err == nil:
+		f.Repairing = true
+	case errors.Is(err, kerr.LogDirNotFound):
+		f.RepairError = "the node runs a release that cannot do that: upgrade it"
+	default:
+		f.RepairError = err.Error()
+	}
 }
 
 // pause blocks for d, or until ctx is done.

@@ -37,11 +37,13 @@ func setupClusterVerify(p *process, fs *flag.FlagSet) func([]string) int {
 	t.define(fs)
 	asJSON := fs.Bool("json", false, "print one JSON object instead")
 	rate := fs.Uint("rate", 50, "read at most this many `MB` a second; 0 for no limit")
+	repair := fs.Bool("repair", false, "copy a replica again if it differs from two that agree")
 	return func(topics []string) int {
 		return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
 			bar := newProgress(p.stderr, "verifying")
 			v, err := survey.Verify(ctx, admin.Cluster(), survey.VerifyOptions{
 				Topics: topics, BytesPerSecond: int64(min(*rate, 1e6)) * 1e6, Progress: bar.show,
+				Repair: *repair,
 			})
 			if bar.clear(); err == nil {
 				err = p.show(*asJSON, v, func(w io.Writer) { printVerification(w, v) })
@@ -79,10 +81,15 @@ func printVerification(w io.Writer, v *survey.Verification) {
 }
 
 func adviceFor(f survey.PartitionFault) string {
-	if f.Odd < 0 {
-		return "No single replica differs from two others that agree."
+	switch {
+	case f.Odd < 0:
+		return "No single replica differs from two others that agree, so none can be repaired."
+	case f.Repairing:
+		return fmt.Sprintf("Node %d copies it again. Verify once more when it is in sync.", f.Odd)
+	case f.RepairError != "":
+		return fmt.Sprintf("Node %d cannot copy it again: %s", f.Odd, prose.Visible(f.RepairError))
 	}
-	return fmt.Sprintf("Only node %d differs.", f.Odd)
+	return fmt.Sprintf("Only node %d differs. With --repair it copies the partition again.", f.Odd)
 }
 
 func describeDifference(d survey.Difference) string {

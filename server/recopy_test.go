@@ -275,3 +275,18 @@ func TestAnyReplicaButTheLastCanBeDiscarded(t *testing.T) {
 		}
 	})
 }
+
+func TestStopDoesNotWaitForAReportOfAFaultyReplica(t *testing.T) {
+	withFaultyCluster(t, func(t *testing.T, c *faultyCluster) {
+		c.fill(1, 2, 3)
+		leader := c.client(1)
+		c.isolate(1)
+		c.fail(1, anyOp)
+		leader.timedProduce(1)
+		synctest.Wait()
+		began := time.Now()
+		if c.stop(1); time.Since(began) > 20*time.Second {
+			t.Errorf("the stop took %v", time.Since(began))
+		}
+	})
+}

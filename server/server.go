@@ -84,6 +84,8 @@ type Server struct {
 	sender       *txncoordinator.Sender
 	brokerEpoch  atomic.Int64 // -1 until the broker has registered
 	reconciler   *reconcile.Reconciler
+	assigning    context.Context // of assignDirectories; canceled when the reconciler stops
+	endAssigning context.CancelFunc
 	mover        *replicaMover
 	creator      topicCreator
 	handlers     handlers

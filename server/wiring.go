@@ -107,6 +107,7 @@ func (s *Server) closeCoordinators(context.Context) error {
 // startReconciler applies the metadata and allocates the first block of producer IDs. Both need the
 // broker's registration.
 func (s *Server) startReconciler(ctx context.Context) error {
+	s.assigning, s.endAssigning = context.WithCancel(s.ctx)
 	s.reconciler.Start()
 	s.mover = &replicaMover{
 		ctx: s.ctx, replicas: s.replicas, log: s.node.Log,
@@ -122,6 +123,7 @@ func (s *Server) startReconciler(ctx context.Context) error {
 func (s *Server) stopReconciler(ctx context.Context) error {
 	defer context.AfterFunc(ctx, s.cancel)() // a round may be waiting for the controller
 	s.mover.close()
+	s.endAssigning()
 	s.reconciler.Stop()
 	s.producerIDs.close()
 	return nil
@@ -146,7 +148,7 @@ func (s *Server) topicsDeleted(names []string) {
 
 // assignDirectories records the log directories of replicas in the metadata.
 func (s *Server) assignDirectories(placements []cluster.Placement) error {
-	ctx, cancel := context.WithTimeout(s.ctx, s.node.RequestTimeout())
+	ctx, cancel := context.WithTimeout(s.assigning, s.node.RequestTimeout())
 	defer cancel()
 	if s.member != nil {
 		return s.member.link.AssignDirectories(ctx, s.brokerEpoch.Load(), placements)

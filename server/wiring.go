@@ -120,8 +120,7 @@ func (s *Server) startReconciler(ctx context.Context) error {
 	return nil
 }
 
-func (s *Server) stopReconciler(ctx context.Context) error {
-	defer context.AfterFunc(ctx, s.cancel)() // a round may be waiting for the controller
+func (s *Server) stopReconciler(context.Context) error {
 	s.mover.close()
 	s.endAssigning()
 	s.reconciler.Stop()

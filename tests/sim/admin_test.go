@@ -1,8 +1,6 @@
 package sim
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -40,7 +38,7 @@ func (w *workloads) startAdmins() {
 	every("configs", w.on["configs"], 2*time.Second, admin.changeConfig)
 	every("moves", w.on["moves"], 3*time.Second, admin.move)
 	every("elections", w.on["elections"], 3*time.Second, admin.elect)
-	every("stale reads", w.on["stale-reads"], 300*time.Millisecond, admin.readLatest)
+	every("stale reads", w.on["stale-reads"], 150*time.Millisecond, admin.readLatest)
 	every("inspection", w.on["inspection"], 500*time.Millisecond, admin.inspect)
 	every("recreation", w.on["recreation"], 500*time.Millisecond, w.newRecreator().step)
 }
@@ -140,20 +138,20 @@ func (a admin) elect(node int) error {
 // readLatest acts as a new consumer, which has no leader epoch. No node may tell it that the log
 // ends before an acknowledged record.
 func (a admin) readLatest(node int) error {
-	for index := range int32(partitions) {
-		tp, end := topicPartition{firstTopic, index}, int64(0)
-		a.history.locked(func() { end = a.history.acknowledged[tp] })
+	tp, end := topicPartition{firstTopic, a.rng.Int32N(partitions)}, int64(0)
+	a.history.locked(func() { end = a.history.acknowledged[tp] })
+	// A node that is cut off does not answer, and must not delay the next request.
+	a.spawn(func() {
 		if latest, err := a.latest(node, tp, 0); err == nil && latest < end {
 			a.failf("node %d reports the latest offset %d of %v after %d was acknowledged",
 				node, latest, tp, end-1)
-		} else if errors.Is(err, context.DeadlineExceeded) {
-			return err
 		}
-		// Only a leader answers version 10.
+	})
+	a.spawn(func() { // only a leader answers version 10
 		if _, err := a.fetch(node, 10, tp, end); err == kerr.OffsetOutOfRange {
 			a.failf("node %d reports that the committed offset %d of %v is out of range",
 				node, end, tp)
 		}
-	}
+	})
 	return nil
 }

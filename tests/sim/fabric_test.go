@@ -55,10 +55,11 @@ type rule struct {
 
 // A fabric is the network between all hosts.
 type fabric struct {
-	latency time.Duration
-	ctx     context.Context // ends the duplicates
-	flooded func(route)     // called after maxPackets
-	late    sync.WaitGroup  // the duplicates
+	latency       time.Duration
+	ctx           context.Context // ends the duplicates
+	flooded       func(route)     // called after maxPackets
+	late          sync.WaitGroup  // the duplicates
+	singleMarkers bool            // WriteTxnMarkers is not duplicated
 
 	mu      sync.Mutex // also guards all stacks and conns
 	rng     *rand.Rand
@@ -256,7 +257,8 @@ func (f *fabric) transmitLocked(c *conn, data []byte) {
 			c.resetLocked(due)
 			c.peer.resetLocked(due.Add(time.Duration(f.rng.IntN(2)) * f.latency))
 		}
-		if request && f.rng.Float64() < rule.duplicate && (c.greeting != nil || repeatable(data)) {
+		if request && f.rng.Float64() < rule.duplicate &&
+			(c.greeting != nil || f.repeatable(data)) {
 			f.duplicateLocked(c.route, c.greeting, data)
 		}
 	}
@@ -267,12 +269,13 @@ const raftMagic = 0xff
 
 // repeatable reports whether data is one request that may be delivered at any later time. That
 // excludes UnregisterBroker, forwarded or not: it would remove the node's replacement.
-func repeatable(data []byte) bool {
+func (f *fabric) repeatable(data []byte) bool {
 	if len(data) < 8 || int(binary.BigEndian.Uint32(data)) != len(data)-4 {
 		return false
 	}
 	key := kmsg.Key(binary.BigEndian.Uint16(data[4:]))
-	return key != kmsg.Envelope && key != kmsg.UnregisterBroker
+	return key != kmsg.Envelope && key != kmsg.UnregisterBroker &&
+		(key != kmsg.WriteTxnMarkers || !f.singleMarkers)
 }
 
 // duplicateLocked delivers a request again on a new connection, soon or seconds later.

@@ -35,6 +35,8 @@ type Session struct {
 	// SoftwareName and SoftwareVersion are empty until the client sends them in ApiVersions
 	// (KIP-511). Only Route and Handle may access them.
 	SoftwareName, SoftwareVersion string
+	// Referred is when the client was first told to ask another node. Only Handle may access it.
+	Referred time.Time
 }
 
 // InProcess reports whether the request comes from [Service.Call], which makes it trusted.

@@ -25,7 +25,8 @@ import (
 //   - If the request has any topic ID, names are ignored. Unknown IDs come first, with
 //     UNKNOWN_TOPIC_ID.
 //   - A partition without a live leader has leader -1 and LEADER_NOT_AVAILABLE.
-//   - A suspect node that has missed the elections leaves itself out, so that clients ask another.
+//   - A suspect node may have an old image. It leaves itself out, so that clients ask another, and
+//     closes a connection that keeps asking.
 //   - Without an authorizer, all topic and cluster operations are authorized.
 //
 // Version notes
@@ -48,6 +49,12 @@ func (h *metadataHandler) handleMetadata(
 	}
 	names := metadataNames(req)
 	m := metadataBuilder{node: h.Node, r: r, req: req, resp: resp, im: h.Image()}
+	if allTopics(req) || len(req.Topics) > 0 { // tools list the brokers to reach this one
+		var disconnect bool
+		if m.omitSelf, disconnect = h.Refers(r); disconnect {
+			return network.Disconnect()
+		}
+	}
 	if missing := h.creatable(r, m.im, req, names); len(missing) > 0 {
 		h.creator.autoCreate(r, missing)
 	}
@@ -146,6 +153,7 @@ type metadataBuilder struct {
 	resp *kmsg.MetadataResponse
 	im   *cluster.Image
 
+	omitSelf bool
 	// reachable holds the brokers that the client can connect to.
 	reachable map[int32]bool
 }
@@ -154,9 +162,8 @@ func (m *metadataBuilder) addBrokers() {
 	m.resp.ControllerID = -1
 	m.resp.ClusterID = &m.im.ClusterID
 	m.reachable = make(map[int32]bool)
-	outdated := m.node.Outdated()
 	for _, b := range m.im.Brokers() {
-		if b.Fenced || outdated && b.ID == m.node.NodeID {
+		if b.Fenced || m.omitSelf && b.ID == m.node.NodeID {
 			continue
 		}
 		host, port := m.node.Endpoint(m.r, b)

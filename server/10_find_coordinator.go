@@ -45,6 +45,9 @@ const (
 func (h *metadataHandler) handleFindCoordinator(
 	r *network.Request, req *kmsg.FindCoordinatorRequest,
 ) network.Pending {
+	if _, disconnect := h.Refers(r); disconnect {
+		return network.Disconnect()
+	}
 	keys := req.CoordinatorKeys
 	if req.Version < 4 {
 		keys = []string{req.CoordinatorKey}

@@ -162,9 +162,31 @@ func TestSuspectWithAnOldImageSendsClientsElsewhere(t *testing.T) {
 		if err := c.writeAt(sick, "alone", 0); err != nil {
 			t.Errorf("a partition that has no other replica: %v", err)
 		}
-		m := do(c.client(sick), &kmsg.MetadataRequest{Version: 12})
+		asking := c.client(sick)
+		m := do(asking, &kmsg.MetadataRequest{Version: 12})
 		if len(m.Brokers) != 2 || m.Brokers[0].NodeID == sick || m.Brokers[1].NodeID == sick {
 			t.Errorf("node %d lists the brokers %+v", sick, m.Brokers)
+		}
+		do(asking, &kmsg.MetadataRequest{Version: 12})
+		time.Sleep(time.Second)
+		asking.send(&kmsg.MetadataRequest{Version: 12})
+		asking.expectClosed()
+	})
+}
+
+// The only other complete replica is fenced, although its node is healthy.
+func TestSuspectKeepsAPartitionThatNobodyCanTake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t)
+		sick, fenced := others(c.controller())[0], others(c.controller())[1]
+		c.createTopic("t", [][]int32{{sick, fenced}}, "min.insync.replicas=2")
+		c.nodes[fenced].member.lifecycle.Load().Close()
+		c.await("fencing", func() bool { return c.nodes[sick].node.Image().Broker(fenced).Fenced })
+		c.reroute(dropping(0, "127.0.0.%d:9092", sick))
+		n := c.nodes[sick].node
+		c.await("suspicion", func() bool { return n.Suspect(sick) })
+		if p := c.partition("t", 0); p.Leader != sick || len(p.ELR) != 1 || n.Withdrawn("t", 0) {
+			t.Errorf("withdrawn %t from %+v", n.Withdrawn("t", 0), p)
 		}
 	})
 }

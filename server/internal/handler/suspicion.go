@@ -2,8 +2,10 @@ package handler
 
 import (
 	"slices"
+	"time"
 
 	"oncelog/cluster"
+	"oncelog/network"
 )
 
 // A suspect node may be unable to receive or apply the controller's decision. So it gives up by
@@ -40,9 +42,30 @@ func (n *Node) Outdated() bool {
 	return false
 }
 
-// superseded reports whether this suspect node leads p, although a healthy replica can.
+// referralTime lets a new client send its first requests, which may be pipelined.
+const referralTime = 500 * time.Millisecond
+
+// Refers reports whether this node is suspect, so that the client of r should take its metadata
+// from another. A client that keeps asking on the same connection must be disconnected, because
+// librdkafka would otherwise never ask elsewhere.
+func (n *Node) Refers(r *network.Request) (refers, disconnect bool) {
+	s := r.Session
+	if refers = n.Suspect(n.NodeID); !refers {
+		s.Referred = time.Time{}
+	} else if s.Referred.IsZero() {
+		s.Referred = time.Now()
+	}
+	return refers, refers && time.Since(s.Referred) >= referralTime
+}
+
+// superseded reports whether this suspect node leads p, although the controller can elect another.
 func (n *Node) superseded(p *cluster.Partition) bool {
-	healthy := func(id int32) bool { return !n.Suspect(id) }
+	im := n.Image()
+	eligible := func(id int32) bool {
+		b := im.Broker(id)
+		return b != nil && !b.Fenced && !b.InControlledShutdown && !im.Offline(p, id) &&
+			!n.Suspect(id)
+	}
 	return p.Leader == n.NodeID &&
-		(slices.ContainsFunc(p.ISR, healthy) || slices.ContainsFunc(p.ELR, healthy))
+		(slices.ContainsFunc(p.ISR, eligible) || slices.ContainsFunc(p.ELR, eligible))
 }

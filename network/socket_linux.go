@@ -40,7 +40,8 @@ func sendfile(
 			case err == unix.EAGAIN:
 				return false
 			case err == unix.EINTR:
-			case err == unix.EINVAL || err == unix.ENOSYS || err == unix.EOPNOTSUPP:
+			case err == unix.EINVAL, err == unix.ENOSYS, err == unix.EOPNOTSUPP,
+				err == unix.EIO: // a read repeats the error where it is reported
 				failed = errNoSendfile
 				return true
 			case err != nil:

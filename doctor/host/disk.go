@@ -22,6 +22,7 @@ const (
 	// a tenth of that share lasts, so that the page stays quick.
 	minSyncs, maxSyncs = 3, 8
 	probeTime          = time.Second
+	probeTimeout       = 4 * time.Second // below the time for which doctor waits for a node
 )
 
 // Foreign reports whether the node's data belongs to another user. This process can then tell
@@ -34,23 +35,52 @@ func Foreign(cfg *config.Broker) bool {
 	return errors.Is(err, fs.ErrPermission)
 }
 
-// probe returns recent facts about the directories. The caller must not modify them.
-func (p *Prober) probe(cfg *config.Broker) []report.HostDir {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.dirs != nil && time.Since(p.probedAt) < probeInterval {
-		return p.dirs
-	}
+// probe returns recent facts about the directories. A disk that hangs holds one goroutine, which
+// all callers share.
+func (p *Prober) probe(cfg *config.Broker) (dirs []report.HostDir) {
 	paths := slices.Clone(cfg.LogDirs())
 	if dir := cfg.String("metadata.log.dir"); dir != "" && !slices.Contains(paths, dir) {
 		paths = append(paths, dir)
 	}
-	p.dirs = nil
-	for _, path := range paths {
-		p.dirs = append(p.dirs, probeDir(p.FS, path, probeTime/time.Duration(len(paths))))
+	p.mu.Lock()
+	if p.last == nil || !p.last.ended.IsZero() && time.Since(p.last.ended) >= probeInterval {
+		p.last = &probeRun{done: make(chan struct{})}
+		go p.run(p.last, paths)
 	}
-	p.probedAt = time.Now()
-	return p.dirs
+	run := p.last
+	p.mu.Unlock()
+	select {
+	case <-run.done:
+	case <-time.After(probeTimeout):
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if dirs = slices.Clone(run.dirs); len(dirs) < len(paths) {
+		dirs = append(dirs, report.HostDir{
+			Path:  paths[len(dirs)],
+			Error: "the disk does not answer within " + probeTimeout.String(),
+		})
+	}
+	return dirs
+}
+
+// A probeRun is one pass over the directories. Prober.mu guards it.
+type probeRun struct {
+	dirs  []report.HostDir
+	ended time.Time
+	done  chan struct{}
+}
+
+func (p *Prober) run(run *probeRun, paths []string) {
+	defer close(run.done)
+	for _, path := range paths {
+		dir := probeDir(p.FS, path, probeTime/time.Duration(len(paths)))
+		p.mu.Lock()
+		if run.dirs = append(run.dirs, dir); len(run.dirs) == len(paths) {
+			run.ended = time.Now()
+		}
+		p.mu.Unlock()
+	}
 }
 
 func probeDir(fsys vfs.FS, path string, limit time.Duration) report.HostDir {

@@ -25,9 +25,8 @@ const resolveTimeout = 2 * time.Second
 type Prober struct {
 	FS vfs.FS // holds the node's directories
 
-	mu       sync.Mutex // guards the fields below
-	dirs     []report.HostDir
-	probedAt time.Time
+	mu   sync.Mutex // guards the fields below
+	last *probeRun
 }
 
 // Describe returns what the settings and the machine tell. It leaves out the node's identity, its

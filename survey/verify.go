@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// verifyAttempts covers a change of leaders or of the log start offset during a comparison.
-	verifyAttempts = 3
+	// verifyAttempts covers a change of leaders or of the log start offset, and a confirmation.
+	verifyAttempts = 4
 	verifyBackoff  = 500 * time.Millisecond
 	// progressSteps is the resolution of the progress within one partition.
 	progressSteps = 1000
@@ -106,7 +106,10 @@ func Verify(ctx context.Context, c Cluster, o VerifyOptions) (*Verification, err
 
 func topicsToVerify(ctx context.Context, c Cluster, names []string) (topics []Topic, err error) {
 	if len(names) == 0 {
-		return ListTopics(ctx, c)
+		if topics, err = ListTopics(ctx, c); err == nil && len(topics) == 0 {
+			err = errors.New("the cluster has no topic that the user may describe")
+		}
+		return topics, err
 	}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		t, err := FindTopic(ctx, c, name)
@@ -118,22 +121,24 @@ func topicsToVerify(ctx context.Context, c Cluster, names []string) (topics []To
 	return topics, nil
 }
 
-// verify reports a difference only if a second comparison finds one too, because compaction may
-// remove a tombstone just before the reader gets to it.
+// verify reports a difference only if a second comparison begins with the same one, because
+// compaction may remove a tombstone just before the reader gets to it.
 func (c *comparison) verify(ctx context.Context, t Topic) PartitionFault {
-	confirmed, failures := false, 0
-	for {
+	first := int64(-1) // the offset of the previous comparison's first difference
+	for attempts := 1; ; attempts++ {
 		c.PartitionFault = PartitionFault{
 			TopicPartition: c.TopicPartition, Differences: []Difference{}, Odd: -1,
 		}
 		err := c.attempt(ctx, t)
-		transient := kerr.IsRetriable(err) || errors.Is(err, kerr.OffsetOutOfRange)
-		switch failures++; {
-		case err == nil && c.Count > 0 && !confirmed:
-			confirmed, failures = true, 0
-		case err == nil:
+		switch transient := kerr.IsRetriable(err) || errors.Is(err, kerr.OffsetOutOfRange); {
+		case err == nil && (c.Count == 0 || c.Differences[0].Offset == first):
 			return c.PartitionFault
-		case failures == verifyAttempts || !transient:
+		case err == nil && attempts == verifyAttempts:
+			c.Odd, c.Error = -1, "each pass found other differences"
+			return c.PartitionFault
+		case err == nil:
+			first = c.Differences[0].Offset
+		case attempts == verifyAttempts || !transient:
 			c.Odd, c.Error = -1, err.Error()
 			return c.PartitionFault
 		default:
@@ -151,7 +156,7 @@ func (c *comparison) attempt(ctx context.Context, t Topic) error {
 		if row.Partition != c.Partition {
 			continue
 		}
-		c.nodes = slices.Sorted(slices.Values(row.ISR))
+		c.nodes, c.leader = slices.Sorted(slices.Values(row.ISR)), row.Leader
 		for _, id := range row.Replicas {
 			if !slices.Contains(row.ISR, id) {
 				c.Error = fmt.Sprintf("node %d is not in sync", id)

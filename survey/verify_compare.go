@@ -31,6 +31,7 @@ type comparison struct {
 	reader   *replicaReader
 	progress func(steps int64)
 	nodes    []int32
+	leader   int32
 	from, to int64 // all replicas have these offsets, and they are stable
 	read     int64 // offsets, over all replicas
 }
@@ -53,20 +54,32 @@ func (c *comparison) compare(ctx context.Context, compacted bool) error {
 	if compacted {
 		return c.compareKeys(ctx, 0, 0)
 	}
-	for from := c.from; from < c.to; from += int64(maxEntries) {
-		disputes, err := c.disputes(ctx, from, min(from+int64(maxEntries), c.to),
-			func(v view, _ []byte, s served) error {
-				v[uint64(s.offset)] = s
-				return nil
-			})
-		if err != nil {
-			return err
+	for from := c.from; from < c.to; {
+		to := min(from+int64(maxEntries), c.to)
+		disputes, err := c.disputes(ctx, from, to, func(v view, _ []byte, s served) error {
+			v[uint64(s.offset)] = s
+			return nil
+		})
+		if err != nil { // retention may have overtaken the reader
+			if to = c.highestStart(ctx); to <= from {
+				return err
+			}
 		}
 		for _, d := range disputes {
 			c.note("record", d, served.asRecord)
 		}
+		from = to
 	}
 	return nil
+}
+
+func (c *comparison) highestStart(ctx context.Context) (start int64) {
+	for _, node := range c.nodes {
+		if b, err := c.bounds(ctx, node); err == nil {
+			start = max(start, b.start)
+		}
+	}
+	return start
 }
 
 // compareBounds sets the range. A replica that has reached the high watermark of another must also
@@ -74,7 +87,7 @@ func (c *comparison) compare(ctx context.Context, compacted bool) error {
 func (c *comparison) compareBounds(ctx context.Context) error {
 	var top bounds
 	for _, node := range c.nodes {
-		b, err := c.reader.bounds(ctx, node, c.TopicPartition)
+		b, err := c.bounds(ctx, node)
 		if err != nil {
 			return err
 		}
@@ -83,12 +96,12 @@ func (c *comparison) compareBounds(ctx context.Context) error {
 	c.from, c.to = 0, top.stable
 	d, deadline := dispute{}, time.Now().Add(watermarkTimeout)
 	for _, node := range c.nodes {
-		b, err := c.reader.bounds(ctx, node, c.TopicPartition)
+		b, err := c.bounds(ctx, node)
 		for ; err == nil && b.committed < top.committed; pause(ctx, 10*time.Millisecond) {
 			if time.Now().After(deadline) {
 				return fmt.Errorf("node %d does not reach offset %d", node, top.committed)
 			}
-			b, err = c.reader.bounds(ctx, node, c.TopicPartition)
+			b, err = c.bounds(ctx, node)
 		}
 		if err != nil {
 			return err
@@ -144,7 +157,7 @@ func (c *comparison) dropSuperseded(ctx context.Context, disputes []dispute) ([]
 	}
 	for _, node := range c.nodes {
 		for from, round := c.to, 0; round < tailRounds; round++ {
-			b, err := c.reader.bounds(ctx, node, c.TopicPartition)
+			b, err := c.bounds(ctx, node)
 			if err == nil && b.stable <= from {
 				break
 			} else if err == nil {

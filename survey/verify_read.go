@@ -16,8 +16,6 @@ const (
 	verifyFetchBytes = 1 << 20
 	// verifyRecordBytes is above the largest request that a broker accepts by default.
 	verifyRecordBytes = 128 << 20
-	// anyReplica is the replica id with which ListOffsets is answered by followers too.
-	anyReplica = -2
 )
 
 // served is what a replica has at an offset. The zero value is no record.
@@ -95,23 +93,32 @@ type replicaReader struct {
 // bounds are the log start offset, the last stable offset and the high watermark of a replica.
 type bounds struct{ start, stable, committed int64 }
 
-func (r *replicaReader) bounds(ctx context.Context, node int32, p TopicPartition) (bounds, error) {
-	limited, cancel := context.WithTimeout(ctx, NodeTimeout)
+// highWatermark asks a partition's leader, as a consumer. Every in-sync replica has that offset.
+func (r *replicaReader) highWatermark(
+	ctx context.Context, leader int32, p TopicPartition,
+) (int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, NodeTimeout)
 	defer cancel()
 	row := kmsg.NewListOffsetsRequestTopicPartition()
-	row.Partition, row.Timestamp = p.Partition, -2 // the earliest offset
-	req := kmsg.ListOffsetsRequest{Version: 6, ReplicaID: anyReplica}
+	row.Partition, row.Timestamp = p.Partition, -1
+	req := kmsg.ListOffsetsRequest{Version: 6, ReplicaID: -1}
 	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: p.Topic}}
 	req.Topics[0].Partitions = append(req.Topics[0].Partitions, row)
-	resp, err := req.RequestWith(limited, At(r.cluster, node))
+	resp, err := req.RequestWith(ctx, At(r.cluster, leader))
 	if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return bounds{}, atNode(node, cmp.Or(err, errNoAnswer))
+		return 0, atNode(leader, cmp.Or(err, errNoAnswer))
 	}
-	first := resp.Topics[0].Partitions[0]
-	if first.ErrorCode != 0 {
-		return bounds{}, atNode(node, CodeError(first.ErrorCode, nil))
+	latest := resp.Topics[0].Partitions[0]
+	return latest.Offset, atNode(leader, CodeError(latest.ErrorCode, nil))
+}
+
+// bounds fetches at the leader's high watermark, because a follower rejects ListOffsets.
+func (c *comparison) bounds(ctx context.Context, node int32) (bounds, error) {
+	offset, err := c.reader.highWatermark(ctx, c.leader, c.TopicPartition)
+	if err != nil {
+		return bounds{}, err
 	}
-	got, err := r.fetch(ctx, node, p, first.Offset, 0)
+	got, err := c.reader.fetch(ctx, node, c.TopicPartition, offset, 0)
 	return bounds{got.LogStartOffset, got.LastStableOffset, got.HighWatermark}, err
 }
 

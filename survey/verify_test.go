@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/protocol"
@@ -21,6 +22,7 @@ type scriptedReplicas struct {
 	policy string
 	logs   [3]string
 	scans  int
+	trim   int64 // the log start offset from the second read on
 }
 
 func (s *scriptedReplicas) Request(
@@ -58,6 +60,13 @@ func (s *scriptedReplicas) fetch(
 ) (got kmsg.FetchResponseTopicPartition) {
 	if r.PartitionMaxBytes > 0 {
 		s.scans++
+	}
+	if s.scans > 1 {
+		got.LogStartOffset = s.trim
+	}
+	if r.PartitionMaxBytes > 0 && r.FetchOffset < got.LogStartOffset {
+		got.ErrorCode = kerr.NotLeaderForPartition.Code
+		return got
 	}
 	open, n := false, 0
 	for i, word := range strings.Fields(s.logs[node-1]) {
@@ -129,6 +138,15 @@ func TestVerify(t *testing.T) {
 		if got != c.want {
 			t.Errorf("%s %q: %q, want %q", c.policy, c.logs, got, c.want)
 		}
+	}
+}
+
+func TestVerifyContinuesWhenRetentionOvertakesIt(t *testing.T) {
+	const log = "a=1 a=2 a=3 a=4 a=5"
+	v, err := Verify(t.Context(),
+		&scriptedReplicas{logs: [3]string{log, log + "0", log}, trim: 3}, VerifyOptions{})
+	if err != nil || len(v.Faults) != 1 || v.Faults[0].Odd != 2 || v.Faults[0].Error != "" {
+		t.Errorf("%+v, %v", v, err)
 	}
 }
 

@@ -196,6 +196,35 @@ func Suspects(ctx context.Context, c Cluster) map[int32]string {
 	return evidence
 }
 
+// AvoidSuspects returns the [Suspects], and a cluster that asks a healthy node for AnyNode if there
+// are any. A suspect's view of the cluster may be old.
+func AvoidSuspects(ctx context.Context, c Cluster) (Cluster, map[int32]string) {
+	ctx, cancel := context.WithTimeout(ctx, NodeTimeout)
+	defer cancel()
+	suspects := Suspects(ctx, c)
+	if len(suspects) == 0 {
+		return c, suspects
+	}
+	nodes, _ := Nodes(ctx, c)
+	for _, n := range nodes {
+		if _, suspect := suspects[n.ID]; suspect || n.Fenced {
+			continue
+		}
+		healthy := ClusterFunc(func(
+			ctx context.Context, node int32, req kmsg.Request,
+		) (kmsg.Response, error) {
+			if node == AnyNode {
+				node = n.ID
+			}
+			return c.Request(ctx, node, req)
+		})
+		if _, err := Nodes(ctx, healthy); err == nil {
+			return healthy, suspects
+		}
+	}
+	return c, suspects
+}
+
 // Reports returns a report of every node, as [EachNode] does.
 func Reports[T any](
 	ctx context.Context, c Cluster, kind report.Kind, name string,

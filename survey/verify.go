@@ -64,6 +64,7 @@ type Difference struct {
 // consumer: the last stable offset, and each record or, in a compacted topic, each key's last
 // value. Offsets below the highest log start offset are left out. Clients may go on meanwhile.
 func Verify(ctx context.Context, c Cluster, o VerifyOptions) (*Verification, error) {
+	c, _ = AvoidSuspects(ctx, c)
 	topics, err := topicsToVerify(ctx, c, o.Topics)
 	if err != nil {
 		return nil, err
@@ -163,7 +164,9 @@ func (c *comparison) attempt(ctx context.Context, t Topic) error {
 			}
 		}
 	}
-	if len(c.nodes) < 2 {
+	if c.leader < 0 {
+		return kerr.LeaderNotAvailable
+	} else if len(c.nodes) < 2 {
 		c.Error = "fewer than two replicas are in sync"
 		return nil
 	}

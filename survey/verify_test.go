@@ -29,6 +29,8 @@ func (s *scriptedReplicas) Request(
 	_ context.Context, node int32, req kmsg.Request,
 ) (kmsg.Response, error) {
 	switch req := req.(type) {
+	case *kmsg.DescribeClusterRequest:
+		return new(kmsg.DescribeClusterResponse), nil
 	case *kmsg.MetadataRequest:
 		all := []int32{1, 2, 3}
 		return &kmsg.MetadataResponse{Topics: []kmsg.MetadataResponseTopic{{

@@ -64,10 +64,9 @@ type probe struct {
 // Examine returns the health of a cluster. It fails only if the first node cannot describe the
 // cluster; any other that does not answer is part of the result.
 func Examine(ctx context.Context, cluster survey.Cluster) (*Status, error) {
-	c := survey.At(cluster, survey.AnyNode)
 	req := kmsg.NewDescribeClusterRequest()
 	req.Version, req.IncludeFencedBrokers = 2, true
-	resp, err := req.RequestWith(ctx, c)
+	resp, err := req.RequestWith(ctx, survey.At(cluster, survey.AnyNode))
 	if err != nil {
 		return nil, err
 	}
@@ -75,6 +74,10 @@ func Examine(ctx context.Context, cluster survey.Cluster) (*Status, error) {
 		return nil, err
 	}
 	s := &answers{clusterID: resp.ClusterID, brokers: resp.Brokers, probes: map[int32]*probe{}}
+	if len(s.brokers) > 1 {
+		cluster, s.suspects = survey.AvoidSuspects(ctx, cluster)
+	}
+	c := survey.At(cluster, survey.AnyNode)
 	if err := s.readPartitions(ctx, c); err != nil {
 		return nil, err
 	}
@@ -98,7 +101,6 @@ func Examine(ctx context.Context, cluster survey.Cluster) (*Status, error) {
 			}
 		})
 	}
-	s.suspects = survey.Suspects(limited, cluster)
 	s.quorum, s.quorumErr = describeQuorum(limited, c)
 	probing.Wait()
 	if errors.Is(s.quorumErr, kerr.ClusterAuthorizationFailed) {

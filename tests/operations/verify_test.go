@@ -36,3 +36,14 @@ func TestVerifyFindsAndRepairsAnOddReplica(t *testing.T) {
 	o.run("cluster verify keys --repair", 1, "Node 3 copies it again")
 	o.await("cluster verify", 0, "Partitions: 4 equal, 0 different")
 }
+
+func TestClusterAndDoctorNameASuspect(t *testing.T) {
+	c, _ := startCluster(t)
+	o := connect(t, c.Addrs()[1:]...)
+	c.Node(1).Pause()
+	defer c.Node(1).Resume()
+	const evidence = `node 2 gets no answer from its controller\s+port`
+	o.await("cluster", 1, "Node 1 is suspect: "+evidence)
+	o.run("doctor", 1, `The node is suspect: node 2`)
+	o.await("cluster verify", 1, "orders-0 was not compared in full: node 1 is not in sync")
+}

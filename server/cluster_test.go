@@ -423,6 +423,7 @@ func TestVoterThatIsUnknownToAPeerCanBeElected(t *testing.T) {
 		c.start(added)
 		c.kill(leader)
 		c.heal(stale)
+		c.await("a new controller", func() bool { return c.image().Broker(leader).Fenced })
 		c.client(added).createTopic("t", 1)
 	})
 }

@@ -3,14 +3,13 @@ package partition
 import (
 	"bytes"
 	"errors"
-	"maps"
 	"path/filepath"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"oncelog/internal/vfs"
 	"oncelog/logdir"
+	"oncelog/partition/internal/checkpoint"
 )
 
 // cleanerCheckpointDelay defers the cleaner checkpoint so that many compactions share one write.
@@ -41,10 +40,10 @@ func (s *LogDir) readCheckpoints() checkpointOffsets {
 // checkpointTask wraps a checkpoint write for use in the background. It logs the first of
 // consecutive errors, and reports storage errors because the whole directory may have failed. A
 // retry is safe, since each write uses a new file.
-func (s *LogDir) checkpointTask(checkpoint func() error) func() {
+func (s *LogDir) checkpointTask(write func() error) func() {
 	var failing atomic.Bool
 	return func() {
-		err := checkpoint()
+		err := write()
 		if repeated := failing.Swap(err != nil); err != nil && !repeated {
 			s.env.logger.Error("cannot write checkpoint", "dir", s.dir, "err", err)
 		}
@@ -60,7 +59,7 @@ func (s *LogDir) checkpointAll() error {
 
 // checkpointRecoveryPoints writes the recovery points and the log start offsets.
 func (s *LogDir) checkpointRecoveryPoints() error {
-	return s.recoveryWriter.write(s.writeRecoveryPoints)
+	return s.recoveryWriter.Write(s.writeRecoveryPoints)
 }
 
 func (s *LogDir) writeRecoveryPoints() error {
@@ -84,7 +83,7 @@ func (s *LogDir) writeRecoveryPoints() error {
 }
 
 func (s *LogDir) checkpointHighWatermarks() error {
-	return s.watermarkWriter.write(s.writeHighWatermarks)
+	return s.watermarkWriter.Write(s.writeHighWatermarks)
 }
 
 func (s *LogDir) writeHighWatermarks() error {
@@ -100,7 +99,7 @@ func (s *LogDir) writeHighWatermarks() error {
 }
 
 // checkpointCleaned writes the first dirty offset of each compacted log.
-func (s *LogDir) checkpointCleaned() error { return s.cleanerWriter.write(s.writeCleaned) }
+func (s *LogDir) checkpointCleaned() error { return s.cleanerWriter.Write(s.writeCleaned) }
 
 func (s *LogDir) writeCleaned() error {
 	offsets := map[logdir.Key]int64{}
@@ -205,80 +204,15 @@ func (s *LogDir) markBoot(i logdir.Integrity) {
 // purgeCheckpoints removes a deleted partition from the checkpoint files before its name is reused.
 // Otherwise the new partition would inherit its offsets after a crash.
 func (s *LogDir) purgeCheckpoints(k logdir.Key) error {
-	return errors.Join(s.recoveryWriter.purge(k, s.writeRecoveryPoints),
-		s.watermarkWriter.purge(k, s.writeHighWatermarks), s.cleanerWriter.purge(k, s.writeCleaned))
+	return errors.Join(s.recoveryWriter.Purge(k, s.writeRecoveryPoints),
+		s.watermarkWriter.Purge(k, s.writeHighWatermarks), s.cleanerWriter.Purge(k, s.writeCleaned))
 }
 
 // markCheckpointsStale records that the checkpoint files may list a removed partition.
 func (s *LogDir) markCheckpointsStale(k logdir.Key) {
-	for _, c := range []*checkpointWriter{&s.recoveryWriter, &s.watermarkWriter, &s.cleanerWriter} {
-		c.stale.add(k)
+	for _, c := range []*checkpoint.Writer{
+		&s.recoveryWriter, &s.watermarkWriter, &s.cleanerWriter,
+	} {
+		c.MarkStale(k)
 	}
-}
-
-// A checkpointWriter serializes the writes of a checkpoint, so that older offsets never overwrite
-// newer ones.
-type checkpointWriter struct {
-	sync.Mutex
-	stale keySet // removed partitions that the file may still list
-}
-
-func (c *checkpointWriter) write(write func() error) error {
-	c.Lock()
-	defer c.Unlock()
-	return c.writeLocked(write)
-}
-
-func (c *checkpointWriter) writeLocked(write func() error) error {
-	stale := c.stale.take()
-	err := write()
-	if err != nil {
-		c.stale.put(stale)
-	}
-	return err
-}
-
-// purge rewrites the checkpoint if it may still list the removed partition k.
-func (c *checkpointWriter) purge(k logdir.Key, write func() error) error {
-	c.Lock()
-	defer c.Unlock()
-	if !c.stale.has(k) {
-		return nil
-	}
-	return c.writeLocked(write)
-}
-
-// keySet is a set of partitions that is safe for concurrent use.
-type keySet struct {
-	mu   sync.Mutex
-	keys map[logdir.Key]struct{}
-}
-
-func (x *keySet) add(k logdir.Key) { x.put(map[logdir.Key]struct{}{k: {}}) }
-
-// put adds keys to the set and takes ownership of the map.
-func (x *keySet) put(keys map[logdir.Key]struct{}) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.keys == nil {
-		x.keys = keys
-		return
-	}
-	maps.Copy(x.keys, keys)
-}
-
-func (x *keySet) has(k logdir.Key) bool {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	_, ok := x.keys[k]
-	return ok
-}
-
-// take empties the set and returns its content.
-func (x *keySet) take() map[logdir.Key]struct{} {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	keys := x.keys
-	x.keys = nil
-	return keys
 }

@@ -23,6 +23,7 @@ import (
 	"oncelog/internal/vfs"
 	"oncelog/logdir"
 	"oncelog/partition/internal/background"
+	"oncelog/partition/internal/checkpoint"
 	"oncelog/protocol"
 )
 
@@ -106,7 +107,7 @@ type LogDir struct {
 		written map[string][]byte // last written content, by file name
 	}
 	// recoveryWriter covers both the recovery points and the log start offsets.
-	recoveryWriter, watermarkWriter, cleanerWriter checkpointWriter
+	recoveryWriter, watermarkWriter, cleanerWriter checkpoint.Writer
 	cleanerFileWritten                             bool // guarded by cleanerWriter
 
 	idleCloser background.Pool // closes idle files

@@ -83,6 +83,7 @@ replication        -> partition cluster config protocol
 partition          -> logdir log idempotence controlmarkers config protocol
                       internal/vfs internal/clock partition/internal/
 partition/internal/background -> internal/timerheap
+partition/internal/checkpoint -> logdir internal/vfs
 partition/internal/cleanedtxns -> controlmarkers protocol
 partition/internal/horizon -> logdir protocol internal/vfs
 partition/internal/offsetmap -> protocol

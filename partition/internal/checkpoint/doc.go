@@ -1,0 +1,5 @@
+// Package checkpoint orders the writes of a log directory's checkpoint files.
+//
+// Invariant: a file never returns to older content, and lists no removed partition once its name
+// is in use again.
+package checkpoint

@@ -18,6 +18,7 @@ const cleanerCheckpointDelay = time.Second
 // checkpointOffsets is the content of a log directory's offset checkpoints.
 type checkpointOffsets struct {
 	recovery, start, highWatermark, cleaner map[logdir.Key]int64
+	aborts                                  checkpoint.Aborts
 }
 
 // readCheckpoints reads the offset checkpoints. An unreadable one counts as empty, which lengthens
@@ -31,9 +32,16 @@ func (s *LogDir) readCheckpoints() checkpointOffsets {
 		}
 		return offsets
 	}
+	aborts, err := checkpoint.ReadAborts(s.env.fsys, filepath.Join(s.dir, checkpoint.AbortsFile))
+	if isNotExist(err) { // stays absent until a transaction is aborted
+		s.checkpoints.written[checkpoint.AbortsFile] = aborts.Format()
+	} else if err != nil {
+		s.env.logger.Warn("checkpoint is unusable",
+			"dir", s.dir, "file", checkpoint.AbortsFile, "err", err)
+	}
 	return checkpointOffsets{
 		read(logdir.RecoveryPointFile), read(logdir.LogStartFile), read(logdir.HighWatermarkFile),
-		read(logdir.CleanerFile),
+		read(logdir.CleanerFile), aborts,
 	}
 }
 
@@ -64,17 +72,25 @@ func (s *LogDir) checkpointRecoveryPoints() error {
 
 func (s *LogDir) writeRecoveryPoints() error {
 	recovery, start := map[logdir.Key]int64{}, map[logdir.Key]int64{}
+	aborts := checkpoint.Aborts{}
 	for p := range s.All() {
 		k := p.key()
 		if p.log == nil {
 			copyEntry(recovery, s.checkpoints.initial.recovery, k)
 			copyEntry(start, s.checkpoints.initial.start, k)
+			aborts[k] = s.checkpoints.initial.aborts[k]
 			continue
 		}
 		recovery[k] = p.log.RecoveryPoint()
+		if p.txns != nil {
+			aborts[k] = p.txns.countsBelow(recovery[k])
+		}
 		if segments := p.log.Segments(); len(segments) > 0 && p.log.Start() > segments[0].Base {
 			start[k] = p.log.Start()
 		}
+	}
+	if err := s.writeFile(checkpoint.AbortsFile, aborts.Format()); err != nil {
+		return err
 	}
 	if err := s.writeCheckpoint(logdir.RecoveryPointFile, recovery); err != nil {
 		return err
@@ -121,11 +137,14 @@ func copyEntry(to, from map[logdir.Key]int64, k logdir.Key) {
 	}
 }
 
-// writeCheckpoint durably writes a checkpoint file, unless its content is unchanged.
 func (s *LogDir) writeCheckpoint(name string, offsets map[logdir.Key]int64) error {
+	return s.writeFile(name, logdir.FormatOffsets(offsets))
+}
+
+// writeFile durably writes a checkpoint file, unless its content is unchanged.
+func (s *LogDir) writeFile(name string, data []byte) error {
 	s.checkpoints.Lock()
 	defer s.checkpoints.Unlock()
-	data := logdir.FormatOffsets(offsets)
 	if bytes.Equal(data, s.checkpoints.written[name]) {
 		return nil
 	}

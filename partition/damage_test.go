@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"oncelog/controlmarkers"
 	"oncelog/internal/vfs"
 	"oncelog/log"
 	"oncelog/logdir"
@@ -172,6 +173,41 @@ func TestDamage(t *testing.T) {
 			}
 			d.checkRestart(n, tt.want)
 		})
+	}
+}
+
+// No recovery reads below the recovery point, and a clean start checks only what is used.
+func TestTransactionIndexesBelowRecoveryPoint(t *testing.T) {
+	damages := map[string]func(*damagedDir, string){
+		"missing": func(d *damagedDir, name string) { d.remove(name) },
+		"torn":    func(d *damagedDir, name string) { d.change(name, cutBy(3)) },
+		"short": func(d *damagedDir, name string) {
+			d.change(name, cutBy(controlmarkers.EntrySize))
+		},
+	}
+	kill, stop := func(n *node) { n.Abandon() }, (*node).close
+	endings := map[string][2]func(*node){ // before and after the damage
+		"killed": {kill}, "killed, then stopped": {kill, stop},
+		"stopped, then killed": {stop, kill}, "stopped twice": {stop, stop},
+	}
+	for how, ends := range endings {
+		for what, damage := range damages {
+			for file := range 3 {
+				t.Run(fmt.Sprint(how, "/", what, "/", file), func(t *testing.T) {
+					d := newDamagedDir(t, true)
+					ends[0](d.open())
+					damage(d, d.all(".txnindex")[file])
+					if ends[1] != nil {
+						ends[1](d.open())
+					}
+					n := d.open()
+					defer n.close()
+					p := n.Get("t", 0)
+					mustLead(t, p, 5)
+					d.checkServed(p, intact)
+				})
+			}
+		}
 	}
 }
 

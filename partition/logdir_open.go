@@ -215,7 +215,7 @@ func (s *LogDir) loadPartition(
 		err = p.openWithManifest(log.Recovery{
 			Clean: s.clean, RecoveryPoint: initial.recovery[e.Key], LogStart: initial.start[e.Key],
 			AllowGaps: cfg.CleanupCompact || compacted, BeforeCut: s.markLost,
-		}, s.manifestOf(e.Key), initial.highWatermark[e.Key], e.task, now)
+		}, s.manifestOf(e.Key), initial.highWatermark[e.Key], initial.aborts[e.Key], e.task, now)
 	}
 	if err != nil {
 		p.retryLoad, p.damaged = isNoSpace(err), p.damaged || errors.Is(err, log.ErrCorrupt)

@@ -52,11 +52,7 @@ func (s *LogDir) writeManifest() error {
 	var rows []string
 	for p := range s.All() {
 		if p.log != nil && p.txns != nil {
-			more, err := manifestRows(p.key(), p.log, p.txns)
-			if err != nil {
-				return err
-			}
-			rows = append(rows, more...)
+			rows = append(rows, manifestRows(p.key(), p.log, p.txns)...)
 		}
 	}
 	slices.Sort(rows)
@@ -69,11 +65,8 @@ func (s *LogDir) writeManifest() error {
 		append(fmt.Appendf(nil, "1\n%08x\n", sum), data...))
 }
 
-func manifestRows(k logdir.Key, l *log.Log, txns *txnIndex) (rows []string, err error) {
-	aborted, err := txns.counts()
-	if err != nil {
-		return nil, err
-	}
+func manifestRows(k logdir.Key, l *log.Log, txns *txnIndex) (rows []string) {
+	aborted := txns.countsBelow(l.End())
 	for _, s := range l.Segments() {
 		if s.Size > 0 {
 			rows = append(rows, fmt.Sprintf("%s %d %d %d %d %d %d %d\n",
@@ -81,7 +74,7 @@ func manifestRows(k logdir.Key, l *log.Log, txns *txnIndex) (rows []string, err 
 				aborted[s.Base]))
 		}
 	}
-	return rows, nil
+	return rows
 }
 
 // manifestChecksum returns the checksum of the rows and the checkpoint files.

@@ -266,7 +266,8 @@ func (m *move) open(s *LogDir, highWatermark int64, now time.Time) *Partition {
 		Clean: m.clean, RecoveryPoint: old.log.RecoveryPoint(), LogStart: old.log.Start(),
 		AllowGaps: true,
 	}
-	if err := p.open(r, highWatermark, nil, now); err != nil {
+	aborts := old.txns.countsBelow(r.RecoveryPoint)
+	if err := p.open(r, highWatermark, aborts, nil, now); err != nil {
 		_ = p.fail(fmt.Errorf("load: %w", err))
 	}
 	return p

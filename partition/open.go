@@ -15,26 +15,24 @@ import (
 // openWithManifest opens the partition and checks it against the manifest, if there is one. It
 // writes a damage report if records are lost.
 func (p *Partition) openWithManifest(
-	r log.Recovery, manifest *shutdownManifest, highWatermark int64, task *loadTask, now time.Time,
+	r log.Recovery, manifest *shutdownManifest, highWatermark int64, aborts map[int64]int,
+	task *loadTask, now time.Time,
 ) error {
 	if manifest == nil {
-		return p.open(r, highWatermark, task, now)
+		return p.open(r, highWatermark, aborts, task, now)
 	}
 	r.Segments = manifest.segments
-	err := p.open(r, highWatermark, task, now)
+	err := p.open(r, highWatermark, manifest.aborted, task, now)
 	if errors.Is(err, log.ErrLost) {
 		return recordDamage(p.env.fsys, p.dir, err)
-	}
-	if err == nil {
-		p.txns.expect(manifest.aborted)
 	}
 	return err
 }
 
 // open opens the log and its derived state. It rebuilds the producer state immediately after a
-// crash, and otherwise leaves it to be loaded on first use.
+// crash, and otherwise leaves it to be loaded on first use. aborts is txnIndex.mu.durable.
 func (p *Partition) open(
-	r log.Recovery, highWatermark int64, task *loadTask, now time.Time,
+	r log.Recovery, highWatermark int64, aborts map[int64]int, task *loadTask, now time.Time,
 ) (err error) {
 	opened := false
 	defer func() {
@@ -63,6 +61,7 @@ func (p *Partition) open(
 	if err := p.openDerivedState(report, rec); err != nil {
 		return err
 	}
+	p.txns.mu.durable = aborts
 	if !r.Clean {
 		from := max(l.Start(), min(l.RecoveryPoint(), l.End()))
 		if p.mu.replayBytes, err = l.Distance(from, l.End()); err != nil {

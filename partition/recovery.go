@@ -2,6 +2,7 @@ package partition
 
 import (
 	"fmt"
+	"log/slog"
 	"slices"
 
 	"oncelog/controlmarkers"
@@ -170,6 +171,13 @@ func (r *recovery) finish() error {
 		if err := r.restart(); err != nil {
 			return err
 		}
+	}
+	level := slog.LevelWarn
+	if _, compacted := p.cleaning.checkpoint(); compacted {
+		level = slog.LevelInfo // compaction may have removed entries since their checkpoint
+	}
+	if err := p.txns.repairShort(level); err != nil {
+		return err
 	}
 	for _, s := range r.segments {
 		var err error

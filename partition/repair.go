@@ -3,6 +3,7 @@ package partition
 import (
 	"errors"
 	"io"
+	"log/slog"
 	"time"
 
 	"oncelog/controlmarkers"
@@ -49,7 +50,7 @@ func (p *Partition) collectAborted(
 	}
 	bad, err := p.txns.unreadable()
 	if err == nil {
-		err = p.txns.repair(bad)
+		err = p.txns.repair(slog.LevelWarn, bad...)
 	}
 	if err != nil {
 		return nil, err

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"math"
 	"os"
 	"slices"
+	"sort"
 	"sync"
 
 	"oncelog/controlmarkers"
@@ -29,9 +31,9 @@ type txnIndex struct {
 	mu struct {
 		sync.Mutex
 		segments []txnSegment // sorted by base offset
-		// expected is the number of entries per segment according to the shutdown manifest, or nil.
-		// check consumes it.
-		expected map[int64]int
+		// durable is the least number of entries per segment, according to the shutdown manifest
+		// or checkpoint.Aborts. repairShort consumes it.
+		durable map[int64]int
 	}
 }
 
@@ -41,7 +43,7 @@ type txnSegment struct {
 	// entries is valid if loaded is set. It is append-only, so readers may use it without the lock.
 	entries controlmarkers.Index
 	loaded  bool
-	written int // number of entries in the file
+	written int // number of entries in the file; 0 if unknown
 }
 
 // adopt registers the index files in names and removes those without a segment. It runs before the
@@ -82,7 +84,7 @@ func (x *txnIndex) tailLocked(base int64) (*txnSegment, error) {
 	if n == 0 || x.mu.segments[n-1].base < base {
 		if n > 0 { // evict the previous tail, unless it has unwritten entries
 			if old := &x.mu.segments[n-1]; old.written == len(old.entries) {
-				old.entries, old.loaded, old.written = nil, false, 0
+				old.entries, old.loaded = nil, false
 			}
 		}
 		x.mu.segments = append(x.mu.segments, txnSegment{base: base, loaded: true})
@@ -123,7 +125,7 @@ func (x *txnIndex) flush() error {
 	segments := slices.Clone(x.mu.segments)
 	x.mu.Unlock()
 	for _, s := range segments {
-		if s.written == len(s.entries) {
+		if s.written >= len(s.entries) {
 			continue
 		}
 		if err := x.write(s); err != nil {
@@ -186,9 +188,6 @@ func (x *txnIndex) truncate(base int64, entries int) error {
 
 // drop removes the index of a segment that was removed from the log.
 func (x *txnIndex) drop(base int64) error {
-	x.mu.Lock()
-	delete(x.mu.expected, base)
-	x.mu.Unlock()
 	return x.replace(base, nil)
 }
 
@@ -324,23 +323,49 @@ func (x *txnIndex) rewritten(from, to int64, hasIndex bool) {
 	}
 }
 
-// counts returns the number of entries of each segment, by base offset.
-func (x *txnIndex) counts() (map[int64]int, error) {
+// countsBelow returns the number of entries for markers below offset, by segment base offset.
+// Entries that are missing and not yet rebuilt count too, and unreadable ones do not.
+func (x *txnIndex) countsBelow(offset int64) map[int64]int {
+	last := floorBase(x.log, offset)
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	counts := map[int64]int{}
-	for _, s := range x.mu.segments {
-		if s.loaded {
-			counts[s.base] = len(s.entries)
-			continue
+	maps.Copy(counts, x.mu.durable)
+	for i := range x.mu.segments {
+		s, n := &x.mu.segments[i], 0
+		if s.base > last {
+			break
 		}
-		st, err := x.env.fsys.Stat(x.file(s.base))
-		if err != nil {
-			return nil, err
+		if !s.loaded && s.written == 0 {
+			s.written, _ = x.countFile(s.base)
 		}
-		counts[s.base] = int(st.Size() / controlmarkers.EntrySize)
+		switch {
+		case s.loaded:
+			n = countBelow(s.entries, offset)
+		case s.base < last || offset+1 >= x.log.End():
+			n = s.written
+		default:
+			entries, _ := x.load(s.base)
+			n = countBelow(entries, offset)
+		}
+		if n > counts[s.base] {
+			counts[s.base] = n
+		}
 	}
-	return counts, nil
+	return counts
+}
+
+func countBelow(entries controlmarkers.Index, offset int64) int {
+	return sort.Search(len(entries), func(i int) bool { return entries[i].Last >= offset })
+}
+
+// countFile returns the number of complete entries in a segment's file.
+func (x *txnIndex) countFile(base int64) (int, error) {
+	st, err := x.env.fsys.Stat(x.file(base))
+	if err != nil {
+		return 0, err
+	}
+	return int(st.Size() / controlmarkers.EntrySize), nil
 }
 
 func encodeTxnIndex(entries controlmarkers.Index) (data []byte) {

@@ -1,9 +1,12 @@
 package partition
 
 import (
+	"context"
 	"errors"
-	"fmt"
+	"log/slog"
+	"maps"
 	"slices"
+	"sort"
 
 	"oncelog/controlmarkers"
 	"oncelog/idempotence"
@@ -11,59 +14,35 @@ import (
 	"oncelog/log"
 )
 
-// expect sets the number of entries that check requires for each segment.
-func (x *txnIndex) expect(entries map[int64]int) {
+// repairShort rebuilds the files that are missing or lack durable entries, once.
+func (x *txnIndex) repairShort(level slog.Level) error {
+	want := map[int64]int{}
 	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.mu.expected = entries
-	if x.mu.expected == nil {
-		x.mu.expected = map[int64]int{}
-	}
-}
-
-// check validates the newest index file and the sizes of the others. It returns the sorted base
-// offsets of the invalid or missing ones.
-func (x *txnIndex) check() (bad []int64, err error) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	expected := x.mu.expected
-	x.mu.expected = nil
-	for i := range x.mu.segments {
-		s := &x.mu.segments[i]
-		if s.loaded {
-			continue
-		}
-		if i == len(x.mu.segments)-1 {
-			_, err = x.tailLocked(s.base)
-		}
-		if err == nil {
-			err = x.checkSize(s.base, expected)
-		}
-		delete(expected, s.base)
-		switch {
-		case errors.Is(err, controlmarkers.ErrIndex):
-			bad, err = append(bad, s.base), nil
-		case err != nil:
-			return bad, err
+	durable := x.mu.durable
+	x.mu.Unlock()
+	segments := x.log.Segments()
+	for base, n := range durable { // compaction may have merged segments since
+		i := sort.Search(len(segments), func(i int) bool { return segments[i].Base > base })
+		if i > 0 {
+			want[segments[i-1].Base] += n
 		}
 	}
-	for base := range expected { // the file is missing
-		bad = append(bad, base)
+	var short []int64
+	for _, base := range slices.Sorted(maps.Keys(want)) {
+		n, err := x.countFile(base)
+		if err != nil && !isNotExist(err) {
+			return err
+		}
+		if n < want[base] {
+			short = append(short, base)
+		}
 	}
-	slices.Sort(bad)
-	return bad, nil
-}
-
-// checkSize checks that a file holds complete entries, and the expected number if that is known.
-func (x *txnIndex) checkSize(base int64, expected map[int64]int) error {
-	st, err := x.env.fsys.Stat(x.file(base))
-	if err != nil {
+	if err := x.repair(level, short...); err != nil {
 		return err
 	}
-	n, rest := int(st.Size()/controlmarkers.EntrySize), st.Size()%controlmarkers.EntrySize
-	if rest != 0 || expected != nil && n != expected[base] {
-		return fmt.Errorf("%s has %d bytes: %w", x.file(base), st.Size(), controlmarkers.ErrIndex)
-	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.mu.durable = nil
 	return nil
 }
 
@@ -85,28 +64,35 @@ func (x *txnIndex) unreadable() (bases []int64, err error) {
 	return bases, nil
 }
 
-// repairInvalid rebuilds the index files that fail check.
+// repairInvalid is like repairShort, and also loads the newest file or rebuilds it.
 func (x *txnIndex) repairInvalid() error {
-	bad, err := x.check()
-	if err != nil {
-		return err
+	err := x.repairShort(slog.LevelWarn)
+	x.mu.Lock()
+	base := int64(-1)
+	if n := len(x.mu.segments); n > 0 && err == nil {
+		base = x.mu.segments[n-1].base
+		_, err = x.tailLocked(base)
 	}
-	return x.repair(bad)
+	x.mu.Unlock()
+	if base >= 0 && errors.Is(err, controlmarkers.ErrIndex) {
+		return x.repair(slog.LevelWarn, base)
+	}
+	return err
 }
 
 // resumeOrRepair is like resume, but rebuilds the whole index if its file is invalid.
 func (x *txnIndex) resumeOrRepair(base, from int64, aborted controlmarkers.Index) error {
 	err := x.resume(base, from, aborted)
 	if errors.Is(err, controlmarkers.ErrIndex) {
-		return x.repair([]int64{base})
+		return x.repair(slog.LevelWarn, base)
 	}
 	return err
 }
 
-// repair rebuilds the damaged indexes of the given segments and logs a warning for each.
-func (x *txnIndex) repair(bases []int64) error {
+// repair rebuilds the damaged indexes of the given segments and logs each.
+func (x *txnIndex) repair(level slog.Level, bases ...int64) error {
 	for _, base := range bases {
-		x.logger().Warn("rebuilding transaction index", "segment", base)
+		x.logger().Log(context.Background(), level, "rebuilding transaction index", "segment", base)
 		if err := x.rebuild(base); err != nil {
 			return err
 		}

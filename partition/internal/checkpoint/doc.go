@@ -1,4 +1,5 @@
-// Package checkpoint orders the writes of a log directory's checkpoint files.
+// Package checkpoint orders the writes of a log directory's checkpoint files, and defines the one
+// that vouches for the transaction indexes.
 //
 // Invariant: a file never returns to older content, and lists no removed partition once its name
 // is in use again.

@@ -75,11 +75,19 @@ func (d *raftDisk) DeleteRange(first, last uint64) error {
 }
 
 func (d *raftDisk) Set(key, value []byte) error {
-	return d.write(func() error { return d.StableStore.Set(key, value) })
+	return d.set(func() error { return d.StableStore.Set(key, value) })
 }
 
 func (d *raftDisk) SetUint64(key []byte, value uint64) error {
-	return d.write(func() error { return d.StableStore.SetUint64(key, value) })
+	return d.set(func() error { return d.StableStore.SetUint64(key, value) })
+}
+
+// set changes a stable value. A single voter's store writes it only with the next entry.
+func (d *raftDisk) set(change func() error) error {
+	if d.process.node.sim.size == 1 {
+		return change()
+	}
+	return d.write(change)
 }
 
 // copyLocked copies the store to dir, without its reserve file. A snapshot may vanish meanwhile.

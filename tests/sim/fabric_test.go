@@ -59,7 +59,7 @@ type fabric struct {
 	ctx           context.Context // ends the duplicates
 	flooded       func(route)     // called after maxPackets
 	late          sync.WaitGroup  // the duplicates
-	singleMarkers bool            // WriteTxnMarkers is not duplicated
+	singleMarkers bool            // a WriteTxnMarkers request may be late, but arrives only once
 
 	mu      sync.Mutex // also guards all stacks and conns
 	rng     *rand.Rand
@@ -258,7 +258,13 @@ func (f *fabric) transmitLocked(c *conn, data []byte) {
 			c.peer.resetLocked(due.Add(time.Duration(f.rng.IntN(2)) * f.latency))
 		}
 		if request && f.rng.Float64() < rule.duplicate &&
-			(c.greeting != nil || f.repeatable(data)) {
+			(c.greeting != nil || repeatable(data)) {
+			if f.singleMarkers && c.greeting == nil && keyOf(data) == kmsg.WriteTxnMarkers {
+				c.resetLocked(due) // the sender gives up, and repeats the markers
+				c.peer.resetLocked(due)
+				f.duplicateLocked(c.route, nil, data)
+				return
+			}
 			f.duplicateLocked(c.route, c.greeting, data)
 		}
 	}
@@ -269,14 +275,14 @@ const raftMagic = 0xff
 
 // repeatable reports whether data is one request that may be delivered at any later time. That
 // excludes UnregisterBroker, forwarded or not: it would remove the node's replacement.
-func (f *fabric) repeatable(data []byte) bool {
+func repeatable(data []byte) bool {
 	if len(data) < 8 || int(binary.BigEndian.Uint32(data)) != len(data)-4 {
 		return false
 	}
-	key := kmsg.Key(binary.BigEndian.Uint16(data[4:]))
-	return key != kmsg.Envelope && key != kmsg.UnregisterBroker &&
-		(key != kmsg.WriteTxnMarkers || !f.singleMarkers)
+	return keyOf(data) != kmsg.Envelope && keyOf(data) != kmsg.UnregisterBroker
 }
+
+func keyOf(request []byte) kmsg.Key { return kmsg.Key(binary.BigEndian.Uint16(request[4:])) }
 
 // duplicateLocked delivers a request again on a new connection, soon or seconds later.
 func (f *fabric) duplicateLocked(r route, greeting, request []byte) {

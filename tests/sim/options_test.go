@@ -25,8 +25,6 @@ type option struct {
 // optIn lists what runs only when it is named, because the broker does not pass with it yet:
 // options, scenarios, and as "lasting NAME" the check of progress during a fault in the seeds.
 var optIn = []string{
-	// In transactions of version 1, a marker does not tell which transaction of an epoch it ends.
-	"late-markers",
 	// With flush.messages=1, a slow disk delays commits without making its node suspect.
 	"lasting disk-slow",
 }
@@ -48,7 +46,6 @@ func options() []option {
 		{"inspection", 4, nil},     // metrics, admin queries and invalid records
 		{"old-protocol", 3, nil},   // transactions of version 1, one for each epoch
 		{"shared-epoch", 4, nil},   // consecutive transactions of version 1 in one epoch
-		{"late-markers", 2, nil},   // the network duplicates markers despite shared-epoch
 		{"snapshots", 4, nil},      // raft compacts its log every second
 		{"skew", 6, nil},           // the nodes' clocks differ
 		{"days", 4, nil},           // days pass during a long fault

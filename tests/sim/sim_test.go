@@ -124,7 +124,8 @@ func (s *sim) run() {
 	rng := s.stream(0)
 	s.net.latency = pick(rng, 100*time.Microsecond, time.Millisecond, 4*time.Millisecond)
 	s.configure(rng)
-	s.net.singleMarkers = s.on["shared-epoch"] && !s.on["late-markers"]
+	// TCP never repeats a request. Only a shared epoch needs that.
+	s.net.singleMarkers = s.on["shared-epoch"]
 	w := &workloads{sim: s}
 	if s.startNodes() && w.start() {
 		(&nemesis{sim: s, rng: s.stream(2)}).run(faultTime)

@@ -27,6 +27,7 @@ type env struct {
 	createPool       background.Pool // creates the files of new partitions
 	syncPool         background.Pool // runs background syncs
 	dirSync          dirSync
+	observeFlush     func(time.Duration)             // may be nil
 	onStorageError   func()                          // may be nil
 	onReplicaFailure func(topic string, index int32) // may be nil
 	cleaner          *cleaner                        // nil if log.cleaner.enable is false

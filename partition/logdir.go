@@ -72,6 +72,9 @@ type Options struct {
 	Progress func(done, total int64)
 	// ObserveSync, if not nil, is called with the duration of each fsync of a partition's file.
 	ObserveSync func(time.Duration)
+	// ObserveFlush, if not nil, is called with the duration of each sync that flush.messages=1
+	// makes acknowledgements wait for.
+	ObserveFlush func(time.Duration)
 
 	dirs           int           // number of log directories; 0 outside OpenLogDirs
 	loading        *loadProgress // shared by all directories; nil outside OpenLogDirs

@@ -61,6 +61,7 @@ func newLogDir(o Options, lock *logdir.Lock, now time.Time) *LogDir {
 			nodeID:           lock.NodeID,
 			clock:            o.Clock,
 			openedAt:         now,
+			observeFlush:     o.ObserveFlush,
 			onStorageError:   o.onStorageError,
 			onReplicaFailure: o.ReplicaFailed,
 			fileCache:        log.NewFileCache(o.FS, cached),

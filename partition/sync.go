@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"sync/atomic"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -75,7 +76,11 @@ func (p *Partition) requestSync() {
 }
 
 func (p *Partition) runSync() {
-	_ = p.sync(p.syncState.start()) // sync logs its error
+	began, advance := time.Now(), p.syncState.start()
+	_ = p.sync(advance) // sync logs its error
+	if p.env.observeFlush != nil && !advance && syncsEveryAppend(p.cfg.Load()) {
+		p.env.observeFlush(time.Since(began))
+	}
 	if p.syncState.finish() {
 		p.env.syncPool.Add(p.runSync)
 	}

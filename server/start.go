@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"oncelog/cluster"
 	"oncelog/config"
@@ -130,8 +131,9 @@ func (s *Server) openReplicas(context.Context) error {
 		return err
 	}
 	fsys := s.opts.FS
+	var observeFlush func(time.Duration)
 	if s.member != nil {
-		fsys = s.member.watchdog.FS
+		fsys, observeFlush = s.member.watchdog.FS, s.member.watchdog.Flushes.Observe
 	}
 	s.replicas, err = partition.OpenLogDirs(partition.Options{
 		FS:          fsys,
@@ -147,6 +149,7 @@ func (s *Server) openReplicas(context.Context) error {
 		ObserveSync: registerDiskMetrics(s.opts),
 		Clock:       s.node.Clock,
 
+		ObserveFlush:    observeFlush,
 		DirectoryFailed: s.directoryFailed,
 		ReplicaFailed:   s.member.replicaFailed,
 	}, s.opts.Config.LogDirs(), s.node.Clock.Now())

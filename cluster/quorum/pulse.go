@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"fmt"
 	"reflect"
 	"slices"
 	"time"
@@ -14,6 +15,9 @@ const (
 	sampleInterval = 100 * time.Millisecond
 	// After a silence that twice the timeout would have outlasted, that applies for leniency.
 	leniency = 10 * time.Minute
+
+	slowFlush     = 50 * time.Millisecond
+	flushSlowdown = 10
 )
 
 // Findings are what a node knows of its own health and of the other nodes' brokers.
@@ -22,6 +26,8 @@ type Findings struct {
 	Fault       string  // what is wrong with its disks, or ""
 	Unreachable []int32 // the nodes whose brokers do not answer it
 	Slow        []int32 // those that answer far more slowly than they used to
+	// The range of the recent mean times of the syncs that acknowledgements wait for, or 0.
+	FlushLow, FlushHigh time.Duration
 }
 
 // A pulse is the part of a status from which suspects are found. It is immutable.
@@ -29,6 +35,7 @@ type pulse struct {
 	Serving bool             `json:"serving,omitempty"`
 	Fault   string           `json:"fault,omitempty"`
 	Misses  map[int32]string `json:"misses,omitempty"` // by node: one of the complaints
+	Flush   time.Duration    `json:"flush,omitempty"`  // Findings.FlushHigh
 	// The verdict of the leader of Term, if the sender is that leader or hears it directly.
 	Term     uint64    `json:"term,omitempty"`
 	Suspects []Suspect `json:"suspects,omitempty"`
@@ -107,7 +114,9 @@ func (m *Member) monitor() {
 // listen returns the current pulses, including the first part of this node's own.
 func (mo *monitor) listen(elapsed time.Duration) (pulses map[int32]*pulse, leaders []int32) {
 	m := mo.m
-	own := &pulse{Serving: mo.findings.Serving, Fault: mo.findings.Fault}
+	own := &pulse{
+		Serving: mo.findings.Serving, Fault: mo.findings.Fault, Flush: mo.findings.FlushHigh,
+	}
 	own.Misses, pulses = map[int32]string{}, map[int32]*pulse{m.self.NodeID: own}
 	for _, id := range m.self.Voters {
 		if id == m.self.NodeID {
@@ -131,7 +140,23 @@ func (mo *monitor) listen(elapsed time.Duration) (pulses map[int32]*pulse, leade
 			}
 		}
 	}
+	if own.Fault == "" && flushesSlowly(m.self.NodeID, mo.findings.FlushLow, pulses) {
+		own.Fault = fmt.Sprintf("fsyncs take over %v, and %d times as long as on the other nodes",
+			slowFlush, flushSlowdown)
+	}
 	return pulses, leaders
+}
+
+// flushesSlowly compares a node's best recent flushes with the worst of the others. So neither a
+// load nor a kind of disk that all nodes share counts.
+func flushesSlowly(self int32, best time.Duration, pulses map[int32]*pulse) bool {
+	var others time.Duration
+	for id, p := range pulses {
+		if id != self {
+			others = max(others, p.Flush)
+		}
+	}
+	return others > 0 && best >= slowFlush && best/flushSlowdown >= others
 }
 
 // silent advances the silence of a voter, and reports whether it has reached the timeout.

@@ -83,3 +83,18 @@ func TestFalseAlarmDoublesTheTimeout(t *testing.T) {
 		t.Errorf("silent after %v, %v and %v", first, second, third)
 	}
 }
+
+func TestSlowFlushesAreRelative(t *testing.T) {
+	for millis, want := range map[[3]time.Duration]bool{
+		{100, 2, 10}: true, {100, 0, 1}: true,
+		{100, 2, 11}: false, {100, 0, 0}: false, {49, 1, 1}: false,
+	} {
+		pulses := map[int32]*pulse{}
+		for id, n := range millis {
+			pulses[int32(id)] = &pulse{Flush: n * time.Millisecond}
+		}
+		if got := flushesSlowly(0, pulses[0].Flush, pulses); got != want {
+			t.Errorf("%d ms: %t", millis, got)
+		}
+	}
+}

@@ -73,3 +73,19 @@ func TestFaults(t *testing.T) {
 		})
 	}
 }
+
+func TestFlushesKeepTwoWindows(t *testing.T) {
+	var f Flushes
+	for _, c := range []struct{ took, low, high time.Duration }{
+		{80 * ms, 0, 80 * ms}, {60 * ms, 60 * ms, 80 * ms}, {0, 0, 60 * ms}, {0, 0, 0},
+	} {
+		if c.took > 0 {
+			f.Observe(c.took - ms)
+			f.Sample(tick)
+			f.Observe(c.took + ms)
+		}
+		if low, high := f.Sample(flushWindow); low != c.low || high != c.high {
+			t.Errorf("after flushes of %v: %v to %v", c.took, low, high)
+		}
+	}
+}

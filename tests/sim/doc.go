@@ -61,8 +61,7 @@
 //   - No server panics, fails without a disk fault, floods the network, or leaves a goroutine.
 //
 // As in Kafka, a late InitProducerId may fence its own producer, and a late OffsetCommit may
-// replace a newer offset. The checks allow these only if such a request has arrived. What the
-// broker does not pass yet is listed in optIn, and SIMFLAGS=-optin includes it.
+// replace a newer offset. The checks allow these only if such a request has arrived.
 //
 // # Scenarios
 //

@@ -79,10 +79,7 @@ var lastingFaults = []lastingFault{
 // checkLasting gives a node of a whole cluster one fault, and checks progress while it lasts.
 func (m *nemesis) checkLasting(p *probe, n *node) {
 	candidates := slices.DeleteFunc(slices.Clone(lastingFaults), func(f lastingFault) bool {
-		if slices.Contains(namedOptions(), f.name) {
-			return false
-		}
-		return *onlyFlag != "" || !*optInFlag && slices.Contains(optIn, "lasting "+f.name)
+		return *onlyFlag != "" && !slices.Contains(namedOptions(), f.name)
 	})
 	m.awaitCalm()
 	if len(candidates) == 0 || !m.eventually("the ISRs are whole before a fault", m.whole) {

@@ -9,9 +9,8 @@ import (
 )
 
 var (
-	onlyFlag  = flag.String("only", "", "enable exactly these features and faults")
-	withFlag  = flag.String("with", "", "enable these features and faults in every seed")
-	optInFlag = flag.Bool("optin", false, "let the seeds draw from optIn too")
+	onlyFlag = flag.String("only", "", "enable exactly these features and faults")
+	withFlag = flag.String("with", "", "enable these features and faults in every seed")
 )
 
 // An option is a feature or a fault. Each seed enables its own subset, which reaches states that an
@@ -20,13 +19,6 @@ type option struct {
 	name   string
 	oneIn  int   // of the seeds enable it
 	inject fault // nil for a feature
-}
-
-// optIn lists what runs only when it is named, because the broker does not pass with it yet:
-// options, scenarios, and as "lasting NAME" the check of progress during a fault in the seeds.
-var optIn = []string{
-	// With flush.messages=1, a slow disk delays commits without making its node suspect.
-	"lasting disk-slow",
 }
 
 func options() []option {
@@ -77,9 +69,8 @@ func (s *sim) chooseOptions() {
 	named := namedOptions()
 	s.on = map[string]bool{}
 	for _, o := range options() {
-		allowed := *onlyFlag == "" && (*optInFlag || !slices.Contains(optIn, o.name))
 		s.on[o.name] = slices.Contains(named, o.name) ||
-			allowed && oneIn(s.namedStream(o.name), o.oneIn)
+			*onlyFlag == "" && oneIn(s.namedStream(o.name), o.oneIn)
 	}
 	for _, name := range named {
 		if !s.on[name] {

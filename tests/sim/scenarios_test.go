@@ -49,8 +49,7 @@ func TestScenario(t *testing.T) {
 	all := scenarios()
 	if pattern := *listFlag; pattern != "" {
 		for _, name := range slices.Sorted(maps.Keys(all)) {
-			usual := !slices.Contains(optIn, name)
-			if pattern == "default" && usual || regexp.MustCompile(pattern).MatchString(name) {
+			if regexp.MustCompile(pattern).MatchString(name) {
 				fmt.Println("scenario", name)
 			}
 		}

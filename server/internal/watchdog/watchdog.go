@@ -23,6 +23,8 @@ const handOverTime = 250 * time.Millisecond
 type Watchdog struct {
 	// FS reports the operations in the log directories to the watchdog.
 	FS vfs.FS
+	// Flushes receives the durations of the syncs that acknowledgements wait for.
+	Flushes diskwatch.Flushes
 
 	node    *handler.Node
 	dialer  *peer.Dialer
@@ -72,6 +74,7 @@ func (w *Watchdog) Stop() {
 // Examine implements quorum.Options.Examine.
 func (w *Watchdog) Examine(elapsed time.Duration) quorum.Findings {
 	f := quorum.Findings{Serving: w.serving.Load()}
+	f.FlushLow, f.FlushHigh = w.Flushes.Sample(elapsed)
 	for _, d := range w.disks {
 		if fault := d.Sample(elapsed, w.timeout); fault != "" {
 			f.Fault = fault

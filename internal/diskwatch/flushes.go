@@ -1,0 +1,38 @@
+package diskwatch
+
+import (
+	"sync"
+	"time"
+)
+
+// flushWindow is the time over which flushes are averaged.
+const flushWindow = time.Second
+
+// Flushes measures the syncs that acknowledgements wait for. Unlike those in the background, they
+// are small on every node, so the nodes can compare them. It is safe for concurrent use.
+type Flushes struct {
+	mu     sync.Mutex
+	window time.Duration // how much of the current one has passed
+	total  time.Duration
+	count  int64
+	means  [2]time.Duration // of the last two windows; 0 without a flush
+}
+
+// Observe notes the duration of one flush.
+func (f *Flushes) Observe(d time.Duration) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.total, f.count = f.total+d, f.count+1
+}
+
+// Sample returns the lower and the higher mean of the last two windows. elapsed is as for
+// Disk.Sample.
+func (f *Flushes) Sample(elapsed time.Duration) (low, high time.Duration) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.window += elapsed; f.window >= flushWindow {
+		f.means = [2]time.Duration{f.means[1], f.total / time.Duration(max(f.count, 1))}
+		f.window, f.total, f.count = 0, 0, 0
+	}
+	return min(f.means[0], f.means[1]), max(f.means[0], f.means[1])
+}

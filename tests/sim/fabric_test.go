@@ -248,6 +248,14 @@ func (f *fabric) transmitLocked(c *conn, data []byte) {
 		c.greeting = data
 		return
 	}
+	once := f.singleMarkers && request && c.greeting == nil && repeatable(data) &&
+		keyOf(data) == kmsg.WriteTxnMarkers
+	if once && oneIn(f.rng, 10) { // it arrives after its sender has given up
+		c.resetLocked(due)
+		c.peer.resetLocked(due)
+		f.duplicateLocked(c.route, nil, data)
+		return
+	}
 	for _, rule := range f.rules {
 		if passed(rule.until) || !rule.matches(c.route) {
 			continue
@@ -257,14 +265,8 @@ func (f *fabric) transmitLocked(c *conn, data []byte) {
 			c.resetLocked(due)
 			c.peer.resetLocked(due.Add(time.Duration(f.rng.IntN(2)) * f.latency))
 		}
-		if request && f.rng.Float64() < rule.duplicate &&
+		if request && !once && f.rng.Float64() < rule.duplicate &&
 			(c.greeting != nil || repeatable(data)) {
-			if f.singleMarkers && c.greeting == nil && keyOf(data) == kmsg.WriteTxnMarkers {
-				c.resetLocked(due) // the sender gives up, and repeats the markers
-				c.peer.resetLocked(due)
-				f.duplicateLocked(c.route, nil, data)
-				return
-			}
 			f.duplicateLocked(c.route, c.greeting, data)
 		}
 	}

@@ -39,8 +39,9 @@
 //
 // # Measurements
 //
-// Both use the default timeouts. The first prints for how long writes stop when a node becomes
-// sick, which includes a full disk. The second fails if load alone makes a node suspect.
+// Both use the default timeouts. The first prints for how long writes and commits stop when a node
+// becomes sick, which includes a full or failing disk. With -broker it measures another program,
+// such as a script that starts Kafka. The second fails if load alone makes a node suspect.
 //
 //	go test -tags chaos ./tests/chaos -timeout 0 -v -run RecoveryTimes -measure 3
 //	go test -tags chaos ./tests/chaos -timeout 0 -v -run Saturation -saturate 1h

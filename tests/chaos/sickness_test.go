@@ -42,10 +42,16 @@ var sicknesses = []sickness{
 	}},
 	{"hung-disk", 2, tampering("pwrite64,fsync,fdatasync", "delay_enter=600s")},
 	{"slow-disk", 1, tampering("pwrite64,fsync,fdatasync", "delay_enter=300ms")},
-	{"full-disk", 0, func(r *run, a, b *brokertest.Node) func() {
+	{"full-disk", 0, failing("pwrite64", "ENOSPC")},
+	{"writes-fail", 0, failing("pwrite64", "EIO")},
+	{"reads-fail", 0, failing("pread64,sendfile", "EIO")},
+}
+
+func failing(calls, errno string) func(*run, *brokertest.Node, *brokertest.Node) func() {
+	return func(r *run, a, b *brokertest.Node) func() {
 		a.AllowErrors()
-		return tampering("pwrite64", "error=ENOSPC")(r, a, b)
-	}},
+		return tampering(calls, "error="+errno)(r, a, b)
+	}
 }
 
 func between(l *link, a, b int32) bool {
@@ -72,7 +78,7 @@ func tampering(calls, how string) func(*run, *brokertest.Node, *brokertest.Node)
 		}
 		return func() {
 			cmd.Process.Kill()
-			if cmd.Wait(); cmd.ProcessState.Exited() {
+			if cmd.Wait(); cmd.ProcessState.ExitCode() > 0 {
 				r.t.Errorf("strace could not attach to node %d", a.ID())
 			}
 		}

@@ -120,7 +120,8 @@ var outside = map[string]string{
 	"examples":        "topology testbroker",
 	"tests/assignors": "groupcoordinator/assignor",
 	"tests/faults":    "testbroker",
-	"tests/sim":       "server network cluster cluster/raftstore faults tests/workload",
+	"tests/sim": "server network cluster cluster/raftstore faults tests/workload " +
+		"survey protocol/report",
 }
 
 // testImports may be imported by any test file.

@@ -108,16 +108,28 @@ func (a admin) changeConfig(node int) error {
 }
 
 func (a admin) move(node int) error {
-	dir := kmsg.AlterReplicaLogDirsRequestDir{Dir: pick(a.rng, a.logDirs()...)}
+	return a.alterLogDir(node, pick(a.rng, a.logDirs()...), somePartitions(a.rng)...)
+}
+
+// somePartitions returns one partition of each kind of topic. Not all of them exist.
+func somePartitions(rng *rand.Rand) (some []topicPartition) {
 	for _, topic := range []string{
 		firstTopic, keyedTopic, trimmedTopic, cycledTopic,
 		"__transaction_state", "__consumer_offsets",
 	} {
+		some = append(some, topicPartition{topic, rng.Int32N(partitions)})
+	}
+	return some
+}
+
+func (s *sim) alterLogDir(node int, path string, replicas ...topicPartition) error {
+	dir := kmsg.AlterReplicaLogDirsRequestDir{Dir: path}
+	for _, tp := range replicas {
 		dir.Topics = append(dir.Topics, kmsg.AlterReplicaLogDirsRequestDirTopic{
-			Topic: topic, Partitions: []int32{a.rng.Int32N(partitions)},
+			Topic: tp.topic, Partitions: []int32{tp.partition},
 		})
 	}
-	_, err := ask[*kmsg.AlterReplicaLogDirsResponse](a.sim, node, &kmsg.AlterReplicaLogDirsRequest{
+	_, err := ask[*kmsg.AlterReplicaLogDirsResponse](s, node, &kmsg.AlterReplicaLogDirsRequest{
 		Version: 2, Dirs: []kmsg.AlterReplicaLogDirsRequestDir{dir},
 	})
 	return err

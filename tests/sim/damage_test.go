@@ -37,37 +37,36 @@ func (m *nemesis) failDisk(n *node, errors *period, d time.Duration) {
 	})
 }
 
-// shortenLogs cuts segments below their checkpointed high watermarks, so the node can know it.
-func (m *nemesis) shortenLogs(n *node, d time.Duration) {
-	m.damage(n, d, func(disk *vfs.Mem, dir string, highWatermark int64) {
-		segments := segmentFiles(disk, dir)
-		if len(segments) == 0 {
-			return
+func (m *nemesis) shortenLogs(n *node, d time.Duration)    { m.damage(n, d, m.shortenLog) }
+func (m *nemesis) removeReplicas(n *node, d time.Duration) { m.damage(n, d, m.removeReplica) }
+
+// shortenLog cuts a segment below its checkpointed high watermark, so the node can know it.
+func (m *nemesis) shortenLog(disk *vfs.Mem, dir string, highWatermark int64) {
+	segments := segmentFiles(disk, dir)
+	if len(segments) == 0 {
+		return
+	}
+	name := segments[len(segments)-1]
+	data, _ := vfs.ReadFile(disk, name, 1<<30)
+	var sizes []int
+	size := 0
+	for _, b := range splitBatches(data) {
+		if b.Header().BaseOffset < highWatermark {
+			sizes = append(sizes, size, size+m.rng.IntN(len(b)))
 		}
-		name := segments[len(segments)-1]
-		data, _ := vfs.ReadFile(disk, name, 1<<30)
-		var sizes []int
-		size := 0
-		for _, b := range splitBatches(data) {
-			if b.Header().BaseOffset < highWatermark {
-				sizes = append(sizes, size, size+m.rng.IntN(len(b)))
-			}
-			size += len(b)
-		}
-		if f, err := disk.OpenFile(name, os.O_WRONLY, 0); err == nil && len(sizes) > 0 {
-			m.trace.notef("%s is cut", name)
-			f.Truncate(int64(pick(m.rng, sizes...)))
-			f.Sync()
-		}
-	})
+		size += len(b)
+	}
+	if f, err := disk.OpenFile(name, os.O_WRONLY, 0); err == nil && len(sizes) > 0 {
+		m.trace.notef("%s is cut", name)
+		f.Truncate(int64(pick(m.rng, sizes...)))
+		f.Sync()
+	}
 }
 
-func (m *nemesis) removeReplicas(n *node, d time.Duration) {
-	m.damage(n, d, func(disk *vfs.Mem, dir string, _ int64) {
-		m.trace.notef("%s is removed", dir)
-		disk.RemoveAll(dir)
-		disk.SyncDir(path.Dir(dir))
-	})
+func (m *nemesis) removeReplica(disk *vfs.Mem, dir string, _ int64) {
+	m.trace.notef("%s is removed", dir)
+	disk.RemoveAll(dir)
+	disk.SyncDir(path.Dir(dir))
 }
 
 // damageDerivedFiles cuts or removes files that a replica can rebuild from its log.
@@ -105,9 +104,24 @@ func (m *nemesis) damage(n *node, d time.Duration, change func(*vfs.Mem, string,
 	if m.size == 1 || !m.eventually("the ISRs are whole before a replica is damaged", m.whole) {
 		return
 	}
+	m.endDamaged(n, d, func(disk *vfs.Mem, dir string, highWatermark int64) {
+		if oneIn(m.rng, 2) {
+			change(disk, dir, highWatermark)
+		}
+	})
+	n.diesRegistering.Store(oneIn(m.rng, 3))
+	all := !oneIn(m.rng, 3)
+	for _, other := range m.nodes {
+		if all && other != n {
+			other.process.Load().end(ending{downtime: m.downFor(upTo(m.rng, d))})
+		}
+	}
+}
+
+// endDamaged kills a node, and changes each replica that has a checkpointed high watermark.
+func (m *nemesis) endDamaged(n *node, d time.Duration, change func(*vfs.Mem, string, int64)) {
 	m.lossy, m.damaged = true, true
 	m.faults.extend(d)
-	all := !oneIn(m.rng, 3)
 	n.process.Load().end(ending{downtime: m.downFor(upTo(m.rng, d)), damage: func(disk *vfs.Mem) {
 		for _, dir := range m.logDirs() {
 			text, _ := vfs.ReadFile(disk, dir+"/replication-offset-checkpoint", 1<<20)
@@ -115,17 +129,12 @@ func (m *nemesis) damage(n *node, d time.Duration, change func(*vfs.Mem, string,
 				var tp topicPartition
 				var offset int64
 				_, err := fmt.Sscan(line, &tp.topic, &tp.partition, &offset)
-				if err == nil && offset > 0 && oneIn(m.rng, 2) {
+				if err == nil && offset > 0 {
 					change(disk, path.Join(dir, tp.String()), offset)
 				}
 			}
 		}
 	}})
-	for _, other := range m.nodes {
-		if all && other != n {
-			other.process.Load().end(ending{downtime: m.downFor(upTo(m.rng, d))})
-		}
-	}
 }
 
 func segmentFiles(disk *vfs.Mem, dir string) (names []string) {

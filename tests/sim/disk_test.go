@@ -1,7 +1,9 @@
 package sim
 
 import (
+	"bytes"
 	"math/rand/v2"
+	"path"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -21,6 +23,7 @@ type diskFaults struct {
 	slow           period // fsyncs take longer
 	hung           period // changes block
 	syncsHung      period // fsyncs block, and the page cache takes the writes
+	fileSyncsHung  period // likewise, except those of directories
 	failing        period // changes fail with EIO
 	unreadable     period // reads fail with EIO
 
@@ -34,6 +37,13 @@ func (p *process) beforeDiskOp(op vfs.Op) error {
 	}
 	if how := p.armed.Load(); how != nil && op.Kind.Changes() && p.fuse.Add(-1) < 0 {
 		p.end(*how)
+	}
+	if op.Kind == vfs.OpWrite && p.node.diesRegistering.Load() && path.Base(op.Name) == bootFile {
+		text, _ := vfs.ReadFile(p.disk, op.Name, 1<<10)
+		if bytes.Contains(text, []byte("pending")) {
+			p.node.diesRegistering.Store(false)
+			p.end(ending{downtime: func() {}})
+		}
 	}
 	if err := p.diskFault(op); err != nil {
 		return err
@@ -56,7 +66,8 @@ func (p *process) beforeDiskOp(op vfs.Op) error {
 func (p *process) diskFault(op vfs.Op) error {
 	d, syncs := &p.node.disk, op.Kind == vfs.OpSync || op.Kind == vfs.OpSyncDir
 	hangs := func() bool {
-		return op.Kind.Changes() && d.hung.active() || syncs && d.syncsHung.active()
+		return op.Kind.Changes() && d.hung.active() || syncs && d.syncsHung.active() ||
+			op.Kind == vfs.OpSync && d.fileSyncsHung.active()
 	}
 	for patched && hangs() && sleep(p.ctx, 50*time.Millisecond) {
 	}

@@ -36,6 +36,13 @@
 //   - Time: clocks that differ by up to an hour, and days that pass while a node is away. Both
 //     move only the clock by which records, transactions and sessions age.
 //
+// The operator also has replicas copied again, as "cluster verify --repair" does, during any fault.
+//
+// An ambush (ambush_test.go) is a sequence of faults for a state that chance rarely reaches: a
+// failed or damaged replica on a node that is not restarted, a leader that is alone in its ISR or
+// has an old image, a deposed coordinator. It can hold back one kind of request, so that no node
+// becomes suspect.
+//
 // Without flush.messages=1, only one node loses data until the ISRs are whole again. With it, any
 // node may lose power at any time. Raft uses its real store, in a temporary directory. The nodes
 // use neither TLS nor SASL.
@@ -53,6 +60,9 @@
 //   - An acknowledged group offset is never answered with an older one, or for a later topic of
 //     the same name.
 //   - No node reports that a log ends before an acknowledged record.
+//   - In an ambush, the replicas in the ISR and the ELR have every acknowledged record, a kill
+//     costs no eligibility, and an ended transaction is not verified.
+//   - "cluster verify" finds no difference between equal replicas, and repairs a damaged one.
 //   - The checks of workload.Groups hold for a consumer, a streams and a share group.
 //   - Clients get only retriable and abortable errors.
 //   - While a single fault lasts, writes and commits resume within the goal of lastingFaults.

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"math/rand/v2"
@@ -35,9 +36,11 @@ type route struct {
 	from, to int
 	dialer   int // from or to
 	port     int // the one that was dialed
+
+	key kmsg.Key // of the connection's latest request, or raftEntries
 }
 
-func (r route) reverse() route        { return route{r.to, r.from, r.dialer, r.port} }
+func (r route) reverse() route        { return route{r.to, r.from, r.dialer, r.port, r.key} }
 func (r route) touches(host int) bool { return r.from == host || r.to == host }
 func (r route) links(a, b int) bool   { return r.touches(a) && r.touches(b) }
 
@@ -149,7 +152,7 @@ func (s *stack) dial(ctx context.Context, _, address string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := route{s.host, int(addr.Addr().As4()[3]), s.host, int(addr.Port())}
+	r := route{s.host, int(addr.Addr().As4()[3]), s.host, int(addr.Port()), noKey}
 	r.to = s.net.resolve(r)
 	for {
 		if !sleep(ctx, time.Until(s.net.handshake(r))) {
@@ -238,12 +241,16 @@ func (f *fabric) arrivalLocked(r route) time.Time {
 
 // transmitLocked sends the data of one write, subject to the rules.
 func (f *fabric) transmitLocked(c *conn, data []byte) {
+	request := c.route.from == c.route.dialer
+	if request {
+		c.route.key = keyOf(data)
+		c.peer.route.key = c.route.key
+	}
 	due := c.sendLocked(data)
 	f.packets = append(f.packets, packet{time.Now(), due, c.id, c.route, data})
 	if len(f.packets) == maxPackets {
 		go f.flooded(c.route)
 	}
-	request := c.route.from == c.route.dialer
 	if request && c.greeting == nil && data[0] == raftMagic && c.route.port == controllerPort {
 		c.greeting = data
 		return
@@ -275,16 +282,24 @@ func (f *fabric) transmitLocked(c *conn, data []byte) {
 // raftMagic is the first byte of a raft connection. No Kafka frame starts with it.
 const raftMagic = 0xff
 
+const noKey, raftEntries kmsg.Key = -1, -2
+
+// keyOf returns the key of data if it is one request.
+func keyOf(data []byte) kmsg.Key {
+	if len(data) >= 8 && int(binary.BigEndian.Uint32(data)) == len(data)-4 {
+		return kmsg.Key(binary.BigEndian.Uint16(data[4:]))
+	} else if bytes.Contains(data, []byte("AppendedAt")) { // a field of raft.Log
+		return raftEntries
+	}
+	return noKey
+}
+
 // repeatable reports whether data is one request that may be delivered at any later time. That
 // excludes UnregisterBroker, forwarded or not: it would remove the node's replacement.
 func repeatable(data []byte) bool {
-	if len(data) < 8 || int(binary.BigEndian.Uint32(data)) != len(data)-4 {
-		return false
-	}
-	return keyOf(data) != kmsg.Envelope && keyOf(data) != kmsg.UnregisterBroker
+	key := keyOf(data)
+	return key >= 0 && key != kmsg.Envelope && key != kmsg.UnregisterBroker
 }
-
-func keyOf(request []byte) kmsg.Key { return kmsg.Key(binary.BigEndian.Uint16(request[4:])) }
 
 // duplicateLocked delivers a request again on a new connection, soon or seconds later.
 func (f *fabric) duplicateLocked(r route, greeting, request []byte) {

@@ -36,6 +36,11 @@ func (m *nemesis) run(d time.Duration) {
 		p := m.newProbe(coordinators, 300*time.Millisecond)
 		once = append(once, func(n *node) { m.checkLasting(p, n) })
 	}
+	for _, a := range ambushes() {
+		if m.on[a.name] {
+			once = append(once, func(n *node) { a.inject(m, n, 0) })
+		}
+	}
 	gap := pick(m.rng, time.Second, 2*time.Second, 4*time.Second)
 	end, next := time.Now().Add(d), time.Now().Add(upTo(m.rng, d/2))
 	for !passed(end) && sleep(m.ctx, upTo(m.rng, gap)) {

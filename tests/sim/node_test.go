@@ -18,6 +18,7 @@ import (
 
 const (
 	dataDir     = "/data"
+	bootFile    = ".boot"
 	stopTimeout = 10 * time.Second
 )
 
@@ -29,6 +30,8 @@ type node struct {
 	process atomic.Pointer[process] // the latest
 	disk    diskFaults
 	skew    time.Duration // by which its clock is ahead
+
+	diesRegistering atomic.Bool // once, before it records the controller's answer
 }
 
 // A period is a state that ends at a time.

@@ -52,10 +52,14 @@ func options() []option {
 		{"absence", 3, (*nemesis).absence}, {"logs-full", 4, (*nemesis).fillLogDirs},
 		{"files-fail", 5, (*nemesis).failFiles}, {"short-log", 5, (*nemesis).shortenLogs},
 		{"removed-replica", 8, (*nemesis).removeReplicas},
+		{"copy-again", 4, (*nemesis).copyAgain},
 		{"derived-files", 5, (*nemesis).damageDerivedFiles},
 	}
 	for _, f := range lastingFaults {
 		all = append(all, option{f.name, f.oneIn, f.inject})
+	}
+	for _, a := range ambushes() {
+		all = append(all, option{a.name, a.oneIn, nil})
 	}
 	return all
 }
@@ -83,6 +87,11 @@ func (s *sim) chooseOptions() {
 	s.on["lasting"] = s.on["lasting"] && !s.on["budget"] && s.size > 1
 	s.on["snapshots"] = s.on["snapshots"] && s.size > 1
 	s.on["flush"] = s.on["flush"] || s.size == 1
+	for _, a := range ambushes() { // they wait for followers to lag, which "lasting" prolongs
+		s.on[a.name] = s.on[a.name] && !s.on["lasting"] && s.size > 1
+	}
+	s.on["moves"] = s.on["moves"] || s.on["moved-proposal"]
+	s.on["compaction"] = s.on["compaction"] || s.on["copied-leader"] || s.on["unsynced-roll"]
 }
 
 func (s *sim) enabled() (names []string) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
+	"time"
 
 	"oncelog/tests/workload"
 )
@@ -13,6 +14,7 @@ const (
 	keyedTopic   = "keyed"   // is compacted
 	trimmedTopic = "trimmed" // loses its oldest records
 	cycledTopic  = "cycled"  // is deleted and created again
+	rolledTopic  = "rolled"  // is compacted, and has a segment for each batch
 	fillerKey    = "filler"  // of the records that are not in the history
 
 	coordinators = 2        // the partitions of each internal topic
@@ -47,6 +49,7 @@ func (s *sim) configure(rng *rand.Rand) {
 	}
 	set("broker.session.timeout.ms", session)
 	set("replica.lag.time.max.ms", lag)
+	s.maxLag = time.Duration(lag) * time.Millisecond
 	set("replica.fetch.backoff.ms", pick(rng, 100, 1000))
 	set("replica.fetch.max.bytes", pick(rng, 200, 1<<20, 1<<20))
 	set("replica.socket.timeout.ms", 3000)
@@ -96,6 +99,8 @@ func (s *sim) topicConfigs(topic string) []string {
 	switch {
 	case topic == keyedTopic:
 		return []string{"cleanup.policy=compact"}
+	case topic == rolledTopic:
+		return []string{"cleanup.policy=compact", "segment.ms=1", "delete.retention.ms=0"}
 	case topic != trimmedTopic:
 		return []string{"disk.budget.exempt=true"}
 	case s.on["retention"]:
@@ -109,7 +114,7 @@ func internal(tp topicPartition) bool { return strings.HasPrefix(tp.topic, "__")
 
 // compacted reports whether compaction may have removed records.
 func (s *sim) compacted(tp topicPartition) bool {
-	return tp.topic == keyedTopic ||
+	return tp.topic == keyedTopic || tp.topic == rolledTopic ||
 		internal(tp) && (s.on["compaction"] || s.on["days"] || s.on["budget"])
 }
 

@@ -52,6 +52,7 @@ type sim struct {
 	size     int
 	on       map[string]bool // the options
 	settings []string
+	maxLag   time.Duration // replica.lag.time.max.ms
 	tempDir  string
 	trace    trace
 	net      *fabric

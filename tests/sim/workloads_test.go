@@ -317,7 +317,11 @@ func (w *workloads) settle() {
 		w.expireAll()
 	}
 	sleep(w.ctx, 5*time.Second) // the internal topics grow until sessions and locks have expired
-	w.eventually("all replicas serve the same", compare)
+	if w.eventually("all replicas serve the same", compare) && w.on["copy-again"] {
+		if err := w.verify(); err != nil {
+			w.failf("the verification of equal replicas fails: %v", err)
+		}
+	}
 }
 
 // dial gives up after a second. A client's default would outlast most faults.

@@ -1,0 +1,362 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/vfs"
+	"oncelog/protocol"
+)
+
+// An ambush is a sequence of faults that leads a whole cluster into a state that random faults
+// rarely reach. If the cluster takes another way, the ambush misses, which is no violation.
+type ambush struct {
+	*nemesis
+	probe     *probe
+	tp        topicPartition // has no other writer
+	leader    *node          // of tp; if possible, not the controller
+	followers []*node
+	witness   int // the controller, which is asked for the state of tp
+}
+
+// ambushOption returns an option that runs spring once in a seed.
+func ambushOption(name string, oneIn int, topic string, spring func(*ambush)) option {
+	return option{name, oneIn, func(m *nemesis, _ *node, _ time.Duration) {
+		a := &ambush{nemesis: m, probe: &probe{sim: m.sim, stack: m.operator}}
+		if m.awaitCalm(); a.aim(topic) {
+			m.trace.notef("ambush: %s, %v, node %d", name, a.tp, a.leader.id)
+			spring(a)
+		}
+	}}
+}
+
+func ambushes() []option {
+	return []option{
+		ambushOption("failed-replica", 6, probeTopic, (*ambush).failReplica),
+		ambushOption("rotten-batch", 6, probeTopic, (*ambush).rotBatch),
+		ambushOption("last-leader-damaged", 10, probeTopic, (*ambush).damageLastLeader),
+		ambushOption("killed-registering", 10, probeTopic, (*ambush).killRegistering),
+		ambushOption("deposed-coordinator", 10, probeTopic, (*ambush).deposeCoordinator),
+		ambushOption("raised-minimum", 10, probeTopic, (*ambush).raiseMinimum),
+		ambushOption("moved-proposal", 10, probeTopic, (*ambush).moveProposal),
+		ambushOption("copied-leader", 10, rolledTopic, (*ambush).leadFromCopy),
+		ambushOption("unsynced-roll", 8, rolledTopic, (*ambush).cutPowerInRoll),
+	}
+}
+
+func (a *ambush) aim(topic string) bool {
+	return a.eventually("the ISRs are whole before an ambush", func() error {
+		if err := errors.Join(a.createTopic(topic, 1), a.whole()); err != nil {
+			return err
+		}
+		a.witness, a.leader, a.followers = a.controller(), nil, nil
+		for _, i := range a.rng.Perm(partitions) {
+			if a.tp = (topicPartition{topic, int32(i)}); !a.leads(a.witness) {
+				break
+			}
+		}
+		p := a.state()
+		for _, id := range p.ISR {
+			if id == p.LeaderID {
+				a.leader = a.nodes[id-1]
+			} else {
+				a.followers = append(a.followers, a.nodes[id-1])
+			}
+		}
+		if len(a.followers) < 2 {
+			return fmt.Errorf("the ISR of %v is %v", a.tp, p.ISR)
+		}
+		if a.write(-1, time.Second) < 0 {
+			return fmt.Errorf("%v takes no write", a.tp)
+		}
+		return nil
+	})
+}
+
+func (a *ambush) leads(id int) bool { return int(a.state().LeaderID) == id }
+
+// state returns the zero value if the witness does not answer.
+func (a *ambush) state() (p kmsg.DescribeTopicPartitionsResponseTopicPartition) {
+	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
+	req.Topics = []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: a.tp.topic}}
+	resp, err := ask[*kmsg.DescribeTopicPartitionsResponse](a.sim, a.witness, req)
+	if failure(resp, err) != nil {
+		return p
+	}
+	return resp.Topics[0].Partitions[a.tp.partition]
+}
+
+// awaitISR waits for an ISR of the given size, for as long as a leader may need to shrink it.
+func (a *ambush) awaitISR(size int) {
+	end := time.Now().Add(2*a.maxLag + time.Second)
+	for len(a.state().ISR) != size && !passed(end) && sleep(a.ctx, 200*time.Millisecond) {
+	}
+}
+
+// write writes a record at the leader. It returns its offset, or -1 unless it is acknowledged in d.
+func (a *ambush) write(acks int16, d time.Duration) int64 {
+	key := fmt.Append(nil, a.rng.Uint32())
+	return a.writeRecord(acks, d, protocol.Record{Key: key, Value: key})
+}
+
+func (a *ambush) writeRecord(acks int16, d time.Duration, r protocol.Record) int64 {
+	ctx, cancel := context.WithTimeout(a.ctx, d)
+	defer cancel()
+	req := produceRequest(a.tp, nil, a.now(), r)
+	req.Acks, req.TimeoutMillis = acks, int32(d.Milliseconds())
+	offset, err := produceAt(ctx, a.operator, a.leader.id, req)
+	if err != nil {
+		return -1
+	}
+	return offset
+}
+
+// hold stalls the traffic of n that matches, until release resets its connections. The pulses
+// and probes go on, so no node becomes suspect.
+func (a *ambush) hold(n *node, matches func(route) bool) (release func()) {
+	var released atomic.Bool
+	a.disturb(time.Minute, rule{stall: true}, func(r route) bool {
+		return r.touches(n.id) && !released.Load() && matches(r)
+	})
+	return func() {
+		released.Store(true)
+		a.net.reset(n.id)
+	}
+}
+
+// starve keeps the leader's records from a follower.
+func (a *ambush) starve(follower *node) (release func()) {
+	return a.hold(follower, func(r route) bool {
+		return r.dialer == follower.id && r.touches(a.leader.id) && r.key == kmsg.Fetch
+	})
+}
+
+// outdate keeps new metadata from the leader, unless it is the controller.
+func (a *ambush) outdate() (release func()) {
+	return a.hold(a.leader, func(r route) bool {
+		return r.key == raftEntries && r.dialer != a.leader.id
+	})
+}
+
+// corner leaves the leader alone in the ISRs of its busy partitions. The followers stay eligible.
+func (a *ambush) corner() (release func()) {
+	first, second := a.starve(a.followers[0]), a.starve(a.followers[1])
+	a.write(1, time.Second)
+	a.awaitISR(1)
+	return func() { first(); second() }
+}
+
+// expectRepair checks that the partition recovers without an operator.
+func (a *ambush) expectRepair() {
+	a.eventually("a partition with a faulty replica takes writes", func() error {
+		return a.probe.write(a.ctx, a.witness, a.tp, nil)
+	})
+	a.eventually("a faulty replica is copied again", a.whole)
+}
+
+// failReplica makes a write to one replica fail. Its node is not restarted.
+func (a *ambush) failReplica() {
+	n, release := pick(a.rng, a.leader, a.followers[0]), func() {}
+	if oneIn(a.rng, 2) {
+		n, release = a.leader, a.corner()
+	}
+	n.disk.only.Store(new("/" + a.tp.String() + "/"))
+	n.disk.failing.extend(time.Second)
+	a.write(1, time.Second)
+	release()
+	a.expectRepair()
+}
+
+// rotBatch damages the last batch of one replica. The followers find it if they have yet to copy
+// it. Otherwise it takes a verification.
+func (a *ambush) rotBatch() {
+	n := pick(a.rng, a.leader, a.followers[0])
+	first, second := a.starve(a.followers[0]), a.starve(a.followers[1])
+	if oneIn(a.rng, 2) {
+		n = a.leader
+		a.write(1, time.Second)
+	}
+	disk := n.process.Load().disk
+	for _, dir := range a.logDirs() {
+		for _, name := range slices.Backward(segmentFiles(disk, path.Join(dir, a.tp.String()))) {
+			if data, _ := vfs.ReadFile(disk, name, 1<<30); len(data) > 0 {
+				f, _ := disk.OpenFile(name, os.O_WRONLY, 0)
+				f.WriteAt([]byte{^data[len(data)-1]}, int64(len(data)-1))
+				f.Close()
+				break
+			}
+		}
+	}
+	first()
+	second()
+	a.expectRepair()
+	a.eventually("a verification repairs a damaged replica", func() error {
+		return a.verify(probeTopic)
+	})
+}
+
+// damageLastLeader leaves no replica that is known to be complete, and the last leader with the
+// shortest log. The followers restart as after a reboot, but have lost nothing.
+func (a *ambush) damageLastLeader() {
+	committed, release := a.write(-1, time.Second), a.corner()
+	for _, n := range a.followers {
+		n.process.Load().end(ending{downtime: a.downFor(time.Second), damage: func(disk *vfs.Mem) {
+			for _, dir := range a.logDirs() {
+				disk.Remove(path.Join(dir, bootFile))
+			}
+		}})
+	}
+	sleep(a.ctx, 200*time.Millisecond) // they are fenced, or one would be the last leader
+	a.endDamaged(a.leader, time.Second, pick(a.rng, a.shortenLog, a.removeReplica))
+	if release(); a.eventually("the ISRs are whole after a loss", a.whole) {
+		a.checkEligible(committed)
+	}
+}
+
+// killRegistering kills an eligible replica twice: the second time when the controller has accepted
+// its registration. It has lost nothing, so it must stay eligible.
+func (a *ambush) killRegistering() {
+	defer a.corner()()
+	n, before := a.followers[0], a.state()
+	if n.id == a.witness {
+		n = a.followers[1]
+	}
+	n.process.Load().end(ending{downtime: func() {}})
+	n.diesRegistering.Store(true)
+	sleep(a.ctx, 2*time.Second)
+	if p := a.state(); len(before.ISR) == 1 && slices.Equal(p.ISR, before.ISR) &&
+		len(p.EligibleLeaderReplicas) < len(before.EligibleLeaderReplicas) {
+		a.failf("node %d is not eligible for %v after two kills", n.id, a.tp)
+	}
+}
+
+// deposeCoordinator asks an isolated coordinator about a transaction that its successor has ended.
+// A leader that believed it would append to that transaction, which nothing would end again.
+func (a *ambush) deposeCoordinator() {
+	const id, d = "ambushed", 4 * time.Second
+	ctx, cancel := context.WithTimeout(a.ctx, d)
+	defer cancel()
+	shard := topicPartition{"__transaction_state", protocol.CoordinatorPartition(id, coordinators)}
+	a.probe.transact(ctx, a.witness, id, func(in *producer) error {
+		if err := a.probe.write(ctx, a.witness, a.tp, in); err != nil {
+			return err
+		}
+		old := a.nodes[max(1, a.partitionState(shard).Leader)-1]
+		a.disturb(d, rule{stall: true}, func(r route) bool { return r.touches(old.id) })
+		a.faults.extend(d)
+		sleep(ctx, d/2)
+		for a.probe.commit(ctx, a.next(old).id, id) != nil { // the first attempt aborts
+			if !sleep(ctx, 200*time.Millisecond) {
+				return ctx.Err()
+			}
+		}
+		req := &kmsg.AddPartitionsToTxnRequest{Version: 5}
+		req.Transactions = []kmsg.AddPartitionsToTxnRequestTransaction{{
+			TransactionalID: id, ProducerID: in.id, ProducerEpoch: in.epoch,
+			VerifyOnly: oneIn(a.rng, 2), Topics: []kmsg.AddPartitionsToTxnRequestTransactionTopic{
+				{Topic: a.tp.topic, Partitions: []int32{a.tp.partition}},
+			},
+		}}
+		if failure(ask[*kmsg.AddPartitionsToTxnResponse](a.sim, old.id, req)) == nil {
+			a.failf("node %d verifies a transaction that has ended", old.id)
+		}
+		return errors.New("fenced")
+	})
+}
+
+// raiseMinimum makes a leader shrink its ISR while its image lacks a higher min.insync.replicas.
+func (a *ambush) raiseMinimum() {
+	set := func(minimum string) {
+		a.eventually("min.insync.replicas changes", func() error {
+			return a.setConfig(a.witness, kmsg.ConfigResourceTypeTopic, probeTopic,
+				"min.insync.replicas", minimum)
+		})
+	}
+	defer set("2")
+	defer a.outdate()()
+	set("3")
+	defer a.starve(a.followers[0])()
+	a.checkEligible(a.write(-1, 2*a.maxLag))
+}
+
+// moveProposal moves a leader whose image lacks the follower that it has added to its ISR.
+func (a *ambush) moveProposal() {
+	feed := a.starve(a.followers[0])
+	a.write(1, time.Second)
+	a.awaitISR(2)
+	defer a.outdate()()
+	defer a.hold(a.leader, func(r route) bool { return r.key == kmsg.AssignReplicasToDirs })()
+	feed()
+	a.awaitISR(3)
+	defer a.starve(a.followers[0])()
+	for _, dir := range a.logDirs() {
+		if segmentFiles(a.leader.process.Load().disk, path.Join(dir, a.tp.String())) == nil {
+			a.alterLogDir(a.leader.id, dir, a.tp)
+			break
+		}
+	}
+	sleep(a.ctx, 3500*time.Millisecond) // it leads again after request.timeout.ms
+	a.checkEligible(a.write(-1, time.Second))
+}
+
+func (a *ambush) roll(segments int, interval time.Duration) {
+	for range segments {
+		a.write(1, time.Second)
+		sleep(a.ctx, interval)
+	}
+}
+
+// leadFromCopy makes a follower that has missed a tombstone return to a leader that never had it.
+func (a *ambush) leadFromCopy() {
+	key := []byte("deleted")
+	a.writeRecord(-1, time.Second, protocol.Record{Key: key, Value: key})
+	defer a.starve(a.followers[0])()
+	a.writeRecord(-1, 2*a.maxLag, protocol.Record{Key: key})
+	a.roll(6, 500*time.Millisecond) // the cleaner passes twice
+	a.lossy, a.damaged = true, true
+	a.followers[1].process.Load().end(ending{downtime: func() {}, damage: func(disk *vfs.Mem) {
+		for _, dir := range a.logDirs() {
+			a.removeReplica(disk, path.Join(dir, a.tp.String()), 0)
+		}
+	}})
+	sleep(a.ctx, time.Second)
+	a.awaitISR(2)
+	a.restart(a.leader, time.Second)
+	sleep(a.ctx, 2*time.Second)
+	a.faults.extend(time.Second)
+}
+
+// cutPowerInRoll cuts the power of a follower that may have several unsynced segments.
+func (a *ambush) cutPowerInRoll() {
+	n := a.followers[0]
+	a.roll(2, 500*time.Millisecond) // recovery accepts gaps once a log has been compacted
+	for range 5 {
+		n.disk.fileSyncsHung.extend(200 * time.Millisecond)
+		a.roll(4, 10*time.Millisecond)
+		n.process.Load().end(ending{powerLoss: a.mayLoseData(), downtime: func() {}})
+		a.eventually("the ISRs are whole after a power loss", a.whole)
+	}
+}
+
+// checkEligible checks that every replica that may be elected has an acknowledged offset.
+func (a *ambush) checkEligible(offset int64) {
+	if offset < 0 || !sleep(a.ctx, 200*time.Millisecond) {
+		return
+	}
+	p := a.state()
+	for _, id := range append(p.ISR, p.EligibleLeaderReplicas...) {
+		log, _ := a.readLog(a.nodes[id-1].process.Load().disk, a.tp)
+		if len(log) == 0 || log[len(log)-1].Header().LastOffset() < offset {
+			a.failf("node %d lacks the acknowledged offset %d of %v, with ISR %v and ELR %v",
+				id, offset, a.tp, p.ISR, p.EligibleLeaderReplicas)
+		}
+	}
+}

@@ -1,0 +1,42 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/protocol/report"
+	"oncelog/survey"
+)
+
+// copyAgain asks a node, or all at once, to discard some replicas and copy them again. That may
+// leave one copy, so it counts as a loss of data.
+func (m *nemesis) copyAgain(n *node, _ time.Duration) {
+	if !m.mayLoseData() {
+		return
+	}
+	all, replicas := oneIn(m.rng, 2), somePartitions(m.rng)
+	for _, other := range m.nodes {
+		if all || other == n {
+			m.net.late.Go(func() { m.alterLogDir(other.id, report.CopyAgain, replicas...) })
+		}
+	}
+	m.faults.extend(time.Second)
+	sleep(m.ctx, 20*m.net.latency) // the ISRs must not look whole to the next fault
+}
+
+// verify runs "oncelog cluster verify --repair", and returns an error if it finds a fault.
+func (s *sim) verify(topics ...string) error {
+	send := func(ctx context.Context, node int32, req kmsg.Request) (kmsg.Response, error) {
+		return request[kmsg.Response](ctx, s.operator, max(1, int(node)), req)
+	}
+	v, err := survey.Verify(s.ctx, survey.ClusterFunc(send),
+		survey.VerifyOptions{Topics: topics, Repair: true})
+	if err == nil && len(v.Faults) > 0 {
+		f := v.Faults[0]
+		err = fmt.Errorf("%v: %v %s %s", f.TopicPartition, f.Differences, f.Error, f.RepairError)
+	}
+	return err
+}

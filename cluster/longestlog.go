@@ -23,8 +23,14 @@ type LogEnd struct {
 	Offset int64 // the log end offset; -1 if the replica is offline
 }
 
+// compare ranks by the epoch first, unless a log is empty. Retention may have emptied that one, and
+// then every offset below its end is committed.
 func (a LogEnd) compare(b LogEnd) int {
-	return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Offset, b.Offset))
+	epochs, offsets := cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Offset, b.Offset)
+	if a.Epoch < 0 || b.Epoch < 0 {
+		return cmp.Or(offsets, epochs)
+	}
+	return cmp.Or(epochs, offsets)
 }
 
 // A logReport is valid during one leader epoch, in which the partition has no leader.

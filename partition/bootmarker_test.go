@@ -68,6 +68,11 @@ func TestLossSurvivesAKillAtAnyStep(t *testing.T) {
 		}, true},
 		"missing": {func(_ *LogDirs, m *vfs.Mem) error { return m.RemoveAll("/a/t-0") }, true},
 		"deleted": {func(d *LogDirs, _ *vfs.Mem) error { return d.Delete("t", 0) }, false},
+		"deleted and removed": {func(d *LogDirs, _ *vfs.Mem) error {
+			d.Get("t", 0).cfg.Store(topicConfig(t, "file.delete.delay.ms", "0"))
+			defer synctest.Wait()
+			return d.Delete("t", 0)
+		}, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			running := vfs.NewMem()

@@ -284,6 +284,10 @@ func (s *LogDir) removeLater(dir string, delayMs int64) {
 	s.env.scheduler.After(millis(delayMs), func(time.Time) {
 		err := s.env.dirSync.sync(change)
 		if err == nil {
+			// Without the directory, its entry in a checkpoint would look like a loss. But a full
+			// disk, which fails this write, needs the space more.
+			topic, index, _, _ := logdir.ParseDirName(filepath.Base(dir))
+			_ = s.purgeCheckpoints(logdir.Key{Topic: topic, Index: index})
 			err = s.env.fsys.RemoveAll(dir)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {

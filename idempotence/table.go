@@ -394,6 +394,14 @@ func (t *Table) Len() (producers, verifications int) {
 // Has reports whether the table has an entry for a producer.
 func (t *Table) Has(producerID int64) bool { return t.producers[producerID] != nil }
 
+// WindowStart returns the first offset of the oldest batch whose retry is recognized, or -1.
+func (t *Table) WindowStart(producerID int64) int64 {
+	if p := t.producers[producerID]; p != nil && p.count > 0 {
+		return p.at(0).firstOffset()
+	}
+	return none
+}
+
 // Entries iterates over the snapshot entries of all producers, in unspecified order.
 func (t *Table) Entries() iter.Seq[Entry] {
 	return func(yield func(Entry) bool) {

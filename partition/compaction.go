@@ -65,8 +65,12 @@ type compaction struct {
 
 // lastRecord identifies the batch that must be kept for an active producer: the one with its last
 // sequence number or, if its current epoch has no data, the marker of that epoch.
+//
+// In a cluster, a new copy derives its producer state from the compacted log. So the headers of all
+// batches that may be retried stay too, and that of the last one which no truncation can remove.
 type lastRecord struct {
 	offset int64 // -1 for none
+	from   int64 // the first offset of the epoch's data that must be kept
 	epoch  int16
 }
 
@@ -103,6 +107,7 @@ func (c *compaction) run() (end int64, err error) {
 
 // captureProducers records each producer's last batch and the high watermark.
 func (c *compaction) captureProducers() error {
+	clustered := c.p.env.dir.brokerConfig().Clustered()
 	c.p.mu.Lock()
 	defer c.p.mu.Unlock()
 	if err := c.p.loadProducersLocked(); err != nil {
@@ -110,10 +115,16 @@ func (c *compaction) captureProducers() error {
 	}
 	n, _ := c.p.mu.producers.Len()
 	c.last = make(map[int64]lastRecord, n)
-	for e := range c.p.mu.producers.Entries() {
-		c.last[e.ProducerID] = lastRecord{e.LastOffset, e.Epoch}
-	}
 	c.highWatermark = c.p.view.highWatermark()
+	for e := range c.p.mu.producers.Entries() {
+		from := e.LastOffset
+		if clustered {
+			if from = c.p.mu.producers.WindowStart(e.ProducerID); from >= c.highWatermark {
+				from = 0
+			}
+		}
+		c.last[e.ProducerID] = lastRecord{e.LastOffset, from, e.Epoch}
+	}
 	return nil
 }
 
@@ -330,7 +341,8 @@ func (c *compaction) isLastOfProducer(h *protocol.BatchHeader) bool {
 		return false
 	}
 	if last.offset >= 0 {
-		return h.LastOffset() == last.offset
+		return h.LastOffset() == last.offset ||
+			!h.Control() && h.ProducerEpoch == last.epoch && h.BaseOffset >= last.from
 	}
 	return h.Control() && h.ProducerEpoch == last.epoch
 }

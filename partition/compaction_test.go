@@ -198,3 +198,37 @@ func TestSmallMapCleansInParts(t *testing.T) {
 		t.Errorf("%d rounds, clean up to %d", rounds, before)
 	}
 }
+
+// A new copy of a compacted log recognizes every retry, whichever uncommitted batches it loses.
+func TestCompactionInAClusterKeepsTheProducerWindow(t *testing.T) {
+	const committed = 8
+	for uncommitted := range int32(6) {
+		synctest.Test(t, func(t *testing.T) {
+			leader, replica, _ := compactedReplicas(t)
+			leader.node.SetBrokerConfig(clusteredConfig(t))
+			batch := func(seq int32) spec { return spec{pid: 7, seq: seq, keys: []string{"k"}} }
+			for seq := range int32(committed) {
+				mustAppend(t, leader.Partition, batch(seq))
+			}
+			leader.put(t, "k", "a", "b")
+			end := leader.log.End()
+			leadWithISR(t, leader.Partition, 2, 1, 2)
+			for seq := range uncommitted {
+				mustAppend(t, leader.Partition, batch(committed+seq))
+			}
+			leader.compactFully(t, start)
+			if uncommitted > 0 {
+				must(t, follow(t, leader.Partition, 3).Truncate(end, start))
+			}
+			leadWithISR(t, leader.Partition, 4, 1)
+			replica.catchUp(t, leader.Partition)
+			leadWithISR(t, replica.Partition, 5, 1)
+			for seq := min(committed+uncommitted-5, committed-1); seq < committed; seq++ {
+				mustAppend(t, replica.Partition, batch(seq))
+			}
+			if got := replica.log.End(); got != end {
+				t.Errorf("%d uncommitted: the end moved from %d to %d", uncommitted, end, got)
+			}
+		})
+	}
+}

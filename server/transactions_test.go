@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/protocol"
@@ -307,6 +308,24 @@ func testTransactionTimesOut(t *testing.T) {
 	}
 	if got, code := c.init(5, "a", p); code != 0 || got.Epoch != p.Epoch+1 {
 		t.Error(got, code)
+	}
+}
+
+// With a later log start, franz-go would continue an aborted transaction in a new epoch.
+func TestFencedProducerGetsNoLogStart(t *testing.T) {
+	_, c := startTxns(t)
+	p := c.mustInit("a")
+	equal(t, "write", c.write(12, "a", p, 0, 0), "t-0 0@0")
+	c.end(5, "a", p, false)
+	deleted := do(c.client, &kmsg.DeleteRecordsRequest{
+		Version: 2, TimeoutMillis: 5000, Topics: []kmsg.DeleteRecordsRequestTopic{{
+			Topic: "t", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 1}},
+		}},
+	})
+	equal(t, "log start", fmt.Sprint(deleted.Topics[0].Partitions[0].LowWatermark), "1")
+	got := do(c.client, c.txnProduce(12, "a", p, 0, 1)).Topics[0].Partitions[0]
+	if got.ErrorCode != kerr.InvalidProducerEpoch.Code || got.LogStartOffset != -1 {
+		t.Errorf("error %d, log start %d", got.ErrorCode, got.LogStartOffset)
 	}
 }
 

@@ -35,6 +35,10 @@ type network struct {
 	delay     time.Duration    // for which blocks holds each read; 0 means until heal
 	healed    chan struct{}    // closed when blocks is reset
 	aliases   map[int32]int32  // the node at which new connections to another arrive
+
+	scanning sync.Mutex // guards the fields below; acquired before mu
+	scanned  time.Time
+	dialers  map[string]int32 // by the ports of a connection
 }
 
 // A link is one forwarded connection.
@@ -155,7 +159,8 @@ func (w *network) heal() {
 }
 
 func (w *network) forward(in net.Conn, to int32, p port) {
-	from := sync.OnceValue(func() int32 { return w.dialer(in) })
+	accepted := time.Now()
+	from := sync.OnceValue(func() int32 { return w.dialer(in, accepted) })
 	w.mu.Lock()
 	alias, misdirected := w.aliases[to]
 	w.mu.Unlock()
@@ -203,29 +208,40 @@ func (w *network) copy(l *link, dst, src net.Conn) {
 
 // dialer returns the node that owns the other end of an accepted connection, or client. All nodes
 // dial the same addresses from the same host, so only the socket tells them apart.
-func (w *network) dialer(in net.Conn) int32 {
+func (w *network) dialer(in net.Conn, accepted time.Time) int32 {
+	w.scanning.Lock()
+	defer w.scanning.Unlock()
+	if !w.scanned.After(accepted) { // a scan is slow, so all the links of a burst share one
+		w.scanned, w.dialers = time.Now(), w.scanDialers()
+	}
+	port := func(a net.Addr) int { return a.(*net.TCPAddr).Port }
+	return w.dialers[fmt.Sprintf("%04X %04X", port(in.RemoteAddr()), port(in.LocalAddr()))]
+}
+
+func (w *network) scanDialers() map[string]int32 {
 	table, err := os.ReadFile("/proc/net/tcp")
 	if err != nil {
 		w.t.Error(err)
 	}
-	port := func(a net.Addr) string { return fmt.Sprintf(":%04X", a.(*net.TCPAddr).Port) }
-	source, destination, socket := port(in.RemoteAddr()), port(in.LocalAddr()), "none"
-	for line := range strings.Lines(string(table)) {
-		f := strings.Fields(line)
-		if strings.HasSuffix(f[1], source) && strings.HasSuffix(f[2], destination) {
-			socket = "socket:[" + f[9] + "]"
-		}
-	}
+	owners := map[string]int32{}
 	for id := range w.routes {
 		w.mu.Lock()
 		pid := w.pids[id]
 		w.mu.Unlock()
 		fds, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid))
 		for _, fd := range fds {
-			if name, _ := os.Readlink(fd); name == socket {
-				return id
-			}
+			name, _ := os.Readlink(fd)
+			owners[name] = id
 		}
 	}
-	return client
+	dialers := map[string]int32{}
+	for line := range strings.Lines(string(table)) {
+		f := strings.Fields(line)
+		if id, ok := owners["socket:["+f[9]+"]"]; ok {
+			_, source, _ := strings.Cut(f[1], ":")
+			_, destination, _ := strings.Cut(f[2], ":")
+			dialers[source+" "+destination] = id
+		}
+	}
+	return dialers
 }

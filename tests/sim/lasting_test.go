@@ -89,7 +89,7 @@ func (m *nemesis) checkLasting(p *probe, n *node) {
 	if oneIn(m.rng, 3) {
 		n = m.nodes[m.controller()-1]
 	}
-	f := pick(m.rng, candidates...)
+	f := m.lastingFault(candidates)
 	// A transaction of the probe takes about thirty round trips.
 	goal := f.goalFor(n.id == m.controller()) + p.interval + 100*m.net.latency + leniency
 	d := goal + 3*time.Second
@@ -99,6 +99,11 @@ func (m *nemesis) checkLasting(p *probe, n *node) {
 	if _, err := p.watch(n, d, goal); err != nil {
 		m.failf("while node %d has the fault %s: %v", n.id, f.name, err)
 	}
+}
+
+// lastingFault depends only on the seed's number, so each has its seeds whatever their histories.
+func (s *sim) lastingFault(candidates []lastingFault) lastingFault {
+	return candidates[s.seed%uint64(len(candidates))]
 }
 
 func (f lastingFault) goalFor(controller bool) time.Duration {

@@ -86,7 +86,9 @@ func (s *sim) chooseOptions() {
 	s.on["groups"] = s.on["groups"] && !s.on["skew"] && !s.on["days"]
 	s.on["lasting"] = s.on["lasting"] && !s.on["budget"] && s.size > 1
 	s.on["snapshots"] = s.on["snapshots"] && s.size > 1
-	s.on["flush"] = s.on["flush"] || s.size == 1
+	// A slow disk delays only the acknowledgements that wait for it.
+	slow := s.on["lasting"] && s.lastingFault(lastingFaults).name == "disk-slow"
+	s.on["flush"] = s.on["flush"] || s.size == 1 || slow
 	for _, a := range ambushes() { // they wait for followers to lag, which "lasting" prolongs
 		s.on[a.name] = s.on[a.name] && !s.on["lasting"] && s.size > 1
 	}

@@ -111,6 +111,24 @@ func TestHealthyNodesTakeOverFromASickOne(t *testing.T) {
 	}
 }
 
+func TestVoterWithTheLongerLogFollowsAFailedCandidate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t)
+		leader := c.controller()
+		behind, ahead := others(leader)[0], others(leader)[1]
+		// One misses an entry, and the other the end of the leader's process.
+		cut := dropping(leader, "127.0.0.%d:9093", behind)
+		c.reroute(cut)
+		c.createTopic("t", [][]int32{{leader}})
+		blind := dropping(ahead, "127.0.0.%d:9093", leader)
+		c.reroute(func(from int32, to string) string { return blind(from, cut(from, to)) })
+		c.kill(leader)
+		if took := c.await("a controller", c.nodes[ahead].ctrl.Active); took > time.Second/2 {
+			t.Errorf("the election took %v", took)
+		}
+	})
+}
+
 func TestOneEndOfACutLinkStepsAside(t *testing.T) {
 	for _, link := range [][2]int32{{1, 2}, {2, 1}, {2, 3}} {
 		synctest.Test(t, func(t *testing.T) {

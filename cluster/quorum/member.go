@@ -58,6 +58,7 @@ type Member struct {
 	commits     map[int32]chan commit    // by follower; capacity 1, a new commit replaces the old
 	confirming  map[int32]chan struct{}  // by follower; semaphore of maxConfirmations
 	offered     map[int32]*atomic.Uint64 // by follower; the last term in which Resign chose it
+	outranked   chan struct{}            // capacity 1; a candidate has a shorter log than this node
 	started     chan struct{}
 	warnings    loglimit.Limiter
 	disk        diskwatch.Disk // of the stores
@@ -87,8 +88,8 @@ func Open(o Options) (*Member, error) {
 		opts: o, self: self, incarnation: protocol.NewUUID(),
 		commits: map[int32]chan commit{}, confirming: map[int32]chan struct{}{},
 		offered: map[int32]*atomic.Uint64{}, started: make(chan struct{}),
-		warnings: loglimit.Limiter{Window: time.Minute},
-		watches:  map[int32]*watch{}, progress: map[int32]Progress{}, changed: make(chan struct{}),
+		outranked: make(chan struct{}, 1), warnings: loglimit.Limiter{Window: time.Minute},
+		watches: map[int32]*watch{}, progress: map[int32]Progress{}, changed: make(chan struct{}),
 	}
 	m.disk.Name = "its metadata directory"
 	m.opinion.Store(new(opinion))

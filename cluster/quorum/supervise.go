@@ -61,6 +61,10 @@ func (m *Member) supervise() {
 		case <-changed:
 		case <-form:
 			m.bootstrap()
+		case <-m.outranked:
+			// The candidate has deposed the leader, perhaps before this node found fault with it.
+			contact = m.raft.LastContact()
+			campaign = time.After(time.Duration(max(m.rank(-1), 1)) * campaignStep)
 		case <-campaign:
 			if m.raft.LastContact().Equal(contact) && m.raft.State() == raft.Follower {
 				m.startElection() // this node has neither voted nor heard of a leader since

@@ -38,13 +38,20 @@ func (t *transport) pump(ctx context.Context) {
 				rpc.Respond(nil, errShunned)
 				continue
 			}
+			var behind bool // a candidate that skipped the pre-vote will not get this node's vote
 			switch req := rpc.Command.(type) {
 			case *raft.RequestVoteRequest:
 				t.disguise(&req.RPCHeader)
+				behind = req.LeadershipTransfer && req.LastLogIndex < t.m.raft.LastIndex()
 			case *raft.RequestPreVoteRequest:
 				t.disguise(&req.RPCHeader)
 			}
-			t.deliver(ctx, rpc)
+			if t.deliver(ctx, rpc); behind {
+				select {
+				case t.m.outranked <- struct{}{}:
+				default:
+				}
+			}
 		case <-ctx.Done():
 			return
 		}

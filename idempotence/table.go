@@ -53,6 +53,9 @@ type Check struct {
 	Unverified bool
 	// MaxProducers, if positive, is the size from which the table admits no new client.
 	MaxProducers int64
+	// Trimmed means that the log has lost its first records. The table of a replica that was copied
+	// since may know a producer's marker but not its batches.
+	Trimmed bool
 }
 
 // Verdict is the result of [Table.Check]. The zero Verdict means that the batch is new.
@@ -138,7 +141,7 @@ func (t *Table) Check(h *protocol.BatchHeader, c Check) (Verdict, error) {
 			h.ProducerID, epoch, h.ProducerEpoch, ErrEpoch)
 	}
 	if c.Origin == Client {
-		if err := t.checkSequence(h, p, epoch); err != nil {
+		if err := t.checkSequence(h, p, epoch, c.Trimmed); err != nil {
 			return Verdict{}, err
 		}
 	}
@@ -171,7 +174,9 @@ func (t *Table) checkGuard(h *protocol.BatchHeader, c Check, p *producer) error 
 }
 
 // checkSequence applies Kafka's sequence rules. epoch is p's epoch, or -1 if p is nil.
-func (t *Table) checkSequence(h *protocol.BatchHeader, p *producer, epoch int16) error {
+func (t *Table) checkSequence(
+	h *protocol.BatchHeader, p *producer, epoch int16, trimmed bool,
+) error {
 	first := h.BaseSequence
 	if v := t.verifications[h.ProducerID]; v != nil {
 		if v.tv2 && first != 0 && (p == nil || p.count == 0) {
@@ -190,6 +195,7 @@ func (t *Table) checkSequence(h *protocol.BatchHeader, p *producer, epoch int16)
 			return fmt.Errorf("producer %d begins epoch %d with sequence %d: %w",
 				h.ProducerID, h.ProducerEpoch, first, ErrSequence)
 		}
+	case p.count == 0 && trimmed: // a marker says nothing about the sequence
 	case !follows(p.lastSequence(), first):
 		return fmt.Errorf("producer %d sent sequence %d after %d: %w",
 			h.ProducerID, first, p.lastSequence(), ErrSequence)

@@ -134,6 +134,7 @@ func (s *script) header(d *datadriven.TestData) protocol.BatchHeader {
 func (s *script) append(d *datadriven.TestData) string {
 	h := s.header(d)
 	c := Check{Guard: s.guards[arg(d, "guard", "none")], Unverified: d.HasArg("unverified")}
+	c.Trimmed = d.HasArg("trimmed")
 	if d.HasArg("coordinator") {
 		c.Origin = Coordinator
 	}

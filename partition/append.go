@@ -121,7 +121,7 @@ func (p *Partition) commit(op *appendOp, a *Appended) error {
 	end := p.log.End()
 	op.batch.SetBase(end, o.LeaderEpoch)
 	op.header.BaseOffset, op.header.LeaderEpoch = end, o.LeaderEpoch
-	verdict, err := op.checkProducer(p.mu.producers, p.env)
+	verdict, err := op.checkProducer(p)
 	if err != nil {
 		return producerError(err)
 	}
@@ -148,8 +148,8 @@ func (p *Partition) commit(op *appendOp, a *Appended) error {
 
 // checkProducer checks the batch's epoch, sequence number and transaction against the producer
 // state.
-func (op *appendOp) checkProducer(table *idempotence.Table, e *env) (idempotence.Verdict, error) {
-	h := &op.header
+func (op *appendOp) checkProducer(p *Partition) (idempotence.Verdict, error) {
+	h, table, e := &op.header, p.mu.producers, p.env
 	if h.ProducerID < 0 {
 		return idempotence.Verdict{}, nil
 	}
@@ -158,7 +158,7 @@ func (op *appendOp) checkProducer(table *idempotence.Table, e *env) (idempotence
 			op.marker.CoordinatorEpoch, op.req.TransactionVersion)
 	}
 	return table.Check(h, idempotence.Check{
-		Origin: idempotence.Origin(op.req.Origin), Guard: op.req.Guard,
+		Origin: idempotence.Origin(op.req.Origin), Guard: op.req.Guard, Trimmed: p.log.Start() > 0,
 		Unverified: e.skipVerification.Load(), MaxProducers: e.maxProducerIDs.Load(),
 	})
 }

@@ -38,7 +38,8 @@ func run(ctx context.Context, bootstrap string) error {
 		if err := producer.ProduceSync(ctx, debit, credit).FirstErr(); err != nil {
 			return err
 		}
-		end := kgo.TryCommit // both records become visible
+		producer.PurgeTopicsFromProducing("") // see "Faults of clients" in docs/compatibility.md
+		end := kgo.TryCommit                  // both records become visible
 		if amount > 100 {
 			end = kgo.TryAbort // neither does
 		}

@@ -37,6 +37,7 @@ type Transport struct {
 	stage   *lane.Stage
 	streams map[string]int32 // topics with a fixed partition count
 	outputs map[string]bool  // topics that prepareOutput has seen
+	settled int              // the size of outputs at the last commit
 }
 
 // NewTransport returns the transport for one session of a lane.
@@ -56,7 +57,7 @@ func (c Config) NewTransport(
 		kgo.ManualFlushing(),
 		kgo.MaxBufferedRecords(windowRecords),
 	)
-	return &Transport{reader, stage, plan.Streams, map[string]bool{}}, err
+	return &Transport{reader, stage, plan.Streams, map[string]bool{}, 0}, err
 }
 
 func partitioner(topic string) func(*kgo.Record, int) int {
@@ -116,6 +117,13 @@ func (t *Transport) Commit(ctx context.Context, out *lane.Outbox) (last int64, e
 		}
 		return 0, err
 	}
+	if t.settled < len(t.outputs) {
+		// franz-go 1.22 sends the first records of a topic before it stores the topic's partitions.
+		// EndTransaction would overlook them, and may then return nil without a commit. This call
+		// returns after the metadata update.
+		t.client.PurgeTopicsFromProducing("")
+		t.settled = len(t.outputs)
+	}
 	return last, Classify(t.client.EndTransaction(ctx, kgo.TryCommit))
 }
 
@@ -159,11 +167,12 @@ func (t *Transport) produce(ctx context.Context, out *lane.Outbox) (last int64, 
 // prepareOutput lets the broker create a topic outside the topology. kgo.AllowAutoTopicCreation
 // would also bring back a deleted input or lane log, with the broker's defaults.
 func (t *Transport) prepareOutput(ctx context.Context, topic string) error {
-	if s := t.stage; t.outputs[topic] || t.streams[topic] > 0 ||
+	seen := t.outputs[topic]
+	t.outputs[topic] = true
+	if s := t.stage; seen || t.streams[topic] > 0 ||
 		topic == s.Log || topic == s.Input || topic == s.DeadLetterTopic {
 		return nil
 	}
-	t.outputs[topic] = true
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics, req.AllowAutoTopicCreation = []kmsg.MetadataRequestTopic{{Topic: &topic}}, true
 	_, err := req.RequestWith(ctx, t.client)
@@ -215,6 +224,8 @@ func (t *Transport) flush(ctx context.Context, records []kgo.Record) (last int64
 	for i := range records {
 		t.client.Produce(context.Background(), &records[i], promise)
 	}
+	// Flush misses the partitions that the client is just storing; see Commit.
+	defer time.AfterFunc(100*time.Millisecond, func() { t.client.Flush(ctx) }).Stop()
 	if err := t.client.Flush(ctx); err != nil {
 		return 0, err
 	}

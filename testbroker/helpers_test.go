@@ -13,6 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"oncelog/testbroker"
+	"oncelog/tests/brokertest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -42,6 +43,7 @@ func connect(t testing.TB, b *testbroker.Broker, opts ...kgo.Opt) *kgo.Client {
 		kgo.SeedBrokers(b.Addr()), kgo.DefaultProduceTopic("t"), kgo.ProducerLinger(0),
 		kgo.MetadataMinAge(10 * time.Millisecond), kgo.FetchMaxWait(50 * time.Millisecond),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 5 * time.Millisecond }),
+		brokertest.ExactCommits(),
 		kgo.DisableClientMetrics(),
 	}, opts...)...)
 	must(t, err)

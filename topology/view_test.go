@@ -14,6 +14,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/tests/brokertest"
 )
 
 func TestViewHasEverythingCommittedBeforeFollow(t *testing.T) {
@@ -147,7 +149,8 @@ func TestFollowBehindAnOpenTransactionWarns(t *testing.T) {
 	s := newSite(t, 1)
 	s.send(0, "a")
 	s.runUntil(Options{}, counts{"a": 1})
-	other, open := s.newClient(kgo.TransactionalID(s.name)), kgo.KeyStringRecord("x", "1")
+	other := s.newClient(kgo.TransactionalID(s.name), brokertest.ExactCommits())
+	open := kgo.KeyStringRecord("x", "1")
 	open.Topic = s.table
 	check(t, other.BeginTransaction())
 	check(t, other.ProduceSync(t.Context(), open).FirstErr())

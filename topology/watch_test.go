@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"oncelog/tests/brokertest"
 	"oncelog/topology/internal/kafka"
 	"oncelog/topology/internal/lane"
 )
@@ -25,7 +26,7 @@ func TestLaneBehindAnOpenTransactionWarnsAndReportsLag(t *testing.T) {
 			if phase == "reading" {
 				open.Topic, lag = s.in.Name(), 3
 			}
-			other := s.newClient(kgo.TransactionalID(s.name))
+			other := s.newClient(kgo.TransactionalID(s.name), brokertest.ExactCommits())
 			check(t, other.BeginTransaction())
 			check(t, other.ProduceSync(t.Context(), open).FirstErr())
 

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"oncelog/testbroker"
+	"oncelog/tests/brokertest"
 )
 
 // This is a test, because the package needs one. It uses every name of the package.
@@ -19,7 +20,7 @@ func TestTestbroker(t *testing.T) {
 	var b *testbroker.Broker = testbroker.New(t, options...)
 	client := must(kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.TransactionalID("x"),
 		kgo.ConsumerGroup("g"), kgo.ConsumeTopics("orders"), kgo.DefaultProduceTopic("orders"),
-		kgo.MetadataMinAge(10*time.Millisecond)))
+		kgo.MetadataMinAge(10*time.Millisecond), brokertest.ExactCommits()))
 	defer client.Close()
 
 	var rule *testbroker.Rule = b.Inject(testbroker.Fault{

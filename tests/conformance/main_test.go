@@ -58,6 +58,7 @@ func sanitize(s string) string {
 func clientOptions(b *brokertest.Broker) []kgo.Opt {
 	return []kgo.Opt{
 		kgo.SeedBrokers(b.Addr()),
+		brokertest.ExactCommits(),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }),
 		kgo.MetadataMinAge(50 * time.Millisecond),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),

@@ -85,7 +85,7 @@ func TestUsersNeedAlter(t *testing.T) {
 }
 
 func connect(t *testing.T, addr string, opts ...kgo.Opt) *kgo.Client {
-	c, err := kgo.NewClient(append(opts, kgo.SeedBrokers(addr),
+	c, err := kgo.NewClient(append(opts, kgo.SeedBrokers(addr), brokertest.ExactCommits(),
 		kgo.MetadataMinAge(10*time.Millisecond),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }))...)
 	must(t, err)

@@ -57,7 +57,8 @@ func (p *process) interrupt() {
 }
 
 func newClient(t *testing.T, b *brokertest.Broker, opts ...kgo.Opt) *kgo.Client {
-	client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(b.Addr()))...)
+	client, err := kgo.NewClient(
+		append(opts, kgo.SeedBrokers(b.Addr()), brokertest.ExactCommits())...)
 	must(t, err)
 	t.Cleanup(client.Close)
 	return client

@@ -6,6 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"oncelog/tests/brokertest"
 )
 
 // Wait blocks for d or until ctx is done.
@@ -24,6 +26,7 @@ type Brokers []string
 func (b Brokers) clientOptions() []kgo.Opt {
 	return []kgo.Opt{
 		kgo.SeedBrokers(b...),
+		brokertest.ExactCommits(),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }),
 		kgo.MetadataMinAge(50 * time.Millisecond),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),

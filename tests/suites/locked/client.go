@@ -19,6 +19,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	kscram "github.com/twmb/franz-go/pkg/sasl/scram"
 	"github.com/xdg-go/scram"
+
+	"oncelog/tests/brokertest"
 )
 
 type job struct {
@@ -96,7 +98,8 @@ func (j job) kgoClient(opts ...kgo.Opt) *kgo.Client {
 }
 
 func (j job) runKgo(ctx context.Context) {
-	p := j.kgoClient(kgo.TransactionalID(j.id), kgo.DefaultProduceTopic(j.topic))
+	p := j.kgoClient(kgo.TransactionalID(j.id), kgo.DefaultProduceTopic(j.topic),
+		brokertest.ExactCommits())
 	check(p.Ping(ctx))
 	n := j.write(func(value string, commit bool) {
 		check(p.BeginTransaction())

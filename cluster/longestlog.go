@@ -23,14 +23,23 @@ type LogEnd struct {
 	Offset int64 // the log end offset; -1 if the replica is offline
 }
 
-// compare ranks by the epoch first, unless a log is empty. Retention may have emptied that one, and
-// then every offset below its end is committed.
-func (a LogEnd) compare(b LogEnd) int {
-	epochs, offsets := cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Offset, b.Offset)
-	if a.Epoch < 0 || b.Epoch < 0 {
-		return cmp.Or(offsets, epochs)
+// longest returns the index of the first of the longest logs, or -1 if all are offline. Logs with
+// records rank by their epoch first. An empty log wins if it ends later than the best of those:
+// retention may have emptied it, and then every offset below its end is committed.
+func longest(ends []LogEnd) int {
+	index, best := -1, LogEnd{-1, -1}
+	for i, e := range ends {
+		if e.Epoch >= 0 && cmp.Or(cmp.Compare(e.Epoch, best.Epoch),
+			cmp.Compare(e.Offset, best.Offset)) > 0 {
+			index, best = i, e
+		}
 	}
-	return cmp.Or(epochs, offsets)
+	for i, e := range ends {
+		if e.Epoch < 0 && e.Offset > best.Offset {
+			index, best = i, e
+		}
+	}
+	return index
 }
 
 // A logReport is valid during one leader epoch, in which the partition has no leader.
@@ -103,7 +112,8 @@ func (d *decider) electLongestLogs(s *session) []record {
 // longestLog returns the online replica of p with the longest log, or noLeader while a report is
 // missing. A broker of an earlier release never reports, and its log counts as empty.
 func (d *decider) longestLog(id partitionID, p *Partition) int32 {
-	best, longest := int32(noLeader), LogEnd{-1, -1}
+	var replicas []int32
+	var ends []LogEnd
 	for _, replica := range p.Replicas {
 		b := d.im.Broker(replica)
 		if b == nil || d.im.Offline(p, replica) {
@@ -117,9 +127,10 @@ func (d *decider) longestLog(id partitionID, p *Partition) int32 {
 		case !ok || report.leaderEpoch != p.LeaderEpoch:
 			return noLeader
 		}
-		if report.end.compare(longest) > 0 {
-			best, longest = replica, report.end
-		}
+		replicas, ends = append(replicas, replica), append(ends, report.end)
 	}
-	return best
+	if i := longest(ends); i >= 0 {
+		return replicas[i]
+	}
+	return noLeader
 }

@@ -326,10 +326,12 @@ func (x *txnIndex) rewritten(from, to int64, hasIndex bool) {
 // countsBelow returns the number of entries for markers below offset, by segment base offset.
 // Entries that are missing and not yet rebuilt count too, and unreadable ones do not.
 func (x *txnIndex) countsBelow(offset int64) map[int64]int {
-	last := floorBase(x.log, offset)
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	counts := map[int64]int{}
+	if len(x.mu.segments) == 0 && len(x.mu.durable) == 0 {
+		return nil
+	}
+	last, counts := floorBase(x.log, offset), map[int64]int{}
 	maps.Copy(counts, x.mu.durable)
 	for i := range x.mu.segments {
 		s, n := &x.mu.segments[i], 0

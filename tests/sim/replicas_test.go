@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -127,6 +128,9 @@ func (s *sim) view(node int, tp topicPartition, start int64) (view, error) {
 		return v, err
 	}
 	for _, p := range resp.Topics[0].Partitions[0].ActiveProducers {
+		if time.Duration(s.aged.Load()) > expiry && p.LastSequence < 0 {
+			continue // expireAll may cause an abort, which expires on a node that jumps after it
+		}
 		v.producers = append(v.producers, fmt.Sprintf("%d/%d sequence %d coordinator %d open at %d",
 			p.ProducerID, p.ProducerEpoch, p.LastSequence, p.CoordinatorEpoch,
 			p.CurrentTxnStartOffset))

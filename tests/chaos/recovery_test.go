@@ -33,6 +33,7 @@ var (
 	interval = flag.Duration("interval", 50*time.Millisecond, "between two probes of a partition")
 	program  = flag.String("broker", "", "measure this program, which must start like the broker")
 	saturate = flag.Duration("saturate", 0, "how long to saturate the machine without a fault")
+	spinners = flag.Int("spinners", 2*runtime.NumCPU(), "busy loops that saturate the CPUs")
 )
 
 const (
@@ -133,7 +134,7 @@ func TestSaturation(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), *saturate)
 	defer cancel()
 	var load sync.WaitGroup
-	for range 2 * runtime.NumCPU() {
+	for range *spinners {
 		load.Go(func() {
 			for ctx.Err() == nil {
 			}

@@ -179,7 +179,7 @@ func (f *Follower) Append(r Fetched, now time.Time) (end int64, err error) {
 	}
 	p.mu.following.matched = f.epoch + 1
 	if len(run.batches) > 0 {
-		err = f.writeLocked(run, r.Removals.Horizon, now)
+		err = f.writeLocked(run, r.Removals.Horizon, p.env.clock.At(now))
 	}
 	before := f.end
 	f.end = p.log.End()

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -64,6 +65,19 @@ func TestFollowerStopsAtTheFirstDefect(t *testing.T) {
 			!bytes.Equal(logBytes(t, r.Partition, 0), intact) {
 			t.Errorf("%s: %+v, %v", name, o, err)
 		}
+	}
+}
+
+func TestFollowerKeepsProducersAfterAJumpOfTheClock(t *testing.T) {
+	r := openReplica(t, vfs.NewMem(), topicConfig(t))
+	clock := r.Partition.env.clock
+	clock.Advance(48 * time.Hour)
+	b := spec{n: 1, pid: 5}.build(t)
+	b.SetBase(0, 1)
+	mustCopy(t, follow(t, r.Partition, 1), b, 1)
+	r.Partition.env.dir.expireProducersAt(clock.At(start))
+	if !r.mu.producers.Has(5) {
+		t.Error("the producer has expired at once")
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/goleak"
 
 	"oncelog/config"
+	"oncelog/internal/clock"
 	"oncelog/internal/testenv"
 	"oncelog/internal/vfs"
 	"oncelog/protocol"
@@ -121,6 +122,7 @@ func tryOpen(t testing.TB, fsys vfs.FS, dir string, topic *config.Topic) (*node,
 		TopicConfig: func(string) *config.Topic { return topic },
 		Logger:      n.logs.logger(),
 		BrokerEpoch: func() int64 { return 7 },
+		Clock:       new(clock.Clock),
 	}, n.now)
 	if err == nil {
 		t.Cleanup(n.Abandon)

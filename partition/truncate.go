@@ -71,7 +71,7 @@ func (f *Follower) Truncate(offset int64, now time.Time) error {
 		if offset < l.Start() {
 			return f.restartLocked(offset, now)
 		}
-		return f.truncateLocked(offset, now)
+		return f.truncateLocked(offset, f.p.env.clock.At(now))
 	})
 }
 

@@ -301,9 +301,11 @@ func repeatable(data []byte) bool {
 	return key >= 0 && key != kmsg.Envelope && key != kmsg.UnregisterBroker
 }
 
+const maxLateness = 3 * time.Second
+
 // duplicateLocked delivers a request again on a new connection, soon or seconds later.
 func (f *fabric) duplicateLocked(r route, greeting, request []byte) {
-	after := upTo(f.rng, pick(f.rng, 10*time.Millisecond, 300*time.Millisecond, 3*time.Second))
+	after := upTo(f.rng, pick(f.rng, 10*time.Millisecond, 300*time.Millisecond, maxLateness))
 	ghost := &stack{net: f, host: r.from}
 	f.late.Go(func() {
 		pauseWith(nil)

@@ -314,6 +314,7 @@ func (w *workloads) settle() {
 	}
 	if w.on["days"] {
 		w.eventually("all replicas serve the same", compare)
+		sleep(w.ctx, maxLateness) // a request must not outlive the state of its producer
 		w.expireAll()
 	}
 	sleep(w.ctx, 5*time.Second) // the internal topics grow until sessions and locks have expired

@@ -27,9 +27,9 @@
 //
 // Each voter watches every voter. When a watch breaks, it dials again at once. A refused connection
 // means that the process is gone. If that was the leader, the others start an election without
-// waiting for raft's timers, one after the other in the order of their ids. A voter that has a
-// longer log than a candidate takes its turn too. A wrong suspicion costs an election and never
-// data.
+// waiting for raft's timers, one after the other in the order of their ids. A voter skips its turn
+// once another has begun, unless that one's log is shorter. A wrong suspicion costs an election and
+// never data.
 //
 // # Suspicion
 //

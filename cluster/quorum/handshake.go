@@ -39,6 +39,8 @@ type status struct {
 	Members map[int32]protocol.UUID `json:"members"`
 	Refusal string                  `json:"refusal,omitempty"`
 	Pulse   *pulse                  `json:"pulse,omitempty"` // nil from earlier releases
+	// Campaign is the last term for which it has taken its turn. It is sent before that is stored.
+	Campaign uint64 `json:"campaign,omitempty"`
 }
 
 // A refusal is a peer's reason for closing a stream.

@@ -58,7 +58,8 @@ type Member struct {
 	commits     map[int32]chan commit    // by follower; capacity 1, a new commit replaces the old
 	confirming  map[int32]chan struct{}  // by follower; semaphore of maxConfirmations
 	offered     map[int32]*atomic.Uint64 // by follower; the last term in which Resign chose it
-	outranked   chan struct{}            // capacity 1; a candidate has a shorter log than this node
+	outranked   chan uint64              // capacity 1; the term of a candidate with a shorter log
+	campaign    atomic.Uint64            // the last term for which this node has taken its turn
 	started     chan struct{}
 	warnings    loglimit.Limiter
 	disk        diskwatch.Disk // of the stores
@@ -66,12 +67,12 @@ type Member struct {
 	ctx         context.Context
 	cancel      context.CancelFunc
 
-	mu         sync.Mutex     // guards the fields below
-	running    sync.WaitGroup // added to only until ctx is canceled
-	watches    map[int32]*watch
-	progress   map[int32]Progress
-	lostLeader bool          // the leader has ended or is shunned, and supervise has not seen that
-	changed    chan struct{} // closed and replaced by notify
+	mu       sync.Mutex     // guards the fields below
+	running  sync.WaitGroup // added to only until ctx is canceled
+	watches  map[int32]*watch
+	progress map[int32]Progress
+	lostTerm uint64        // its leader has ended or is shunned, and supervise has not seen that
+	changed  chan struct{} // closed and replaced by notify
 }
 
 // Open starts raft on the stores and begins to dial the other voters. It does not wait for them.
@@ -88,7 +89,7 @@ func Open(o Options) (*Member, error) {
 		opts: o, self: self, incarnation: protocol.NewUUID(),
 		commits: map[int32]chan commit{}, confirming: map[int32]chan struct{}{},
 		offered: map[int32]*atomic.Uint64{}, started: make(chan struct{}),
-		outranked: make(chan struct{}, 1), warnings: loglimit.Limiter{Window: time.Minute},
+		outranked: make(chan uint64, 1), warnings: loglimit.Limiter{Window: time.Minute},
 		watches: map[int32]*watch{}, progress: map[int32]Progress{}, changed: make(chan struct{}),
 	}
 	m.disk.Name = "its metadata directory"
@@ -299,6 +300,7 @@ func (m *Member) status() status {
 	return status{
 		identity: m.self, Incarnation: m.incarnation, ClusterID: m.opts.ClusterID(),
 		Leader: m.Leader(), Members: m.members(), Pulse: m.opinion.Load().pulse,
+		Campaign: m.campaign.Load(),
 	}
 }
 

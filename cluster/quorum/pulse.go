@@ -53,6 +53,7 @@ type opinion struct {
 	pulse    *pulse    // nil if this node takes no part in suspicion
 	suspects []Suspect // the newest verdict of a leader
 	shunned  []int32   // nodes that this one neither follows nor votes for
+	accused  bool      // this node finds fault with itself
 }
 
 // Suspects returns the nodes that the active controller suspects, as far as this node has heard.
@@ -203,7 +204,7 @@ func (mo *monitor) judge(pulses map[int32]*pulse, leaders []int32) *opinion {
 	healthy := len(pulses)
 	for _, f := range found {
 		if f.Node == self {
-			return &opinion{pulse: o.pulse, suspects: o.suspects}
+			return &opinion{pulse: o.pulse, suspects: o.suspects, accused: true}
 		} else if pulses[f.Node] != nil {
 			healthy--
 		}
@@ -224,11 +225,11 @@ func (mo *monitor) publish(o *opinion) {
 		return
 	}
 	m.opinion.Store(o)
-	leader := m.Leader()
+	term, leader := m.raft.CurrentTerm(), m.Leader()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if slices.Contains(o.shunned, leader) && !slices.Contains(old.shunned, leader) {
-		m.lostLeader = true
+		m.lostTerm = term
 	}
 	m.notifyLocked()
 }

@@ -27,6 +27,7 @@ const (
 func (m *Member) supervise() {
 	var form, campaign, report <-chan time.Time
 	var contact time.Time // raft's last contact when the leader was lost
+	var term uint64       // the term that has no leader
 	fresh := true         // no leader has been seen and no election started
 	joined := false       // a leader has been seen
 	for {
@@ -50,24 +51,25 @@ func (m *Member) supervise() {
 		}
 		m.admit()
 		m.forgetStaleLeader()
-		lost := m.takeLostLeader()
-		if lost {
+		lost := m.takeLostTerm()
+		if lost > 0 {
 			contact = m.raft.LastContact()
 		}
-		if lost || fresh && m.leaderless() {
+		if lost > 0 || fresh && m.leaderless() {
+			term = cmp.Or(lost, m.raft.CurrentTerm())
 			fresh, campaign = false, time.After(time.Duration(m.rank(leader))*campaignStep)
 		}
 		select {
 		case <-changed:
 		case <-form:
 			m.bootstrap()
-		case <-m.outranked:
+		case term = <-m.outranked:
 			// The candidate has deposed the leader, perhaps before this node found fault with it.
 			contact = m.raft.LastContact()
 			campaign = time.After(time.Duration(max(m.rank(-1), 1)) * campaignStep)
 		case <-campaign:
 			if m.raft.LastContact().Equal(contact) && m.raft.State() == raft.Follower {
-				m.startElection() // this node has neither voted nor heard of a leader since
+				m.takeTurn(term) // this node has neither voted nor heard of a leader since
 			}
 		case <-report:
 			report = time.After(m.reportWaiting(joined))
@@ -182,11 +184,11 @@ func (m *Member) leaderless() bool {
 	return len(m.members()) > 0 && m.HasMajority()
 }
 
-func (m *Member) takeLostLeader() bool {
+func (m *Member) takeLostTerm() uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	lost := m.lostLeader
-	m.lostLeader = false
+	lost := m.lostTerm
+	m.lostTerm = 0
 	return lost
 }
 
@@ -200,6 +202,19 @@ func (m *Member) rank(lost int32) (n int) {
 		}
 	}
 	return n
+}
+
+// takeTurn starts an election, unless another voter has started one after term. On slow disks its
+// request takes longer than a turn.
+func (m *Member) takeTurn(term uint64) {
+	for _, id := range m.self.Voters {
+		if s, err := m.watched(id); err == nil && id != m.self.NodeID && s.Campaign > term {
+			return
+		}
+	}
+	m.campaign.Store(m.raft.CurrentTerm() + 1)
+	m.notify()
+	m.startElection()
 }
 
 // startElection sends raft the message of a leadership transfer, which skips its timers.

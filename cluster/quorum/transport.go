@@ -38,17 +38,19 @@ func (t *transport) pump(ctx context.Context) {
 				rpc.Respond(nil, errShunned)
 				continue
 			}
-			var behind bool // a candidate that skipped the pre-vote will not get this node's vote
+			var lost uint64 // the term of a candidate that skipped the pre-vote and is behind
 			switch req := rpc.Command.(type) {
 			case *raft.RequestVoteRequest:
 				t.disguise(&req.RPCHeader)
-				behind = req.LeadershipTransfer && req.LastLogIndex < t.m.raft.LastIndex()
+				if req.LeadershipTransfer && req.LastLogIndex < t.m.raft.LastIndex() {
+					lost = req.Term
+				}
 			case *raft.RequestPreVoteRequest:
 				t.disguise(&req.RPCHeader)
 			}
-			if t.deliver(ctx, rpc); behind {
+			if t.deliver(ctx, rpc); lost > 0 && !t.m.opinion.Load().accused {
 				select {
-				case t.m.outranked <- struct{}{}:
+				case t.m.outranked <- lost:
 				default:
 				}
 			}

@@ -113,7 +113,7 @@ func (m *Member) noteStatus(id int32, s status, conn net.Conn, err error) {
 		m.opts.Logger.Log(m.ctx, m.warnings.Level("out", err.Error()), "refused by a voter",
 			slog.Int("voter", int(id)), slog.String("reason", err.Error()))
 	}
-	leader := m.Leader()
+	term, leader := m.raft.CurrentTerm(), m.Leader()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	w := m.watches[id]
@@ -126,7 +126,7 @@ func (m *Member) noteStatus(id int32, s status, conn net.Conn, err error) {
 	restarted := !before.last.Incarnation.IsZero() && w.last.Incarnation != before.last.Incarnation
 	if id == leader && id != m.self.NodeID &&
 		(restarted || gone && !errors.Is(before.err, syscall.ECONNREFUSED)) {
-		m.lostLeader = true
+		m.lostTerm = term
 	}
 	if (err == nil) != (before.err == nil) || err != nil && err.Error() != before.err.Error() ||
 		!reflect.DeepEqual(w.last, before.last) {

@@ -1,0 +1,128 @@
+package quorum
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+
+	"oncelog/config"
+	"oncelog/protocol"
+)
+
+// A testVoter is a member with a disk that can be slow, and dials that can be dropped.
+type testVoter struct {
+	*raft.InmemStore
+	member atomic.Pointer[Member]
+	fsync  atomic.Int64
+	cut    atomic.Bool
+}
+
+func (v *testVoter) Set(key, value []byte) error {
+	time.Sleep(time.Duration(v.fsync.Load()))
+	return v.InmemStore.Set(key, value)
+}
+
+func (v *testVoter) SetUint64(key []byte, value uint64) error {
+	time.Sleep(time.Duration(v.fsync.Load()))
+	return v.InmemStore.SetUint64(key, value)
+}
+
+type cutConn struct {
+	net.Conn
+	cut *atomic.Bool
+}
+
+func (c cutConn) Write(b []byte) (int, error) {
+	if c.cut.Load() {
+		return len(b), nil
+	}
+	return c.Conn.Write(b)
+}
+
+func (c cutConn) Read(b []byte) (int, error) {
+	for {
+		if n, err := c.Conn.Read(b); err != nil || !c.cut.Load() {
+			return n, err
+		}
+	}
+}
+
+// startVoters returns three voters that have a leader. Raft's timers are too slow to help them.
+func startVoters(t *testing.T) map[int32]*testVoter {
+	voters := map[int32]*testVoter{1: {}, 2: {}, 3: {}}
+	var accepting sync.WaitGroup
+	t.Cleanup(accepting.Wait)
+	for id, v := range voters {
+		v.InmemStore = raft.NewInmemStore()
+		conf := raft.DefaultConfig()
+		conf.Logger, conf.CommitTimeout = hclog.NewNullLogger(), 200*time.Millisecond
+		conf.HeartbeatTimeout, conf.ElectionTimeout = time.Minute, time.Minute
+		conf.LeaderLeaseTimeout = time.Minute
+		m, err := Open(Options{
+			NodeID: id, Voters: []config.Voter{{ID: 1}, {ID: 2}, {ID: 3}},
+			ClusterID: func() string { return "" }, Raft: conf, Machine: &raft.MockFSM{},
+			Log: v, Stable: v, Snapshots: raft.NewInmemSnapshotStore(),
+			Dial: func(_ context.Context, to int32) (net.Conn, error) {
+				peer := voters[to].member.Load()
+				if peer == nil {
+					return nil, syscall.ECONNREFUSED
+				}
+				near, far := net.Pipe()
+				accepting.Go(func() {
+					defer far.Close()
+					io.ReadFull(far, make([]byte, len(protocol.StreamMagic)))
+					peer.Accept(t.Context(), far, nil)
+				})
+				return cutConn{near, &v.cut}, nil
+			},
+			RequestTimeout: 2 * time.Second, Failed: func(err error) { t.Error(err) },
+			Logger: slog.New(slog.DiscardHandler), SuspicionTimeout: 750 * time.Millisecond,
+			Examine: func(time.Duration) Findings { return Findings{Serving: true} },
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		v.member.Store(m)
+		t.Cleanup(func() { m.Close() })
+	}
+	time.Sleep(time.Second)
+	return voters
+}
+
+// The old leader has the longest log, and can answer but not dial.
+func TestOneElectionSufficesOnSlowDisks(t *testing.T) {
+	for name, fsync := range map[string]struct{ leader, others time.Duration }{
+		"leader": {300 * time.Millisecond, 0},
+		"all":    {30 * time.Millisecond, 30 * time.Millisecond},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				voters := startVoters(t)
+				id := voters[1].member.Load().Leader()
+				old, other := voters[id], voters[id%3+1].member.Load()
+				term := other.raft.CurrentTerm()
+				for _, v := range voters {
+					v.fsync.Store(int64(fsync.others))
+				}
+				old.fsync.Store(int64(fsync.leader))
+				old.cut.Store(true)
+				old.member.Load().raft.Apply([]byte("x"), 0)
+				time.Sleep(3 * time.Second)
+				if now := other.raft.CurrentTerm(); now != term+1 ||
+					other.Leader() == id || other.Leader() < 0 {
+					t.Errorf("%d leads in term %d, after %d in %d", other.Leader(), now, id, term)
+				}
+			})
+		})
+	}
+}

@@ -58,6 +58,9 @@ type compaction struct {
 	// openTxns maps a snapshot's offset to the producers with an open transaction in it. It is
 	// loaded lazily.
 	openTxns map[int64][]int64
+	// recent holds the last five batches in the dirty range, oldest first, of each producer whose
+	// whole window is uncommitted.
+	recent map[int64]*[5]int64
 
 	read, written int64 // bytes
 	keyless       int64 // records dropped because they have no key
@@ -114,13 +117,13 @@ func (c *compaction) captureProducers() error {
 		return err
 	}
 	n, _ := c.p.mu.producers.Len()
-	c.last = make(map[int64]lastRecord, n)
+	c.last, c.recent = make(map[int64]lastRecord, n), map[int64]*[5]int64{}
 	c.highWatermark = c.p.view.highWatermark()
 	for e := range c.p.mu.producers.Entries() {
 		from := e.LastOffset
 		if clustered {
 			if from = c.p.mu.producers.WindowStart(e.ProducerID); from >= c.highWatermark {
-				from = 0
+				from, c.recent[e.ProducerID] = 0, new([5]int64)
 			}
 		}
 		c.last[e.ProducerID] = lastRecord{e.LastOffset, from, e.Epoch}
@@ -184,6 +187,11 @@ func (c *compaction) mapBatch(
 	if h.Control() {
 		_, err := txns.ObserveControl(b, h)
 		return err
+	}
+	if recent := c.recent[h.ProducerID]; recent != nil {
+		recent[copy(recent[:], recent[1:])] = h.BaseOffset
+		last := c.last[h.ProducerID]
+		c.last[h.ProducerID] = lastRecord{last.offset, recent[0], last.epoch}
 	}
 	if txns.ObserveData(h) {
 		return nil

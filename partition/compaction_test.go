@@ -201,7 +201,7 @@ func TestSmallMapCleansInParts(t *testing.T) {
 
 // A new copy of a compacted log recognizes every retry, whichever uncommitted batches it loses.
 func TestCompactionInAClusterKeepsTheProducerWindow(t *testing.T) {
-	const committed = 8
+	const committed = 30
 	for uncommitted := range int32(6) {
 		synctest.Test(t, func(t *testing.T) {
 			leader, replica, _ := compactedReplicas(t)
@@ -217,6 +217,11 @@ func TestCompactionInAClusterKeepsTheProducerWindow(t *testing.T) {
 				mustAppend(t, leader.Partition, batch(committed+seq))
 			}
 			leader.compactFully(t, start)
+			for b := range leader.log.Batches(0) {
+				if h := b.Header(); h.ProducerID == 7 && h.BaseSequence < committed-5 {
+					t.Errorf("%d uncommitted: sequence %d stays", uncommitted, h.BaseSequence)
+				}
+			}
 			if uncommitted > 0 {
 				must(t, follow(t, leader.Partition, 3).Truncate(end, start))
 			}

@@ -311,3 +311,16 @@ func (d *damagedDir) checkRestart(n *node, want int) {
 		d.t.Errorf("the loss was accepted, and it is offline: %v", p.Err())
 	}
 }
+
+// A directory that Kafka wrote last has nothing that vouches for its indexes.
+func TestTornTransactionIndexWithoutCounts(t *testing.T) {
+	d := newDamagedDir(t, true)
+	d.remove("/data/" + logdir.ManifestFile)
+	d.remove("/data/txnindex-checkpoint")
+	d.change(d.all(".txnindex")[0], cutBy(5))
+	n := d.open()
+	defer n.close()
+	p := n.Get("t", 0)
+	mustLead(t, p, 5)
+	d.checkServed(p, intact)
+}

@@ -64,8 +64,17 @@ func (x *txnIndex) unreadable() (bases []int64, err error) {
 	return bases, nil
 }
 
-// repairInvalid is like repairShort, and also loads the newest file or rebuilds it.
+// repairInvalid is like repairShort. It also rebuilds torn files, and loads the newest.
 func (x *txnIndex) repairInvalid() error {
+	x.mu.Lock()
+	for _, s := range x.mu.segments {
+		st, err := x.env.fsys.Stat(x.file(s.base))
+		if err == nil && st.Size()%controlmarkers.EntrySize != 0 && !s.loaded {
+			x.mu.durable = maps.Collect(maps.All(x.mu.durable))
+			x.mu.durable[s.base] = int(st.Size()/controlmarkers.EntrySize) + 1
+		}
+	}
+	x.mu.Unlock()
 	err := x.repairShort(slog.LevelWarn)
 	x.mu.Lock()
 	base := int64(-1)

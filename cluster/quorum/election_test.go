@@ -99,6 +99,25 @@ func startVoters(t *testing.T) map[int32]*testVoter {
 	return voters
 }
 
+func TestLateVoteRequestOfTheWinnerStartsNoElection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		voters := startVoters(t)
+		id := voters[1].member.Load().Leader()
+		winner, other := voters[id].member.Load(), id%3+1
+		term := winner.raft.CurrentTerm()
+		for range 10 { // some come just after a heartbeat
+			err := winner.transport.RequestVote(serverID(other),
+				address(other, winner.members()[other]), &raft.RequestVoteRequest{
+					RPCHeader: winner.header(), Term: term, LastLogIndex: 1,
+					LeadershipTransfer: true,
+				}, new(raft.RequestVoteResponse))
+			if time.Sleep(time.Second); err != nil || !winner.Leads(term) {
+				t.Fatalf("leads: %t, %v", winner.Leads(term), err)
+			}
+		}
+	})
+}
+
 // The old leader has the longest log, and can answer but not dial.
 func TestOneElectionSufficesOnSlowDisks(t *testing.T) {
 	for name, fsync := range map[string]struct{ leader, others time.Duration }{

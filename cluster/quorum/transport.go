@@ -42,7 +42,8 @@ func (t *transport) pump(ctx context.Context) {
 			switch req := rpc.Command.(type) {
 			case *raft.RequestVoteRequest:
 				t.disguise(&req.RPCHeader)
-				if req.LeadershipTransfer && req.LastLogIndex < t.m.raft.LastIndex() {
+				if req.LeadershipTransfer && req.LastLogIndex < t.m.raft.LastIndex() &&
+					req.Term > t.m.raft.CurrentTerm() { // else its entries may have overtaken it
 					lost = req.Term
 				}
 			case *raft.RequestPreVoteRequest:

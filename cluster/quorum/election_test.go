@@ -5,6 +5,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -35,6 +36,11 @@ func (v *testVoter) Set(key, value []byte) error {
 func (v *testVoter) SetUint64(key []byte, value uint64) error {
 	time.Sleep(time.Duration(v.fsync.Load()))
 	return v.InmemStore.SetUint64(key, value)
+}
+
+func (v *testVoter) StoreLogs(logs []*raft.Log) error {
+	time.Sleep(time.Duration(v.fsync.Load()))
+	return v.InmemStore.StoreLogs(logs)
 }
 
 type cutConn struct {
@@ -74,7 +80,9 @@ func startVoters(t *testing.T) map[int32]*testVoter {
 			Log: v, Stable: v, Snapshots: raft.NewInmemSnapshotStore(),
 			Dial: func(_ context.Context, to int32) (net.Conn, error) {
 				peer := voters[to].member.Load()
-				if peer == nil {
+				if peer == nil && v.cut.Load() {
+					return nil, syscall.ETIMEDOUT
+				} else if peer == nil {
 					return nil, syscall.ECONNREFUSED
 				}
 				near, far := net.Pipe()
@@ -114,6 +122,25 @@ func TestLateVoteRequestOfTheWinnerStartsNoElection(t *testing.T) {
 			if time.Sleep(time.Second); err != nil || !winner.Leads(term) {
 				t.Fatalf("leads: %t, %v", winner.Leads(term), err)
 			}
+		}
+	})
+}
+
+// The voter with the first turn misses the end of the leader.
+func TestLastEntryOfALostLeaderCancelsNoTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		voters := startVoters(t)
+		id := voters[1].member.Load().Leader()
+		rest := slices.DeleteFunc([]int32{1, 2, 3}, func(other int32) bool { return other == id })
+		first, second := voters[rest[0]], voters[rest[1]]
+		blind := first.member.Load()
+		second.fsync.Store(int64(50 * time.Millisecond))
+		voters[id].member.Load().raft.Apply([]byte("x"), 0)
+		synctest.Wait()
+		first.cut.Store(true)
+		voters[id].member.Swap(nil).Disconnect()
+		if time.Sleep(time.Second / 2); blind.Leader() != rest[1] {
+			t.Errorf("the leader is %d, want %d", blind.Leader(), rest[1])
 		}
 	})
 }

@@ -26,10 +26,11 @@ const (
 // supervise forms the quorum, admits replaced voters and shortens elections.
 func (m *Member) supervise() {
 	var form, campaign, report <-chan time.Time
-	var contact time.Time // raft's last contact when the leader was lost
-	var term uint64       // the term that has no leader
-	fresh := true         // no leader has been seen and no election started
-	joined := false       // a leader has been seen
+	var contact time.Time   // raft's last contact when the leader was lost
+	var term uint64         // the term that has no leader
+	lostLeader := int32(-1) // an entry of that one may still have been on its way
+	fresh := true           // no leader has been seen and no election started
+	joined := false         // a leader has been seen
 	for {
 		changed := m.Changed()
 		leader := m.Leader()
@@ -53,7 +54,7 @@ func (m *Member) supervise() {
 		m.forgetStaleLeader()
 		lost := m.takeLostTerm()
 		if lost > 0 {
-			contact = m.raft.LastContact()
+			contact, lostLeader = m.raft.LastContact(), leader
 		}
 		if lost > 0 || fresh && m.leaderless() {
 			term = cmp.Or(lost, m.raft.CurrentTerm())
@@ -68,8 +69,9 @@ func (m *Member) supervise() {
 			contact = m.raft.LastContact()
 			campaign = time.After(time.Duration(max(m.rank(-1), 1)) * campaignStep)
 		case <-campaign:
-			if m.raft.LastContact().Equal(contact) && m.raft.State() == raft.Follower {
-				m.takeTurn(term) // this node has neither voted nor heard of a leader since
+			if m.raft.State() == raft.Follower && (m.raft.LastContact().Equal(contact) ||
+				lostLeader >= 0 && m.Leader() == lostLeader && m.raft.CurrentTerm() == term) {
+				m.takeTurn(term) // this node has neither voted nor heard of a new leader since
 			}
 		case <-report:
 			report = time.After(m.reportWaiting(joined))

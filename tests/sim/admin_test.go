@@ -70,24 +70,28 @@ func (a admin) deleteRecords(node int) (err error) {
 	for index := range int32(partitions) {
 		tp := topicPartition{trimmedTopic, index}
 		end, err := a.latest(node, tp, 0)
-		if err != nil {
+		if err != nil || a.sparing.Load() {
 			continue
 		}
 		offset := max(0, end-a.rng.Int64N(pick[int64](a.rng, 3, 20)))
-		a.history.locked(func() { a.history.deleted[tp] = max(a.history.deleted[tp], offset) })
-		_, err = ask[*kmsg.DeleteRecordsResponse](a.sim, node, &kmsg.DeleteRecordsRequest{
-			Version: 2, TimeoutMillis: 200, Topics: []kmsg.DeleteRecordsRequestTopic{{
-				Topic: tp.topic,
-				Partitions: []kmsg.DeleteRecordsRequestTopicPartition{
-					{Partition: index, Offset: offset},
-				},
-			}},
-		})
-		if err != nil {
+		if err := a.trim(node, tp, offset); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (s *sim) trim(node int, tp topicPartition, offset int64) error {
+	s.history.locked(func() { s.history.deleted[tp] = max(s.history.deleted[tp], offset) })
+	_, err := ask[*kmsg.DeleteRecordsResponse](s, node, &kmsg.DeleteRecordsRequest{
+		Version: 2, TimeoutMillis: 200, Topics: []kmsg.DeleteRecordsRequestTopic{{
+			Topic: tp.topic,
+			Partitions: []kmsg.DeleteRecordsRequestTopicPartition{
+				{Partition: tp.partition, Offset: offset},
+			},
+		}},
+	})
+	return err
 }
 
 // changeConfig sets a config that leaves the guarantees as they are.

@@ -21,7 +21,7 @@ import (
 type ambush struct {
 	*nemesis
 	probe     *probe
-	tp        topicPartition // has no other writer
+	tp        topicPartition // has no other writer, unless it is of trimmedTopic
 	leader    *node          // of tp; if possible, not the controller
 	followers []*node
 	witness   int // the controller, which is asked for the state of tp
@@ -49,6 +49,7 @@ func ambushes() []option {
 		ambushOption("moved-proposal", 10, probeTopic, (*ambush).moveProposal),
 		ambushOption("copied-leader", 10, rolledTopic, (*ambush).leadFromCopy),
 		ambushOption("unsynced-roll", 8, rolledTopic, (*ambush).cutPowerInRoll),
+		ambushOption("trimmed-tail", 8, trimmedTopic, (*ambush).trimInsideTail),
 	}
 }
 
@@ -104,13 +105,16 @@ func (a *ambush) awaitISR(size int) {
 // write writes a record at the leader. It returns its offset, or -1 unless it is acknowledged in d.
 func (a *ambush) write(acks int16, d time.Duration) int64 {
 	key := fmt.Append(nil, a.rng.Uint32())
+	if a.tp.topic == trimmedTopic {
+		key = []byte(fillerKey)
+	}
 	return a.writeRecord(acks, d, protocol.Record{Key: key, Value: key})
 }
 
-func (a *ambush) writeRecord(acks int16, d time.Duration, r protocol.Record) int64 {
+func (a *ambush) writeRecord(acks int16, d time.Duration, rs ...protocol.Record) int64 {
 	ctx, cancel := context.WithTimeout(a.ctx, d)
 	defer cancel()
-	req := produceRequest(a.tp, nil, a.now(), r)
+	req := produceRequest(a.tp, nil, a.now(), rs...)
 	req.Acks, req.TimeoutMillis = acks, int32(d.Milliseconds())
 	offset, err := produceAt(ctx, a.operator, a.leader.id, req)
 	if err != nil {
@@ -344,6 +348,29 @@ func (a *ambush) cutPowerInRoll() {
 		n.process.Load().end(ending{powerLoss: a.mayLoseData(), downtime: func() {}})
 		a.eventually("the ISRs are whole after a power loss", a.whole)
 	}
+}
+
+// trimInsideTail moves the log start into a dead leader's unreplicated tail, and into a batch.
+func (a *ambush) trimInsideTail() {
+	a.sparing.Store(true) // a later deletion would restart the replica
+	defer a.sparing.Store(false)
+	first, second := a.starve(a.followers[0]), a.starve(a.followers[1])
+	for range 20 {
+		a.write(1, time.Second)
+	}
+	trimmed := make(chan struct{})
+	a.leader.process.Load().end(ending{downtime: func() { <-trimmed }})
+	first()
+	second()
+	a.witness = a.followers[0].id
+	a.awaitISR(2)
+	a.leader = a.nodes[max(1, a.state().LeaderID)-1]
+	batch := slices.Repeat([]protocol.Record{{Key: []byte(fillerKey), Value: []byte{}}}, 40)
+	if base := a.writeRecord(-1, time.Second, batch...); base >= 0 {
+		a.trim(a.leader.id, a.tp, base+2)
+	}
+	close(trimmed)
+	a.eventually("a replica that diverges below the log start returns", a.whole)
 }
 
 // checkEligible checks that every replica that may be elected has an acknowledged offset.

@@ -92,6 +92,7 @@ func (s *sim) chooseOptions() {
 	for _, a := range ambushes() { // they wait for followers to lag, which "lasting" prolongs
 		s.on[a.name] = s.on[a.name] && !s.on["lasting"] && s.size > 1
 	}
+	s.on["delete-records"] = s.on["delete-records"] || s.on["trimmed-tail"]
 	s.on["moves"] = s.on["moves"] || s.on["moved-proposal"]
 	s.on["compaction"] = s.on["compaction"] || s.on["copied-leader"] || s.on["unsynced-roll"]
 }

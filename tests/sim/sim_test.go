@@ -65,6 +65,7 @@ type sim struct {
 	unrepeated int         // a host whose requests the network does not duplicate
 	healthy    bool        // every fault has ended
 	over       atomic.Bool // nodes stay down
+	sparing    atomic.Bool // the admin deletes no records
 	trap       atomic.Pointer[trap]
 	groups     atomic.Pointer[workload.Groups]
 	history    history

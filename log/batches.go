@@ -1,9 +1,11 @@
 package log
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"iter"
+	"sort"
 
 	"oncelog/protocol"
 )
@@ -33,6 +35,25 @@ func (l *Log) Batches(from int64) iter.Seq2[protocol.Batch, error] {
 			}
 		}
 	}
+}
+
+// Gap returns the longest range [from, to) around offset that is in no batch of l, from the log
+// start on. The range is empty if a batch contains offset.
+func Gap(l *Log, offset int64) (from, to int64, err error) {
+	nextBase := func(offset int64) int64 {
+		for b, failed := range l.Batches(offset) {
+			if err = cmp.Or(err, failed); failed == nil {
+				return b.Header().BaseOffset
+			}
+		}
+		return l.End()
+	}
+	if to = nextBase(offset); to <= offset || err != nil {
+		return offset, offset, err
+	}
+	start := min(l.Start(), offset)
+	n := sort.Search(int(offset-start), func(i int) bool { return nextBase(start+int64(i)) >= to })
+	return start + int64(n), to, err
 }
 
 // A batchReader reads batches sequentially across segments. It is owned by one goroutine.

@@ -94,6 +94,24 @@ func (e epochs) diverging(r ReadRequest, o Offsets) (*EpochEnd, error) {
 	return nil, nil
 }
 
+// divergingInGap cuts a follower back to the start of a gap between two epochs in which it ends.
+// Epochs that were derived from a compacted log may begin too late, so nothing vouches for its
+// records there. It lacks the committed batch after the gap, so it is neither in sync nor eligible.
+func divergingInGap(p *Partition, r *ReadRequest, o Offsets) (*EpochEnd, error) {
+	e := p.epochs.get()
+	if _, compacted := p.cleaning.checkpoint(); !compacted || r.LastFetchedEpoch >= e.latest() ||
+		r.Offset <= o.Start || r.Offset >= o.End {
+		return nil, nil
+	}
+	from, to, err := log.Gap(p.log, r.Offset-1)
+	if err != nil {
+		return nil, p.readError(err)
+	} else if from == to || e.at(to) <= r.LastFetchedEpoch {
+		return nil, nil
+	}
+	return &EpochEnd{r.LastFetchedEpoch, from}, nil
+}
+
 // epochCache holds a partition's leader epochs and keeps leader-epoch-checkpoint up to date.
 type epochCache struct {
 	current atomic.Pointer[epochs] // replaced under Partition.mu; read without a lock

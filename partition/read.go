@@ -45,6 +45,9 @@ func (p *Partition) read(r *ReadRequest) (res ReadResult, err error) {
 	res = ReadResult{HW: o.HW, LSO: o.LSO, LogStart: o.Start, LeaderEpoch: o.LeaderEpoch}
 	if r.LastFetchedEpoch >= 0 {
 		res.Diverging, err = p.epochs.get().diverging(*r, o)
+		if err == nil && res.Diverging == nil && r.Isolation == ReadLogEnd {
+			res.Diverging, err = divergingInGap(p, r, o)
+		}
 		if err != nil || res.Diverging != nil {
 			return res, err
 		}

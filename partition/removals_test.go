@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -265,5 +266,28 @@ func TestMoveKeepsTheHorizon(t *testing.T) {
 	moved, err := d.Move(context.Background(), p, d.IDs()[1], start)
 	if must(t, err); removalsSince(moved, 0).Horizon != 3 {
 		t.Errorf("%+v", removalsSince(moved, 0))
+	}
+}
+
+// The leader is a copy of a compacted log, which does not show where its second epoch began.
+func TestDivergenceInsideACompactedGap(t *testing.T) {
+	for shared := range 3 {
+		for tail := 1; tail <= 6; tail++ {
+			synctest.Test(t, func(t *testing.T) {
+				deposed, successor, replica := compactedReplicas(t)
+				deposed.put(t, []string{"a", "b"}[:shared]...)
+				successor.catchUp(t, deposed.Partition)
+				deposed.put(t, slices.Repeat([]string{"lost"}, tail)...)
+				leadWithISR(t, successor.Partition, 2, 1)
+				successor.put(t, "k", "k", "k", "k", "k", "c", "d")
+				successor.compactFully(t, start)
+				replica.catchUp(t, successor.Partition)
+				leadWithISR(t, replica.Partition, 3, 1)
+				deposed.catchUp(t, replica.Partition)
+				if n := deposed.recopies(); n != 0 {
+					t.Errorf("%d shared, a tail of %d: %d copies", shared, tail, n)
+				}
+			})
+		}
 	}
 }

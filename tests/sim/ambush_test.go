@@ -48,6 +48,7 @@ func ambushes() []option {
 		ambushOption("raised-minimum", 10, probeTopic, (*ambush).raiseMinimum),
 		ambushOption("moved-proposal", 10, probeTopic, (*ambush).moveProposal),
 		ambushOption("copied-leader", 10, rolledTopic, (*ambush).leadFromCopy),
+		ambushOption("compacted-tail", 10, rolledTopic, (*ambush).compactOverTail),
 		ambushOption("unsynced-roll", 8, rolledTopic, (*ambush).cutPowerInRoll),
 		ambushOption("trimmed-tail", 8, trimmedTopic, (*ambush).trimInsideTail),
 	}
@@ -325,8 +326,13 @@ func (a *ambush) leadFromCopy() {
 	defer a.starve(a.followers[0])()
 	a.writeRecord(-1, 2*a.maxLag, protocol.Record{Key: key})
 	a.roll(6, 500*time.Millisecond) // the cleaner passes twice
+	a.handToCopy(a.followers[1])
+}
+
+// handToCopy makes a follower copy the partition again, and restarts the leader.
+func (a *ambush) handToCopy(n *node) {
 	a.lossy, a.damaged = true, true
-	a.followers[1].process.Load().end(ending{downtime: func() {}, damage: func(disk *vfs.Mem) {
+	n.process.Load().end(ending{downtime: func() {}, damage: func(disk *vfs.Mem) {
 		for _, dir := range a.logDirs() {
 			a.removeReplica(disk, path.Join(dir, a.tp.String()), 0)
 		}
@@ -354,23 +360,45 @@ func (a *ambush) cutPowerInRoll() {
 func (a *ambush) trimInsideTail() {
 	a.sparing.Store(true) // a later deletion would restart the replica
 	defer a.sparing.Store(false)
+	revive := a.dieWithTail(20)
+	batch := slices.Repeat([]protocol.Record{{Key: []byte(fillerKey), Value: []byte{}}}, 40)
+	if base := a.writeRecord(-1, time.Second, batch...); base >= 0 {
+		a.trim(a.leader.id, a.tp, base+2)
+	}
+	revive()
+	a.eventually("a replica that diverges below the log start returns", a.whole)
+}
+
+// compactOverTail compacts the offsets of a dead leader's unreplicated tail away. It returns to a
+// leader that has derived its epochs from what is left.
+func (a *ambush) compactOverTail() {
+	revive, key := a.dieWithTail(3), []byte("overwritten")
+	for range 8 {
+		a.writeRecord(-1, time.Second, protocol.Record{Key: key, Value: key})
+		sleep(a.ctx, 250*time.Millisecond)
+	}
+	if a.followers[0] == a.leader {
+		a.followers[0] = a.followers[1]
+	}
+	a.handToCopy(a.followers[0])
+	revive()
+	a.eventually("a replica that diverges among compacted offsets returns", a.whole)
+}
+
+// dieWithTail kills the leader after n records that no follower gets, and aims at its successor.
+func (a *ambush) dieWithTail(n int) (revive func()) {
 	first, second := a.starve(a.followers[0]), a.starve(a.followers[1])
-	for range 20 {
+	for range n {
 		a.write(1, time.Second)
 	}
-	trimmed := make(chan struct{})
-	a.leader.process.Load().end(ending{downtime: func() { <-trimmed }})
+	revived := make(chan struct{})
+	a.leader.process.Load().end(ending{downtime: func() { <-revived }})
 	first()
 	second()
 	a.witness = a.followers[0].id
 	a.awaitISR(2)
 	a.leader = a.nodes[max(1, a.state().LeaderID)-1]
-	batch := slices.Repeat([]protocol.Record{{Key: []byte(fillerKey), Value: []byte{}}}, 40)
-	if base := a.writeRecord(-1, time.Second, batch...); base >= 0 {
-		a.trim(a.leader.id, a.tp, base+2)
-	}
-	close(trimmed)
-	a.eventually("a replica that diverges below the log start returns", a.whole)
+	return func() { close(revived) }
 }
 
 // checkEligible checks that every replica that may be elected has an acknowledged offset.

@@ -40,8 +40,8 @@
 //
 // An ambush (ambush_test.go) is a sequence of faults for a state that chance rarely reaches: a
 // failed or damaged replica on a node that is not restarted, a leader that is alone in its ISR or
-// has an old image, a deposed coordinator, a log start within a dead leader's tail. It can hold
-// back one kind of request, so that no node becomes suspect.
+// has an old image, a deposed coordinator, a log start or a compacted gap within a dead leader's
+// tail. It can hold back one kind of request, so that no node becomes suspect.
 //
 // Without flush.messages=1, only one node loses data until the ISRs are whole again. With it, any
 // node may lose power at any time. Raft uses its real store, in a temporary directory. The nodes

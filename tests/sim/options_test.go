@@ -94,7 +94,8 @@ func (s *sim) chooseOptions() {
 	}
 	s.on["delete-records"] = s.on["delete-records"] || s.on["trimmed-tail"]
 	s.on["moves"] = s.on["moves"] || s.on["moved-proposal"]
-	s.on["compaction"] = s.on["compaction"] || s.on["copied-leader"] || s.on["unsynced-roll"]
+	s.on["compaction"] = s.on["compaction"] || s.on["copied-leader"] || s.on["unsynced-roll"] ||
+		s.on["compacted-tail"]
 }
 
 func (s *sim) enabled() (names []string) {

@@ -16,7 +16,8 @@ var (
 	// LostDirectory is Kafka's id for a replica that has failed.
 	LostDirectory = [16]byte{15: 1}
 	// DiscardedDirectory makes the broker replace its replica with a new copy. The replica stops
-	// being eligible to lead, so the assignment is ignored unless another one is in sync.
+	// being eligible to lead, so the assignment is ignored unless two others are in sync, or one if
+	// the replica is in LostDirectory.
 	DiscardedDirectory = [16]byte{15: 3}
 )
 
@@ -103,9 +104,11 @@ func (d *decider) assignDirectories(brokerID int32, placements []Placement) []re
 		}
 		p, w := &t.Partitions[a.Index], wish{broker: brokerID, directory: &a.Directory}
 		if a.Directory == DiscardedDirectory {
-			if w.loss = lostAll; len(without(p.ISR, brokerID)) == 0 {
+			others := len(without(p.ISR, brokerID))
+			if others == 0 || others == 1 && p.Directory(brokerID) != LostDirectory {
 				continue
 			}
+			w.loss = lostAll
 		}
 		if slices.Contains(p.Replicas, brokerID) && p.Directory(brokerID) != a.Directory &&
 			!e.changed[partitionID{t.ID, a.Index}] {

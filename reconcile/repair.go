@@ -19,7 +19,7 @@ import (
 //  3. The node replaces the replica with an empty one and records its real directory. The replica
 //     then follows the leader and joins the ISR.
 //
-// cluster.Controller.AssignDirectories starts at step 2 for any replica, faulty or not.
+// cluster.Controller.AssignDirectories starts at step 2 for a replica without a fault.
 
 const (
 	repairInterval = time.Second // between checks while a replica is being repaired

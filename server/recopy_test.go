@@ -252,9 +252,10 @@ func TestDamageThatCompactionFindsIsRepaired(t *testing.T) {
 	})
 }
 
-func TestAnyReplicaButTheLastCanBeDiscarded(t *testing.T) {
+// The request may be old when the controller gets it, and a single copy could lose power.
+func TestIntactReplicaIsDiscardedOnlyIfTwoOthersAreInSync(t *testing.T) {
 	withFaultyCluster(t, func(t *testing.T, c *faultyCluster) {
-		c.fill(1, 2)
+		c.fill(1, 2, 3)
 		discard := func(id int32) (replaced bool) {
 			old := c.replica(id)
 			ctrl := c.nodes[c.controller()].ctrl
@@ -267,11 +268,11 @@ func TestAnyReplicaButTheLastCanBeDiscarded(t *testing.T) {
 			time.Sleep(time.Minute)
 			return c.replica(id) != old
 		}
-		if !discard(1) || len(c.partition("t", 0).ISR) != 2 || len(c.offsetsOn(1)) != 3 {
+		if !discard(1) || len(c.partition("t", 0).ISR) != 3 || len(c.offsetsOn(1)) != 3 {
 			t.Errorf("the leader was not copied again: %+v", c.partition("t", 0))
 		}
-		if c.stop(1); discard(2) || c.partition("t", 0).Leader != 2 {
-			t.Errorf("the last copy was discarded: %+v", c.partition("t", 0))
+		if c.stop(1); discard(2) || len(c.partition("t", 0).ISR) != 2 {
+			t.Errorf("one of two copies was discarded: %+v", c.partition("t", 0))
 		}
 	})
 }

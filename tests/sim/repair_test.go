@@ -11,8 +11,8 @@ import (
 	"oncelog/survey"
 )
 
-// copyAgain asks a node, or all at once, to discard some replicas and copy them again. That may
-// leave one copy, so it counts as a loss of data.
+// copyAgain asks a node, or all at once, to discard some replicas and copy them again. That counts
+// as a loss of data.
 func (m *nemesis) copyAgain(n *node, _ time.Duration) {
 	if !m.mayLoseData() {
 		return

@@ -26,6 +26,7 @@ type testVoter struct {
 	member atomic.Pointer[Member]
 	fsync  atomic.Int64
 	cut    atomic.Bool
+	resets atomic.Int32 // a new value breaks the connections that it has dialed
 }
 
 func (v *testVoter) Set(key, value []byte) error {
@@ -45,22 +46,24 @@ func (v *testVoter) StoreLogs(logs []*raft.Log) error {
 
 type cutConn struct {
 	net.Conn
-	cut *atomic.Bool
+	*testVoter
+	born int32 // the value of resets
 }
 
 func (c cutConn) Write(b []byte) (int, error) {
-	if c.cut.Load() {
+	if c.cut.Load() || c.resets.Load() != c.born {
 		return len(b), nil
 	}
 	return c.Conn.Write(b)
 }
 
 func (c cutConn) Read(b []byte) (int, error) {
-	for {
+	for c.resets.Load() == c.born {
 		if n, err := c.Conn.Read(b); err != nil || !c.cut.Load() {
 			return n, err
 		}
 	}
+	return 0, &net.OpError{Op: "read", Err: syscall.ECONNRESET}
 }
 
 // startVoters returns three voters that have a leader. Raft's timers are too slow to help them.
@@ -91,7 +94,7 @@ func startVoters(t *testing.T) map[int32]*testVoter {
 					io.ReadFull(far, make([]byte, len(protocol.StreamMagic)))
 					peer.Accept(t.Context(), far, nil)
 				})
-				return cutConn{near, &v.cut}, nil
+				return cutConn{near, v, v.resets.Load()}, nil
 			},
 			RequestTimeout: 2 * time.Second, Failed: func(err error) { t.Error(err) },
 			Logger: slog.New(slog.DiscardHandler), SuspicionTimeout: 750 * time.Millisecond,
@@ -171,4 +174,31 @@ func TestOneElectionSufficesOnSlowDisks(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestBrokenIdleConnectionsCostNoElection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		voters := startVoters(t)
+		id := voters[1].member.Load().Leader()
+		next := id%3 + 1
+		first, to := voters[next].member.Load(), next%3+1
+		if to < next {
+			first, next, to = voters[to].member.Load(), to, next
+		}
+		voters[to].fsync.Store(int64(time.Millisecond))
+		voters[id].member.Load().raft.Apply([]byte("x"), 0) // the answers wait for its fsync
+		synctest.Wait()
+		var idle sync.WaitGroup
+		for range maxIdle {
+			idle.Go(func() { first.sendEmpty(to, commit{}) })
+		}
+		idle.Wait()
+		voters[next].resets.Add(1)
+		time.Sleep(time.Second)
+		voters[id].member.Swap(nil).Disconnect()
+		time.Sleep(campaignStep / 2)
+		if leader := voters[to].member.Load().Leader(); leader != next {
+			t.Errorf("the leader is %d, want %d", leader, next)
+		}
+	})
 }

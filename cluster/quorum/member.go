@@ -137,7 +137,7 @@ func (m *Member) openRaft() (err error) {
 		m: m, incoming: make(chan raft.RPC),
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 			Stream: m.streams, Logger: o.Raft.Logger, Timeout: o.RequestTimeout,
-			MaxPool:         4,
+			MaxPool:         maxIdle,
 			MaxRPCsInFlight: 1, // a pipeline would bypass transport.AppendEntries
 		}),
 	}

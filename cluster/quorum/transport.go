@@ -3,14 +3,20 @@ package quorum
 import (
 	"context"
 	"errors"
+	"io"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
 )
 
-// resendInterval is the longest pause between two attempts to reach a follower.
-const resendInterval = 200 * time.Millisecond
+const (
+	// resendInterval is the longest pause between two attempts to reach a follower.
+	resendInterval = 200 * time.Millisecond
+	// maxIdle is the number of idle connections that raft keeps to each voter.
+	maxIdle = 4
+)
 
 // transport is raft's network transport with a few repairs.
 type transport struct {
@@ -88,6 +94,38 @@ func (t *transport) deliver(ctx context.Context, rpc raft.RPC) {
 	}
 }
 
+// redialing repeats send while it fails on a connection that the other end has closed. Raft finds
+// that out about an idle connection only by using it, and would give up a vote for it.
+func redialing[Req, Resp any](
+	send func(raft.ServerID, raft.ServerAddress, Req, Resp) error,
+	id raft.ServerID, to raft.ServerAddress, req Req, resp Resp,
+) error {
+	for stale := 0; ; stale++ {
+		err := send(id, to, req, resp)
+		if codec, ok := err.(interface{ Cause() error }); ok {
+			err = codec.Cause()
+		}
+		if stale == maxIdle || !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) &&
+			!errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
+			return err
+		}
+	}
+}
+
+func (t *transport) RequestVote(
+	id raft.ServerID, to raft.ServerAddress,
+	req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
+) error {
+	return redialing(t.NetworkTransport.RequestVote, id, to, req, resp)
+}
+
+func (t *transport) RequestPreVote(
+	id raft.ServerID, to raft.ServerAddress,
+	req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
+) error {
+	return redialing(t.NetworkTransport.RequestPreVote, id, to, req, resp)
+}
+
 // AppendEntries repeats the request until it is answered or obsolete. Raft would back off for up to
 // ten seconds after failures, and a follower that has restarted would wait that long.
 func (t *transport) AppendEntries(
@@ -99,7 +137,7 @@ func (t *transport) AppendEntries(
 	nodeID, directory, _ := parseAddress(to)
 	for {
 		changed := m.Changed()
-		err := t.NetworkTransport.AppendEntries(id, to, req, resp)
+		err := redialing(t.NetworkTransport.AppendEntries, id, to, req, resp)
 		if err == nil {
 			m.noteProgress(nodeID, req, resp)
 			return nil
@@ -161,8 +199,8 @@ func (m *Member) sendEmpty(to int32, c commit) (resp raft.AppendEntriesResponse,
 	if c.index > 0 {
 		req.PrevLogEntry, req.PrevLogTerm, req.LeaderCommitIndex = c.index, c.term, c.index
 	}
-	err = m.transport.NetworkTransport.AppendEntries(serverID(to), address(to, directory),
-		&req, &resp)
+	err = redialing(m.transport.NetworkTransport.AppendEntries,
+		serverID(to), address(to, directory), &req, &resp)
 	return resp, err
 }
 

@@ -99,8 +99,8 @@ func (e epochs) diverging(r ReadRequest, o Offsets) (*EpochEnd, error) {
 // records there. It lacks the committed batch after the gap, so it is neither in sync nor eligible.
 func divergingInGap(p *Partition, r *ReadRequest, o Offsets) (*EpochEnd, error) {
 	e := p.epochs.get()
-	if _, compacted := p.cleaning.checkpoint(); !compacted || r.LastFetchedEpoch >= e.latest() ||
-		r.Offset <= o.Start || r.Offset >= o.End {
+	exact := e.at(e.end(r.LastFetchedEpoch, o.End).EndOffset) == o.LeaderEpoch // it began that one
+	if _, compacted := p.cleaning.checkpoint(); !compacted || exact || r.Offset <= o.Start {
 		return nil, nil
 	}
 	from, to, err := log.Gap(p.log, r.Offset-1)

@@ -291,3 +291,21 @@ func TestDivergenceInsideACompactedGap(t *testing.T) {
 		}
 	}
 }
+
+// After a loss, a leader's log may end in a gap. A follower that ends there too is in sync.
+func TestGapBeforeTheLeadersOwnEpochCutsNoFollower(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		leader, replica, _ := compactedReplicas(t)
+		leader.put(t, "a", "b", "deleted")
+		leader.putTombstone(t, "deleted")
+		replica.catchUp(t, leader.Partition)
+		leader.put(t, "lost")
+		leader.compactFully(t, start)
+		must(t, follow(t, leader.Partition, 2).Truncate(4, start))
+		leadWithISR(t, leader.Partition, 3, 1)
+		leader.put(t, "new")
+		if replica.fetchFrom(t, leader.Partition, 500); replica.log.End() < 4 {
+			t.Errorf("the follower was cut to %d", replica.log.End())
+		}
+	})
+}

@@ -26,6 +26,7 @@ type testVoter struct {
 	member atomic.Pointer[Member]
 	fsync  atomic.Int64
 	cut    atomic.Bool
+	cutTo  atomic.Int32 // like cut, for one voter
 	resets atomic.Int32 // a new value breaks the connections that it has dialed
 }
 
@@ -47,11 +48,12 @@ func (v *testVoter) StoreLogs(logs []*raft.Log) error {
 type cutConn struct {
 	net.Conn
 	*testVoter
+	to   int32
 	born int32 // the value of resets
 }
 
 func (c cutConn) Write(b []byte) (int, error) {
-	if c.cut.Load() || c.resets.Load() != c.born {
+	if c.cut.Load() || c.cutTo.Load() == c.to || c.resets.Load() != c.born {
 		return len(b), nil
 	}
 	return c.Conn.Write(b)
@@ -63,7 +65,7 @@ func (c cutConn) Read(b []byte) (int, error) {
 			return n, err
 		}
 	}
-	return 0, &net.OpError{Op: "read", Err: syscall.ECONNRESET}
+	return 0, &net.OpError{Op: "read", Err: syscall.ETIMEDOUT}
 }
 
 // startVoters returns three voters that have a leader. Raft's timers are too slow to help them.
@@ -94,7 +96,7 @@ func startVoters(t *testing.T) map[int32]*testVoter {
 					io.ReadFull(far, make([]byte, len(protocol.StreamMagic)))
 					peer.Accept(t.Context(), far, nil)
 				})
-				return cutConn{near, v, v.resets.Load()}, nil
+				return cutConn{near, v, to, v.resets.Load()}, nil
 			},
 			RequestTimeout: 2 * time.Second, Failed: func(err error) { t.Error(err) },
 			Logger: slog.New(slog.DiscardHandler), SuspicionTimeout: 750 * time.Millisecond,
@@ -144,6 +146,24 @@ func TestLastEntryOfALostLeaderCancelsNoTurn(t *testing.T) {
 		voters[id].member.Swap(nil).Disconnect()
 		if time.Sleep(time.Second / 2); blind.Leader() != rest[1] {
 			t.Errorf("the leader is %d, want %d", blind.Leader(), rest[1])
+		}
+	})
+}
+
+// The voter with the first turn lacks an entry that the other is still storing.
+func TestVoterThatRefusesACandidateCampaigns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		voters := startVoters(t)
+		id := voters[1].member.Load().Leader()
+		rest := slices.DeleteFunc([]int32{1, 2, 3}, func(other int32) bool { return other == id })
+		voters[rest[1]].fsync.Store(int64(5 * time.Millisecond))
+		voters[id].cutTo.Store(rest[0])
+		voters[id].member.Load().raft.Apply([]byte("x"), 0)
+		synctest.Wait()
+		voters[id].member.Swap(nil).Disconnect()
+		time.Sleep(time.Second / 2)
+		if leader := voters[rest[0]].member.Load().Leader(); leader != rest[1] {
+			t.Errorf("the leader is %d, want %d", leader, rest[1])
 		}
 	})
 }

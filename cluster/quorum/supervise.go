@@ -66,12 +66,15 @@ func (m *Member) supervise() {
 			m.bootstrap()
 		case term = <-m.outranked:
 			// The candidate has deposed the leader, perhaps before this node found fault with it.
-			contact = m.raft.LastContact()
+			contact, lostLeader = m.raft.LastContact(), -1
 			campaign = time.After(time.Duration(max(m.rank(-1), 1)) * campaignStep)
 		case <-campaign:
-			if m.raft.State() == raft.Follower && (m.raft.LastContact().Equal(contact) ||
-				lostLeader >= 0 && m.Leader() == lostLeader && m.raft.CurrentTerm() == term) {
-				m.takeTurn(term) // this node has neither voted nor heard of a new leader since
+			idle := m.raft.LastContact().Equal(contact) // it has not voted since
+			if leader := m.Leader(); leader >= 0 {
+				idle = leader == lostLeader && m.raft.CurrentTerm() == term
+			}
+			if idle && m.raft.State() == raft.Follower {
+				m.takeTurn(term)
 			}
 		case <-report:
 			report = time.After(m.reportWaiting(joined))
@@ -206,9 +209,12 @@ func (m *Member) rank(lost int32) (n int) {
 	return n
 }
 
-// takeTurn starts an election, unless another voter has started one after term. On slow disks its
-// request takes longer than a turn.
+// takeTurn starts an election, unless this node is sick or another voter has started one after
+// term. On slow disks its request takes longer than a turn.
 func (m *Member) takeTurn(term uint64) {
+	if m.opinion.Load().accused {
+		return
+	}
 	for _, id := range m.self.Voters {
 		if s, err := m.watched(id); err == nil && id != m.self.NodeID && s.Campaign > term {
 			return

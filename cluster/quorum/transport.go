@@ -4,8 +4,9 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
+	"os"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -44,26 +45,38 @@ func (t *transport) pump(ctx context.Context) {
 				rpc.Respond(nil, errShunned)
 				continue
 			}
-			var lost uint64 // the term of a candidate that skipped the pre-vote and is behind
 			switch req := rpc.Command.(type) {
 			case *raft.RequestVoteRequest:
 				t.disguise(&req.RPCHeader)
-				if req.LeadershipTransfer && req.LastLogIndex < t.m.raft.LastIndex() &&
-					req.Term > t.m.raft.CurrentTerm() { // else its entries may have overtaken it
-					lost = req.Term
+				if req.LeadershipTransfer && req.Term > t.m.raft.CurrentTerm() {
+					t.vote(ctx, rpc, req.Term)
+					continue
 				}
 			case *raft.RequestPreVoteRequest:
 				t.disguise(&req.RPCHeader)
 			}
-			if t.deliver(ctx, rpc); lost > 0 && !t.m.opinion.Load().accused {
-				select {
-				case t.m.outranked <- lost:
-				default:
-				}
-			}
+			t.deliver(ctx, rpc)
 		case <-ctx.Done():
 			return
 		}
+	}
+}
+
+// vote delivers the request of a candidate that has skipped the pre-vote, for a new term. A refusal
+// means that its log is behind, so this node must campaign in its place.
+func (t *transport) vote(ctx context.Context, rpc raft.RPC, term uint64) {
+	answers := make(chan raft.RPCResponse, 1)
+	t.deliver(ctx, raft.RPC{Command: rpc.Command, RespChan: answers})
+	select {
+	case answer := <-answers:
+		rpc.Respond(answer.Response, answer.Error)
+		if resp, ok := answer.Response.(*raft.RequestVoteResponse); ok && !resp.Granted {
+			select {
+			case t.m.outranked <- term:
+			default:
+			}
+		}
+	case <-ctx.Done():
 	}
 }
 
@@ -94,8 +107,8 @@ func (t *transport) deliver(ctx context.Context, rpc raft.RPC) {
 	}
 }
 
-// redialing repeats send while it fails on a connection that the other end has closed. Raft finds
-// that out about an idle connection only by using it, and would give up a vote for it.
+// redialing repeats send while it fails on a broken connection. Raft finds that out about an idle
+// connection only by using it, and would give up a vote for it.
 func redialing[Req, Resp any](
 	send func(raft.ServerID, raft.ServerAddress, Req, Resp) error,
 	id raft.ServerID, to raft.ServerAddress, req Req, resp Resp,
@@ -105,8 +118,10 @@ func redialing[Req, Resp any](
 		if codec, ok := err.(interface{ Cause() error }); ok {
 			err = codec.Cause()
 		}
-		if stale == maxIdle || !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) &&
-			!errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
+		op, _ := errors.AsType[*net.OpError](err)
+		broken := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || op != nil &&
+			(op.Op == "read" || op.Op == "write") && !errors.Is(err, os.ErrDeadlineExceeded)
+		if !broken || stale == maxIdle {
 			return err
 		}
 	}

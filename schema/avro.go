@@ -1,222 +1,213 @@
 package schema
 
 import (
-	"cmp"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
-	"math/big"
 	"slices"
+	"strconv"
 	"strings"
-	"sync"
-	"time"
-
-	"github.com/google/uuid"
-	"github.com/twmb/avro"
 )
 
-// maxAvroFields bounds the memory of a recursive record, which is charged only after its fields.
-const maxAvroFields = 2000
-
-// avroType is an Avro schema.
+// avroType is a node of an Avro schema. It is immutable once its schema is parsed.
 type avroType struct {
-	writer *avro.Schema
-	fields map[string][]string // of each record, by its full name
+	kind    string // a primitive type, record, enum, fixed, array, map or union
+	name    string // the full name of a named type, else the kind
+	logical string // "" unless it is known and valid
 
-	mu      sync.Mutex   // serializes decodes, because the schema's callbacks share the budget
-	metered *avro.Schema // decodes records to objects, and charges the budget
-	budget  budget
+	fields                 []avroField
+	symbols                []string
+	items                  *avroType // of an array or a map
+	branches               []*avroType
+	size, precision, scale int
 }
 
-// parseAvro parses a schema, which may use the named types in cache and adds its own.
-func parseAvro(cache *avro.SchemaCache, text string) (*avroType, error) {
-	if err := checkJSON([]byte(text)); err != nil {
-		return nil, err
+type avroField struct {
+	name       string
+	typ        *avroType
+	fallback   any // the default value
+	hasDefault bool
+}
+
+var avroPrimitives = strings.Fields("null boolean int long float double bytes string")
+
+// An avroParser parses schemas that may use each other's names, in any order. Like a registry, it
+// checks only what reading needs: neither names nor defaults, and it ignores an invalid logical
+// type, as the specification requires.
+type avroParser struct {
+	named     map[string]*avroType // the first definition of each name
+	undefined map[string]*avroType // placeholders, filled in by resolve
+}
+
+func newAvroParser() *avroParser {
+	return &avroParser{named: map[string]*avroType{}, undefined: map[string]*avroType{}}
+}
+
+func (p *avroParser) parse(node any, namespace string) (*avroType, error) {
+	switch node := node.(type) {
+	case string:
+		return p.reference(node, namespace), nil
+	case object:
+		return p.complex(node, namespace)
+	case []any:
+		t := &avroType{kind: "union", name: "union"}
+		for _, item := range node {
+			branch, err := p.parse(item, namespace)
+			if err != nil {
+				return nil, err
+			} else if branch.kind == "union" {
+				return nil, errors.New("a union contains a union")
+			}
+			t.branches = append(t.branches, branch)
+		}
+		return t, nil
 	}
-	names := avro.WithLaxNames(nil)
-	plain, err := cache.Parse(text, names)
-	if err != nil {
-		return nil, err
+	return nil, mismatch{node, "type"}
+}
+
+func fullName(name, namespace string) string {
+	if namespace == "" || strings.Contains(name, ".") {
+		return strings.TrimPrefix(name, ".")
 	}
-	t, root := &avroType{fields: map[string][]string{}}, plain.Root()
-	if err := t.index(root); err != nil {
-		return nil, err
+	return namespace + "." + name
+}
+
+func shortName(name string) string { return name[strings.LastIndex(name, ".")+1:] }
+
+func (p *avroParser) reference(name, namespace string) *avroType {
+	if slices.Contains(avroPrimitives, name) {
+		return &avroType{kind: name, name: name}
 	}
-	t.writer, err = root.Schema(names, avro.CustomType{AvroType: "bytes", Encode: encodeBytes},
-		avro.CustomType{AvroType: "fixed", Encode: encodeBytes})
-	if err != nil {
-		return nil, err
+	full := fullName(name, namespace)
+	if t := p.named[full]; t != nil {
+		return t
 	}
-	t.metered, err = root.Schema(names,
-		avro.CustomType{AvroType: "error", Decode: t.record},
-		avro.CustomType{AvroType: "record", Decode: t.record},
-		avro.CustomType{AvroType: "array", Decode: t.collection},
-		avro.CustomType{AvroType: "map", Decode: t.collection})
+	if p.undefined[full] == nil {
+		p.undefined[full] = &avroType{name: name}
+	}
+	return p.undefined[full]
+}
+
+// resolve fills in the placeholders. It returns the names that could define the remaining ones.
+func (p *avroParser) resolve() (missing []string) {
+	for _, full := range slices.Sorted(maps.Keys(p.undefined)) {
+		// As in Java, a short name also matches a type without a namespace.
+		names := slices.Compact([]string{full, p.undefined[full].name})
+		if i := slices.IndexFunc(names, func(n string) bool { return p.named[n] != nil }); i >= 0 {
+			*p.undefined[full] = *p.named[names[i]]
+		} else {
+			missing = append(missing, names...)
+		}
+	}
+	return missing
+}
+
+func (p *avroParser) complex(node object, namespace string) (t *avroType, err error) {
+	kind := get[string](node, "type")
+	t = &avroType{kind: kind, name: kind}
+	switch kind {
+	case "array":
+		t.items, err = p.member(node, "items", namespace)
+	case "map":
+		t.items, err = p.member(node, "values", namespace)
+	case "record", "error", "enum", "fixed":
+		err = p.define(t, node, namespace)
+	default:
+		if !slices.Contains(avroPrimitives, kind) {
+			return p.member(node, "type", namespace)
+		}
+	}
+	t.setLogical(node)
 	return t, err
 }
 
-// index notes the order of the fields, which the decoder's maps lose.
-func (t *avroType) index(node *avro.SchemaNode) error {
-	if node == nil {
-		return nil
-	} else if len(node.Fields) > maxAvroFields {
-		return fmt.Errorf("the record %s has more than %d fields", node.Name, maxAvroFields)
+func (p *avroParser) member(node object, name, namespace string) (*avroType, error) {
+	value, ok := node.lookup(name)
+	if !ok {
+		return nil, fmt.Errorf("%.60s lacks %q", appendJSON(nil, node, 60), name)
 	}
-	name := node.Name
-	if node.Namespace != "" && !strings.Contains(name, ".") {
-		name = node.Namespace + "." + name
-	}
-	err := cmp.Or(t.index(node.Items), t.index(node.Values))
-	for i := range node.Branches {
-		err = cmp.Or(err, t.index(&node.Branches[i]))
-	}
-	for i := range node.Fields {
-		t.fields[name] = append(t.fields[name], node.Fields[i].Name)
-		err = cmp.Or(err, t.index(&node.Fields[i].Type))
-	}
-	return err
+	return p.parse(value, namespace)
 }
 
-func (t *avroType) record(v any, node *avro.SchemaNode) (any, error) {
-	values, _ := v.(map[string]any)
-	names := t.fields[node.Name]
-	if len(names) != len(values) {
-		names = slices.Sorted(maps.Keys(values))
+func (p *avroParser) define(t *avroType, node object, namespace string) error {
+	if v, given := node.lookup("namespace"); given && v != nil {
+		namespace, _ = v.(string)
 	}
-	members := make(object, len(names))
-	for i, name := range names {
-		members[i] = member{name, values[name]}
+	if t.name = fullName(get[string](node, "name"), namespace); shortName(t.name) == "" {
+		return fmt.Errorf("a type %s has no name", t.kind)
 	}
-	return members, t.budget.spend(nodeCost * (1 + len(members)))
-}
-
-func (t *avroType) collection(v any, _ *avro.SchemaNode) (any, error) {
-	items, _ := v.([]any)
-	entries, _ := v.(map[string]any)
-	return v, t.budget.spend(nodeCost * (1 + len(items) + len(entries)))
-}
-
-func (t *avroType) format() string { return Avro }
-
-func (t *avroType) decode(data []byte) (tree any, err error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.budget = budgetFor(data)
-	rest, err := t.metered.Decode(data, &tree)
-	switch {
-	case t.budget < 0:
-		return nil, errExpands
-	case err == nil && len(rest) > 0:
-		return nil, fmt.Errorf("%d of %d bytes are left over", len(rest), len(data))
+	if p.named[t.name] == nil {
+		p.named[t.name] = t
 	}
-	return tree, err
-}
-
-// encode takes what decode shows, and unions that name their branch.
-func (t *avroType) encode(text string) ([]byte, error) {
-	var v any
-	d := json.NewDecoder(strings.NewReader(text))
-	d.UseNumber()
-	if err := d.Decode(&v); err != nil {
-		return nil, err
-	}
-	data, err := t.writer.Encode(v)
-	if err != nil {
-		return nil, err
-	}
-	written, err := t.decode(data)
-	if err != nil {
-		return nil, err
-	}
-	return data, unknownField(v, written)
-}
-
-// unknownField reports a member of the typed JSON that was not written, because the encoder ignores
-// a misspelled field that has a default.
-func unknownField(typed, written any) (err error) {
-	switch w := written.(type) {
-	case []any:
-		items, _ := typed.([]any)
-		for i := range min(len(items), len(w)) {
-			err = cmp.Or(err, unknownField(items[i], w[i]))
+	switch t.kind {
+	case "fixed":
+		if t.size = attribute(node, "size", -1); t.size < 0 {
+			return fmt.Errorf("the type %s has no valid size", t.name)
 		}
-	case map[string]any:
-		entries, _ := typed.(map[string]any)
-		for key, entry := range entries {
-			err = cmp.Or(err, unknownField(entry, w[key]))
-		}
-	case object:
-		members, _ := typed.(map[string]any)
-		for name, value := range members {
-			i := slices.IndexFunc(w, func(m member) bool { return m.name == name })
-			if i >= 0 {
-				err = cmp.Or(err, unknownField(value, w[i].value))
-			} else if _, branch := value.(map[string]any); branch && len(members) == 1 {
-				err = cmp.Or(err, unknownField(value, w))
-			} else {
-				return fmt.Errorf("the schema has no field %q", name)
+	case "enum":
+		for _, v := range get[[]any](node, "symbols") {
+			symbol, ok := v.(string)
+			if !ok {
+				return mismatch{v, "symbol"}
 			}
+			t.symbols = append(t.symbols, symbol)
 		}
+	default:
+		t.kind = "record"
+		return p.defineFields(t, get[[]any](node, "fields"))
 	}
-	return err
+	return nil
 }
 
-// encodeBytes is the inverse of avroScalar for bytes and fixed.
-func encodeBytes(v any, node *avro.SchemaNode) (any, error) {
-	if n, ok := v.(json.Number); ok && node.LogicalType == "decimal" {
-		return encodeDecimal(n, node)
+func (p *avroParser) defineFields(t *avroType, fields []any) (err error) {
+	if fields == nil {
+		return fmt.Errorf("the record %s has no list of fields", t.name)
 	}
-	text, ok := v.(string)
-	if !ok || node.LogicalType == "uuid" {
-		return nil, avro.ErrSkipCustomType
-	}
-	data := []byte{}
-	for _, r := range text {
-		if r > 0xff {
-			return nil, fmt.Errorf(`bytes are written as \u0000 to \u00ff, not as %q`, r)
+	namespace, seen := t.name[:max(strings.LastIndex(t.name, "."), 0)], map[string]bool{"": true}
+	for i, v := range fields {
+		node, _ := v.(object)
+		f := avroField{name: get[string](node, "name")}
+		if seen[f.name] {
+			return fmt.Errorf("field %d of the record %s has no name of its own", i+1, t.name)
 		}
-		data = append(data, byte(r))
+		seen[f.name] = true
+		if f.typ, err = p.member(node, "type", namespace); err != nil {
+			return within(f.name, err)
+		}
+		f.fallback, f.hasDefault = node.lookup("default")
+		t.fields = append(t.fields, f)
 	}
-	return data, nil
+	return nil
 }
 
-// encodeDecimal returns the unscaled value in two's complement.
-func encodeDecimal(n json.Number, node *avro.SchemaNode) ([]byte, error) {
-	whole, fraction, _ := strings.Cut(string(n), ".")
-	fraction = strings.TrimRight(fraction, "0")
-	unfit := fmt.Errorf("%.40s is not a decimal with %d digits, %d of them after the point",
-		n, node.Precision, node.Scale)
-	if len(fraction) > node.Scale || max(len(n), node.Scale, node.Size) > 1000 {
-		return nil, unfit
+// attribute returns a member that is a whole number, with or without quotes, and -1 for another.
+func attribute(node object, name string, absent int) int {
+	if _, given := node.lookup(name); !given {
+		return absent
 	}
-	fraction += strings.Repeat("0", node.Scale-len(fraction))
-	v, ok := new(big.Int).SetString(whole+fraction, 10)
-	if !ok || len(strings.TrimPrefix(v.String(), "-")) > node.Precision {
-		return nil, unfit
+	n, err := strconv.ParseUint(string(get[number](node, name))+get[string](node, name), 10, 31)
+	if err != nil {
+		return -1
 	}
-	size := max(node.Size, v.BitLen()/8+1)
-	if v.Sign() < 0 {
-		v.Add(v, new(big.Int).Lsh(big.NewInt(1), uint(8*size)))
-	}
-	return v.FillBytes(make([]byte, size)), nil
+	return int(n)
 }
 
-// avroScalar converts bytes and the values of logical types for appendJSON.
-func avroScalar(value any) any {
-	switch v := value.(type) {
-	case []byte: // a character for each byte, as in Avro's JSON encoding
-		runes := make([]rune, len(v))
-		for i, b := range v {
-			runes[i] = rune(b)
-		}
-		return string(runes)
-	case time.Time:
-		return v.Format(time.RFC3339Nano)
-	case *big.Rat:
-		digits, _ := v.FloatPrec()
-		return literal(v.FloatString(digits))
-	case [16]byte:
-		return uuid.UUID(v).String()
+// A fieldError is an error in a nested value.
+type fieldError struct {
+	path []string // innermost first
+	err  error
+}
+
+func within(name string, err error) error {
+	if e, ok := err.(*fieldError); ok {
+		e.path = append(e.path, name)
+		return e
 	}
-	return fmt.Sprint(value)
+	return &fieldError{[]string{name}, err}
+}
+
+func (e *fieldError) Error() string {
+	path := slices.Clone(e.path[:min(len(e.path), 6)])
+	slices.Reverse(path)
+	return fmt.Sprintf("field %.150s: %v", strings.Join(path, "."), e.err)
 }

@@ -3,14 +3,13 @@ package schema
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
+
+	"oncelog/protocol"
 )
 
 // The formats that need no file. Any other choice is one of the types of [Library.Files].
@@ -35,7 +34,7 @@ type Shown struct {
 	Null    bool   `json:"null,omitempty"`
 	Cut     bool   `json:"cut,omitempty"` // Text is only the beginning
 	Schema  string `json:"schema,omitempty"`
-	Problem string `json:"problem,omitempty"` // why Text is hex
+	Problem string `json:"problem,omitempty"` // why the data is not decoded
 }
 
 // Structured reports whether Text has the syntax of JSON.
@@ -43,147 +42,222 @@ func (s Shown) Structured() bool {
 	return s.Format == JSON || s.Format == Avro || s.Format == Protobuf
 }
 
-// A dataType converts between one schema's encoding and JSON. It is safe for concurrent use.
-type dataType interface {
-	// decode returns a tree for appendJSON.
-	decode(data []byte) (any, error)
-	encode(text string) ([]byte, error)
-	format() string
-}
-
 // A Codec converts in one format. It is owned by one goroutine, and serves one request: all its
 // calls together wait at most registryTimeout for the registry.
 type Codec struct {
 	choice   string
-	file     dataType // if choice is the name of a type
+	file     *bundle // if choice is the name of a type
+	message  string  // if that is one of Protobuf
 	registry *registry
+	pool     *pool
 	waited   time.Duration
+}
+
+// A Part is the data of a key, a value or a header, with the way to show it.
+type Part struct {
+	Codec *Codec
+	Data  []byte // nil is null
+	Limit int    // of the text, in bytes
+
+	// Role is "key" or "value", and Headers are those of the record, which may name the schema.
+	// A part with the role "header" is never looked up in the registry.
+	Role    string
+	Headers []protocol.Header
 }
 
 // Show converts data to at most limit bytes of text. Nil data is null. Data that does not decode is
 // shown as hex, with the reason.
 func (c *Codec) Show(ctx context.Context, data []byte, limit int) Shown {
-	if data == nil {
-		return Shown{Null: true}
+	return ShowAll(ctx, []Part{{Codec: c, Data: data, Limit: limit}})[0]
+}
+
+// ShowAll is like [Codec.Show] for all parts of a page, whose codecs are from one library. It is
+// faster, and the parts share one time limit.
+func ShowAll(ctx context.Context, parts []Part) []Shown {
+	shown := make([]Shown, len(parts))
+	finish := func(i int, s Shown, err error) {
+		if err != nil {
+			s = parts[i].instead(err)
+		}
+		s.Size, s.Null = len(parts[i].Data), parts[i].Data == nil
+		shown[i] = s
 	}
-	s, err := c.show(ctx, data, limit)
+	var bundles []*bundle
+	plans := map[*bundle][]*plan{}
+	for i, part := range parts {
+		s, p, err := part.show(ctx)
+		if p == nil {
+			finish(i, s, err)
+			continue
+		} else if plans[p.bundle] == nil {
+			bundles = append(bundles, p.bundle)
+		}
+		p.part, p.job.Limit = i, part.Limit
+		plans[p.bundle] = append(plans[p.bundle], p)
+	}
+	if len(bundles) == 0 {
+		return shown
+	}
+	pool := parts[plans[bundles[0]][0].part].Codec.pool
+	deadline := pool.deadline()
+	for _, b := range bundles {
+		var jobs []job
+		for _, p := range plans[b] {
+			jobs = append(jobs, p.job)
+		}
+		pool.run(ctx, deadline, b, jobs, func(i int, o outcome, err error) {
+			s, err := plans[b][i].result(o, err)
+			finish(plans[b][i].part, s, err)
+		})
+	}
+	return shown
+}
+
+// A plan is the decoding that a part needs.
+type plan struct {
+	part   int
+	name   string // of the schema, for people
+	bundle *bundle
+	job    job
+}
+
+var (
+	errNotProtobuf = errors.New("not Protobuf")
+	errUnframed    = errors.New("the data does not start with a zero byte and a schema id")
+)
+
+func (p *plan) result(o outcome, err error) (Shown, error) {
+	if o.Message != "" {
+		p.name += ", " + o.Message
+	}
+	switch {
+	case err != nil && p.name != "":
+		return Shown{}, fmt.Errorf("schema %s: %w", p.name, err)
+	case err != nil:
+		return Shown{}, err
+	case o.Problem != "" && p.name != "":
+		return Shown{}, fmt.Errorf("does not match schema %s: %s", p.name, o.Problem)
+	case o.Problem != "":
+		return Shown{}, fmt.Errorf("%w: %s", errNotProtobuf, o.Problem)
+	}
+	s := showText(o.Format, o.Data, p.job.Limit)
+	s.Schema = p.name
+	return s, nil
+}
+
+// show returns the text, or else the plan for it.
+func (p Part) show(ctx context.Context) (s Shown, _ *plan, err error) {
+	c, data := p.Codec, p.Data
+	switch {
+	case data == nil:
+	case c.file != nil:
+		j := job{Data: data, Message: c.message}
+		return s, &plan{name: c.choice, bundle: c.file, job: j}, nil
+	case c.choice == Auto:
+		return p.guess(ctx)
+	case c.choice == Registry:
+		return p.registered(ctx)
+	case c.choice == Protobuf:
+		return s, &plan{bundle: schemaless, job: job{Data: unframe(data)}}, nil
+	case c.choice == JSON:
+		if _, payload, ok := splitFrame(data); ok {
+			data = payload
+		}
+		s, err = showJSON(data, p.Limit)
+	case c.choice == Number:
+		s, err = showNumber(data)
+	case c.choice == Hex:
+		s = showHex(data, p.Limit)
+	default:
+		s = showText(Text, data, p.Limit)
+	}
+	return s, nil, err
+}
+
+func (p Part) guess(ctx context.Context) (Shown, *plan, error) {
+	_, _, inHeader := headerID(p.Role, p.Headers)
+	id, _, framed := splitFrame(p.Data)
+	switch text := isText(p.Data); {
+	case framed && id > 0, inHeader && (p.Codec.registry != nil || !text):
+		return p.registered(ctx)
+	case !text:
+		return Shown{}, &plan{bundle: schemaless, job: job{Data: p.Data}}, nil
+	}
+	trimmed := bytes.TrimSpace(p.Data)
+	if len(trimmed) > 0 && (trimmed[0] == '{' || trimmed[0] == '[') && json.Valid(p.Data) {
+		return showText(JSON, p.Data, p.Limit), nil, nil
+	}
+	return showText(Text, p.Data, p.Limit), nil, nil
+}
+
+// registered plans the decoding with the schema that the data or a header names.
+func (p Part) registered(ctx context.Context) (Shown, *plan, error) {
+	id, indexes, ok := headerID(p.Role, p.Headers)
+	j := job{Data: p.Data, Framing: inHeader, Indexes: indexes}
+	if !ok {
+		number, payload, ok := splitFrame(p.Data)
+		if !ok {
+			return Shown{}, nil, errUnframed
+		}
+		id, j = schemaID{number: int64(number)}, job{Data: payload, Framing: inPayload}
+	}
+	if p.Codec.registry == nil || p.Role == "header" {
+		return Shown{}, nil, fmt.Errorf("the data seems to have schema %s: %w", id, errNoRegistry)
+	}
+	b, err := p.Codec.lookup(ctx, id)
 	if err != nil {
-		s = showHex(data, limit)
-		s.Problem, _ = printable([]byte(err.Error()), maxProblem)
+		return Shown{}, nil, err
+	} else if b.documents[0].Kind != jsonKind {
+		return Shown{}, &plan{name: id.String(), bundle: b, job: j}, nil
 	}
-	s.Size = len(data)
+	s, err := showJSON(j.Data, p.Limit)
+	s.Schema = id.String()
+	return s, nil, err
+}
+
+func (c *Codec) lookup(ctx context.Context, id schemaID) (*bundle, error) {
+	start := time.Now()
+	b, err := c.registry.byID(ctx, id, registryTimeout-c.waited)
+	if c.waited += time.Since(start); err != nil {
+		return nil, fmt.Errorf("schema %s: %w", id, err)
+	}
+	return b, nil
+}
+
+// maxLikelyID is the highest schema id that a guess misses in the registry.
+const maxLikelyID = 1<<24 - 1
+
+// instead shows a part that has failed to decode. A wrong guess is no problem.
+func (p Part) instead(err error) Shown {
+	s := showHex(p.Data, p.Limit)
+	id, payload, framed := splitFrame(p.Data)
+	switch unknown := errors.Is(err, errUnknown) || errors.Is(err, errNoRegistry); {
+	case p.Codec.choice != Auto:
+	case errors.Is(err, errNotProtobuf):
+		return s
+	case framed && (id > maxLikelyID || unknown && len(p.Data) == 8):
+		return s // a long often starts with a zero, and so does a record of an internal topic
+	case framed && len(payload) > 1 && json.Valid(payload):
+		s = showText(JSON, payload, p.Limit)
+		s.Schema = schemaID{number: int64(id)}.String()
+		return s
+	case isText(p.Data):
+		s = showText(Text, p.Data, p.Limit)
+	}
+	if p.Role != "header" { // a binary header often starts with a zero, and has no schema
+		s.Problem = problem(err)
+	}
 	return s
 }
 
 const maxProblem = 400
 
-func (c *Codec) show(ctx context.Context, data []byte, limit int) (Shown, error) {
-	switch c.choice {
-	case Auto:
-		return c.guess(ctx, data, limit)
-	case Text:
-		return showText(Text, data, limit), nil
-	case Hex:
-		return showHex(data, limit), nil
-	case JSON:
-		if _, payload, ok := splitFrame(data); ok {
-			data = payload
-		}
-		return showJSON(data, limit)
-	case Number:
-		return showNumber(data)
-	case Protobuf:
-		return showTyped(protoType{}, "", unframe(data), limit)
-	case Registry:
-		return c.showRegistered(ctx, data, limit)
-	}
-	if c.file.format() == Protobuf {
-		return showTyped(c.file, c.choice, unframe(data), limit)
-	}
-	s, err := showTyped(c.file, c.choice, data, limit)
-	if payload, ok := avroPayload(data); ok && err != nil {
-		if s, err := showTyped(c.file, c.choice, payload, limit); err == nil {
-			return s, nil
-		}
-	}
-	return s, err
-}
-
-// maxLikelyID is the highest schema id whose failure a guess reports.
-const maxLikelyID = 1<<24 - 1
-
-func (c *Codec) guess(ctx context.Context, data []byte, limit int) (Shown, error) {
-	if isText(data) {
-		trimmed := bytes.TrimSpace(data)
-		if len(trimmed) > 0 && (trimmed[0] == '{' || trimmed[0] == '[') && json.Valid(data) {
-			return showText(JSON, data, limit), nil
-		}
-		return showText(Text, data, limit), nil
-	}
-	if id, payload, ok := splitFrame(data); ok && id > 0 {
-		s, err := c.showRegistered(ctx, data, limit)
-		// A long often starts with a zero, and so does a record of an internal topic.
-		if err == nil || len(data) == 8 || id > maxLikelyID {
-			return orHex(s, err, data, limit), nil
-		}
-		if s, err := showJSON(payload, limit); err == nil && len(payload) > 1 {
-			s.Schema = fmt.Sprintf("id %d", id)
-			return s, nil
-		}
-		return s, err
-	}
-	s, err := showTyped(protoType{}, "", data, limit)
-	return orHex(s, err, data, limit), nil
-}
-
-func orHex(s Shown, err error, data []byte, limit int) Shown {
+// problem returns the text of an error for a page, and "" for nil.
+func problem(err error) (text string) {
 	if err != nil {
-		return showHex(data, limit)
+		text, _ = printable([]byte(err.Error()), maxProblem)
 	}
-	return s
-}
-
-func (c *Codec) showRegistered(ctx context.Context, data []byte, limit int) (Shown, error) {
-	id, payload, ok := splitFrame(data)
-	if !ok {
-		return Shown{}, errors.New("the data does not start with a zero byte and a schema id")
-	}
-	name := fmt.Sprintf("id %d", id)
-	if c.registry == nil {
-		return Shown{}, fmt.Errorf("the data seems to have schema %s: %w", name, errNoRegistry)
-	}
-	start := time.Now()
-	found, err := c.registry.byID(ctx, id, registryTimeout-c.waited)
-	c.waited += time.Since(start)
-	if err != nil {
-		return Shown{}, fmt.Errorf("schema %s: %w", name, err)
-	}
-	switch {
-	case found.avro != nil:
-		return showTyped(found.avro, name, payload, limit)
-	case found.proto != nil:
-		t, payload, err := found.proto.indexed(payload)
-		if err != nil {
-			return Shown{}, fmt.Errorf("schema %s: %w", name, err)
-		}
-		return showTyped(t, name+", "+string(t.message.FullName()), payload, limit)
-	}
-	s, err := showJSON(payload, limit)
-	s.Schema = name
-	return s, err
-}
-
-func showTyped(t dataType, name string, data []byte, limit int) (Shown, error) {
-	tree, err := t.decode(data)
-	if err != nil {
-		if name != "" {
-			return Shown{}, fmt.Errorf("does not match schema %s: %w", name, err)
-		}
-		return Shown{}, fmt.Errorf("not Protobuf: %w", err)
-	}
-	s := showText(t.format(), appendJSON(nil, tree, limit), limit)
-	s.Schema = name
-	return s, nil
+	return text
 }
 
 func showJSON(data []byte, limit int) (Shown, error) {
@@ -191,15 +265,6 @@ func showJSON(data []byte, limit int) (Shown, error) {
 		return Shown{}, err
 	}
 	return showText(JSON, data, limit), nil
-}
-
-func checkJSON(data []byte) error {
-	var syntax *json.SyntaxError
-	if err := json.Unmarshal(data, new(json.RawMessage)); errors.As(err, &syntax) {
-		line := 1 + bytes.Count(data[:max(syntax.Offset-1, 0)], []byte("\n"))
-		return fmt.Errorf("not JSON: line %d: %w", line, err)
-	}
-	return nil
 }
 
 func showText(format string, data []byte, limit int) Shown {
@@ -221,53 +286,4 @@ func showNumber(data []byte) (Shown, error) {
 		n = n<<8 | int64(b)
 	}
 	return Shown{Format: Number, Text: strconv.FormatInt(n, 10)}, nil
-}
-
-// Encode converts what a person typed. The result is never nil. Schemas take JSON, and a number
-// gets 8 bytes. The choice Registry uses the latest schema of the subject, and its first message.
-func (c *Codec) Encode(ctx context.Context, text, subject string) ([]byte, error) {
-	data, err := c.encode(ctx, text, subject)
-	if err != nil {
-		problem, _ := printable([]byte(err.Error()), maxProblem)
-		return nil, errors.New(problem)
-	}
-	return append([]byte{}, data...), nil
-}
-
-func (c *Codec) encode(ctx context.Context, text, subject string) ([]byte, error) {
-	switch c.choice {
-	case Auto, Text:
-		return []byte(text), nil
-	case JSON:
-		return []byte(text), checkJSON([]byte(text))
-	case Hex:
-		digits := strings.NewReplacer("0x", "", "0X", "", ":", "", ",", "").Replace(text)
-		data, err := hex.DecodeString(strings.Join(strings.Fields(digits), ""))
-		if err != nil {
-			return nil, errors.New("not hex: write two digits for each byte, such as 00 ff 1a")
-		}
-		return data, nil
-	case Number:
-		n, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64)
-		if err != nil {
-			return nil, errors.New("not a whole number of 64 bits")
-		}
-		return binary.BigEndian.AppendUint64(nil, uint64(n)), nil
-	case Protobuf:
-		return nil, errors.New("writing Protobuf needs a schema; choose one, or hex")
-	}
-	if err := checkJSON([]byte(text)); err != nil {
-		return nil, err
-	}
-	if c.file != nil {
-		return c.file.encode(text)
-	}
-	if c.registry == nil {
-		return nil, errNoRegistry
-	}
-	id, found, err := c.registry.latest(ctx, subject)
-	if err != nil {
-		return nil, fmt.Errorf("subject %s: %w", subject, err)
-	}
-	return found.encode(id, text)
 }

@@ -29,7 +29,7 @@ var (
 const (
 	avroText = `{"id": 9007199254740993, "note": "größer \"x\"", "state": "PAID", ` +
 		`"at": "2024-05-06T07:08:09.123Z", "price": -12.34, "to": {"city": "Oslo"}, ` +
-		`"tags": ["a", "b"], "weights": {"x": 2, "y": 1.5}, "raw": "\u0000ÿ"}`
+		`"tags": ["a", "b"], "weights": {"y": 1.5, "x": 2}, "raw": "\u0000ÿ"}`
 	protoText = `{"id": 9007199254740993, "note": "größer \"x\"", "state": "PAID", ` +
 		`"at": "2024-05-06T07:08:09.123Z", "to": {"city": "Oslo"}, ` +
 		`"lines": [{"item_name": "tea", "count": -2}], "weights": {"x": 1.5}, "raw": "AP8=", ` +

@@ -9,8 +9,11 @@
 //
 //   - No record, schema or upload selects an address or a path. Only the registry's URL is fetched,
 //     without redirects, and imports resolve only to files that the library has listed.
-//   - Decoding is bounded in depth and by a budget that is proportional to the input, because a
-//     schema can expand a few bytes without limit.
+//   - Schemas are parsed and applied only in decoder processes, which have limits on time and
+//     memory (pool.go, decoder.go). The library holds a schema as bytes, with a bounded summary.
+//   - Encoding the shown text gives the same bytes, if they are as Java writes them. So Avro and
+//     Protobuf's wire format are converted here: libraries lose the branch of a union and the
+//     order of a map. Parsing and linking a .proto file is left to libraries.
 //   - Shown text is valid UTF-8 without control characters other than tab and line ends.
 //   - An upload is visible only to its owner. Uploads and cached schemas are bounded.
 //   - Nothing is read or fetched until a caller needs it.

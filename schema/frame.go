@@ -4,6 +4,14 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/google/uuid"
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"oncelog/protocol"
 )
 
 // splitFrame splits Confluent's wire format: a zero byte, a schema id of 4 bytes and the payload.
@@ -46,16 +54,71 @@ func unframe(data []byte) []byte {
 	if _, payload, ok := splitFrame(data); ok {
 		if _, rest, err := splitIndexes(payload); err == nil {
 			return rest
+		} else if _, rest, ok := splitTypeName(payload); ok {
+			return rest
 		}
 	}
 	return data
 }
 
-// avroPayload strips what looks like a frame or the header of Avro's single object encoding.
-func avroPayload(data []byte) (payload []byte, ok bool) {
+// singleObject strips the header of Avro's single object encoding.
+func singleObject(data []byte) (payload []byte, ok bool) {
 	if len(data) >= 10 && bytes.HasPrefix(data, []byte{0xc3, 0x01}) {
 		return data[10:], true
 	}
-	_, payload, ok = splitFrame(data)
-	return payload, ok
+	return nil, false
+}
+
+// splitTypeName splits what Apicurio's serializer writes in place of the message indexes: a
+// delimited message whose field 1 is the name of the type. It skips indexes after that.
+func splitTypeName(payload []byte) (name string, rest []byte, ok bool) {
+	ref, n := protowire.ConsumeBytes(payload)
+	number, kind, value, more := nextField(ref)
+	if number != 1 || kind != protowire.BytesType || len(more) > 0 {
+		return "", nil, false
+	}
+	if rest = payload[n:]; len(rest) > 0 && rest[0] < 1<<3 { // no field has the number 0
+		_, rest, err := splitIndexes(rest)
+		return string(value), rest, err == nil
+	}
+	return string(value), rest, true
+}
+
+func appendTypeName(dst []byte, name string) []byte {
+	return protowire.AppendBytes(dst, appendField(nil, 1, protowire.BytesType, []byte(name)))
+}
+
+// A schemaID names a schema of the registry, by a number or by a GUID.
+type schemaID struct {
+	number int64
+	guid   uuid.UUID
+}
+
+func (id schemaID) String() string {
+	if id.guid != uuid.Nil {
+		return "guid " + id.guid.String()
+	}
+	return fmt.Sprint("id ", id.number)
+}
+
+func (id schemaID) path() string {
+	return "/schemas/" + strings.Replace(id.String(), " ", "s/", 1)
+}
+
+// headerID finds the schema id of a record's "key" or "value" in its headers, where Confluent's
+// and Apicurio's serializers can write it. indexes are those of a Protobuf message.
+func headerID(part string, headers []protocol.Header) (id schemaID, indexes []byte, ok bool) {
+	for _, h := range slices.Backward(headers) {
+		switch v := h.Value; {
+		case h.Key == "apicurio."+part+".contentId" && len(v) == 8:
+			return schemaID{number: int64(binary.BigEndian.Uint64(v))}, nil, true
+		case h.Key != "__"+part+"_schema_id":
+		case len(v) >= 17 && v[0] == 1:
+			return schemaID{guid: uuid.UUID(v[1:17])}, v[17:], true
+		default:
+			number, indexes, ok := splitFrame(v)
+			return schemaID{number: int64(number)}, indexes, ok
+		}
+	}
+	return id, nil, false
 }

@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"cmp"
 	"embed"
 	"fmt"
 	"slices"
@@ -22,25 +23,24 @@ import (
 //go:embed known
 var known embed.FS
 
-// protoFile is a Protobuf file with its imports.
-type protoFile struct {
-	file  protoreflect.FileDescriptor
-	types *dynamicpb.Types
-}
-
 // parseProto parses a file without resolving its names. protocompile's own linker would add a
 // megabyte to the binary, mostly for custom options, which do not affect the encoding.
 func parseProto(name, text string) (file *descriptorpb.FileDescriptorProto, err error) {
+	var first error // has the line, even if the parser panics while it recovers
+	defer func() { err = cmp.Or(first, err) }()
 	defer catch(&err)
-	handler := reporter.NewHandler(nil)
+	handler := reporter.NewHandler(reporter.NewReporter(func(err reporter.ErrorWithPos) error {
+		// Confluent's registry has written maps out with this option.
+		if !strings.HasSuffix(err.Error(), "use map type instead") {
+			first = cmp.Or[error](first, err)
+		}
+		return first
+	}, nil))
 	tree, err := parser.Parse(name, strings.NewReader(text), handler)
 	if err != nil {
 		return nil, err
 	}
-	result, err := parser.ResultFromAST(tree, true, handler)
-	if err != nil {
-		return nil, err
-	}
+	result, _ := parser.ResultFromAST(tree, true, handler)
 	file = result.FileDescriptorProto()
 	interpretOptions(file.ProtoReflect())
 	return file, nil
@@ -54,17 +54,25 @@ func catch(err *error) {
 }
 
 // interpretOptions sets the standard options with boolean or enum values, such as allow_alias and
-// the features of editions, in all parts of a descriptor. It drops the other options.
+// the features of editions, in all parts of a descriptor. It drops the other options, except that
+// "map_entry = true" stays as it is for isMap: the linker would reject an entry with another name
+// than protoc's, and the message indexes count an entry that is written out.
 func interpretOptions(m protoreflect.Message) {
 	m.Range(func(field protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		switch {
 		case field.Message() == nil:
 		case field.Name() == "uninterpreted_option":
-			list := v.List()
+			list, kept := v.List(), 0
 			for i := range list.Len() {
-				setOption(m, list.Get(i).Message().Interface().(*descriptorpb.UninterpretedOption))
+				option := list.Get(i).Message().Interface().(*descriptorpb.UninterpretedOption)
+				if option.Name[0].GetNamePart() != "map_entry" {
+					setOption(m, option)
+				} else if option.GetIdentifierValue() == "true" {
+					list.Set(0, list.Get(i))
+					kept = 1
+				}
 			}
-			m.Clear(field)
+			list.Truncate(kept)
 		case field.IsList():
 			for i := range v.List().Len() {
 				interpretOptions(v.List().Get(i).Message())
@@ -74,6 +82,17 @@ func interpretOptions(m protoreflect.Message) {
 		}
 		return true
 	})
+}
+
+// isMap is like f.IsMap, but also knows the entries that a schema writes out.
+func isMap(f protoreflect.FieldDescriptor) bool {
+	if !f.IsList() || f.Message() == nil {
+		return f.IsMap()
+	}
+	options, _ := f.Message().Options().(*descriptorpb.MessageOptions)
+	fields := f.Message().Fields()
+	return len(options.GetUninterpretedOption()) > 0 && fields.Len() == 2 &&
+		fields.Get(0).Message() == nil && !fields.Get(0).IsList() && !fields.Get(1).IsList()
 }
 
 func setOption(m protoreflect.Message, option *descriptorpb.UninterpretedOption) {
@@ -115,7 +134,10 @@ func linkProto(
 	if err != nil && len(l.missing) > 0 {
 		return nil, fmt.Errorf("add the imported %s first: %w", strings.Join(l.missing, ", "), err)
 	}
-	return &protoFile{linked, dynamicpb.NewTypes(&l.files)}, err
+	if err != nil {
+		return nil, err
+	}
+	return newProtoFile(linked, dynamicpb.NewTypes(&l.files)), nil
 }
 
 // link leaves out missing imports. Most of them declare only options, and the use of a missing type
@@ -183,36 +205,4 @@ func (l *linker) load(path string) (protoreflect.FileDescriptor, error) {
 		return nil, err
 	}
 	return l.link(source)
-}
-
-// messages returns the file's message types, including nested ones.
-func (f *protoFile) messages() (all []protoType) {
-	var add func(protoreflect.MessageDescriptors)
-	add = func(list protoreflect.MessageDescriptors) {
-		for i := range list.Len() {
-			if m := list.Get(i); !m.IsMapEntry() {
-				all = append(all, protoType{m, f.types})
-				add(m.Messages())
-			}
-		}
-	}
-	add(f.file.Messages())
-	return all
-}
-
-// indexed returns the message type that the payload of a frame selects, and the message.
-func (f *protoFile) indexed(payload []byte) (protoType, []byte, error) {
-	path, rest, err := splitIndexes(payload)
-	if err != nil {
-		return protoType{}, nil, err
-	}
-	t, list := protoType{types: f.types}, f.file.Messages()
-	for _, index := range path {
-		if index >= int64(list.Len()) {
-			return protoType{}, nil, fmt.Errorf("there is no message with the indexes %v", path)
-		}
-		t.message = list.Get(int(index))
-		list = t.message.Messages()
-	}
-	return t, rest, nil
 }

@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,9 +13,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/twmb/avro"
-	"google.golang.org/protobuf/types/descriptorpb"
 )
 
 const (
@@ -27,6 +25,7 @@ const (
 
 var (
 	errNoRegistry = errors.New("set http.console.schema.registry.url, or choose a schema")
+	errUnknown    = errors.New("the registry answered 404")
 	errSlow       = errors.New("the registry did not answer in time")
 )
 
@@ -36,22 +35,16 @@ type registry struct {
 	user     *url.Userinfo
 	client   http.Client
 	mu       sync.Mutex
-	cache    map[int32]cached
-	order    []int32 // the keys of cache, oldest first
+	cache    map[schemaID]cached
+	order    []schemaID // the keys of cache, oldest first
 	sumBytes int
 }
 
 type cached struct {
-	schema *registered
+	schema *bundle
 	err    error
 	at     time.Time
 	bytes  int
-}
-
-// registered is a schema of the registry. A JSON Schema has neither field.
-type registered struct {
-	avro  *avroType
-	proto *protoFile
 }
 
 // registryEntry is the registry's answer for an id or for a version of a subject.
@@ -64,8 +57,6 @@ type registryEntry struct {
 		Version       int
 	}
 	Message string // of an error
-
-	name string // under which it is referenced
 }
 
 func newRegistry(address, userInfo string) (*registry, error) {
@@ -73,7 +64,7 @@ func newRegistry(address, userInfo string) (*registry, error) {
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 		return nil, errors.New("the registry's address must start with http:// or https://")
 	}
-	r := &registry{cache: map[int32]cached{}}
+	r := &registry{cache: map[schemaID]cached{}}
 	if userInfo != "" {
 		user, password, _ := strings.Cut(userInfo, ":")
 		r.user = url.UserPassword(user, password)
@@ -86,7 +77,7 @@ func newRegistry(address, userInfo string) (*registry, error) {
 	return r, nil
 }
 
-func (r *registry) byID(ctx context.Context, id int32, wait time.Duration) (*registered, error) {
+func (r *registry) byID(ctx context.Context, id schemaID, wait time.Duration) (*bundle, error) {
 	r.mu.Lock()
 	c, ok := r.cache[id]
 	r.mu.Unlock()
@@ -99,14 +90,14 @@ func (r *registry) byID(ctx context.Context, id int32, wait time.Duration) (*reg
 	limited, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	c = cached{}
-	c.schema, c.bytes, c.err = r.load(limited, fmt.Sprintf("/schemas/ids/%d", id))
+	c.schema, c.bytes, c.err = r.load(limited, id.path())
 	if c.at = time.Now(); ctx.Err() == nil {
 		r.remember(id, c)
 	}
 	return c.schema, c.err
 }
 
-func (r *registry) remember(id int32, c cached) {
+func (r *registry) remember(id schemaID, c cached) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	old, ok := r.cache[id]
@@ -122,14 +113,14 @@ func (r *registry) remember(id int32, c cached) {
 	}
 }
 
-func (r *registry) latest(ctx context.Context, subject string) (int32, *registered, error) {
+func (r *registry) latest(ctx context.Context, subject string) (int32, *bundle, error) {
 	ctx, cancel := context.WithTimeout(ctx, registryTimeout)
 	defer cancel()
 	entry, err := r.get(ctx, versionPath(subject, "latest"))
 	if err != nil {
 		return 0, nil, err
 	}
-	found, err := r.byID(ctx, entry.ID, registryTimeout)
+	found, err := r.byID(ctx, schemaID{number: int64(entry.ID)}, registryTimeout)
 	return entry.ID, found, err
 }
 
@@ -141,9 +132,9 @@ func versionPath(subject string, version any) string {
 	return fmt.Sprintf("/subjects/%s/versions/%v", subject, version)
 }
 
-// load fetches and compiles a schema, and returns the size of its text.
-func (r *registry) load(ctx context.Context, path string) (*registered, int, error) {
-	var entries []registryEntry // each after those that it references
+// load fetches a schema with its references, and returns the size of their text.
+func (r *registry) load(ctx context.Context, path string) (*bundle, int, error) {
+	var documents []document // the schema first
 	seen, size := map[string]bool{}, 0
 	var visit func(path, name string) error
 	visit = func(path, name string) error {
@@ -155,55 +146,29 @@ func (r *registry) load(ctx context.Context, path string) (*registered, int, err
 		if err != nil {
 			return err
 		}
-		if size += len(entry.Schema); size > maxCachedBytes || len(seen) > maxReferences+1 {
+		size += len(entry.Schema) + len(name)
+		if size > maxCachedBytes || len(seen) > maxReferences+1 {
 			return errors.New("the schema has too many references")
 		}
-		if entry.SchemaType == "JSON" {
+		switch entry.SchemaType = cmp.Or(entry.SchemaType, avroKind); entry.SchemaType {
+		case jsonKind:
 			entry.References = nil
+		case avroKind, protoKind:
+		default:
+			return fmt.Errorf("the schema type %q is not supported", entry.SchemaType)
 		}
+		documents = append(documents, newDocument(name, entry.SchemaType, []byte(entry.Schema)))
 		for _, ref := range entry.References {
 			if err := visit(versionPath(ref.Subject, ref.Version), ref.Name); err != nil {
 				return fmt.Errorf("reference %s: %w", ref.Name, err)
 			}
 		}
-		entry.name = name
-		entries = append(entries, entry)
 		return nil
 	}
-	if err := visit(path, "schema.proto"); err != nil {
+	if err := visit(path, "(schema)"); err != nil {
 		return nil, 0, err
 	}
-	found, err := compileEntries(entries)
-	return found, size, err
-}
-
-func compileEntries(entries []registryEntry) (found *registered, err error) {
-	found = new(registered)
-	switch root := entries[len(entries)-1]; root.SchemaType {
-	case "JSON":
-	case "", "AVRO":
-		var cache avro.SchemaCache
-		for _, entry := range entries {
-			if found.avro, err = parseAvro(&cache, entry.Schema); err != nil {
-				return nil, err
-			}
-		}
-	case "PROTOBUF":
-		files := map[string]*descriptorpb.FileDescriptorProto{}
-		for i, entry := range entries {
-			if i == len(entries)-1 && files[entry.name] != nil {
-				entry.name, root.name = "_"+entry.name, "_"+entry.name
-			}
-			if files[entry.name], err = parseProto(entry.name, entry.Schema); err != nil {
-				return nil, err
-			}
-		}
-		found.proto, err = linkProto(files[root.name],
-			func(path string) *descriptorpb.FileDescriptorProto { return files[path] })
-	default:
-		err = fmt.Errorf("the schema type %q is not supported", root.SchemaType)
-	}
-	return found, err
+	return newBundle(documents...), size, nil
 }
 
 func (r *registry) get(ctx context.Context, path string) (entry registryEntry, err error) {
@@ -230,6 +195,9 @@ func (r *registry) get(ctx context.Context, path string) (entry registryEntry, e
 		return entry, fmt.Errorf(
 			"the registry answered %d; check http.console.schema.registry.user.info",
 			resp.StatusCode)
+	case resp.StatusCode == http.StatusNotFound:
+		return entry, fmt.Errorf("%w%s", errUnknown,
+			strings.TrimRight(fmt.Sprintf(" %.200s", entry.Message), " "))
 	case resp.StatusCode != http.StatusOK:
 		return entry, fmt.Errorf("the registry answered %s",
 			strings.TrimSpace(fmt.Sprintf("%d %.200s", resp.StatusCode, entry.Message)))
@@ -237,22 +205,4 @@ func (r *registry) get(ctx context.Context, path string) (entry registryEntry, e
 		return entry, errors.New("the registry's answer is too large, or is not a schema")
 	}
 	return entry, nil
-}
-
-// encode converts JSON to the wire format.
-func (s *registered) encode(id int32, text string) ([]byte, error) {
-	frame := appendFrame(nil, id)
-	switch {
-	case s.avro != nil:
-		data, err := s.avro.encode(text)
-		return append(frame, data...), err
-	case s.proto != nil:
-		t, _, err := s.proto.indexed([]byte{0})
-		if err != nil {
-			return nil, err
-		}
-		data, err := t.encode(text)
-		return append(append(frame, 0), data...), err
-	}
-	return append(frame, text...), nil
 }

@@ -116,11 +116,11 @@ func TestSilentRegistryDelaysARequestOnce(t *testing.T) {
 func TestRegistryCacheIsBounded(t *testing.T) {
 	r := must(newRegistry("http://127.0.0.1", ""))
 	for id := range int32(2 * maxCached) {
-		r.remember(id, cached{})
+		r.remember(schemaID{number: int64(id)}, cached{})
 	}
 	count := len(r.cache)
-	r.remember(-1, cached{bytes: maxCachedBytes})
-	if r.remember(-2, cached{bytes: 1}); count != maxCached || len(r.cache) != 1 {
+	r.remember(schemaID{number: -1}, cached{bytes: maxCachedBytes})
+	if r.remember(schemaID{number: -2}, cached{bytes: 1}); count != maxCached || len(r.cache) != 1 {
 		t.Errorf("%d schemas, then %d", count, len(r.cache))
 	}
 }

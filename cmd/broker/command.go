@@ -12,7 +12,11 @@ import (
 
 	"oncelog/explain"
 	"oncelog/internal/spelling"
+	"oncelog/schema"
 )
+
+// decoderCommand runs a child process of the console. Help does not list it.
+const decoderCommand = "--schema-decoder"
 
 // command is a subcommand. Help, shell completion and usage errors are derived from it.
 type command struct {
@@ -81,6 +85,12 @@ func (p *process) run(args []string) int {
 		}
 		args = append(slices.Clone(args[1:]), "--help")
 	}
+	if slices.Equal(args, []string{decoderCommand}) {
+		if err := schema.ServeDecoder(p.stdin, p.stdout); err != nil {
+			return p.fail(1, err)
+		}
+		return 0
+	}
 	if impliesServe(args) {
 		return p.execute(serveCommand, args)
 	}
@@ -124,7 +134,7 @@ func isHelp(arg string) bool {
 // of a command.
 func impliesServe(args []string) bool {
 	if len(args) == 0 || strings.HasPrefix(args[0], "-") {
-		return true
+		return len(args) == 0 || args[0] != decoderCommand
 	}
 	if slices.Contains(commandWords(), strings.TrimSuffix(args[0], ".sh")) {
 		return false

@@ -50,6 +50,7 @@ type node struct {
 	server   *server.Server
 	faults   *faults.Injector // nil unless test.faults.enable is set
 	console  *console.Console // nil unless it is open
+	schemas  *schema.Library  // of the console
 
 	background sync.WaitGroup
 	cancel     context.CancelFunc // cancels the background checks
@@ -119,18 +120,20 @@ func (n *node) openConsole(ctx context.Context, pending func() error) error {
 	o.TLS, o.Authenticate, o.Authorize = secured.TLS, secured.Authenticate, secured.Authorize
 	o.Identify = secured.Identify
 	o.Faults, o.AuthorizeAlter = n.faults, secured.AuthorizeAlter
-	var err error
-	o.Schemas, err = schema.NewLibrary(schema.Options{
+	schemas, err := schema.NewLibrary(schema.Options{
 		Dir:              n.cfg.String("http.console.schema.dir"),
 		RegistryURL:      n.cfg.String("http.console.schema.registry.url"),
 		RegistryUserInfo: n.cfg.String("http.console.schema.registry.user.info"),
+		DecoderArgs:      []string{decoderCommand},
+		Metrics:          n.registry,
 	})
 	if err != nil {
 		return fmt.Errorf("http.console.schema.registry.url: %w", err)
 	}
+	o.Schemas = schemas
 	c := console.New(o)
 	if err = c.Start(ctx); err == nil {
-		n.console = c
+		n.console, n.schemas = c, schemas
 	}
 	return err
 }
@@ -141,6 +144,7 @@ func (n *node) stopConsole(ctx context.Context) error {
 	if n.console = nil; c == nil {
 		return nil
 	}
+	defer n.schemas.Close()
 	return c.Stop(ctx)
 }
 

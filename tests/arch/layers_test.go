@@ -38,7 +38,7 @@ console/ui         -> survey
 console/ui/uitest  -> console/ui survey survey/surveytest
 console            -> schema console/ui console/internal/ survey protocol internal/loglimit
 survey             -> controlmarkers internal/prose protocol protocol/report
-schema             -> config
+schema             -> config protocol internal/cgroup
 survey/surveytest  -> survey server tools cluster config internal/vfs protocol
 survey/health      -> survey internal/prose
 explain            -> survey protocol protocol/report internal/prose internal/spelling

@@ -142,7 +142,7 @@ func TestRecordsStayText(t *testing.T) {
 	large := "<script>" + strings.Repeat("x", recordBytes)
 	produce := producePath + "?name=t"
 	post(t, b, 200, "", produce, "key", "<i>", "value", large,
-		"headers", "<b>=<u>\r\nnone\r\na: b=c")
+		"headers", "<b>=<u>\r\nnone\r\na: b=c\nid: hex 41 42")
 	post(t, b, 200, "", produce, "key", "ff 00", "keys", "hex", "values", "null")
 	post(t, b, 400, "clear one", produce, "value", "x", "values", "null")
 	post(t, b, 400, "not JSON", produce, "value", "{", "values", "json")
@@ -154,6 +154,7 @@ func TestRecordsStayText(t *testing.T) {
 			t.Errorf("%s is not cut or not escaped", url)
 		}
 	}
+	shows(t, b, recordPath+"?name=t&partition=0&offset=0", "<code>AB</code>")
 	shows(t, b, recordsPath+"?name=t&key=ff00&keys=hex", "tombstone", "Searched 2 offsets")
 	w := b.Do(httptest.NewRequest("GET",
 		downloadPath+"?name=t&partition=0&offset=0&part=value", nil))

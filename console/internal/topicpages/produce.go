@@ -2,6 +2,7 @@ package topicpages
 
 import (
 	"cmp"
+	"encoding/hex"
 	"fmt"
 	"math"
 	"slices"
@@ -44,27 +45,20 @@ func renderProduce(r *ui.Request, page producePage) ui.View {
 		ui.Field{Name: "values", Label: "Format of the value", Options: page.formats,
 			Hint: "With a schema, write JSON. Null makes a tombstone."},
 		ui.Field{Name: "headers", Label: "Headers", Type: "textarea",
-			Hint: "Optional, one on each line, as name=value. A name alone has a null value."},
+			Hint: "Optional, one on each line, as name=value or name: hex 00 ff. " +
+				"A name alone has a null value."},
 		ui.Field{Name: "partition", Label: "Partition", Type: "number", Placeholder: "by the key"}))
 }
 
 func (p pages) produce(r *ui.Request) (ui.Done, error) {
 	partition, err := number(r, "partition", 0, math.MaxInt32)
-	key, keyErr := p.encode(r, "key")
-	value, valueErr := p.encode(r, "value")
+	headers := parseHeaders(r.Param("headers"))
+	key, keyErr := p.encode(r, "key", headers)
+	value, valueErr := p.encode(r, "value", headers)
 	if err = cmp.Or(err, keyErr, valueErr); err != nil {
 		return ui.Done{}, err
 	}
-	rec := survey.Record{Partition: int32(partition), Key: key, Value: value}
-	for _, line := range lines(r.Param("headers")) {
-		hd := protocol.Header{Key: strings.TrimSpace(line)}
-		if i := strings.Index(line, "="); i >= 0 && !strings.Contains(line[:i], ": ") {
-			hd = protocol.Header{Key: strings.TrimSpace(line[:i]), Value: []byte(line[i+1:])}
-		} else if name, value, ok := strings.Cut(line, ": "); ok { // as pages show headers
-			hd = protocol.Header{Key: strings.TrimSpace(name), Value: []byte(value)}
-		}
-		rec.Headers = append(rec.Headers, hd)
-	}
+	rec := survey.Record{Partition: int32(partition), Key: key, Value: value, Headers: headers}
 	if rec, err = survey.Produce(r.Context(), r.Cluster, r.Param("name"), rec); err != nil {
 		return ui.Done{}, err
 	}
@@ -81,8 +75,26 @@ func (p pages) produce(r *ui.Request) (ui.Done, error) {
 	}, nil
 }
 
+func parseHeaders(text string) (headers []protocol.Header) {
+	for _, line := range lines(text) {
+		hd := protocol.Header{Key: strings.TrimSpace(line)}
+		if i := strings.Index(line, "="); i >= 0 && !strings.Contains(line[:i], ": ") {
+			hd = protocol.Header{Key: strings.TrimSpace(line[:i]), Value: []byte(line[i+1:])}
+		} else if name, value, ok := strings.Cut(line, ": "); ok { // as pages show headers
+			hd = protocol.Header{Key: strings.TrimSpace(name), Value: []byte(value)}
+			if digits, ok := strings.CutPrefix(value, schema.Hex+" "); ok {
+				if data, err := hex.DecodeString(strings.ReplaceAll(digits, " ", "")); err == nil {
+					hd.Value = data
+				}
+			}
+		}
+		headers = append(headers, hd)
+	}
+	return headers
+}
+
 // encode returns the bytes of the key or the value in a form.
-func (p pages) encode(r *ui.Request, part string) ([]byte, error) {
+func (p pages) encode(r *ui.Request, part string, headers []protocol.Header) ([]byte, error) {
 	text, format := r.Param(part), r.Param(part+"s")
 	switch {
 	case text == "" && (format == null || format == "" && part == "key"):
@@ -96,7 +108,7 @@ func (p pages) encode(r *ui.Request, part string) ([]byte, error) {
 	if err != nil {
 		return nil, invalid("%w", err)
 	}
-	data, err := codec.Encode(r.Context(), text, r.Param("name")+"-"+part)
+	data, err := codec.EncodePart(r.Context(), text, r.Param("name")+"-"+part, part, headers)
 	if err != nil {
 		return nil, invalid("the %s was not produced: %w", part, err)
 	}

@@ -38,26 +38,46 @@ func (p pages) decoder(r *ui.Request) (d decoder, err error) {
 	if err != nil {
 		return d, invalid("%w", err)
 	}
-	d.headers, err = new(schema.Library).Codec("", schema.Auto)
+	d.headers, err = p.schemas.Codec("", schema.Auto)
 	return d, err
 }
 
-func (d decoder) show(r *ui.Request, raw survey.Record, keyBytes, valueBytes, headers int) record {
-	rec := record{Record: raw}
-	if !rec.hasData() {
-		return rec
+// show decodes the records of a page together.
+func (d decoder) show(
+	r *ui.Request, raw []survey.Record, keyBytes, valueBytes, maxHeaders int,
+) []record {
+	records := make([]record, len(raw))
+	var parts []schema.Part
+	var places []*schema.Shown
+	add := func(place *schema.Shown, part schema.Part) {
+		places, parts = append(places, place), append(parts, part)
 	}
-	rec.Key = d.keys.Show(r.Context(), raw.Key, keyBytes)
-	rec.Value = d.values.Show(r.Context(), raw.Value, valueBytes)
-	headers = min(headers, len(raw.Headers))
-	rec.MoreHeaders += len(raw.Headers) - headers
-	limit := max(keyBytes/max(headers, 1), 40)
-	for _, hd := range raw.Headers[:headers] {
-		value := d.headers.Show(r.Context(), hd.Value, limit)
-		value.Problem = "" // a binary header often starts with a zero, and has no schema
-		rec.Headers = append(rec.Headers, header{hd.Key[:min(len(hd.Key), 1000)], value})
+	for i, from := range raw {
+		rec := &records[i]
+		if rec.Record = from; !rec.hasData() {
+			continue
+		}
+		add(&rec.Key, schema.Part{
+			Codec: d.keys, Data: from.Key, Limit: keyBytes, Role: "key", Headers: from.Headers,
+		})
+		add(&rec.Value, schema.Part{
+			Codec: d.values, Data: from.Value, Limit: valueBytes, Role: "value",
+			Headers: from.Headers,
+		})
+		rec.Headers = make([]header, min(maxHeaders, len(from.Headers)))
+		rec.MoreHeaders += len(from.Headers) - len(rec.Headers)
+		for j, hd := range from.Headers[:len(rec.Headers)] {
+			rec.Headers[j].Name = hd.Key[:min(len(hd.Key), 1000)]
+			add(&rec.Headers[j].Value, schema.Part{
+				Codec: d.headers, Data: hd.Value, Limit: max(keyBytes/len(rec.Headers), 40),
+				Role: "header",
+			})
+		}
 	}
-	return rec
+	for i, shown := range schema.ShowAll(r.Context(), parts) {
+		*places[i] = shown
+	}
+	return records
 }
 
 func (rec record) hasData() bool { return !rec.Marker && rec.Error == "" }
@@ -157,7 +177,8 @@ func (p pages) loadRecord(r *ui.Request) (recordPage, error) {
 	if err != nil {
 		return recordPage{}, err
 	}
-	return recordPage{d.show(r, raw, recordBytes, recordBytes, math.MaxInt), p.readFormats(r)}, nil
+	shown := d.show(r, []survey.Record{raw}, recordBytes, recordBytes, math.MaxInt)
+	return recordPage{shown[0], p.readFormats(r)}, nil
 }
 
 func renderRecord(r *ui.Request, page recordPage) ui.View {

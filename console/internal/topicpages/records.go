@@ -59,10 +59,7 @@ func (p pages) readPage(r *ui.Request, page *recordsPage) error {
 	if page.RecordPage, err = survey.ReadRecords(r.Context(), r.Cluster, page.query); err != nil {
 		return err
 	}
-	page.Records = []record{}
-	for _, raw := range page.RecordPage.Records {
-		page.Records = append(page.Records, d.show(r, raw, listKeyBytes, listValueBytes, 3))
-	}
+	page.Records = d.show(r, page.RecordPage.Records, listKeyBytes, listValueBytes, 3)
 	if page.query.Backward != page.NewestFirst {
 		slices.Reverse(page.Records)
 	}

@@ -1,0 +1,116 @@
+package schema
+
+import (
+	"bufio"
+	"encoding/gob"
+	"errors"
+	"io"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
+	"time"
+)
+
+// A request is sent to a decoder process. It answers with a reply, and then with an outcome for
+// each job. So the library knows which step has ended a decoder.
+type request struct {
+	Bundle      digest
+	Documents   []document // left out if the decoder has the bundle
+	Jobs        []job
+	MemoryLimit uint64
+	TimeLimit   time.Duration
+}
+
+type reply struct {
+	Summary summary // only Problem if the decoder had the bundle
+	Forgot  bool    // the decoder has dropped all other bundles
+}
+
+// The exit codes of a decoder at its limits.
+const (
+	exitMemory = 10
+	exitTime   = 11
+)
+
+// ServeDecoder is the main function of a decoder process; see [Options.DecoderArgs]. It returns
+// when in ends. It exits the process if a request takes too much memory.
+func ServeDecoder(in io.Reader, out io.Writer) error {
+	os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0) // Linux kills it before the broker
+	requests, replies := gob.NewDecoder(bufio.NewReader(in)), gob.NewEncoder(out)
+	d := decoder{bundles: map[digest]*compiled{}, documents: map[digest]*parsed{}}
+	for {
+		var req request
+		if err := requests.Decode(&req); errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		stop := watch(req.MemoryLimit, req.TimeLimit)
+		c, r := d.load(req)
+		err := replies.Encode(r)
+		for i := 0; i < len(req.Jobs) && err == nil; i++ {
+			err = replies.Encode(c.run(req.Jobs[i]))
+		}
+		if stop(); err != nil {
+			return err
+		}
+	}
+}
+
+// A decoder caches what a process has compiled.
+type decoder struct {
+	bundles   map[digest]*compiled
+	documents map[digest]*parsed
+}
+
+func (d decoder) load(req request) (c *compiled, r reply) {
+	if c = d.bundles[req.Bundle]; c != nil && req.Documents == nil {
+		return c, reply{Summary: summary{Problem: c.Problem}}
+	}
+	full := func() bool { return readBytes("/gc/heap/live:bytes") > req.MemoryLimit/4 }
+	if full() {
+		runtime.GC() // the last one may have run in the middle of a request
+		if r.Forgot = full(); r.Forgot {
+			clear(d.bundles)
+			clear(d.documents)
+			runtime.GC()
+		}
+	}
+	c = compile(req.Documents, d.documents)
+	d.bundles[req.Bundle], r.Summary = c, c.summary
+	return c, r
+}
+
+// watch exits the process once it has more memory than the limit. The runtime counts an allocation
+// before its pages are touched, so even a huge one is seen in time. The library enforces the time
+// limit; the one here ends a decoder that has outlived its broker.
+func watch(limit uint64, timeLimit time.Duration) (stop func()) {
+	debug.SetMemoryLimit(int64(limit) * 3 / 4) // so that garbage is not what exceeds it
+	const interval = 5 * time.Millisecond
+	done, start := make(chan struct{}), time.Now()
+	go func() {
+		ticker := time.NewTicker(interval)
+		defer ticker.Stop()
+		for {
+			select {
+			case <-done:
+				return
+			case <-ticker.C:
+			}
+			total := readBytes("/memory/classes/total:bytes")
+			if total-readBytes("/memory/classes/heap/released:bytes") > limit {
+				os.Exit(exitMemory)
+			} else if time.Since(start) > timeLimit {
+				os.Exit(exitTime)
+			}
+		}
+	}()
+	return func() { close(done) }
+}
+
+func readBytes(metric string) uint64 {
+	sample := []metrics.Sample{{Name: metric}}
+	metrics.Read(sample)
+	return sample[0].Value.Uint64()
+}

@@ -86,13 +86,19 @@ func ShowAll(ctx context.Context, parts []Part) []Shown {
 	plans := map[*bundle][]*plan{}
 	for i, part := range parts {
 		s, p, err := part.show(ctx)
+		if p != nil {
+			p.part, p.job.Limit = i, part.Limit
+		}
+		if p != nil && p.bundle == schemaless && len(part.Data) <= maxLocalBytes {
+			s, err = p.result(schemaless.local().run(p.job), nil)
+			p = nil
+		}
 		if p == nil {
 			finish(i, s, err)
 			continue
 		} else if plans[p.bundle] == nil {
 			bundles = append(bundles, p.bundle)
 		}
-		p.part, p.job.Limit = i, part.Limit
 		plans[p.bundle] = append(plans[p.bundle], p)
 	}
 	if len(bundles) == 0 {
@@ -112,6 +118,10 @@ func ShowAll(ctx context.Context, parts []Part) []Shown {
 	}
 	return shown
 }
+
+// maxLocalBytes is the size up to which Protobuf without a schema needs no decoder process. No
+// library sees it, and its budget is small.
+const maxLocalBytes = 4 << 10
 
 // A plan is the decoding that a part needs.
 type plan struct {

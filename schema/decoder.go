@@ -2,6 +2,7 @@ package schema
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/gob"
 	"errors"
 	"io"
@@ -9,6 +10,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"sync"
 	"time"
 )
 
@@ -37,7 +39,9 @@ const (
 // when in ends. It exits the process if a request takes too much memory.
 func ServeDecoder(in io.Reader, out io.Writer) error {
 	os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0) // Linux kills it before the broker
-	requests, replies := gob.NewDecoder(bufio.NewReader(in)), gob.NewEncoder(out)
+	debug.SetGCPercent(400)                                     // the memory limit bounds the heap
+	answers := &lockedWriter{w: bufio.NewWriterSize(out, 64<<10)}
+	requests, replies := gob.NewDecoder(bufio.NewReader(in)), gob.NewEncoder(answers)
 	d := decoder{bundles: map[digest]*compiled{}, documents: map[digest]*parsed{}}
 	for {
 		var req request
@@ -46,16 +50,35 @@ func ServeDecoder(in io.Reader, out io.Writer) error {
 		} else if err != nil {
 			return err
 		}
-		stop := watch(req.MemoryLimit, req.TimeLimit)
+		stop := watch(req, answers)
 		c, r := d.load(req)
 		err := replies.Encode(r)
 		for i := 0; i < len(req.Jobs) && err == nil; i++ {
 			err = replies.Encode(c.run(req.Jobs[i]))
 		}
-		if stop(); err != nil {
+		stop()
+		if err = cmp.Or(err, answers.flush()); err != nil {
 			return err
 		}
 	}
+}
+
+// A lockedWriter collects the answers, so that a quick request takes one write.
+type lockedWriter struct {
+	mu sync.Mutex
+	w  *bufio.Writer
+}
+
+func (l *lockedWriter) Write(b []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.w.Write(b)
+}
+
+func (l *lockedWriter) flush() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.w.Flush()
 }
 
 // A decoder caches what a process has compiled.
@@ -85,8 +108,8 @@ func (d decoder) load(req request) (c *compiled, r reply) {
 // watch exits the process once it has more memory than the limit. The runtime counts an allocation
 // before its pages are touched, so even a huge one is seen in time. The library enforces the time
 // limit; the one here ends a decoder that has outlived its broker.
-func watch(limit uint64, timeLimit time.Duration) (stop func()) {
-	debug.SetMemoryLimit(int64(limit) * 3 / 4) // so that garbage is not what exceeds it
+func watch(req request, answers *lockedWriter) (stop func()) {
+	debug.SetMemoryLimit(int64(req.MemoryLimit) * 3 / 4) // so that garbage is not what exceeds it
 	const interval = 5 * time.Millisecond
 	done, start := make(chan struct{}), time.Now()
 	go func() {
@@ -98,10 +121,11 @@ func watch(limit uint64, timeLimit time.Duration) (stop func()) {
 				return
 			case <-ticker.C:
 			}
+			answers.flush()
 			total := readBytes("/memory/classes/total:bytes")
-			if total-readBytes("/memory/classes/heap/released:bytes") > limit {
+			if total-readBytes("/memory/classes/heap/released:bytes") > req.MemoryLimit {
 				os.Exit(exitMemory)
-			} else if time.Since(start) > timeLimit {
+			} else if time.Since(start) > req.TimeLimit {
 				os.Exit(exitTime)
 			}
 		}

@@ -24,8 +24,8 @@ const (
 	// The memory of a decoder is an eighth of the container's, within these bounds.
 	minMemory, maxMemory = 64 << 20, 256 << 20
 
-	stepLimit   = 1300 * time.Millisecond // for one schema, key or value
-	pageLimit   = 1700 * time.Millisecond // for all that one caller waits for
+	stepLimit   = 1500 * time.Millisecond // for one schema, key or value
+	pageLimit   = 1800 * time.Millisecond // for all that one caller waits for
 	idleTimeout = time.Minute             // ends a decoder
 )
 

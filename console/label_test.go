@@ -9,18 +9,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func TestGroupIDsNeedNotBeUTF8(t *testing.T) {
+func TestGroupIDsAreEscapedInLabels(t *testing.T) {
 	f := &fakeBroker{}
 	f.append(t, 3, false)
 	request := func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 		resp, err := f.request(ctx, req)
 		switch r := resp.(type) {
 		case *kmsg.ListGroupsResponse:
-			r.Groups[0].Group = "g\xff"
+			r.Groups[0].Group = "g\x1b\xff"
 		case *kmsg.DescribeGroupsResponse:
-			r.Groups[0].Group = "g\xff"
+			r.Groups[0].Group = "g\x1b\xff"
 		case *kmsg.OffsetFetchResponse:
-			r.Groups[0].Group = "g\xff"
+			r.Groups[0].Group = "g\x1b\xff"
 		}
 		return resp, err
 	}
@@ -31,7 +31,7 @@ func TestGroupIDsNeedNotBeUTF8(t *testing.T) {
 		t.Fatalf("%d metrics, %v", len(families), err)
 	}
 	for _, family := range families {
-		if got := family.Metric[0].Label[0].GetValue(); got != `"g\xff"` {
+		if got := family.Metric[0].Label[0].GetValue(); got != `"g\x1b\xff"` {
 			t.Errorf("%s: group %s", family.GetName(), got)
 		}
 	}

@@ -7,12 +7,12 @@ import (
 	"log/slog"
 	"strconv"
 	"time"
-	"unicode/utf8"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/prose"
 	"oncelog/survey"
 )
 
@@ -81,7 +81,7 @@ func (c *lagCollector) export(g survey.Group, ch chan<- prometheus.Metric) {
 	gauge := func(desc *prometheus.Desc, value int64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, float64(value), labels...)
 	}
-	id := groupLabel(g.ID)
+	id := prose.Label(g.ID)
 	if g.Members != nil && cmp.Or(g.ProtocolType, "consumer") == "consumer" {
 		gauge(c.members, int64(len(g.Members)), id, g.State)
 	}
@@ -94,13 +94,4 @@ func (c *lagCollector) export(g survey.Group, ch chan<- prometheus.Metric) {
 			gauge(c.offset, p.Offset, id, p.Topic, index)
 		}
 	}
-}
-
-// groupLabel returns a group id as a label value, which must be UTF-8. Other ids are quoted, since
-// replacement characters could give two groups the same label.
-func groupLabel(id string) string {
-	if utf8.ValidString(id) {
-		return id
-	}
-	return strconv.Quote(id)
 }

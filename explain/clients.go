@@ -104,9 +104,12 @@ func denials(f *facts) (found []Finding) {
 			x := Finding{Code: "denied", Severity: Warning, Cause: cause}
 			x.Remedy = "If it should, allow it. A rule that denies it would still win: " +
 				"kafka-acls --list shows those."
-			if name != "*" && !strings.Contains(name+t.client.Principal, ",") { // see kafka-acls
-				x.run(f.command("kafka-acls", "", "--add", "", "--allow-principal",
-					t.client.Principal, "--operation", operation, "--"+kind, name))
+			// A report has only the start of a long name, and Kafka's tool splits at commas.
+			if (len(name) < cutAt || name == f.name) && len(t.client.Principal) < cutAt &&
+				!strings.Contains(name+t.client.Principal, ",") {
+				x.run(f.command("kafka-acls", nil, flag{"--add"},
+					flag{"--allow-principal", t.client.Principal}, flag{"--operation", operation},
+					flag{"--" + kind, name}))
 			}
 			found = append(found, x)
 		}
@@ -302,15 +305,15 @@ func quotas(f *facts) []Finding {
 		x.show("%s of client %s was throttled %s, by %s. Its %s is %.0f.",
 			t.API, clientName(t.client), f.often(t), span(pause), q.key, q.value)
 		x.worsen(pause >= f.hold() && f.ago(t.Last) < pause)
-		flags := []string{"--alter", "", "--delete-config", q.key}
+		flags := []flag{{"--alter"}, {"--delete-config", q.key}}
 		for _, kind := range [][2]string{{"user", "users"}, {"client-id", "clients"}} {
 			if name, ok := q.entity[kind[0]]; ok && name == nil {
-				flags = append(flags, "--entity-type", kind[1], "--entity-default", "")
+				flags = append(flags, flag{"--entity-type", kind[1]}, flag{"--entity-default"})
 			} else if ok {
-				flags = append(flags, "--entity-type", kind[1], "--entity-name", *name)
+				flags = append(flags, flag{"--entity-type", kind[1]}, flag{"--entity-name", *name})
 			}
 		}
-		x.run(f.command("kafka-configs", "", flags...))
+		x.run(f.command("kafka-configs", nil, flags...))
 	}
 	return ifEvident(x)
 }
@@ -335,8 +338,8 @@ func recordSizes(f *facts) []Finding {
 			write.show("max.message.bytes of %s is %d.", t.Topic, limit)
 		}
 		write.worsen(f.stops(t))
-		write.run(f.command("kafka-configs", "", "--alter", "", "--topic", t.Topic,
-			"--add-config", text("max.message.bytes=%d", roomFor(max(t.Bytes, limit)))))
+		write.run(f.command("kafka-configs", nil, flag{"--alter"}, flag{"--topic", t.Topic},
+			flag{"--add-config", text("max.message.bytes=%d", roomFor(max(t.Bytes, limit)))}))
 	}
 	read := Finding{
 		Code: "too-large-to-read", Severity: Standstill,

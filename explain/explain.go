@@ -147,6 +147,9 @@ func (f *Finding) tidy() {
 	for i, line := range f.Evidence {
 		f.Evidence[i] = prose.Visible(line)
 	}
+	if slices.Contains(f.Commands, "") && strings.HasSuffix(f.Remedy, ":") {
+		f.Remedy = strings.TrimSuffix(f.Remedy, ":") + ". A name is not safe to put in a command."
+	}
 	f.Cause, f.Remedy = prose.Visible(f.Cause), prose.Visible(f.Remedy)
 	f.Commands = slices.DeleteFunc(f.Commands, func(c string) bool { return c == "" })
 }

@@ -84,7 +84,6 @@ func (f *facts) actsFor(c *report.Client) bool {
 
 // is reports whether a name in a client's report, which may be cut, is the subject's.
 func (f *facts) is(name string) bool {
-	const cutAt = 250
 	return name == f.name || len(name) >= cutAt && strings.HasPrefix(f.name, name[:cutAt])
 }
 
@@ -120,3 +119,6 @@ func (g gatherer) findQuotas() {
 		}
 	}
 }
+
+// cutAt is a length that a name has at least if a report has shortened it.
+const cutAt = 250

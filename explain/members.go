@@ -202,8 +202,9 @@ func assignment(f *facts) []Finding {
 			}
 		}
 		for _, t := range f.topics {
-			spare.run(f.command("kafka-topics", "", "--alter", "", "--topic", t.name,
-				"--partitions", text("%d", len(f.group.Members))))
+			pattern := strings.ReplaceAll(t.name, ".", "[.]") // the tool takes a regular expression
+			spare.run(f.command("kafka-topics", nil, flag{"--alter"}, flag{"--topic", pattern},
+				flag{"--partitions", text("%d", len(f.group.Members))}))
 		}
 	}
 	return ifEvident(unowned, spare)

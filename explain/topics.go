@@ -26,7 +26,7 @@ func (f *facts) createTopic(name string) string {
 	if protocol.CheckTopicName(name) != nil {
 		return ""
 	}
-	return f.command("kafka-topics", "", "--create", "", "--topic", name)
+	return f.command("kafka-topics", nil, flag{"--create"}, flag{"--topic", name})
 }
 
 func unknownName(f *facts) []Finding {
@@ -51,7 +51,7 @@ func unknownName(f *facts) []Finding {
 	}
 	if f.suggestion != "" {
 		x.Remedy = text("Did you mean %s?", quoted(f.suggestion))
-		x.Commands = []string{f.command("explain "+string(f.subject), f.suggestion)}
+		x.Commands = []string{f.command("explain "+string(f.subject), &f.suggestion)}
 	}
 	return []Finding{x}
 }
@@ -99,7 +99,7 @@ func missingTopics(f *facts) []Finding {
 
 func replicas(f *facts) []Finding {
 	remedy := "Start the nodes that are down. This shows them, and why replicas are behind:"
-	status := []string{f.command("cluster", "")}
+	status := []string{f.command("cluster", nil)}
 	offline := Finding{
 		Code: "no-leader", Severity: Standstill, Remedy: remedy, Commands: status,
 		Cause: "A partition has no working leader, so nobody can read or write it.",
@@ -128,7 +128,7 @@ func diskBudget(f *facts) []Finding {
 	x := Finding{
 		Code: "disk-budget", Severity: Warning,
 		Cause:    "A node is near its disk budget, so it slows or refuses producers.",
-		Commands: []string{f.command("disk", "")},
+		Commands: []string{f.command("disk", nil)},
 	}
 	for _, node := range slices.Sorted(maps.Keys(f.disks)) {
 		leads := func(p partitionFacts) bool { return p.leader == node }

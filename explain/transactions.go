@@ -31,7 +31,7 @@ func (f *facts) describeOpen(x *Finding, t *survey.Transaction) {
 		x.show("It began %s ago and is in state %s: markers are missing in %s.",
 			span(age), t.State, prose.Abridge(waiting))
 		x.Remedy = "Its outcome is decided. It ends when those partitions can be written again:"
-		x.run(f.command("cluster", ""))
+		x.run(f.command("cluster", nil))
 		return
 	}
 	x.show("It has been open for %s, and times out in %s.", span(age),
@@ -46,7 +46,7 @@ func (f *facts) describeOpen(x *Finding, t *survey.Transaction) {
 	}
 	x.Remedy = "Let its producer commit, or abort it, which discards its records and fences the " +
 		"producer:"
-	x.run(f.command("transactions abort", t.ID))
+	x.run(f.command("transactions abort", &t.ID))
 }
 
 // waitsAt reports whether the subject has nothing else to read before a blocked partition's last
@@ -90,8 +90,9 @@ func openTransactions(f *facts) (found []Finding) {
 			hanging.show("%s No coordinator knows the transaction of producer %d.", line,
 				h.ProducerID)
 			hanging.worsen(f.waitsAt(b))
-			hanging.run(f.command("transactions abort", "", "--topic", b.Topic,
-				"--partition", text("%d", b.Partition), "--offset", text("%d", h.FirstOffset)))
+			hanging.run(f.command("transactions abort", nil, flag{"--topic", b.Topic},
+				flag{"--partition", text("%d", b.Partition)},
+				flag{"--offset", text("%d", h.FirstOffset)}))
 		case !f.waitsAt(b):
 		case h.Verdict == survey.Live && t != nil:
 			blocks[t] = append(blocks[t], line)
@@ -144,7 +145,7 @@ func pendingOffsets(f *facts) (found []Finding) {
 			"consumer gets UNSTABLE_OFFSET_COMMIT.", prose.Abridge(partitions),
 			span(f.since(p.Time)))
 		x.Remedy = "Find the transaction and end it:"
-		x.run(f.command("transactions", ""))
+		x.run(f.command("transactions", nil))
 		if t := f.openTransaction(p.ProducerID); t != nil {
 			owner, x.Commands = quoted(t.ID), nil
 			f.describeOpen(&x, t)

@@ -2,12 +2,11 @@ package explain
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
+	"oncelog/internal/prose"
 	"oncelog/protocol/report"
 	"oncelog/survey"
 )
@@ -47,71 +46,48 @@ func span(d time.Duration) string {
 
 func millis(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
 
-var plainWord = regexp.MustCompile(`^[\w./:,@+-][\w./:=,@+-]*$`)
+// A flag is an option of a command, with its value unless it is a switch.
+type flag []string
 
-// shellWord returns s as one word of a shell command, in printable characters.
-func shellWord(s string) string {
-	hidden := func(r rune) bool { return !strconv.IsPrint(r) || r == utf8.RuneError }
-	if plainWord.MatchString(s) {
-		return s
-	} else if !strings.ContainsFunc(s, hidden) {
-		return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
-	}
-	// Quotes are escaped too, so that a shell without $'...' still reads one word.
-	var b strings.Builder
-	for _, c := range []byte(s) {
-		if c < ' ' || c > '~' || c == '\'' || c == '\\' {
-			fmt.Fprintf(&b, `\%03o`, c)
-		} else {
-			b.WriteByte(c)
-		}
-	}
-	return "$'" + b.String() + "'"
-}
-
-// command returns a line that runs a subcommand against this cluster. name is its argument, or "".
-// flags alternate between an option and its value, which is "" if it has none. The result is "" if
-// a word holds a NUL, which no argument can.
-func (o Options) command(subcommand, name string, flags ...string) string {
+// command returns a line that runs a subcommand against this cluster, with an argument unless name
+// is nil. The result is "" if no line would act on exactly these names.
+func (o Options) command(subcommand string, name *string, flags ...flag) string {
 	words := append([]string{o.Program}, strings.Fields(subcommand)...)
-	dashed := strings.HasPrefix(name, "-")
-	if name != "" && !dashed {
-		words = append(words, name)
+	dashed := name != nil && strings.HasPrefix(*name, "-")
+	if name != nil && !dashed {
+		words = append(words, *name)
 	}
-	flags = append(flags, "--bootstrap-server", o.Server)
-	if o.CommandConfig != "" {
-		flags = append(flags, "--command-config", o.CommandConfig)
-	}
-	for i := 0; i < len(flags); i += 2 {
-		switch option, value := flags[i], flags[i+1]; {
-		case value == "":
-			words = append(words, option)
-		case value[0] == '-':
-			words = append(words, option+"="+value)
-		default:
-			words = append(words, option, value)
-		}
-	}
-	if dashed {
-		words = append(words, "--", name)
-	}
-	for i, word := range words {
-		if strings.Contains(word, "\x00") {
+	for _, f := range flags {
+		// Kafka's tools trim blanks, and take an empty name for none and * for all.
+		if value := f[len(f)-1]; value == "" || value != strings.TrimSpace(value) ||
+			value == "*" || strings.HasSuffix(value, ":*") {
 			return ""
 		}
-		words[i] = shellWord(word)
 	}
-	return strings.Join(words, " ")
+	flags = append(flags, flag{"--bootstrap-server", o.Server})
+	if o.CommandConfig != "" {
+		flags = append(flags, flag{"--command-config", o.CommandConfig})
+	}
+	for _, f := range flags {
+		if len(f) == 2 && strings.HasPrefix(f[1], "-") {
+			f = flag{f[0] + "=" + f[1]}
+		}
+		words = append(words, f...)
+	}
+	if dashed {
+		words = append(words, "--", *name)
+	}
+	return prose.Command(words...)
 }
 
 // move returns the command that moves the group's offset in a partition, or in all of its topic if
 // the index is negative.
 func (f *facts) move(p survey.TopicPartition, to string) string {
-	flags := []string{"--to", to, "--topic", p.Topic}
+	flags := []flag{{"--to", to}, {"--topic", p.Topic}}
 	if p.Partition >= 0 {
-		flags = append(flags, "--partition", text("%d", p.Partition))
+		flags = append(flags, flag{"--partition", text("%d", p.Partition)})
 	}
-	return f.command("groups move", f.name, append(flags, "--execute", "")...)
+	return f.command("groups move", &f.name, append(flags, flag{"--execute"})...)
 }
 
 func wholeTopic(name string) survey.TopicPartition {

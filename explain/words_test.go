@@ -1,32 +1,22 @@
 package explain
 
 import (
-	"os/exec"
 	"strings"
 	"testing"
 
-	"oncelog/internal/prose"
 	"oncelog/survey/surveytest"
 )
 
-func TestAShellReadsEachNameAsOneWord(t *testing.T) {
-	for _, name := range []string{
-		"a b", "it's", "$(false)", "`false`", "*", "~", "=x", "a\nb'; false", "\x1b[2J", "\xff",
-		"é\u202e1",
-	} {
-		word := shellWord(name)
-		out, err := exec.Command("bash", "-c", "printf '<%s>' "+word).Output()
-		if string(out) != "<"+name+">" || prose.Visible(word) != word {
-			t.Errorf("%q is written %s and read as %q, %v", name, word, out, err)
-		}
-	}
+func TestACommandHasExactlyItsNamesOrIsLeftOut(t *testing.T) {
 	o := Options{Program: "oncelog", Server: "h:1"}
-	got := o.command("a", "-x", "--topic", "-y")
-	if got != "oncelog a --topic=-y --bootstrap-server h:1 -- -x" {
+	got := o.command("a", new("-x"), flag{"--topic", "-y"}, flag{"--all"}, flag{"--group", `a\b`})
+	if got != `oncelog a --topic=-y --all --group 'a'\\'b' --bootstrap-server h:1 -- -x` {
 		t.Error(got)
 	}
-	if got := o.command("a", "\x00"); got != "" {
-		t.Errorf("%q", got)
+	for _, name := range []string{"", "*", "* ", " a", "User:*", "\x00", "a\nb", "\xff", "\ufffd"} {
+		if got := o.command("kafka-acls", nil, flag{"--group", name}); got != "" {
+			t.Errorf("%q: %s", name, got)
+		}
 	}
 }
 

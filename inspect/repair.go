@@ -16,6 +16,7 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/config"
+	"oncelog/internal/prose"
 	"oncelog/internal/vfs"
 	"oncelog/logdir"
 	"oncelog/protocol"
@@ -126,7 +127,8 @@ func (r *repairer) needed() (bool, error) {
 	for _, c := range r.dirs {
 		if present, _ := exists(c.fsys, filepath.Join(c.dir, logdir.KafkaMetadataDir)); present {
 			return false, fmt.Errorf(
-				"%s holds the metadata of Apache Kafka: run \"broker import %[1]s\"", c.dir)
+				"%s holds the metadata of Apache Kafka: run \"broker import %s\"",
+				c.dir, prose.Word(c.dir))
 		}
 		other := filepath.Join(c.dir, defaultMetadataDir)
 		if present, _ := cluster.HasMetadata(other); present {

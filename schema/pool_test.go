@@ -106,7 +106,8 @@ func TestDecoderThatHangsOrCrashesGivesAReason(t *testing.T) {
 func TestPartsOfAPageShareOneTimeLimit(t *testing.T) {
 	l := isolated(t, Options{DecoderArgs: []string{"hanging-decoder"}})
 	l.pool.page = 10 * time.Millisecond
-	part := Part{Codec: must(l.Codec("", Protobuf)), Data: bytes.Repeat([]byte{8, 1}, 4000), Limit: 5}
+	data := bytes.Repeat([]byte{8, 1}, maxLocalBytes)
+	part := Part{Codec: must(l.Codec("", Protobuf)), Data: data, Limit: 5}
 	for _, s := range ShowAll(t.Context(), []Part{part, part, part}) {
 		if s.Text != "08 01" || s.Problem != errBusy.Error() {
 			t.Errorf("%+v", s)

@@ -14,6 +14,7 @@ import (
 	"oncelog/cluster"
 	"oncelog/config"
 	"oncelog/internal/loglevel"
+	"oncelog/internal/prose"
 	"oncelog/internal/vfs"
 	"oncelog/logdir"
 	"oncelog/partition"
@@ -65,7 +66,7 @@ func (s *Server) checkDataDirs(context.Context) error {
 		for _, e := range entries {
 			if e.Name() == logdir.KafkaMetadataDir {
 				return fmt.Errorf("%s holds the metadata of Apache Kafka and none of Oncelog: "+
-					"take its topics over with \"broker import %s\"", dir, dir)
+					"take its topics over with \"broker import %s\"", dir, prose.Word(dir))
 			}
 			_, _, suffix, ok := logdir.ParseDirName(e.Name())
 			if ok && suffix == "" && e.IsDir() && orphaned == nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"oncelog/config"
+	"oncelog/internal/prose"
 )
 
 // Limits on exported client metrics.
@@ -198,7 +199,7 @@ func seriesLabels(c *client, attributes []otlpAttribute) (names, values []string
 		if len(a.key) > maxTextLen || len(a.value) > maxTextLen {
 			return nil, nil, false
 		}
-		names, values = append(names, a.key), append(values, strings.ToValidUTF8(a.value, "\uFFFD"))
+		names, values = append(names, a.key), append(values, prose.Label(a.value))
 	}
 	return names, values, true
 }

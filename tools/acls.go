@@ -285,8 +285,10 @@ func formatEntry(a security.ACL) string {
 		a.Principal, a.Host, OperationName(a.Operation), a.Permission)
 }
 
-func formatEntries(acls []security.ACL) string {
-	return "\t" + strings.Join(mapSlice(acls, formatEntry), "\n\t")
+func (c *command) printEntries(acls []security.ACL) {
+	for _, a := range acls {
+		c.printf("\t%s\n", formatEntry(a))
+	}
 }
 
 func addACLs(ctx context.Context, c *command, acls []security.ACL) error {
@@ -306,19 +308,22 @@ func addACLs(ctx context.Context, c *command, acls []security.ACL) error {
 	if added == nil {
 		return nil
 	}
-	c.printf("Adding ACLs for resource `%s`: \n %s\n\n",
-		formatPattern(added[0]), formatEntries(added))
+	c.printf("Adding ACLs for resource `%s`: \n ", formatPattern(added[0]))
+	c.printEntries(added)
+	c.printf("\n")
 	return Admin{client: c.client}.CreateACLs(ctx, added)
 }
 
 func removeACLs(ctx context.Context, c *command, acls []security.ACL) error {
 	if !c.has("force") {
-		what := "remove ACLs: \n " + formatEntries(acls) + "\n from"
 		if acls[0].Permission == kmsg.ACLPermissionTypeAny {
-			what = "delete all ACLs for"
+			c.printf("Are you sure you want to delete all ACLs for")
+		} else {
+			c.printf("Are you sure you want to remove ACLs: \n ")
+			c.printEntries(acls)
+			c.printf(" from")
 		}
-		c.printf("Are you sure you want to %s resource filter `%s`? (y/n)\n",
-			what, formatPattern(acls[0]))
+		c.printf(" resource filter `%s`? (y/n)\n", formatPattern(acls[0]))
 		if yes, err := c.confirmed(ctx); !yes {
 			return err
 		}
@@ -373,7 +378,8 @@ func listACLs(ctx context.Context, c *command, patterns []security.ACL) (err err
 
 func (c *command) printACLs(acls []security.ACL) {
 	for _, group := range byPattern(sortedACLs(acls)) {
-		c.printf("Current ACLs for resource `%s`:\n%s\n\n",
-			formatPattern(group[0]), formatEntries(group))
+		c.printf("Current ACLs for resource `%s`:\n", formatPattern(group[0]))
+		c.printEntries(group)
+		c.printf("\n")
 	}
 }

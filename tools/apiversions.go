@@ -30,7 +30,7 @@ func runAPIVersions(ctx context.Context, c *command) error {
 		if conn, err := c.dial(ctx, c.brokers[b.NodeID]); err != nil {
 			c.printf("ERROR: %v\n", err)
 		} else {
-			c.printf("(\n\t%s\n)\n", strings.Join(apiLines(conn.apis), ",\n\t"))
+			fmt.Fprintf(c.stdout, "(\n\t%s\n)\n", strings.Join(apiLines(conn.apis), ",\n\t"))
 		}
 	}
 	return ctx.Err()

@@ -41,7 +41,9 @@ func describeQuotas(ctx context.Context, c *command, entities []entity) error {
 	}
 	lines := mapSlice(entries, formatQuota)
 	slices.Sort(lines)
-	c.printf("%s", strings.Join(lines, ""))
+	for _, line := range lines {
+		c.printf("%s\n", line)
+	}
 	if e := entities[0]; len(entities) == 1 && e.quota == "user" && (e.all || e.name != "") {
 		return describeCredentials(ctx, c, e)
 	}
@@ -64,7 +66,7 @@ func formatQuota(entry kmsg.DescribeClientQuotasResponseEntry) string {
 	for _, v := range entry.Values {
 		pairs = append(pairs, v.Key+"="+javaFloat(v.Value, 64))
 	}
-	return fmt.Sprintf("Quota configs for %s are %s\n",
+	return fmt.Sprintf("Quota configs for %s are %s",
 		strings.Join(names, ", "), joinAsHashMap(pairs, len(pairs), ", "))
 }
 

@@ -77,7 +77,7 @@ func (c *command) printTable(separator string, columns []column, rows [][]any) {
 	for _, row := range rows {
 		for i, cell := range row {
 			if columns[i].width > 0 {
-				columns[i].width = max(columns[i].width, len(fmt.Sprint(cell)))
+				columns[i].width = max(columns[i].width, len(c.sprintf("%v", cell)))
 			}
 		}
 	}
@@ -88,9 +88,9 @@ func (c *command) printTable(separator string, columns []column, rows [][]any) {
 				row = append(row, "")
 			}
 			if col.width >= 0 {
-				cells = append(cells, fmt.Sprintf("%-*v", col.width, row[i]))
+				cells = append(cells, fmt.Sprintf("%-*s", col.width, c.sprintf("%v", row[i])))
 			}
 		}
-		c.printf("%s\n", strings.Join(cells, separator))
+		fmt.Fprintln(c.stdout, strings.Join(cells, separator))
 	}
 }

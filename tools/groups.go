@@ -181,7 +181,7 @@ func deleteEach(
 		case err == nil:
 			deleted = append(deleted, id)
 		case refused || isBrokerError(err):
-			failed = append(failed, fmt.Sprintf("* Group '%s' could not be deleted due to: %s\n",
+			failed = append(failed, c.sprintf("* Group '%s' could not be deleted due to: %s\n",
 				id, withException(err)))
 		default:
 			return err
@@ -191,7 +191,8 @@ func deleteEach(
 		c.printf("Deletion of requested %s groups (%s) was successful.\n", kind, quoteAll(deleted))
 		return nil
 	}
-	c.printf("\nError: Deletion of some %s groups failed:\n%s", kind, strings.Join(failed, ""))
+	fmt.Fprintf(c.stdout, "\nError: Deletion of some %s groups failed:\n%s",
+		kind, strings.Join(failed, ""))
 	if deleted != nil {
 		c.printf("\nThese %s groups were deleted successfully: %s\n", kind, quoteAll(deleted))
 	}

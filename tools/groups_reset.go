@@ -124,7 +124,7 @@ func resetGroups(
 		if len(c.values("group")) == 1 {
 			row = row[1:] // a single group is not named
 		}
-		lines = append(lines, mapSlice(row, func(cell any) string { return fmt.Sprint(cell) }))
+		lines = append(lines, mapSlice(row, func(cell any) string { return c.sprintf("%v", cell) }))
 	}
 	lines = append(lines, nil) // the output ends with an empty line
 	return csv.NewWriter(c.stdout).WriteAll(lines)

@@ -167,12 +167,12 @@ func deleteStreamsGroups(ctx context.Context, c *command) error {
 			cleaned = append(cleaned, g.id)
 			return err
 		}
-		fmt.Fprintf(&failures, "* Internal topics of the streams group '%s' could not be "+
-			"deleted due to: %s\n", g.id, withException(err))
+		failures.WriteString(c.sprintf("* Internal topics of the streams group '%s' could not be "+
+			"deleted due to: %s\n", g.id, withException(err)))
 		return nil
 	})
 	if failures.Len() > 0 {
-		c.printf("Deletion of some associated internal topics failed:\n%s", &failures)
+		fmt.Fprintf(c.stdout, "Deletion of some associated internal topics failed:\n%s", &failures)
 	} else if err == nil && cleaned != nil {
 		c.printf("Deletion of associated internal topics of the streams groups (%s) was "+
 			"successful.\n", quoteAll(cleaned))

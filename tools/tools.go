@@ -10,6 +10,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"oncelog/internal/prose"
 )
 
 // KafkaVersion is the Kafka release that the tools imitate. Scripts use it to choose options.
@@ -66,8 +68,11 @@ func Run(
 		fmt.Fprintf(stderr, "unknown tool %q\n", name)
 		return 1
 	}
-	c := &command{stdin: stdin, stdout: bufio.NewWriterSize(stdout, 64<<10), stderr: stderr}
-	c.interactive = isDevice(stdin) && isDevice(stdout)
+	c := &command{
+		stdin: stdin, stdout: bufio.NewWriterSize(prose.Guard(stdout), 64<<10),
+		stderr: prose.Guard(stderr), terminal: prose.IsTerminal(stdout),
+		interactive: isDevice(stdin) && isDevice(prose.Unguard(stdout)),
+	}
 	err := c.run(ctx, allTools[i], args)
 	if c.client != nil {
 		c.close()
@@ -93,6 +98,7 @@ type command struct {
 	stdout  *bufio.Writer
 	stderr  io.Writer
 
+	terminal    bool // output is a terminal; elsewhere names are printed as they are, as by Kafka
 	interactive bool // input and output are a terminal
 }
 
@@ -115,7 +121,7 @@ func (c *command) run(ctx context.Context, t tool, args []string) (err error) {
 	case err != nil:
 		return err
 	case c.has("help") || args[0] == "help":
-		c.printf("%s", t.help)
+		c.stdout.WriteString(t.help)
 		return nil
 	case c.has("version"):
 		c.printf("%s\n", KafkaVersion)
@@ -130,12 +136,26 @@ func (c *command) run(ctx context.Context, t tool, args []string) (err error) {
 }
 
 // printf writes to standard output. Write errors are sticky, and Run reports them.
-func (c *command) printf(format string, args ...any) { fmt.Fprintf(c.stdout, format, args...) }
+func (c *command) printf(format string, args ...any) {
+	c.stdout.WriteString(c.sprintf(format, args...))
+}
+
+// sprintf formats text for standard output. On a terminal an operand cannot begin a new line.
+func (c *command) sprintf(format string, args ...any) string {
+	if c.terminal {
+		return prose.Sprintf(format, args...)
+	}
+	return fmt.Sprintf(format, args...)
+}
 
 // notef writes a line to standard error, after everything printed so far.
 func (c *command) notef(format string, args ...any) {
 	_ = c.stdout.Flush()
-	fmt.Fprintf(c.stderr, format+"\n", args...)
+	if prose.IsTerminal(c.stderr) {
+		fmt.Fprintln(c.stderr, prose.Sprintf(format, args...))
+	} else {
+		fmt.Fprintf(c.stderr, format+"\n", args...)
+	}
 }
 
 func mapSlice[T, U any](in []T, f func(T) U) []U {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -121,7 +122,7 @@ func topicName(t kmsg.MetadataResponseTopic) string { return *t.Topic }
 func listTopics(ctx context.Context, c *command) error {
 	topics, err := selectTopics(ctx, c)
 	if err == nil {
-		c.printf("%s\n", strings.Join(mapSlice(topics, topicName), "\n"))
+		fmt.Fprintln(c.stdout, strings.Join(mapSlice(topics, topicName), "\n"))
 	}
 	return err
 }

@@ -94,7 +94,7 @@ func explainOn(t *testing.T, c *surveytest.Cluster) explained {
 	return explained{t, c}
 }
 
-const awkward = "-it's $(a) \x1b"
+const awkward = "-it's $(a) \\"
 
 func TestExplainedRemediesRunAsPrinted(t *testing.T) {
 	committed := kgo.FetchIsolationLevel(kgo.ReadCommitted())

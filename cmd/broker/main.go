@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"oncelog/internal/prose"
 )
 
 func main() {
@@ -15,8 +17,8 @@ func main() {
 		name:   programName(os.Args[0]),
 		env:    os.Environ(),
 		stdin:  os.Stdin,
-		stdout: os.Stdout,
-		stderr: os.Stderr,
+		stdout: prose.Guard(os.Stdout),
+		stderr: prose.Guard(os.Stderr),
 	}
 	os.Exit(p.run(arguments(os.Args)))
 }
@@ -61,7 +63,7 @@ func (p *process) fail(code int, err error) int {
 	suggestion := regexp.MustCompile(
 		`\bbroker (import|check|dump|config|repair|secure|user|cluster)\b`)
 	text := suggestion.ReplaceAllString(err.Error(), p.name+" $1")
-	fmt.Fprintf(p.stderr, "%s: %s\n", prefix, strings.ReplaceAll(text, "\n", "; "))
+	fmt.Fprintf(p.stderr, "%s: %s\n", prefix, prose.Text(strings.ReplaceAll(text, "\n", "; "), ""))
 	return code
 }
 

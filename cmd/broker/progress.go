@@ -6,6 +6,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"oncelog/internal/prose"
 )
 
 const (
@@ -28,7 +30,7 @@ type progress struct {
 }
 
 func newProgress(w io.Writer, label string) *progress {
-	p := &progress{w: w, terminal: isTerminal(w), label: label, shown: time.Now()}
+	p := &progress{w: w, terminal: prose.IsTerminal(w), label: label, shown: time.Now()}
 	p.line = func(percent int) { fmt.Fprintf(p, "%s: %d%%\n", label, percent) }
 	return p
 }
@@ -45,7 +47,7 @@ func (p *progress) show(done, total int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.drawn = true
-	fmt.Fprintf(p.w, "\r%s [%-*s] %3d%%",
+	fmt.Fprintf(prose.Unguard(p.w), "\r%s [%-*s] %3d%%",
 		p.label, barWidth, strings.Repeat("#", percent*barWidth/100), percent)
 }
 
@@ -80,7 +82,7 @@ func (p *progress) clear() {
 
 func (p *progress) clearLocked() {
 	if p.drawn {
-		fmt.Fprint(p.w, "\r\x1b[K")
+		fmt.Fprint(prose.Unguard(p.w), "\r\x1b[K")
 		p.drawn = false
 	}
 }

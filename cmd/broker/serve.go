@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"oncelog/internal/prose"
 	"oncelog/security/setup"
 )
 
@@ -108,7 +109,7 @@ func (p *process) serve(f serveFlags, args []string) int {
 func (p *process) stopSignals() chan os.Signal {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
-	if isTerminal(p.stderr) && !signal.Ignored(syscall.SIGHUP) {
+	if prose.IsTerminal(p.stderr) && !signal.Ignored(syscall.SIGHUP) {
 		signal.Notify(signals, syscall.SIGHUP)
 	} else {
 		signal.Ignore(syscall.SIGHUP)

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/term"
 
+	"oncelog/internal/prose"
 	"oncelog/security/setup"
 )
 
@@ -189,7 +190,7 @@ func (p *process) readPassword() (string, error) {
 	t := term.NewTerminal(struct {
 		io.Reader
 		io.Writer
-	}{f, p.stderr}, "")
+	}{f, prose.Unguard(p.stderr)}, "")
 	password, err := t.ReadPassword("Password: ")
 	if err != nil {
 		return "", err

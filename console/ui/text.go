@@ -5,34 +5,18 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
+
+	"oncelog/internal/prose"
 )
 
 const maxNameRunes = 255 // a topic's name always fits
 
 // visible replaces what a browser would hide, drop or obey with escapes as in Go: invalid UTF-8,
 // control characters, and marks that reverse the text.
-func visible(s string) string { return escape(s, "") }
-
-func escape(s, except string) string {
-	var b strings.Builder
-	for len(s) > 0 {
-		c, size := utf8.DecodeRuneInString(s)
-		if c == utf8.RuneError && size == 1 || !strings.ContainsRune(except, c) &&
-			(unicode.IsControl(c) || unicode.Is(unicode.Bidi_Control, c)) {
-			quoted := strconv.QuoteToASCII(s[:size])
-			b.WriteString(quoted[1 : len(quoted)-1])
-		} else {
-			b.WriteString(s[:size])
-		}
-		s = s[size:]
-	}
-	return b.String()
-}
+func visible(s string) string { return prose.Text(s, "") }
 
 func shorten(s string, runes int) string {
 	for i := range s {
@@ -57,12 +41,12 @@ func Link(url, name string) g.Node { return h.A(h.Href(url), Name(name)) }
 // Pre shows a user's text of several lines, in full.
 func Pre(text string) g.Node {
 	// A parser drops the first line end of the element.
-	return h.Pre(g.Text("\n" + escape(strings.ReplaceAll(text, "\r\n", "\n"), "\n\t")))
+	return h.Pre(g.Text("\n" + prose.Text(strings.ReplaceAll(text, "\r\n", "\n"), "\n\t")))
 }
 
 // Command shows a text that is meant to be pasted elsewhere, with a button that copies it.
 func Command(text string) g.Node {
-	return h.Div(h.Class("command"), h.Code(g.Text(escape(text, "\n"))),
+	return h.Div(h.Class("command"), h.Code(g.Text(prose.Text(text, "\n"))),
 		h.Button(h.Type("button"), h.Class("copy scripted"), g.Text("Copy")))
 }
 

@@ -1,2 +1,3 @@
-// Package prose formats counts, lists and users' text for sentences that a terminal may show.
+// Package prose formats counts, lists and users' text for people. It alone decides how a name that
+// a client has chosen appears on a terminal, in a metric's label and in a command to paste.
 package prose

@@ -13,6 +13,7 @@ import (
 	"unicode"
 	"unicode/utf16"
 
+	"oncelog/internal/prose"
 	"oncelog/internal/vfs"
 )
 
@@ -189,9 +190,4 @@ func (n *Node) writeClientFiles() error {
 func (n *Node) AdminProperties() string { return n.path(Admin + ".properties") }
 
 // ShellQuote returns s as one word of a shell command.
-func ShellQuote(s string) string {
-	if regexp.MustCompile(`^[\w./:=,@-]+$`).MatchString(s) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
-}
+func ShellQuote(s string) string { return prose.Word(s) }

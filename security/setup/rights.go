@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/prose"
 	"oncelog/internal/spelling"
 	"oncelog/security"
 )
@@ -157,7 +158,7 @@ func (r *Rights) add(ctx context.Context, rule Rule, permission kmsg.ACLPermissi
 		own := c.ownNames(named)
 		if acls = append(acls, own...); own != nil {
 			hints += fmt.Sprintf("%s. For one not named %s or %[2]s-*, add --%s NAME.\n",
-				c.need, userOf(rule.User), word(c.kind))
+				c.need, prose.Visible(userOf(rule.User)), word(c.kind))
 		}
 	}
 	if err := r.store.CreateACLs(ctx, acls); err != nil {

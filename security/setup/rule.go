@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/prose"
 	"oncelog/protocol"
 	"oncelog/security"
 	"oncelog/tools"
@@ -184,14 +184,11 @@ func (c companion) ownNames(acls []security.ACL) []security.ACL {
 }
 
 // quote makes a name from the broker safe for a terminal and a shell.
-func quote(s string) string {
-	if strings.ContainsFunc(s, func(r rune) bool { return !strconv.IsPrint(r) }) {
-		s = strconv.Quote(s)
-	}
-	return ShellQuote(s)
-}
+func quote(s string) string { return prose.Word(prose.Visible(s)) }
 
-func formatResource(a security.ACL) string {
+func formatResource(a security.ACL) string { return quote(resourceWord(a)) }
+
+func resourceWord(a security.ACL) string {
 	name := a.Resource.Name
 	if a.Pattern == prefixed {
 		name += "*"
@@ -199,18 +196,32 @@ func formatResource(a security.ACL) string {
 	if a.Resource.Type != topic || isKeyword(name) {
 		name = word(a.Resource.Type) + ":" + name
 	}
-	return quote(name)
+	return name
 }
 
 func formatAction(a security.ACL) string {
 	return word(tools.OperationName(a.Operation)) + " " + formatResource(a)
 }
 
-// format returns the command that creates a.
+// format returns the command that creates a. If there is none, as for a literal name that ends in
+// *, it returns a description that no command accepts.
 func format(a security.ACL) string {
-	s := word(a.Permission) + " " + quote(userOf(a.Principal)) + " " + formatAction(a)
-	if a.Host != security.Wildcard {
-		s += " --from " + quote(a.Host)
+	r := Rule{
+		User: userOf(a.Principal), Actions: word(tools.OperationName(a.Operation)),
+		Resources: []string{resourceWord(a)},
 	}
-	return s
+	var from []string
+	if a.Host != security.Wildcard {
+		r.From, from = a.Host, []string{"--from", a.Host}
+	}
+	verb, args := []string{word(a.Permission)}, []string{r.User, r.Actions, r.Resources[0]}
+	command := prose.Command(slices.Concat(verb, args, from)...)
+	if strings.HasPrefix(r.User, "-") || strings.HasPrefix(r.Resources[0], "-") {
+		command = prose.Command(slices.Concat(verb, from, []string{"--"}, args)...)
+	}
+	if named, err := r.acls(a.Permission); err == nil && named[0] == a && command != "" {
+		return command
+	}
+	return fmt.Sprintf("ACL: %s %s %s %s %s %s from %s", verb[0], quote(a.Principal), r.Actions,
+		word(a.Pattern), word(a.Resource.Type), quote(a.Resource.Name), quote(a.Host))
 }

@@ -385,4 +385,22 @@ func TestRights(t *testing.T) {
 	}
 }
 
+func TestListedRuleIsACommandOnlyIfItMeansTheSame(t *testing.T) {
+	for _, c := range []struct{ principal, group, want string }{
+		{"User:a b", `x\y`, `allow 'a b' read 'group:x'\\'y'`},
+		{"User:-a", "g", "allow -- -a read group:g"},
+		{"User:a", "g*", "ACL: allow User:a read literal group 'g*' from '*'"},
+		{"Group:a", "g", "ACL: allow Group:a read literal group g from '*'"},
+		{"User:a", "\x1b", `ACL: allow User:a read literal group ''\\'x1b' from '*'`},
+	} {
+		got := format(security.ACL{
+			Principal: c.principal, Host: "*", Operation: read, Permission: allow, Pattern: literal,
+			Resource: security.Resource{Type: group, Name: c.group},
+		})
+		if got != c.want {
+			t.Errorf("got %s, want %s", got, c.want)
+		}
+	}
+}
+
 var rewrite = flag.Bool("rewrite", false, "rewrite the golden files")

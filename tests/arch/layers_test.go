@@ -21,7 +21,7 @@ server             -> activity budget
                       partition logdir controlmarkers config protocol internal/fetch
                       internal/loglevel internal/vfs security security/ quota replication
                       membership peer reconcile server/internal/ sharecoordinator sharepartition
-                      protocol/report tracing doctor/host internal/clock faults
+                      protocol/report tracing doctor/host internal/clock faults internal/prose
 server/internal/groupapi -> server/internal/handler network groupcoordinator coordinator cluster
                       groupcoordinator/streamstopology sharecoordinator protocol/report security
 server/internal/shareapi -> server/internal/handler network sharecoordinator sharepartition
@@ -31,12 +31,13 @@ server/internal/handler  -> network coordinator replication cluster quota securi
 server/internal/watchdog -> server/internal/handler cluster cluster/quorum peer internal/diskwatch
                       internal/vfs
 inspect            -> cluster partition logdir log idempotence controlmarkers config protocol
-                      internal/vfs security
+                      internal/vfs security internal/prose
 console/internal/  -> schema explain
                       console/ui survey survey/health protocol protocol/report config doctor
-console/ui         -> survey
+console/ui         -> survey internal/prose
 console/ui/uitest  -> console/ui survey survey/surveytest
 console            -> schema console/ui console/internal/ survey protocol internal/loglimit
+                      internal/prose
 survey             -> controlmarkers internal/prose protocol protocol/report
 schema             -> config protocol internal/cgroup
 survey/surveytest  -> survey server tools cluster config internal/vfs protocol
@@ -54,7 +55,7 @@ security/access    -> security network cluster config protocol internal/loglimit
 security/login     -> security security/sasl security/tlsconfig network cluster config protocol
                       internal/clock
 security/setup     -> tools network cluster logdir security security/tlsconfig config protocol
-                      internal/spelling internal/vfs
+                      internal/spelling internal/vfs internal/prose
 security/sasl      -> security/tlsconfig config protocol
 security/tlsconfig -> config
 security           ->
@@ -62,7 +63,7 @@ activity           -> network internal/fetch protocol/report
 budget             -> partition log cluster config protocol/report internal/vfs
 quota              -> network cluster config protocol
 network            -> protocol internal/loglimit internal/cgroup
-telemetry          -> cluster config protocol
+telemetry          -> cluster config protocol internal/prose
 tracing            -> network config internal/loglimit
 txncoordinator     -> coordinator controlmarkers protocol protocol/report internal/timerheap
 groupcoordinator   -> groupcoordinator/ coordinator config internal/flex internal/timerheap

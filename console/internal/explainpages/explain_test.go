@@ -13,7 +13,7 @@ import (
 )
 
 func TestPageShowsTheCauseAndKeepsNamesText(t *testing.T) {
-	const name = "<b>a'\x1b"
+	const name = "<b>a'"
 	b, p := uitest.New(t, Register), survey.TopicPartition{Topic: "orders"}
 	surveytest.NewTopics(t, b.Cluster, 1, p.Topic)
 	surveytest.Commit(t, b.Cluster, name, p, 7)

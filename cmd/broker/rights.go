@@ -128,15 +128,17 @@ func (t *target) find(p *process) (err error) {
 	if t.node != nil || t.remote() && t.empty() {
 		return nil
 	}
-	t.node, err = p.locate(t.configFlags).load(nil)
-	if err == nil && !t.remote() && t.node.Policy == nil {
-		if t.node.Config.AuthorizerEnabled() {
-			return errors.New("this broker is secured by its own settings: pass " +
-				"--bootstrap-server and an admin's --command-config")
-		}
-		return t.node.NotLocked()
+	s := p.locate(t.configFlags)
+	switch t.node, err = s.load(nil); {
+	case err != nil || t.remote():
+		return err
+	case t.node.Policy != nil:
+		return s.checkMeant(t.node)
+	case t.node.Config.AuthorizerEnabled():
+		return errors.New("this broker is secured by its own settings: pass " +
+			"--bootstrap-server and an admin's --command-config")
 	}
-	return err
+	return t.node.NotLocked()
 }
 
 func (t *target) connect(ctx context.Context) (setup.Store, error) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -81,9 +82,10 @@ func setupSecure(p *process, fs *flag.FlagSet) func([]string) int {
 			return p.usageError("unexpected %q: use status, apply, close or renew before any flag",
 				args[0])
 		}
-		n, err := p.locateOwn(f).load(&c)
+		s := p.locateOwn(f)
+		n, err := s.load(&c)
 		if err == nil {
-			err = n.Config.Supported()
+			err = cmp.Or(n.Config.Supported(), s.checkMeant(n))
 		}
 		if err != nil {
 			return p.fail(1, err)
@@ -129,6 +131,9 @@ func (p *process) onLock(fs *flag.FlagSet, run func(source, *setup.Node) error) 
 			return p.exit(err)
 		case n.Policy == nil:
 			return p.exit(n.NotLocked())
+		}
+		if err := s.checkMeant(n); err != nil {
+			return p.exit(err)
 		}
 		return p.exit(run(s, n))
 	}
@@ -240,6 +245,9 @@ func (p *process) apply(_ source, n *setup.Node) error {
 	}
 	if n.Running() {
 		return errors.New("cannot find the broker's process: send it SIGUSR2, or restart it")
+	} else if dependsOnWorkDir(n) {
+		return fmt.Errorf("no broker runs on %s: start one there, which puts the lock in force, "+
+			"or run this in the working directory of the broker that you mean", n.DataDir())
 	}
 	return n.PrintStatus(p.stdout, p.name)
 }

@@ -169,6 +169,19 @@ func TestSecureNewDirectory(t *testing.T) {
 	s.run("broker check data", "")
 }
 
+func TestCommandsInAnotherDirectoryDoNotClaimSuccess(t *testing.T) {
+	s := newSite(t)
+	s.run("mkdir stale; cd stale; broker secure; ! broker secure apply", "no broker runs on")
+	s.restart()
+	s.env = append(s.env, "KAFKA_LISTENERS=PLAINTEXT://"+s.address("PLAINTEXT"))
+	s.run("mkdir new; cd new; ! broker secure; test ! -e data", "is in use")
+	s.run("cd new; unset KAFKA_LISTENERS; ! broker secure --listen 127.0.0.1:0", "but one runs on")
+	for _, command := range []string{"secure status", "user add alice", "deny alice all t"} {
+		s.run("cd stale; ! broker "+command, "is in use")
+	}
+	s.run(`cd stale; broker user add alice --set "log.dirs=$PWD/data"`, "The password of alice")
+}
+
 func TestSecureWithOwnCertificate(t *testing.T) {
 	s := newSite(t)
 	s.run("broker secure --set log.dirs=other", "")

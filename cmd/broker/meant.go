@@ -1,0 +1,48 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+	"slices"
+	"syscall"
+
+	"oncelog/config"
+	"oncelog/internal/prose"
+	"oncelog/security/setup"
+)
+
+// dependsOnWorkDir reports whether the data directory of n would be another one elsewhere.
+func dependsOnWorkDir(n *setup.Node) bool { return !filepath.IsAbs(n.Config.LogDirs()[0]) }
+
+// checkMeant returns an error if the user may mean a running broker, while the working directory
+// has led to n. A command on n would report success and leave that broker as it is.
+func (s source) checkMeant(n *setup.Node) error {
+	if s.dir != "" || !s.repeatable() || !dependsOnWorkDir(n) || n.Running() {
+		return nil
+	}
+	given, _, err := config.Load(s.LoadOptions) // without the lock's listeners
+	if err != nil {
+		return err
+	}
+	refuse := func(other string) error {
+		return fmt.Errorf("no broker runs on %s, but %s: run this in that broker's working "+
+			"directory with its settings, or to mean this directory add %s",
+			n.DataDir(), other, prose.Command("--set", "log.dirs="+n.DataDir()))
+	}
+	unnamed := !n.Used() && !slices.ContainsFunc([]string{"log.dirs", "log.dir", "listeners"},
+		given.IsGiven)
+	if others := runningSources(); unnamed && others != nil {
+		return refuse("one runs on " + others[0].node.DataDir())
+	}
+	for _, l := range slices.Concat(given.Listeners(), n.Config.Listeners()) {
+		socket, err := net.Listen("tcp", l.Address())
+		if err == nil {
+			socket.Close()
+		} else if errors.Is(err, syscall.EADDRINUSE) {
+			return refuse("its address " + l.Address() + " is in use")
+		}
+	}
+	return nil
+}

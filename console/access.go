@@ -1,15 +1,12 @@
 package console
 
 import (
-	"crypto/rand"
 	"net"
 	"net/http"
 	"net/netip"
 	"strings"
 
-	g "maragu.dev/gomponents"
-	h "maragu.dev/gomponents/html"
-
+	"oncelog/console/internal/profiles"
 	"oncelog/console/ui"
 )
 
@@ -17,14 +14,14 @@ const anonymous = "User:ANONYMOUS"
 
 // withCaller tells next who is calling; see ui.CallerOf. The request has passed the gate, so any
 // password or certificate that the port asks for is verified.
-func withCaller(o Options, next http.Handler) http.Handler {
+func (g *gate) withCaller(o Options, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if isProbe(r) { // not verified
 			next.ServeHTTP(w, r)
 			return
 		}
 		c := ui.Caller{Principal: anonymous, Source: sourceOf(r), Local: whyNotLocal(r) == ""}
-		if o.Identify != nil {
+		if o.Identify != nil && !g.skips(r) {
 			user, _, _ := r.BasicAuth()
 			if principal := o.Identify(user, r.TLS); principal != "" {
 				c.Principal, c.LoggedIn = principal, true
@@ -55,61 +52,60 @@ func whyNotLocal(r *http.Request) string {
 			return "it was forwarded by a proxy"
 		}
 	}
-	host, _, err := net.SplitHostPort(r.Host)
-	if err != nil {
-		host = strings.Trim(r.Host, "[]")
-	}
-	ip, _ := netip.ParseAddr(host)
-	host = strings.TrimSuffix(strings.ToLower(host), ".")
-	if !ip.IsLoopback() && host != "localhost" && !strings.HasSuffix(host, ".localhost") {
+	if host := hostName(r.Host); !isLoopbackName(host) {
 		return "it is addressed to " + host + " instead of localhost or 127.0.0.1"
 	}
 	return ""
 }
 
-func mayUsePages(r *http.Request) bool {
+// hostName returns the host of an address, which may lack a port, in its canonical spelling.
+func hostName(address string) string {
+	host, _, err := net.SplitHostPort(address)
+	if err != nil {
+		host = strings.Trim(address, "[]")
+	}
+	return strings.TrimSuffix(strings.ToLower(host), ".")
+}
+
+func isLoopbackName(host string) bool {
+	ip, _ := netip.ParseAddr(host)
+	return ip.IsLoopback() || host == "localhost" || strings.HasSuffix(host, ".localhost")
+}
+
+// isForeign reports whether r reaches an open loopback port under a name that a foreign site may
+// control. A port on the network is scraped under any name. The pages have their own refusal.
+func (g *gate) isForeign(r *http.Request) bool {
+	host := hostName(r.Host)
+	open := r.TLS == nil && (g.authenticate == nil || g.pagesOnly)
+	return g.loopback && open && !strings.HasPrefix(r.URL.Path, ui.Root) &&
+		!isLoopbackName(host) && net.ParseIP(host) == nil && host != g.name &&
+		host != "host.docker.internal" && host != ""
+}
+
+// skips reports whether r passes the gate without a login, and so as nobody.
+func (g *gate) skips(r *http.Request) bool {
+	isPage := strings.HasPrefix(r.URL.Path, ui.Root) || strings.HasPrefix(r.URL.Path, profiles.Root)
+	return g.pagesOnly && !(isPage && g.needsPassword(r))
+}
+
+// needsPassword reports whether a login would get r's client the pages, although the port is open.
+// Another machine is not asked, because its password would travel without TLS.
+func (g *gate) needsPassword(r *http.Request) bool {
+	return g.pagesOnly && g.authenticate != nil && whyNotLocal(r) == ""
+}
+
+func (g *gate) mayUsePages(r *http.Request) bool {
 	c := ui.CallerOf(r)
-	return c.LoggedIn || c.Local
+	return c.LoggedIn || c.Local && !g.pagesOnly
 }
 
 func (c *Console) pages(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case c.site == nil:
 		http.Error(w, "the console is off; see http.console.enable", http.StatusNotFound)
-	case mayUsePages(r):
+	case c.gate.mayUsePages(r):
 		c.site.ServeHTTP(w, r)
 	default:
 		refuse(w, r)
 	}
-}
-
-func refuse(w http.ResponseWriter, r *http.Request) {
-	reason := "without a login the console is open only on the broker's own machine, and this " +
-		"request does not count as local: " + whyNotLocal(r)
-	protocol := "SASL_PLAINTEXT"
-	if r.TLS != nil {
-		protocol = "SASL_SSL"
-	}
-	password := rand.Text() // people paste examples as they are
-	jaas := "org.apache.kafka.common.security.plain.PlainLoginModule required " +
-		`user_admin="` + password + `";`
-	ui.Refuse(w, r, reason+"; set http.security.protocol="+protocol+" and add a user",
-		h.P(g.Text(ui.Sentence(reason))),
-		h.P(g.Text("Add a user in one of these ways, restart the broker, and log in as admin "+
-			"with the password "), h.Code(g.Text(password)), g.Text(". It was made up for this "+
-			"page just now; note it, or put in your own. Kafka clients are not affected.")),
-		ui.Section("In a container",
-			h.P(g.Text("A published port is never local. Add to docker run:")),
-			ui.Command("-e KAFKA_HTTP_SECURITY_PROTOCOL="+protocol+" \\\n"+
-				"-e KAFKA_LISTENER_NAME_HTTP_SASL_ENABLED_MECHANISMS=PLAIN \\\n"+
-				"-e KAFKA_LISTENER_NAME_HTTP_PLAIN_SASL_JAAS_CONFIG='"+jaas+"'")),
-		ui.Section("In the settings file",
-			ui.Command("http.security.protocol="+protocol+"\n"+
-				"listener.name.http.sasl.enabled.mechanisms=PLAIN\n"+
-				"listener.name.http.plain.sasl.jaas.config="+jaas),
-			h.P(g.Text("If the broker has SCRAM or PLAIN users, the first line is enough."))),
-		ui.Section("What else changes", h.P(g.Text("/metrics then needs the password too; the "+
-			"health probes do not. On a network that others can read, use SASL_SSL, which is "+
-			"HTTPS. The command oncelog secure sets that up for all ports."))),
-	)
 }

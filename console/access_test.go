@@ -90,6 +90,57 @@ func TestPagesActAsTheUserWhoLoggedIn(t *testing.T) {
 	}
 }
 
+func TestOnlyPagesNeedTheLoginOfAKafkaListener(t *testing.T) {
+	o := pageOptions()
+	o.PagesOnly = true
+	nobody := New(o)
+	o.Authenticate = func(_ context.Context, _, password string) (bool, error) {
+		return password == "x", nil
+	}
+	o.Identify = func(user string, _ *tls.ConnectionState) string { return "User:" + user }
+	c := New(o)
+	const right, wrong = "Basic cm9vdDp4", "Basic cm9vdDp5"
+	for _, row := range []struct {
+		c                      *Console
+		peer, path, credential string
+		status                 int
+		text                   string
+	}{
+		{c, "127.0.0.1", "/ui/", right, 400, "User:root at 127.0.0.1"},
+		{c, "127.0.0.1", "/ui/", wrong, 401, ""},
+		{c, "127.0.0.1", "/%75i/", "", 401, ""},
+		{c, "127.0.0.1", "/debug/pprof/heap", wrong, 401, ""},
+		{c, "192.0.2.1", "/ui/", right, 403, "not a loopback address"},
+		{c, "192.0.2.1", "/debug/pprof/heap", wrong, 403, "need a login"},
+		{c, "192.0.2.1", "/metrics", "", 200, ""},
+		{nobody, "127.0.0.1", "/ui/", right, 403, "ask for a certificate"},
+	} {
+		w := visit(row.c, row.peer, "http://localhost"+row.path, "Authorization", row.credential)
+		if w.Code != row.status || !strings.Contains(w.Body.String(), row.text) {
+			t.Errorf("%+v: status %d: %.300s", row, w.Code, w.Body)
+		}
+	}
+}
+
+func TestLoopbackPortRefusesForeignNames(t *testing.T) {
+	o := pageOptions()
+	o.Address, o.Faults = "127.0.0.1:0", http.NotFoundHandler()
+	c := New(o)
+	if err := c.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	defer c.Stop(t.Context())
+	for url, want := range map[string]int{
+		"site.example:1/": 403, "site.example/metrics": 403, "site.example/faults": 403,
+		"site.example/healthz": 200, "localhost/metrics": 200, "[::1]:1/": 200,
+		"192.0.2.1/metrics": 200,
+	} {
+		if w := visit(c, "127.0.0.1", "http://"+url); w.Code != want {
+			t.Errorf("%s: status %d, want %d", url, w.Code, want)
+		}
+	}
+}
+
 func TestStopDoesNotWaitForABrowsersSpareConnection(t *testing.T) {
 	o := pageOptions()
 	o.Address = "127.0.0.1:0"

@@ -64,6 +64,9 @@ type Options struct {
 	// without Authenticate, and state is nil without TLS.
 	Authorize    func(user string, state *tls.ConnectionState, source netip.Addr) bool
 	FailureDelay time.Duration // how long the answer to a wrong password waits
+	// PagesOnly limits the login to the pages and the profiles, which are then for local clients
+	// that have logged in. Without Authenticate nobody gets them.
+	PagesOnly bool
 
 	// As turns on the pages under /ui/. It returns the cluster as a principal may use it.
 	As func(principal string, source netip.Addr) survey.Cluster
@@ -71,6 +74,8 @@ type Options struct {
 	// has not logged in. user is verified only with Authenticate.
 	Identify func(user string, state *tls.ConnectionState) string
 	Schemas  *schema.Library // for records; nil: only those that users upload
+	// Audit, if not nil, logs each change that a user makes on a page.
+	Audit func(principal string, source netip.Addr, details ...any)
 
 	// Faults, if not nil, serves /faults to the clients that AuthorizeAlter admits. That is like
 	// Authorize, and nil if the port has no users.
@@ -89,6 +94,7 @@ type Console struct {
 	log      *slog.Logger
 	tls      *tls.Config
 	site     *ui.Site // nil if the pages are off
+	gate     *gate
 	profiles *profiles.Handler
 	server   *http.Server
 	listener net.Listener
@@ -125,12 +131,12 @@ func New(o Options) *Console {
 		c.nodeID = o.NodeID
 	}
 	own.MustRegister(newLagCollector(o, counter, c.log))
-	gate := newGate(o, c.pending, own, c.log)
+	c.gate = newGate(o, c.pending, own, c.log)
 	routes := c.routes(prometheus.Gatherers{o.Gatherer, own})
 	routeFaults(routes, o)
 	conns := newConnections(maxConnections)
 	c.server = &http.Server{
-		Handler:        gate.protect(withCaller(o, routes)),
+		Handler:        c.gate.protect(c.gate.withCaller(o, routes)),
 		ConnContext:    withCertificateRule,
 		ConnState:      conns.track,
 		MaxHeaderBytes: maxHeaderBytes,
@@ -184,6 +190,7 @@ func (c *Console) Start(ctx context.Context) error {
 		listener = tls.NewListener(listener, deferCertificateRule(c.tls))
 	}
 	c.listener = listener
+	c.gate.loopback = listener.Addr().(*net.TCPAddr).IP.IsLoopback()
 	go func() {
 		defer close(c.served)
 		if err := c.server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {

@@ -19,7 +19,8 @@
 //
 // If the options ask for a password or a client certificate, every path needs it, except for the
 // three probes. The pages are served only to a client that has logged in or is local (access.go),
-// and they act with that client's rights.
+// and they act with that client's rights. If only Kafka's listeners ask for a login, the pages need
+// both.
 //
 // Start and Stop must be called from one goroutine. Handlers run concurrently.
 package console

@@ -10,7 +10,7 @@ func routeFaults(mux *http.ServeMux, o Options) {
 	}
 	serve := func(w http.ResponseWriter, r *http.Request) {
 		user, _, _ := r.BasicAuth()
-		if o.AuthorizeAlter != nil && !o.AuthorizeAlter(user, r.TLS, sourceOf(r)) {
+		if o.AuthorizeAlter != nil && !o.PagesOnly && !o.AuthorizeAlter(user, r.TLS, sourceOf(r)) {
 			http.Error(w, "the permission ALTER on the cluster is required", http.StatusForbidden)
 			return
 		}

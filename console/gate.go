@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"crypto/tls"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
@@ -27,6 +28,9 @@ type gate struct {
 	pending      func() error
 	authenticate func(ctx context.Context, user, password string) (bool, error)
 	authorize    func(user string, state *tls.ConnectionState, source netip.Addr) bool
+	pagesOnly    bool
+	loopback     bool   // the port listens only there; set before it is served
+	name         string // of the host that it listens on, as configured
 	delay        time.Duration
 	log          *slog.Logger
 	logLimiter   loglimit.Limiter
@@ -41,6 +45,7 @@ func newGate(
 ) *gate {
 	g := &gate{
 		authenticate: o.Authenticate, authorize: o.Authorize, delay: o.FailureDelay, log: log,
+		pagesOnly: o.PagesOnly, name: hostName(o.Address),
 		pending: pending, logins: map[string]int{},
 		logLimiter: loglimit.Limiter{Window: time.Minute},
 		failures: prometheus.NewCounter(prometheus.CounterOpts{
@@ -49,7 +54,10 @@ func newGate(
 				"permission, or too many logins.",
 		}),
 	}
-	if o.Authenticate != nil || o.TLS != nil {
+	if o.PagesOnly && o.As == nil {
+		g.authenticate = nil // the pages are off
+	}
+	if g.authenticate != nil || o.TLS != nil {
 		registry.MustRegister(g.failures)
 	}
 	return g
@@ -83,8 +91,14 @@ func (g *gate) decide(r *http.Request) (status int, reason string) {
 	switch pending := g.pending(); {
 	case isProbe(r):
 		return http.StatusOK, ""
+	case g.isForeign(r):
+		return http.StatusForbidden, fmt.Sprintf("this port serves only its own machine: "+
+			"address it as localhost or 127.0.0.1 instead of %.100q, or set http.listener to an "+
+			"address on the network", hostName(r.Host))
 	case pending != nil: // the users and ACLs may be outdated
 		return http.StatusServiceUnavailable, "not ready: " + pending.Error()
+	case g.skips(r):
+		return http.StatusOK, ""
 	case lacksCertificate(r):
 		status, reason = http.StatusForbidden, "a client certificate is required"
 	case g.authenticate == nil:

@@ -17,7 +17,7 @@ import (
 
 func newSite(o Options, counter *survey.Counter) *ui.Site {
 	s := ui.NewSite()
-	s.NodeID, s.Version = o.NodeID, o.Version
+	s.NodeID, s.Version, s.Audit = o.NodeID, o.Version, o.Audit
 	clusterpages.Register(s)
 	diskpages.Register(s)
 	doctorpages.Register(s)

@@ -42,6 +42,9 @@ type Session struct {
 // InProcess reports whether the request comes from [Service.Call], which makes it trusted.
 func (s *Session) InProcess() bool { return s.inProcess }
 
+// Relayed reports whether the request comes from [Service.CallAs].
+func (s *Session) Relayed() bool { return s.caller != nil }
+
 // A Request is one decoded request. The byte slices in Body alias a pooled buffer and are valid
 // until the response has been encoded.
 type Request struct {

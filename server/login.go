@@ -58,5 +58,6 @@ func (s *Server) HTTPSecurity() login.HTTP {
 	}
 	h := requiring(kmsg.ACLOperationDescribe)
 	h.AuthorizeAlter = requiring(kmsg.ACLOperationAlter).Authorize
+	h.Audit = s.node.Guard.AuditConsole
 	return h
 }

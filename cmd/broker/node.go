@@ -118,7 +118,7 @@ func (n *node) openConsole(ctx context.Context, pending func() error) error {
 	o.Version, _ = buildVersion()
 	secured := n.server.HTTPSecurity()
 	o.TLS, o.Authenticate, o.Authorize = secured.TLS, secured.Authenticate, secured.Authorize
-	o.Identify = secured.Identify
+	o.Identify, o.PagesOnly, o.Audit = secured.Identify, secured.PagesOnly, secured.Audit
 	o.Faults, o.AuthorizeAlter = n.faults, secured.AuthorizeAlter
 	schemas, err := schema.NewLibrary(schema.Options{
 		Dir:              n.cfg.String("http.console.schema.dir"),

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"mime"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"strings"
 	"time"
@@ -36,6 +37,8 @@ const (
 type Site struct {
 	NodeID  int32 // of the node that serves it
 	Version string
+	// Audit, if not nil, logs each action that has run, with keys and values.
+	Audit func(principal string, source netip.Addr, details ...any)
 
 	pages   map[string]page
 	actions map[string]func(*Request) (Done, error)
@@ -168,6 +171,7 @@ func (s *Site) act(w http.ResponseWriter, r *Request) response {
 	done, err := Done{}, s.checkToken(r)
 	if err == nil {
 		done, err = s.actions[r.url.Path](r)
+		s.audit(r, done, err)
 	}
 	back, parseErr := url.Parse(r.form.Get(pageField))
 	if parseErr != nil || !s.Has(back.Path) {
@@ -189,6 +193,19 @@ func (s *Site) act(w http.ResponseWriter, r *Request) response {
 	again := s.newRequest(r.HTTP, back)
 	again.failed, again.failedWith = r, err
 	return s.show(w, again, statusOf(err))
+}
+
+// audit leaves out the form and the error, which may quote a record.
+func (s *Site) audit(r *Request, done Done, err error) {
+	if s.Audit == nil {
+		return
+	}
+	outcome := "OK"
+	if err != nil {
+		outcome = "FAILED" // a part of it may have taken effect
+	}
+	s.Audit(r.Caller.Principal, r.Caller.Source, "action", r.url.Path, "name", r.Param("name"),
+		"result", done.Message, "outcome", outcome)
 }
 
 func (s *Site) checkToken(r *Request) error {

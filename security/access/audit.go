@@ -2,6 +2,7 @@ package access
 
 import (
 	"context"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -51,6 +52,15 @@ func (g *Guard) handleAudited(r *network.Request, next Handler, audit auditor) n
 		})
 	}
 	return pending
+}
+
+// AuditConsole logs an action of the console. Not every one is a request that is audited by itself.
+func (g *Guard) AuditConsole(principal string, source netip.Addr, details ...any) {
+	if g.audit.enabled(g.auditLevel) {
+		g.audit.log(g.auditLevel, auditMessage, append([]any{
+			"principal", principal, "client", source, "listener", config.HTTPListener,
+		}, details...))
+	}
 }
 
 // A trail writes the audit lines of one request.

@@ -252,6 +252,8 @@ func auditOffsetCommit(t trail, req *kmsg.OffsetCommitRequest, resp *kmsg.Offset
 	}
 	if outcome, failed := t.outcome(failure); failed {
 		t.add(failure, "group", req.Group)
+	} else if t.client.console { // no consumer; and its requests have no port to tell them apart
+		t.add(failure, "group", req.Group, "partitions", partitions, "offsets", stored)
 	} else if len(req.Topics) > 0 {
 		what := [...]string{fmt.Sprint(t.client.addr), clip(req.Group), outcome}
 		t.g.commits.limited(t.g.auditLevel, t.client, what, auditMessage, "group", req.Group,

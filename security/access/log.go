@@ -21,11 +21,14 @@ type client struct {
 	principal, listener, id string
 	addr                    net.Addr
 	api                     int16
+	console                 bool
 }
 
 func clientOf(r *network.Request) client {
 	s := r.Session
-	return client{s.Principal, s.Listener.Name, r.Header.ClientID, s.RemoteAddr, r.Header.Key}
+	return client{
+		s.Principal, s.Listener.Name, r.Header.ClientID, s.RemoteAddr, r.Header.Key, s.Relayed(),
+	}
 }
 
 // A limitedLog writes lines about clients, with bounded values and optionally at a bounded rate.
@@ -46,10 +49,13 @@ func (l *limitedLog) enabled(level slog.Level) bool {
 // write logs a line. attrs alternates keys and values. The caller checks the level, so that a
 // request that silences the log is still logged.
 func (l *limitedLog) write(level slog.Level, c client, message string, attrs []any) {
-	attrs = append([]any{
+	l.log(level, message, append([]any{
 		"principal", c.principal, "client", c.addr, "listener", c.listener, "clientId", c.id,
 		"api", kmsg.NameForKey(c.api),
-	}, attrs...)
+	}, attrs...))
+}
+
+func (l *limitedLog) log(level slog.Level, message string, attrs []any) {
 	for i := 1; i < len(attrs); i += 2 {
 		switch attrs[i].(type) {
 		case bool, int, int8, int16, int32, int64:

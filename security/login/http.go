@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"net/netip"
+	"slices"
 
 	"oncelog/config"
 	"oncelog/network"
@@ -41,6 +42,12 @@ type HTTP struct {
 
 	// AuthorizeAlter is like Authorize, for the routes that change the broker. The server sets it.
 	AuthorizeAlter func(user string, state *tls.ConnectionState, source netip.Addr) bool
+	// Audit logs a change that a user has made in the console. The server sets it.
+	Audit func(principal string, source netip.Addr, details ...any)
+
+	// PagesOnly means that only the console's pages need a login, because a Kafka listener asks for
+	// one and the port has no protocol of its own. Authenticate is nil if no user has a password.
+	PagesOnly bool
 }
 
 // HTTP returns the checks of the HTTP port. If the port asks for a password or a certificate,
@@ -50,8 +57,9 @@ func (ls *Listeners) HTTP(allows func(*network.Session) bool) (h HTTP) {
 	if l.UsesTLS() {
 		h.TLS = server.Config()
 	}
+	h.PagesOnly = !ls.opts.Config.IsSet("http.security.protocol") && ls.asksForIdentity()
 	switch {
-	case l.UsesSASL():
+	case l.UsesSASL(), h.PagesOnly && slices.ContainsFunc(ls.sasl, hasPasswords):
 		h.Authenticate = sasl.NewPasswords(ls.credentials, ls.sasl...).Check
 		h.Identify = func(user string, _ *tls.ConnectionState) string { return userPrefix + user }
 		h.Authorize = func(user string, _ *tls.ConnectionState, source netip.Addr) bool {
@@ -75,4 +83,18 @@ func (ls *Listeners) HTTP(allows func(*network.Session) bool) (h HTTP) {
 		}
 	}
 	return h
+}
+
+// asksForIdentity reports whether a Kafka listener asks for a login or a client certificate.
+func (ls *Listeners) asksForIdentity() bool {
+	cfg := ls.opts.Config
+	return slices.ContainsFunc(slices.Concat(cfg.Listeners(), cfg.ControllerListeners()),
+		func(l config.Listener) bool {
+			return l.UsesSASL() ||
+				l.UsesTLS() && cfg.ForListener(l.Name).String("ssl.client.auth") != "none"
+		})
+}
+
+func hasPasswords(s *sasl.Server) bool {
+	return slices.ContainsFunc(s.Mechanisms(), func(m string) bool { return m != "OAUTHBEARER" })
 }

@@ -5,9 +5,11 @@ package security
 import (
 	"crypto/tls"
 	"crypto/x509/pkix"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"regexp"
 	"strings"
 	"testing"
@@ -128,6 +130,48 @@ func TestConsoleActsUnderTheUsersRights(t *testing.T) {
 		MatchString(b.Log()) {
 		t.Error(b.Log())
 	}
+}
+
+func TestConsoleBesideALoginNeedsItAndAuditsEveryChange(t *testing.T) {
+	b := startSASLBroker(t, "file:"+newTokenIssuer(t).file)
+	b.expectHTTP(nil, "/metrics", "", "", 200)
+	b.expectHTTP(nil, "/ui/", "", "", 401)
+	call := func(method, path string, token string, into any) http.Header {
+		req := orPanic(http.NewRequest(method, b.URL()+"/ui/"+path+"&format=json", nil))
+		req.SetBasicAuth("sam", "c4nary-sam")
+		req.Header.Set("Oncelog-Token", token)
+		resp := orPanic(http.DefaultClient.Do(req))
+		defer resp.Body.Close()
+		if body := orPanic(io.ReadAll(resp.Body)); resp.StatusCode != 200 {
+			t.Fatalf("%s: %s", path, body)
+		} else if into != nil {
+			json.Unmarshal(body, into)
+		}
+		return resp.Header
+	}
+	token := call("GET", "?", "", nil).Get("Oncelog-Token")
+	call("POST", "topics/create?name=t", token, nil)
+	call("POST", "topics/produce?name=t&value=c4nary", token, nil)
+	var offsets kadm.Offsets
+	offsets.AddOffset("t", 0, 1, -1)
+	orPanic(b.admin.CommitOffsets(t.Context(), "g", offsets))
+	for _, to := range []string{"earliest", "latest", "earliest"} {
+		var preview struct{ Plan string }
+		call("GET", "groups/preview?name=g&to="+to, "", &preview)
+		call("POST", "groups/move?name=g&plan="+url.QueryEscape(preview.Plan), token, nil)
+	}
+	b.Stop()
+	for pattern, want := range map[string]int{
+		"action=/ui/topics/produce name=t": 1, "action=/ui/groups/move name=g": 3,
+		"oncelog-console api=OffsetCommit group=g": 3, "c4nary": 0,
+	} {
+		line := regexp.MustCompile("audit principal=User:sam .*" + pattern)
+		if lines := line.FindAllString(b.Log(), -1); len(lines) != want {
+			t.Errorf("%d lines with %q, want %d", len(lines), pattern, want)
+		}
+	}
+	b = startSASLBroker(t, "file:"+newTokenIssuer(t).file, "http.security.protocol=PLAINTEXT")
+	b.expectHTTP(nil, "/ui/", "", "", 200)
 }
 
 func TestConsoleKnowsCertificatesAndCanBeOff(t *testing.T) {

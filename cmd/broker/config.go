@@ -1,6 +1,8 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -10,7 +12,7 @@ import (
 
 	"oncelog/config"
 	"oncelog/internal/spelling"
-	"oncelog/security/login"
+	"oncelog/server"
 )
 
 // settings collects repeated key=value flags.
@@ -67,7 +69,8 @@ var configCheckCommand = command{
 	summary: "show the effective settings and their sources",
 	details: `It reads the file, environment and flags like serve, but starts nothing.
 Warnings go to standard error. The exit code is 1 if serve would reject the
-settings. Settings that were altered at run time are not shown.`,
+settings, also for what its data directory holds. The broker may be running.
+Settings that were altered at run time are not shown.`,
 	setup: func(p *process, fs *flag.FlagSet) func([]string) int {
 		var f configFlags
 		f.define(fs)
@@ -83,7 +86,8 @@ settings. Settings that were altered at run time are not shown.`,
 			if err == nil {
 				warnings := slog.NewTextHandler(p.stderr,
 					&slog.HandlerOptions{Level: slog.LevelWarn})
-				err = login.Check(cfg, slog.New(warnings))
+				_, schemaErr := newSchemas(cfg, nil)
+				err = cmp.Or(server.Check(context.Background(), cfg, slog.New(warnings)), schemaErr)
 			}
 			if err != nil {
 				return p.fail(1, err)

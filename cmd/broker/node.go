@@ -120,15 +120,9 @@ func (n *node) openConsole(ctx context.Context, pending func() error) error {
 	o.TLS, o.Authenticate, o.Authorize = secured.TLS, secured.Authenticate, secured.Authorize
 	o.Identify, o.PagesOnly, o.Audit = secured.Identify, secured.PagesOnly, secured.Audit
 	o.Faults, o.AuthorizeAlter = n.faults, secured.AuthorizeAlter
-	schemas, err := schema.NewLibrary(schema.Options{
-		Dir:              n.cfg.String("http.console.schema.dir"),
-		RegistryURL:      n.cfg.String("http.console.schema.registry.url"),
-		RegistryUserInfo: n.cfg.String("http.console.schema.registry.user.info"),
-		DecoderArgs:      []string{decoderCommand},
-		Metrics:          n.registry,
-	})
+	schemas, err := newSchemas(n.cfg, n.registry)
 	if err != nil {
-		return fmt.Errorf("http.console.schema.registry.url: %w", err)
+		return err
 	}
 	o.Schemas = schemas
 	c := console.New(o)
@@ -136,6 +130,20 @@ func (n *node) openConsole(ctx context.Context, pending func() error) error {
 		n.console, n.schemas = c, schemas
 	}
 	return err
+}
+
+func newSchemas(cfg *config.Broker, metrics prometheus.Registerer) (*schema.Library, error) {
+	schemas, err := schema.NewLibrary(schema.Options{
+		Dir:              cfg.String("http.console.schema.dir"),
+		RegistryURL:      cfg.String("http.console.schema.registry.url"),
+		RegistryUserInfo: cfg.String("http.console.schema.registry.user.info"),
+		DecoderArgs:      []string{decoderCommand},
+		Metrics:          metrics,
+	})
+	if err != nil && cfg.String("http.listener") != "" {
+		return nil, fmt.Errorf("http.console.schema.registry.url: %w", err)
+	}
+	return schemas, nil
 }
 
 // stopConsole does nothing unless the console is open.

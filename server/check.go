@@ -1,0 +1,122 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"oncelog/cluster"
+	"oncelog/config"
+	"oncelog/internal/vfs"
+	"oncelog/logdir"
+	"oncelog/partition"
+	"oncelog/protocol"
+	"oncelog/security/login"
+)
+
+// Check returns the error with which a start would refuse cfg together with its data directories.
+// It changes nothing, and the broker may be running: it opens an outline of the log directories
+// and a copy of the metadata, with the code that a start uses. What it cannot read is a warning.
+func Check(ctx context.Context, cfg *config.Broker, log *slog.Logger) error {
+	for _, t := range cfg.InitialTopics() {
+		if err := protocol.CheckTopicName(t.Name); err != nil {
+			return fmt.Errorf("create.topics: %w", err)
+		}
+	}
+	effective, err := rehearse(ctx, cfg)
+	if errors.Is(err, fs.ErrPermission) || errors.As(err, new(copyError)) {
+		log.Warn("the data directory is not checked", "error", err)
+	} else if err != nil {
+		return err
+	}
+	return login.Check(cmp.Or(effective, cfg), log)
+}
+
+type copyError struct{ error }
+
+// rehearse returns cfg with the dynamic settings, or nil if there is no metadata.
+func rehearse(ctx context.Context, cfg *config.Broker) (*config.Broker, error) {
+	s := &Server{opts: Options{Config: cfg, FS: vfs.OS}}
+	nodeID := int32(cfg.Int("node.id"))
+	if err := s.checkDataDirs(ctx); err != nil {
+		return nil, err
+	}
+	clusterID, err := storedClusterID(vfs.OS, cfg)
+	if err != nil {
+		return nil, err
+	}
+	outline, err := outlineOf(cfg.LogDirs())
+	if err != nil {
+		return nil, err
+	}
+	dirs, err := partition.OpenLogDirs(partition.Options{
+		FS: outline, NodeID: nodeID, ClusterID: clusterID, RaftDir: raftDirName(cfg), Config: cfg,
+	}, cfg.LogDirs(), time.Now())
+	if err != nil {
+		return nil, err
+	}
+	dirs.Close()
+	if has, err := cluster.HasMetadata(MetadataDir(cfg)); !has {
+		return nil, err
+	}
+	scratch, err := os.MkdirTemp("", "oncelog-check")
+	if err == nil {
+		defer os.RemoveAll(scratch)
+		err = os.CopyFS(scratch, os.DirFS(MetadataDir(cfg)))
+	}
+	if err != nil {
+		return nil, copyError{err}
+	}
+	c, err := cluster.Open(cluster.Options{
+		NodeID: nodeID, ClusterID: clusterID, Dir: scratch, Config: cfg,
+		Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry(),
+		// The copy must never pass for the voter.
+		Dial: func(context.Context, int32) (net.Conn, error) { return nil, net.ErrClosed },
+	})
+	if err != nil {
+		return nil, errors.New(strings.ReplaceAll(err.Error(), scratch, MetadataDir(cfg)))
+	}
+	defer c.Close()
+	return c.Image().BrokerConfig(cfg, nodeID), nil
+}
+
+// outlineOf returns log directories in memory that have the identity and the foreign directories of
+// the real ones, and no partitions.
+func outlineOf(dirs []string) (vfs.FS, error) {
+	mem, usable := vfs.NewMem(), false
+	var failed error
+	for _, dir := range dirs {
+		entries, err := os.ReadDir(dir)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			failed = cmp.Or(failed, err) // a broker starts if it has another directory
+			continue
+		}
+		usable = true
+		mem.MkdirAll(dir, 0o755)
+		for _, e := range entries {
+			name := filepath.Join(dir, e.Name())
+			if _, _, _, ok := logdir.ParseDirName(e.Name()); e.IsDir() && !ok {
+				mem.MkdirAll(name, 0o755)
+			} else if e.Name() == logdir.PropertiesFile {
+				data, err := vfs.ReadFile(vfs.OS, name, 1<<20)
+				if err = cmp.Or(err, vfs.WriteFileAtomic(mem, name, data)); err != nil {
+					return nil, err
+				}
+			}
+		}
+	}
+	if !usable {
+		return nil, failed
+	}
+	return mem, nil
+}

@@ -1,0 +1,57 @@
+package operations
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"oncelog/tests/brokertest"
+)
+
+// Each setting or change makes both the check and the start fail, with the same reason.
+func TestConfigCheckRefusesWhatTheStartRefuses(t *testing.T) {
+	c := brokertest.StartCluster(t, 3)
+	member, single := c.Node(1).Dir(), brokertest.Start(t)
+	other := brokertest.Start(t)
+	other.Stop()
+	free := brokertest.FreeAddr(t)
+	alone := "--set http.listener= --set listeners=PLAINTEXT://127.0.0.1:0 --set log.dirs="
+	voters := " --set process.roles=broker,controller --set controller.listener.names=C " +
+		"--set listener.security.protocol.map=C:PLAINTEXT,PLAINTEXT:PLAINTEXT " +
+		"--set listeners=PLAINTEXT://127.0.0.1:0,C://" + free +
+		" --set controller.quorum.voters=1@" + free + ",4@" + brokertest.FreeAddr(t) +
+		",5@" + brokertest.FreeAddr(t)
+	orphan, foreign, twin := t.TempDir(), t.TempDir(), t.TempDir()
+	identity := readFile(t, filepath.Join(single.Dir(), "meta.properties"))
+	must(t, os.WriteFile(filepath.Join(twin, "meta.properties"), []byte(identity), 0o600))
+	must(t, os.Mkdir(filepath.Join(orphan, "orders-0"), 0o700))
+	must(t, os.Mkdir(filepath.Join(foreign, "photos"), 0o700))
+	cases := [][2]string{
+		{single.Dir() + " --set node.id=7", "node.id is 7"},
+		{single.Dir() + voters, "cannot become a cluster"},
+		{single.Dir() + "," + other.Dir(), "cluster.id"},
+		{single.Dir() + "," + twin, "same directory.id"},
+		{twin + " --set metadata.log.dir=" + other.Dir(), "belongs to cluster"},
+		{single.Dir() + " --set create.topics=..:1", "'..' is not allowed"},
+		{member, "belongs to a node of a cluster"},
+		{member + voters, "voters of a cluster cannot change"},
+		{orphan, "holds partitions"},
+		{foreign, "photos"},
+		{filepath.Join(single.Dir(), "meta.properties", "below"), "not a directory"},
+	}
+	o := &operator{t: t}
+	o.run("config check "+alone+single.Dir(), 0)
+	on(t, c.Node(1)).run("config check", 0)
+	for _, row := range cases {
+		o.run("config check "+alone+row[0], 1, row[1])
+	}
+	single.Stop()
+	c.Stop()
+	for _, row := range slices.Backward(cases) {
+		if out := o.run("serve "+alone+row[0], 1); !strings.Contains(out, row[1]) {
+			t.Errorf("%s: %s", row[0], out)
+		}
+	}
+}

@@ -185,7 +185,7 @@ func isSecret(key string) bool {
 }
 
 func readBytes(name string) ([]byte, error) {
-	f, err := os.Open(name)
+	f, err := os.Open(ExpandHome(name))
 	if err != nil {
 		return nil, err
 	}

@@ -82,6 +82,9 @@ func (l *loader) load() (*Broker, error) {
 			return nil, err
 		}
 	}
+	if err := l.expandDirs(); err != nil {
+		return nil, err
+	}
 	l.expandVariables()
 	l.resolveSynonyms()
 	l.keepFormatted()

@@ -7,17 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"os"
 	"regexp"
-	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"oncelog/config"
 )
 
 const (
@@ -248,35 +243,4 @@ func resetScope(
 		partitions = append(partitions, named...)
 	}
 	return current, partitions, nil
-}
-
-// readResetFile returns a group's offsets from lines of [GROUP,]TOPIC,PARTITION,OFFSET.
-func readResetFile(name, group string) (map[partition]position, error) {
-	text, err := os.ReadFile(name)
-	if err != nil {
-		return nil, err
-	}
-	records, err := csv.NewReader(strings.NewReader(config.DecodeText(text))).ReadAll()
-	if err != nil {
-		return nil, err
-	}
-	positions := map[partition]position{}
-	for _, r := range records {
-		malformed := fmt.Errorf("'%s' is not [GROUP,]TOPIC,PARTITION,OFFSET", strings.Join(r, ","))
-		if len(r) == 3 {
-			r = slices.Insert(r, 0, group)
-		}
-		if len(r) != 4 {
-			return nil, malformed
-		}
-		index, indexErr := strconv.ParseInt(strings.TrimSpace(r[2]), 10, 32)
-		offset, offsetErr := strconv.ParseInt(strings.TrimSpace(r[3]), 10, 64)
-		if indexErr != nil || offsetErr != nil {
-			return nil, malformed
-		}
-		if r[0] == group {
-			positions[partition{r[1], int32(index)}] = position{offset, -1}
-		}
-	}
-	return positions, nil
 }

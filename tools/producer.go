@@ -122,8 +122,9 @@ func runProducer(ctx context.Context, c *command) error {
 	if err := flush(); err != nil { // the first prompt
 		return err
 	}
-	err = readLines(ctx, c.stdin, w.maxLineBytes, func(line []byte) error {
-		r, err := parser.parse(line)
+	input := &textInput{raw: c.stdin}
+	err = readLines(ctx, input, w.maxLineBytes, func(line []byte) error {
+		r, err := parser.parse(input.clean(c, line))
 		if err == nil {
 			records = append(records, r)
 		}

@@ -84,18 +84,30 @@ func (l *lineParser) parse(line []byte) (r protocol.Record, err error) {
 	return r, nil
 }
 
-// readLines calls line for each line of r, and idle whenever it has run out of whole lines. The
-// bytes of a line stay valid until idle returns. A line longer than limit is an error.
+// readLines calls line for each line of r, and idle whenever it has run out of whole lines. As in
+// Java, a line ends with LF, CR or both. The bytes of a line stay valid until idle returns. A line
+// longer than limit is an error.
 func readLines(
 	ctx context.Context, r io.Reader, limit int, line func([]byte) error, idle func() error,
 ) error {
 	var buf []byte
+	afterCR := false
 	for {
 		buf = slices.Grow(buf, 256<<10)
 		n, readErr := readContext(ctx, r, buf[len(buf):cap(buf)])
-		rest := buf[:len(buf)+n]
+		rest, ends := buf[:len(buf)+n], "\r\n"
+		if bytes.IndexByte(rest, '\r') < 0 {
+			ends = "\n" // much faster
+		}
 		for len(rest) > 0 {
-			text, after, whole := bytes.Cut(rest, []byte("\n"))
+			if afterCR {
+				rest, afterCR = bytes.TrimPrefix(rest, []byte("\n")), false
+				continue
+			}
+			text, after, whole := rest, []byte(nil), false
+			if i := bytes.IndexAny(rest, ends); i >= 0 {
+				text, after, whole, afterCR = rest[:i], rest[i+1:], true, rest[i] == '\r'
+			}
 			if len(text) > limit {
 				return cmp.Or(idle(),
 					failf("A line is longer than %d bytes; raise the property max.request.size.",
@@ -104,7 +116,7 @@ func readLines(
 			if !whole && readErr != io.EOF {
 				break
 			}
-			if err := line(bytes.TrimSuffix(text, []byte("\r"))); err != nil {
+			if err := line(text); err != nil {
 				return cmp.Or(idle(), err)
 			}
 			rest = after

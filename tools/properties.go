@@ -23,10 +23,18 @@ type properties struct {
 func (c *command) properties(fileOption, pairOption string) *properties {
 	p := &properties{values: map[string]string{}}
 	if c.has(fileOption) {
-		text, readErr := config.ReadText(c.value(fileOption))
-		values, parseErr := config.ClientProperties(text)
-		if err := cmp.Or(readErr, parseErr); err != nil {
+		read := config.ReadClientFile
+		if !strings.HasSuffix(fileOption, "command-config") && fileOption != "admin.config" {
+			read = readLiteralFile // a separator may be a quote
+		}
+		values, err := read(c.value(fileOption))
+		if err != nil {
 			p.err = fmt.Errorf("--%s: %w", fileOption, err)
+		}
+		for _, key := range []string{"group.id", "client.id"} {
+			if strings.HasPrefix(values[key], `"`) || strings.HasPrefix(values[key], "'") {
+				c.notef("Warning: the quotes are part of %s=%s, as in Java.", key, values[key])
+			}
 		}
 		maps.Copy(p.values, values)
 	}
@@ -35,6 +43,14 @@ func (c *command) properties(fileOption, pairOption string) *properties {
 		p.values[key] = value
 	}
 	return p
+}
+
+func readLiteralFile(name string) (map[string]string, error) {
+	text, err := config.ReadText(name)
+	if err != nil {
+		return nil, err
+	}
+	return config.ClientProperties(text)
 }
 
 // finish returns p's first error, and warns about unread keys. They are not an error because one

@@ -155,7 +155,8 @@ func FuzzReadLines(f *testing.F) {
 	f.Add("h:1,i\tk\tv\r\n\n\t\t\nlast", uint8(10))
 	f.Fuzz(func(t *testing.T, text string, at uint8) {
 		var got, want []string
-		scanner := bufio.NewScanner(strings.NewReader(text))
+		scanner := bufio.NewScanner(strings.NewReader(
+			strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text)))
 		for scanner.Buffer(nil, len(text)+1); scanner.Scan(); {
 			want = append(want, scanner.Text())
 		}

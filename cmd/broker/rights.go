@@ -145,9 +145,8 @@ func (t *target) connect(ctx context.Context) (setup.Store, error) {
 	if !t.remote() {
 		return t.node.Connect(ctx, stoppedStore(t.node))
 	}
-	text, readErr := config.ReadText(cmp.Or(t.properties, os.DevNull))
-	values, err := config.ClientProperties(text)
-	if err := cmp.Or(readErr, err); err != nil {
+	values, err := config.ReadClientFile(cmp.Or(t.properties, os.DevNull))
+	if err != nil {
 		return nil, err
 	}
 	values["bootstrap.servers"] = cmp.Or(t.server, values["bootstrap.servers"])

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"oncelog/config"
 	"oncelog/security/setup"
 )
 
@@ -51,7 +52,7 @@ func listFlag(fs *flag.FlagSet, list *[]string, name, usage string) {
 
 func pathFlag(fs *flag.FlagSet, path *string, name, usage string) {
 	fs.Func(name, usage, func(s string) (err error) {
-		*path, err = filepath.Abs(s)
+		*path, err = filepath.Abs(config.ExpandHome(s))
 		return err
 	})
 }

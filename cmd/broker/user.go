@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/term"
 
+	"oncelog/config"
 	"oncelog/internal/prose"
 	"oncelog/security/setup"
 )
@@ -111,6 +112,7 @@ func setupPassword(action passwordAction) func(*process, *flag.FlagSet) func([]s
 			case f.remote() && f.format+f.out != "":
 				return p.usageError("--format and --out work only on the broker's machine")
 			}
+			f.out = config.ExpandHome(f.out)
 			return p.exit(f.run(p, action, args[0]))
 		}
 	}

@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"oncelog/config"
 )
 
 // The keys that supply stores.
@@ -106,7 +108,7 @@ func (s settings) read() (*snapshot, error) {
 		data := []byte(s.values[key])
 		if strings.HasSuffix(key, ".location") {
 			var err error
-			if data, err = snap.readFile(s.values[key]); err != nil {
+			if data, err = snap.readFile(config.ExpandHome(s.values[key])); err != nil {
 				if e, ok := errors.AsType[*fs.PathError](err); ok {
 					err = e.Err
 				}

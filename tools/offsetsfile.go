@@ -1,0 +1,141 @@
+package tools
+
+import (
+	"encoding/csv"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"oncelog/config"
+)
+
+// offsetColumns is the layout of a file without a header. The group is optional.
+var offsetColumns = []string{"group", "topic", "partition", "offset"}
+
+// readResetFile returns a group's offsets from a table, also as a spreadsheet saves it.
+func readResetFile(name, group string) (map[partition]position, error) {
+	raw, err := os.ReadFile(config.ExpandHome(name))
+	if err != nil {
+		return nil, err
+	}
+	text := strings.NewReplacer("\r\n", "\n", "\r", "\n", "\x1a", "", "\ufeff", "").
+		Replace(config.DecodeText(raw))
+	var likeliest *lineError
+	for _, separator := range ",;\t| " {
+		positions, err := parseOffsets(text, separator, group)
+		if err == nil {
+			return positions, nil
+		} else if likeliest == nil || err.cells > likeliest.cells {
+			likeliest = err
+		}
+	}
+	return nil, likeliest
+}
+
+type lineError struct {
+	error
+	cells int // the most that a line has had so far
+}
+
+func parseOffsets(text string, separator rune, group string) (map[partition]position, *lineError) {
+	r := csv.NewReader(strings.NewReader(text))
+	r.Comma, r.FieldsPerRecord, r.TrimLeadingSpace = separator, -1, separator != '\t'
+	t := offsetTable{group: group, positions: map[partition]position{}}
+	var title error // a line before any other, which a header excuses
+	for cells := 0; ; {
+		row, err := r.Read()
+		if errors.Is(err, io.EOF) && title == nil {
+			return t.positions, nil
+		} else if err != nil && title != nil {
+			return nil, &lineError{title, cells}
+		} else if err != nil {
+			return nil, &lineError{err, cells}
+		}
+		for len(row) > 0 && strings.TrimSpace(row[len(row)-1]) == "" {
+			row = row[:len(row)-1]
+		}
+		cells = max(cells, len(row))
+		if len(row) == 0 || strings.HasPrefix(row[0], "sep=") && len(row) == 1 {
+			continue
+		} else if t.readHeader(row) {
+			title = nil
+			continue
+		}
+		if err = t.readRow(row); err == nil && title == nil ||
+			err != nil && strings.HasPrefix(row[0], "#") {
+			continue
+		}
+		if line, _ := r.FieldPos(0); title == nil {
+			title = fmt.Errorf("line %d: '%s' %w", line, strings.Join(row, string(separator)), err)
+		}
+		if t.rows > 0 || t.header != nil {
+			return nil, &lineError{title, cells}
+		}
+	}
+}
+
+type offsetTable struct {
+	group     string
+	header    []string // nil without one
+	rows      int      // that were valid
+	width     int      // of the last valid row
+	positions map[partition]position
+}
+
+// readHeader reports whether a row names the columns. They may be in any order, and among others.
+func (t *offsetTable) readHeader(row []string) bool {
+	names := mapSlice(row, func(cell string) string {
+		name := strings.NewReplacer(" ", "", "_", "", "-", "", "#", "").
+			Replace(strings.ToLower(cell))
+		name = strings.TrimPrefix(strings.TrimPrefix(strings.TrimSpace(name), "new"), "consumer")
+		return strings.TrimSuffix(strings.TrimSuffix(name, "id"), "name")
+	})
+	for _, column := range offsetColumns[1:] {
+		if i := slices.Index(names, column); i < 0 || slices.Contains(names[i+1:], column) {
+			return false
+		}
+	}
+	t.header = names
+	return true
+}
+
+func (t *offsetTable) readRow(row []string) error {
+	header := t.header
+	if header == nil && (len(row) == 3 || len(row) == 4) {
+		header = offsetColumns[len(offsetColumns)-len(row):]
+	}
+	cell := func(column string) string {
+		if i := slices.Index(header, column); i >= 0 && i < len(row) {
+			return row[i]
+		}
+		return ""
+	}
+	number := func(column string, bits int) (int64, bool) {
+		// A data frame writes 7.0. In 7.000 the point may separate thousands.
+		digits := strings.TrimSuffix(strings.TrimSpace(cell(column)), ".0")
+		n, err := strconv.ParseInt(digits, 10, bits)
+		return n, err == nil
+	}
+	index, indexOK := number("partition", 32)
+	offset, offsetOK := number("offset", 64)
+	p := partition{strings.TrimSpace(cell("topic")), int32(index)}
+	// In "t,0,1,000" the offset has been split, and the partition is not a topic.
+	if t.rows > 0 && t.header == nil && len(row) != t.width || len(row) > len(header) ||
+		!indexOK || !offsetOK || p.topic == "" || strings.HasPrefix(p.topic, "#") {
+		return errors.New("is not [GROUP,]TOPIC,PARTITION,OFFSET with whole numbers")
+	}
+	t.rows, t.width = t.rows+1, len(row)
+	if id := cell("group"); slices.Contains(header, "group") && id != t.group &&
+		strings.TrimSpace(id) != t.group {
+		return nil
+	}
+	if old, ok := t.positions[p]; ok && old.offset != offset {
+		return fmt.Errorf("contradicts the earlier offset %d of %s", old.offset, p)
+	}
+	t.positions[p] = position{offset, -1}
+	return nil
+}

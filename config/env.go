@@ -11,6 +11,8 @@ import (
 const (
 	envPrefix     = "KAFKA_"
 	bitnamiPrefix = "KAFKA_CFG_"
+
+	nameCheckKey = "ssl.endpoint.identification.algorithm"
 )
 
 var (
@@ -126,7 +128,10 @@ func (l *loader) readVariable(name string) error {
 	key, value := l.settingOf(name), l.env[name]
 	// Compose turns an unset ${NAME:-} into an empty variable.
 	bare, _ := unquote(value)
-	if key == "" || strings.TrimSpace(bare) == "" && key != "http.listener" {
+	if empty := strings.TrimSpace(bare) == ""; empty && baseKey(key) == nameCheckKey {
+		l.warnf("%s is empty, so this node does not check the names in other nodes' certificates",
+			name)
+	} else if key == "" || empty && key != "http.listener" {
 		return nil
 	}
 	e := entry{origin: name, rank: fromEnv}

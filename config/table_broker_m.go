@@ -170,7 +170,7 @@ var brokerTableM = []Def{
 	{Name: "ssl.cipher.suites", Type: List, check: listOf(), Scope: PerBroker, Use: Used, Doc: "Cipher suites of TLS; empty for all."},
 	{Name: "ssl.client.auth", Type: String, Default: "none", check: oneOf("required", "requested", "none"), Scope: PerBroker, Use: Used, Doc: "Whether clients must present a certificate."},
 	{Name: "ssl.enabled.protocols", Type: List, Default: "TLSv1.2,TLSv1.3", check: listOf(), Scope: PerBroker, Use: Used, Doc: "Enabled TLS versions."},
-	{Name: "ssl.endpoint.identification.algorithm", Type: String, Default: "https", Scope: PerBroker, Doc: "How host names are compared with certificates."},
+	{Name: "ssl.endpoint.identification.algorithm", Type: String, Default: "https", Scope: PerBroker, Use: Used, Doc: "How host names are compared with certificates."},
 	{Name: "ssl.engine.factory.class", Type: Class, NullDefault: true, Scope: PerBroker, Doc: "Java class that would create TLS engines."},
 	{Name: "ssl.key.password", Type: Password, NullDefault: true, Scope: PerBroker, Sensitive: true, Use: Used, Doc: "Password of the private key."},
 	{Name: "ssl.keymanager.algorithm", Type: String, Default: "SunX509", Scope: PerBroker, Doc: "Algorithm of Java's key manager."},

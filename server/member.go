@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -45,6 +46,7 @@ type member struct {
 	link       *membership.Link
 	reconciler *reconcile.Reconciler
 	followers  *replication.Followers
+	refusal    atomic.Pointer[error]                // why a node that serves is not ready yet
 	lifecycle  atomic.Pointer[membership.Lifecycle] // nil until the broker has registered
 }
 
@@ -74,6 +76,11 @@ func acceptVoter(ctx context.Context, n *handler.Node, from *network.Session, co
 
 // join keeps a new node from formatting its directories until the cluster has taken it.
 func (m *member) join(ctx context.Context) error {
+	if slices.ContainsFunc(m.Listeners, func(l *network.Listener) bool {
+		return l.Name == m.Config().InterBrokerListener() && l.Protocol != "PLAINTEXT"
+	}) {
+		m.refusal.Store(new(errors.New("starting")))
+	}
 	stored, err := storedClusterID(m.fs, m.Config())
 	if err == nil && m.joining != nil {
 		err = m.joining(ctx, m.pending)
@@ -86,7 +93,9 @@ func (m *member) join(ctx context.Context) error {
 
 // pending returns why the node does not serve clients yet, or nil.
 func (m *member) pending() error {
-	if m.ready.Load() {
+	if err := m.refusal.Load(); m.ready.Load() && err != nil {
+		return *err
+	} else if m.ready.Load() {
 		return nil
 	}
 	quorum := m.link.Controller.Member()
@@ -186,6 +195,30 @@ func (m *member) startWatchdog(context.Context) error {
 		applied, _ := m.reconciler.Progress()
 		return applied
 	}, m.network.Disconnect)
+	return nil
+}
+
+// awaitAcceptance blocks while the nodes refuse each other's certificates or logins. The quorum
+// would not notice, because it has its own listener.
+func (m *member) awaitAcceptance(ctx context.Context) error {
+	retry := time.NewTicker(time.Second)
+	defer retry.Stop()
+	for m.refusal.Load() != nil {
+		err := m.peers.dialer.CheckAccepted(ctx, m.Image())
+		if err == nil {
+			m.refusal.Store(nil)
+			break
+		}
+		m.refusal.Store(new(fmt.Errorf("cannot replicate with %w", err)))
+		m.Log.Log(ctx, m.Warnings.Level("replication refused"),
+			"not ready, because this node cannot replicate; check the certificates and logins "+
+				"of the inter-broker listener", "error", err)
+		select {
+		case <-retry.C:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 	return nil
 }
 

@@ -76,6 +76,7 @@ func (s *Server) clusterSteps() []step {
 		{"disk budget", s.handlers.budget.start, s.handlers.budget.stop},
 		{"connections", s.serve, s.stopServing},
 		{"watchdog", m.startWatchdog, m.stopWatchdog},
+		{"inter-broker listener", m.awaitAcceptance, nil},
 		{"controlled shutdown", nil, m.handOver},
 	}
 }

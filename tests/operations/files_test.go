@@ -14,6 +14,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"oncelog/security/tlsconfig"
+	"oncelog/tests/brokertest"
 )
 
 // Three processes run with the environment of compose.yaml and the image's defaults. Each address
@@ -86,6 +87,51 @@ func TestSecuredClusterOfTheManual(t *testing.T) {
 		"passwords":    slices.Concat(base, secure[0], secure[1]),
 	} {
 		t.Run(name, func(t *testing.T) { runSecured(t, lines) })
+	}
+}
+
+func TestNodesThatRefuseEachOthersCertificatesAreNotReady(t *testing.T) {
+	ca, err := tlsconfig.NewAuthority("nodes", time.Hour)
+	must(t, err)
+	id, err := ca.Issue(pkix.Name{CommonName: "oncelog"}, []string{"elsewhere"}, time.Hour)
+	must(t, err)
+	var addresses [3][3]string // for replication, the quorum and HTTP
+	for i := range 9 {
+		addresses[i/3][i%3] = brokertest.FreeAddr(t)
+	}
+	start := func(more ...string) (nodes []*process) {
+		for i, a := range addresses {
+			nodes = append(nodes, launch(t, append([]string{
+				fmt.Sprint("KAFKA_NODE_ID=", i+1), "KAFKA_PROCESS_ROLES=broker,controller",
+				"KAFKA_LISTENERS=SSL://" + a[0] + ",CONTROLLER://" + a[1],
+				"KAFKA_HTTP_LISTENER=" + a[2], "KAFKA_INTER_BROKER_LISTENER_NAME=SSL",
+				"KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER",
+				"KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=SSL:SSL,CONTROLLER:PLAINTEXT",
+				fmt.Sprintf("KAFKA_CONTROLLER_QUORUM_VOTERS=1@%s,2@%s,3@%s",
+					addresses[0][1], addresses[1][1], addresses[2][1]),
+				"KAFKA_SSL_KEYSTORE_KEY=" + string(id.KeyPEM()),
+				"KAFKA_SSL_KEYSTORE_CERTIFICATE_CHAIN=" + string(id.CertPEM()),
+				"KAFKA_SSL_TRUSTSTORE_CERTIFICATES=" + string(ca.CertPEM()),
+			}, more...)))
+		}
+		return nodes
+	}
+	nodes := start()
+	for i, p := range nodes {
+		p.awaitLine("this node cannot replicate")
+		answer := get(t, "http://"+addresses[i][2]+"/readyz")
+		if !strings.Contains(answer, "certificate for 127.0.0.1") ||
+			strings.Contains(readFile(t, p.log), "msg=ready") {
+			t.Errorf("node %d: %s", i+1, answer)
+		}
+	}
+	for _, p := range nodes {
+		p.Process.Kill()
+		p.Wait()
+	}
+	for _, p := range start("KAFKA_SSL_ENDPOINT_IDENTIFICATION_ALGORITHM=") {
+		p.awaitLine("does not check the names")
+		p.awaitLine("msg=ready")
 	}
 }
 

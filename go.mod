@@ -2,6 +2,9 @@ module oncelog
 
 go 1.26.0
 
+// Java accepts certificates with a negative serial number, and some authorities have issued them.
+godebug x509negativeserial=1
+
 require (
 	github.com/IBM/sarama v1.61.1
 	github.com/bufbuild/protocompile v0.14.1
@@ -33,7 +36,6 @@ require (
 	golang.org/x/text v0.42.0
 	google.golang.org/protobuf v1.36.12
 	maragu.dev/gomponents v1.4.0
-	software.sslmate.com/src/go-pkcs12 v0.8.0
 )
 
 require (

@@ -34,7 +34,7 @@ func (p *properties) login() login {
 	}
 	var tlsErr, saslErr error
 	if strings.HasSuffix(l.protocol, "SSL") {
-		l.tls, tlsErr = tlsconfig.Client(p.family("ssl."))
+		l.tls, p.warnings, tlsErr = tlsconfig.ClientWithWarnings(p.family("ssl."))
 	}
 	if strings.HasPrefix(l.protocol, "SASL") {
 		const fileKey = "java.security.auth.login.config"

@@ -17,6 +17,8 @@ import (
 type properties struct {
 	values map[string]string
 	err    error
+
+	warnings []string
 }
 
 // properties reads the file named by one option, then the key=value pairs of another.
@@ -56,6 +58,9 @@ func readLiteralFile(name string) (map[string]string, error) {
 // finish returns p's first error, and warns about unread keys. They are not an error because one
 // file commonly serves several kinds of client.
 func (c *command) finish(p *properties) error {
+	for _, warning := range p.warnings {
+		c.notef("Warning: %s", warning)
+	}
 	if p.err == nil && len(p.values) > 0 {
 		keys := sortedKeys(p.values)
 		for i, key := range keys {

@@ -2,12 +2,11 @@ package sasl
 
 import (
 	"context"
-	"crypto/rsa"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -40,6 +39,7 @@ type keySet struct {
 	fetched, warned time.Time
 	nextFetch       time.Time
 	backoff         time.Duration // 0 unless the last fetch failed
+	skipped         string        // by the last fetch, so that it is logged once
 	fetching        chan struct{} // closed when the fetch ends; nil without one
 }
 
@@ -66,6 +66,9 @@ func openKeySet(cfg *config.Broker, source *endpoint, log *slog.Logger) (*keySet
 	}
 	if err == nil && len(keys) == 0 {
 		err = errors.New("no key for signatures: RSA of at least 2048 bits, EC or Ed25519")
+		if s.skipped != "" {
+			err = fmt.Errorf("%w; skipped %s", err, s.skipped)
+		}
 	}
 	if err != nil {
 		s.cancel()
@@ -80,31 +83,17 @@ func (s *keySet) read() ([]jose.JSONWebKey, error) {
 	if err != nil {
 		return nil, err
 	}
-	return parseKeys(text)
-}
-
-// parseKeys returns the public keys for signatures and skips all others, as RFC 7517 advises.
-func parseKeys(text []byte) ([]jose.JSONWebKey, error) {
-	var set struct{ Keys []json.RawMessage }
-	err := json.Unmarshal(text, &set)
-	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-		return nil, fmt.Errorf("the key set is not valid JSON at byte %d", syntax.Offset)
+	keys, reasons, err := parseKeys(text)
+	skipped := strings.Join(reasons[:min(len(reasons), 20)], "; ")
+	s.mu.Lock()
+	changed := err == nil && skipped != s.skipped
+	if changed {
+		s.skipped = skipped
 	}
-	if err != nil || set.Keys == nil {
-		return nil, errors.New(`expected a key set in JSON: {"keys": [...]}`)
+	if s.mu.Unlock(); changed && skipped != "" {
+		s.log.Warn("some keys of "+jwksKey+" are skipped", "reasons", skipped)
 	}
-	var keys []jose.JSONWebKey
-	for _, raw := range set.Keys {
-		var key jose.JSONWebKey
-		if key.UnmarshalJSON(raw) != nil || key.Use != "" && key.Use != "sig" {
-			continue
-		}
-		key = key.Public()
-		if r, ok := key.Key.(*rsa.PublicKey); key.Valid() && (!ok || r.N.BitLen() >= minRSABits) {
-			keys = append(keys, key)
-		}
-	}
-	return keys, nil
+	return keys, err
 }
 
 // verify returns the payload if one of the keys signed it.

@@ -1,6 +1,7 @@
 package sasl
 
 import (
+	"bytes"
 	"context"
 	"crypto/ecdsa"
 	"crypto/ed25519"
@@ -255,6 +256,33 @@ func TestProviderWithItsOwnCA(t *testing.T) {
 	}
 }
 
+func TestKeysThatJavaAccepts(t *testing.T) {
+	n := append([]byte{0xfb, 0xff}, bytes.Repeat([]byte{0xff}, 254)...)
+	rsaKey := func(n, more string) string {
+		return `{"kty": "RSA", "kid": "k", "e": "AQAB", "n": "` + n + `"` + more + `}`
+	}
+	plain := base64.RawURLEncoding.EncodeToString(n)
+	g := elliptic.P521().Params() // its x has a leading zero, which Java drops
+	for key, reason := range map[string]string{
+		rsaKey(plain+"==", ""): "",
+		rsaKey(base64.StdEncoding.EncodeToString(append([]byte{0}, n...)), ""):    "",
+		rsaKey(plain, `, "x5t": "ab=", "x5t#S256": "", "x5c": ["?"], "x5u": ":"`): "",
+		fmt.Sprintf(`{"kty": "EC", "crv": "P-521", "x": %q, "y": %q}`,
+			base64.RawURLEncoding.EncodeToString(g.Gx.Bytes()),
+			base64.RawURLEncoding.EncodeToString(g.Gy.Bytes())): "",
+		rsaKey(plain[:100], ""):         `key "k": it has 600 bits`,
+		rsaKey(plain, `, "use": "enc"`): `key "k": its use is "enc"`,
+		rsaKey("?", ""):                 `key "k": n is not base64`,
+		`{"kty": "oct", "k": "AQAB"}`:   `key 1: `,
+	} {
+		keys, skipped, err := parseKeys([]byte(`{"keys": [` + key + `]}`))
+		if err != nil || len(keys)+len(skipped) != 1 || (len(keys) == 1) != (reason == "") ||
+			!strings.HasPrefix(strings.Join(skipped, ""), reason) {
+			t.Errorf("%s: %d keys, %q, %v", key, len(keys), skipped, err)
+		}
+	}
+}
+
 func FuzzSignedToken(f *testing.F) {
 	s := must(serveSigned("file:"+writeFile(f, keysJSON(edKey("k"))), ""))
 	s.Close() // no waiting for unknown keys
@@ -279,7 +307,7 @@ func FuzzKeySet(f *testing.F) {
 	f.Add([]byte(keysJSON(edKey("k"))))
 	f.Add([]byte(`{"keys":[null,{"kty":"RSA","n":"AQAB","e":"AQAB"},{"kty":"oct","k":"AA"}]}`))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		keys, _ := parseKeys(text)
+		keys, _, _ := parseKeys(text)
 		for _, key := range keys {
 			if !key.IsPublic() {
 				t.Fatalf("kept a key of type %T", key.Key)

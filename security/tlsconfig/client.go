@@ -37,13 +37,19 @@ func (p properties) Invalid(key, reason string) error {
 // ServerName or uses ForHost. An empty ssl.endpoint.identification.algorithm turns off the check of
 // the server's name, but not that of its chain.
 func Client(props map[string]string) (*tls.Config, error) {
+	c, _, err := ClientWithWarnings(props)
+	return c, err
+}
+
+// ClientWithWarnings is like Client, and also returns what it has skipped or ignored.
+func ClientWithWarnings(props map[string]string) (*tls.Config, []string, error) {
 	snap, err := settingsOf(properties(props)).read()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	m, err := snap.decode()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	m.config.RootCAs = poolOf(m.trusted)
 	if algorithm, ok := props["ssl.endpoint.identification.algorithm"]; ok {
@@ -51,7 +57,7 @@ func Client(props map[string]string) (*tls.Config, error) {
 			verifyServer(m.config, func(x509.Certificate) error { return nil })
 		}
 	}
-	return m.config, nil
+	return m.config, m.warnings, nil
 }
 
 // ForHost returns a copy of a client's configuration for connections to host. Like Java, it accepts

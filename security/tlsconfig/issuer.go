@@ -49,7 +49,7 @@ func ReadTrusted(file string) ([]byte, error) {
 		return nil, err
 	}
 	if len(s.certs) == 0 {
-		return nil, fmt.Errorf("%s: it has no certificate", file)
+		return nil, fmt.Errorf("%s: %w", file, s.explain(errNoCertificate))
 	}
 	var text []byte
 	for _, c := range s.certs {

@@ -205,7 +205,9 @@ func (s *Server) build(snap *snapshot, now time.Time) (*material, error) {
 	}
 	c := m.config
 	c.Certificates = slices.DeleteFunc(c.Certificates, func(c tls.Certificate) bool {
-		err = s.checkDates(c.Leaf, now)
+		if err = s.checkDates(c.Leaf, now); err != nil {
+			m.warnSkipped(snap.Key(keys[0]), []error{err})
+		}
 		return err != nil
 	})
 	if len(c.Certificates) == 0 {

@@ -166,6 +166,7 @@ func (s *snapshot) decode() (*material, error) {
 		} else if err != nil {
 			return nil, s.Invalid(keys[0], err.Error())
 		}
+		m.warnSkipped(s.Key(keys[0]), own.skipped)
 	}
 	if keys := s.given(truststoreKeys); len(keys) > 0 {
 		trust := store{trust: true}
@@ -173,10 +174,19 @@ func (s *snapshot) decode() (*material, error) {
 			return nil, err
 		}
 		if m.trusted = trust.certs; len(m.trusted) == 0 {
-			return nil, s.Invalid(keys[0], "it has no certificate")
+			return nil, s.Invalid(keys[0], trust.explain(errNoCertificate).Error())
 		}
+		m.warnSkipped(s.Key(keys[0]), trust.skipped)
 	}
 	return m, m.restrict(s.settings)
+}
+
+var errNoCertificate = errors.New("it has no certificate")
+
+func (m *material) warnSkipped(key string, reasons []error) {
+	for _, err := range reasons {
+		m.warnf("%s: an entry is skipped: %v", key, err)
+	}
 }
 
 // fill decodes the contents of keys, with the type and the password under prefix.

@@ -2,16 +2,18 @@ package tlsconfig
 
 import (
 	"bytes"
+	"cmp"
 	"crypto"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/asn1"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/pavlo-v-chernykh/keystore-go/v4"
-	"software.sslmate.com/src/go-pkcs12"
 )
 
 var (
@@ -26,8 +28,17 @@ type passwords struct{ store, key string }
 // store collects the contents of the files and settings that make up a keystore or a truststore.
 type store struct {
 	trust bool // collect only the certificates that Java would trust
-	keys  []crypto.Signer
+	keys  []entry
 	certs []*x509.Certificate
+
+	skipped []error // why entries are unusable
+}
+
+// An entry is a key, with what its store says about its certificates.
+type entry struct {
+	crypto.Signer
+	chain [][]byte // as stored with the key; nil if it has to be found
+	from  int      // where in store.certs the search for it begins
 }
 
 // decode adds the contents of data.
@@ -48,7 +59,7 @@ func (s *store) decode(data []byte, p passwords) (err error) {
 		if s.addCertificate(data) == nil || s.addKey(parseKey(data)) == nil {
 			return nil
 		}
-		return s.decodePKCS12(data, p.store)
+		return s.decodePKCS12(data, p)
 	}
 	text := plainText(data)
 	if pemBegin.MatchString(text) {
@@ -63,30 +74,53 @@ func (s *store) decode(data []byte, p passwords) (err error) {
 	return errFormat
 }
 
+// addCertificate skips a certificate that is intact, but that Go does not accept.
 func (s *store) addCertificate(der []byte) error {
 	c, err := x509.ParseCertificate(der)
-	switch {
-	case err == nil:
+	if err == nil {
 		s.certs = append(s.certs, c)
-	case s.trust && strings.Contains(err.Error(), "negative serial"):
-		// Older bundles of public authorities have such a certificate. It stays untrusted.
-	default:
-		return fmt.Errorf("certificate %d: %w", len(s.certs)+1, err)
+		return nil
 	}
+	err = fmt.Errorf("certificate %d: %w", len(s.certs)+len(s.skipped)+1, err)
+	var outline struct {
+		Signed, Algorithm asn1.RawValue
+		Signature         asn1.BitString
+	}
+	if rest, broken := asn1.Unmarshal(der, &outline); broken != nil || len(rest) > 0 {
+		return err
+	}
+	s.skipped = append(s.skipped, err)
 	return nil
 }
 
 // addKey adds the result of a key parser.
 func (s *store) addKey(key any, err error) error {
-	if err != nil {
-		return err
-	}
 	signer, ok := key.(crypto.Signer)
-	if !ok {
-		return errKeyType
+	if err != nil || !ok {
+		return cmp.Or(err, errKeyType)
 	}
-	s.keys = append(s.keys, signer)
+	s.keys = append(s.keys, entry{Signer: signer})
 	return nil
+}
+
+// addEntry is like addKey for a store, which may have further keys than the one that is meant.
+func (s *store) addEntry(key any, err error, e entry) error {
+	if err = s.addKey(key, err); errors.Is(err, errKeyType) {
+		s.skipped = append(s.skipped, err)
+		return nil
+	} else if err == nil {
+		e.Signer = s.keys[len(s.keys)-1].Signer
+		s.keys[len(s.keys)-1] = e
+	}
+	return err
+}
+
+// explain adds the skipped entries to an error that they may have caused.
+func (s *store) explain(err error) error {
+	if len(s.skipped) > 0 {
+		return fmt.Errorf("%w, after skipping %w", err, s.skipped[0])
+	}
+	return err
 }
 
 func (s *store) decodeJKS(data []byte, p passwords) error {
@@ -100,14 +134,21 @@ func (s *store) decodeJKS(data []byte, p passwords) error {
 	}
 	for _, alias := range jks.Aliases() {
 		chain, _ := jks.GetPrivateKeyEntryCertificateChain(alias)
-		if entry, err := jks.GetTrustedCertificateEntry(alias); err == nil {
-			chain = append(chain, entry.Certificate)
+		if trusted, err := jks.GetTrustedCertificateEntry(alias); err == nil {
+			chain = append(chain, trusted.Certificate)
 		} else if s.trust {
 			chain = chain[:min(1, len(chain))]
-		} else if entry, err := jks.GetPrivateKeyEntry(alias, latin1(p.key)); err != nil {
+		} else if stored, err := jks.GetPrivateKeyEntry(alias, latin1(p.key)); err != nil {
 			return errKeyPassword
-		} else if err := s.addKey(parseKey(entry.PrivateKey)); err != nil {
-			return err
+		} else {
+			e := entry{from: len(s.certs)}
+			for _, c := range chain {
+				e.chain = append(e.chain, c.Content)
+			}
+			key, err := parseKey(stored.PrivateKey)
+			if err := s.addEntry(key, err, e); err != nil {
+				return err
+			}
 		}
 		for _, c := range chain {
 			if err := s.addCertificate(c.Content); err != nil {
@@ -127,60 +168,6 @@ func latin1(password string) []byte {
 	return b
 }
 
-func (s *store) decodePKCS12(data []byte, password string) error {
-	if certs, err := pkcs12.DecodeTrustStore(data, password); err == nil {
-		s.certs = append(s.certs, certs...)
-		return nil
-	}
-	key, first, rest, err := pkcs12.DecodeChain(data, password)
-	switch {
-	case err == nil:
-	case errors.Is(err, pkcs12.ErrIncorrectPassword):
-		return errStorePassword
-	case strings.Contains(err.Error(), "private key missing"):
-		return errors.New("the PKCS12 store has neither a key nor certificates that keytool " +
-			"marked as trusted: use the PEM file instead")
-	case strings.Contains(err.Error(), "exactly one key"):
-		return errors.New("the PKCS12 store has several keys: keep one, or use JKS or PEM")
-	case strings.Contains(err.Error(), "error reading P12 data"):
-		return errFormat
-	default:
-		return err
-	}
-	s.certs = append(append(s.certs, first), rest...)
-	if err := s.addKey(key, nil); err != nil || !s.trust {
-		return err
-	}
-	return s.keepTrusted(hasTrustedEntry(data, password))
-}
-
-// hasTrustedEntry reports whether keytool marked a certificate in a PKCS12 store as trusted.
-func hasTrustedEntry(data []byte, password string) bool {
-	//lint:ignore SA1019 No other function reveals the attributes in a store that has a key.
-	_, err := pkcs12.ToPEM(data, password)
-	return err != nil && strings.Contains(err.Error(), "2.16.840.1.113894.746875.1.1")
-}
-
-// keepTrusted reduces a PKCS12 keystore that serves as a truststore to the key's certificate and
-// the trusted entries, if there are any. The key's issuers are not trusted for being in its chain.
-func (s *store) keepTrusted(hasEntries bool) error {
-	chain := s.chainOf(s.keys[0])
-	if chain == nil {
-		return errMismatch
-	}
-	for _, c := range chain { // an issuer that is also a trusted entry occurs twice
-		i := slices.Index(s.certs, c)
-		s.certs = slices.Delete(s.certs, i, i+1)
-	}
-	if !hasEntries {
-		s.certs = nil
-	} else if len(s.certs) == 0 && len(chain) == 2 {
-		s.certs = chain[1:]
-	}
-	s.certs = append(s.certs, chain[0])
-	return nil
-}
-
 // ErrNoKey means that a keystore has only certificates.
 var ErrNoKey = errors.New("there is no private key")
 
@@ -188,44 +175,62 @@ var errMismatch = errors.New("no certificate matches the private key")
 
 // chains pairs each key with its certificates. The result is not empty.
 func (s *store) chains() ([]tls.Certificate, error) {
-	if len(s.keys) == 0 {
-		return nil, ErrNoKey
-	}
 	var all []tls.Certificate
 	for _, key := range s.keys {
 		chain := s.chainOf(key)
 		if chain == nil {
-			return nil, errMismatch
+			s.skipped = append(s.skipped, errMismatch)
+			continue
 		}
-		c := tls.Certificate{PrivateKey: key, Leaf: chain[0]}
+		c := tls.Certificate{PrivateKey: key.Signer, Leaf: chain[0]}
 		for _, link := range chain {
 			c.Certificate = append(c.Certificate, link.Raw)
 		}
+		if len(key.chain) > 1 && bytes.Equal(key.chain[0], c.Leaf.Raw) {
+			c.Certificate = key.chain
+		}
 		all = append(all, c)
 	}
-	return all, nil
+	switch {
+	case all != nil:
+		return all, nil
+	case len(s.keys) == 0:
+		return nil, s.explain(ErrNoKey)
+	case errors.Is(s.skipped[0], errMismatch):
+		return nil, errMismatch
+	}
+	return nil, s.explain(errMismatch)
 }
 
-// chainOf returns the certificate of key followed by its issuers, whatever their order in s.
-func (s *store) chainOf(key crypto.Signer) []*x509.Certificate {
-	public := key.Public().(interface{ Equal(crypto.PublicKey) bool })
-	i := slices.IndexFunc(s.certs, func(c *x509.Certificate) bool {
-		return public.Equal(c.PublicKey)
-	})
-	if i < 0 {
-		return nil
-	}
-	chain := []*x509.Certificate{s.certs[i]}
-	for {
-		last := chain[len(chain)-1]
-		i := slices.IndexFunc(s.certs, func(c *x509.Certificate) bool {
-			return issuedBy(last, c) && !slices.ContainsFunc(chain, c.Equal)
-		})
-		if i < 0 {
-			return chain
+// chainOf returns the certificate of key followed by its issuers, whatever their order in s. Of
+// several that fit, it prefers one that has not expired, and then the nearest after the key's own.
+func (s *store) chainOf(key entry) []*x509.Certificate {
+	from := min(key.from, len(s.certs))
+	certs, now := slices.Concat(s.certs[from:], s.certs[:from]), time.Now()
+	find := func(fits func(*x509.Certificate) bool) int {
+		current := func(c *x509.Certificate) bool { return now.Before(c.NotAfter) && fits(c) }
+		if i := slices.IndexFunc(certs, current); i >= 0 {
+			return i
 		}
-		chain = append(chain, s.certs[i])
+		return slices.IndexFunc(certs, fits)
 	}
+	public := key.Public().(interface{ Equal(crypto.PublicKey) bool })
+	i := find(func(c *x509.Certificate) bool {
+		return public.Equal(c.PublicKey) && (key.chain == nil || bytes.Equal(c.Raw, key.chain[0]))
+	})
+	var chain []*x509.Certificate
+	for i >= 0 {
+		last := certs[i]
+		chain = append(chain, last)
+		i = find(func(c *x509.Certificate) bool {
+			sameKey := func(link *x509.Certificate) bool { // a renewal of a link is no issuer
+				return bytes.Equal(link.RawSubjectPublicKeyInfo, c.RawSubjectPublicKeyInfo) &&
+					bytes.Equal(link.RawIssuer, c.RawIssuer)
+			}
+			return issuedBy(last, c) && !slices.ContainsFunc(chain, sameKey)
+		})
+	}
+	return chain
 }
 
 func issuedBy(c, issuer *x509.Certificate) bool {

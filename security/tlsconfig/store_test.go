@@ -41,6 +41,7 @@ func wantError(t *testing.T, err error, want string) {
 func TestStoresOfKeytoolAndOpenSSL(t *testing.T) {
 	for _, files := range []string{
 		"keytool.jks", "keytool.p12", "openssl.p12", "openssl-legacy.p12", "rsa.pem rsa-pkcs1.key",
+		"no-mac.p12", "sha384-mac.p12", "old-ciphers.p12", "bouncy-castle.p12",
 		"ec.pem ec.key", "ec.pem ec-pbes2.key", "ec.pem ec-traditional.key",
 		"ec.pem ec-sha1-3des.key", "ec.pem ec-sha1-rc4-128.key", "ec.pem ec-md5-des.key",
 	} {
@@ -75,6 +76,7 @@ func TestTruststoresTrustNoMoreThanInJava(t *testing.T) {
 		{"trust.p12", "store-secret", "root"}, {"keytool.jks", "store-secret", "localhost root"},
 		{"keytool.p12", "store-secret", "localhost root"},
 		{"openssl.p12", "store-secret", "localhost"},
+		{"trust-no-password.p12", "", "root"}, {"trust-no-password.p12", "any", "root"},
 	} {
 		s := store{trust: true}
 		err := s.decode([]byte(fixture(c[0])), passwords{store: c[1]})
@@ -151,6 +153,18 @@ func TestUnusableSettingsAreExplained(t *testing.T) {
 			t.Errorf("%v has a part of the key", err)
 		}
 	}
+}
+
+func FuzzBER(f *testing.F) {
+	f.Add([]byte(fixture("bouncy-castle.p12")))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		if tag, content, _, ok := readBER(data, 0); ok {
+			_, again, rest, ok := readBER(appendDER(nil, tag, content), 0)
+			if !ok || len(rest) > 0 || !slices.Equal(again, content) {
+				t.Errorf("%x becomes %x, and then %x", data, content, again)
+			}
+		}
+	})
 }
 
 func FuzzStore(f *testing.F) {

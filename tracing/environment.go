@@ -6,14 +6,17 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net/http"
 	"net/url"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
 	"oncelog/config"
 )
@@ -40,23 +43,33 @@ func (env environment) option(name string) string {
 	return cmp.Or(env(envPrefix+"TRACES_"+name), env(envPrefix+name))
 }
 
-func newCollector(cfg *config.Broker, env environment) (*collector, error) {
+// newCollector returns nil if the variables turn tracing off, or leave no safe way to send. As the
+// specification asks, it warns about an invalid one and goes on without it.
+func newCollector(cfg *config.Broker, env environment, log *slog.Logger) *collector {
+	if env.is("OTEL_SDK_DISABLED", "true") || env.is("OTEL_TRACES_EXPORTER", "none") {
+		log.Info("tracing is turned off by OTEL_SDK_DISABLED or OTEL_TRACES_EXPORTER")
+		return nil
+	}
 	address, err := env.endpoint(cfg.String("tracing.endpoint"))
-	if err != nil {
-		return nil, err
-	}
-	timeout := defaultTimeout
-	if text := env.option("TIMEOUT"); text != "" {
-		millis, err := strconv.ParseInt(text, 10, 32)
-		if timeout = time.Duration(millis) * time.Millisecond; err != nil || millis <= 0 {
-			return nil, errors.New(envPrefix + "TIMEOUT must be a positive number of milliseconds")
-		}
-	}
 	secure, tlsErr := env.tls()
+	if err = cmp.Or(err, tlsErr); err != nil {
+		log.Warn("tracing is off", "error", err)
+		return nil
+	}
+	timeout, timeoutErr := env.timeout()
 	headers, headersErr := pairs(envPrefix+"HEADERS", env.option("HEADERS"))
+	maps.DeleteFunc(headers, func(name, value string) bool {
+		valid := headerName.MatchString(name) && !strings.ContainsFunc(value, unicode.IsControl)
+		if !valid { // every post would fail
+			headersErr = errors.New(envPrefix + "HEADERS has an invalid name or value")
+		}
+		return !valid
+	})
 	resource, resourceErr := env.resource(cfg)
-	if err := cmp.Or(tlsErr, headersErr, resourceErr); err != nil {
-		return nil, err
+	for _, err := range []error{timeoutErr, headersErr, resourceErr} {
+		if err != nil {
+			log.Warn("a variable for tracing is ignored, or a part of it", "error", err)
+		}
 	}
 	c := &collector{url: address, headers: http.Header{}, resource: resource, client: &http.Client{
 		Timeout:   timeout,
@@ -70,7 +83,23 @@ func newCollector(cfg *config.Broker, env environment) (*collector, error) {
 		c.headers.Set(name, value)
 	}
 	c.headers.Set("Content-Type", "application/x-protobuf")
-	return c, nil
+	return c
+}
+
+var headerName = regexp.MustCompile("^[\\w!#$%&'*+.^`|~-]+$")
+
+func (env environment) is(name, value string) bool {
+	return strings.EqualFold(strings.Trim(env(name), ` "'`), value)
+}
+
+func (env environment) timeout() (time.Duration, error) {
+	text := cmp.Or(strings.TrimSpace(env.option("TIMEOUT")), "0")
+	millis, err := strconv.ParseUint(text, 10, 31)
+	if err != nil {
+		return defaultTimeout, errors.New(envPrefix + "TIMEOUT must be a number of milliseconds")
+	}
+	// 0 means no limit, but a collector that hangs would then end tracing.
+	return cmp.Or(time.Duration(millis)*time.Millisecond, defaultTimeout), nil
 }
 
 // endpoint returns the URL to post to. As in the SDKs, only the variable for traces is taken as is.
@@ -78,12 +107,12 @@ func (env environment) endpoint(setting string) (string, error) {
 	exact := false
 	if setting == "env" {
 		setting, exact = env.option("ENDPOINT"), env(envPrefix+"TRACES_ENDPOINT") != ""
-		if env.option("PROTOCOL") == "grpc" {
+		if strings.EqualFold(env.option("PROTOCOL"), "grpc") {
 			return "", errors.New(envPrefix + "PROTOCOL is grpc, but traces are sent over HTTP: " +
 				"set tracing.endpoint to the collector's HTTP port, usually 4318")
 		}
 	}
-	u, err := url.Parse(setting)
+	u, err := url.Parse(strings.Trim(setting, ` "'`))
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
 		return "", errors.New("tracing.endpoint=env needs a URL such as http://collector:4318 in " +
 			envPrefix + "ENDPOINT")
@@ -129,19 +158,17 @@ func (env environment) resource(cfg *config.Broker) (resource message, err error
 	return resource, err
 }
 
-// pairs parses a list such as "a=1,b=x%20y".
-func pairs(variable, list string) (map[string]string, error) {
-	parsed := map[string]string{}
+// pairs parses a list such as "a=1,b=x%20y". It returns the valid pairs even with an error.
+func pairs(variable, list string) (parsed map[string]string, invalid error) {
+	parsed = map[string]string{}
 	for pair := range strings.SplitSeq(list, ",") {
-		if strings.TrimSpace(pair) == "" {
-			continue
-		}
 		key, value, found := strings.Cut(pair, "=")
 		value, err := url.PathUnescape(strings.TrimSpace(value))
-		if key = strings.TrimSpace(key); !found || key == "" || err != nil {
-			return nil, fmt.Errorf("%s must be a list of name=value, with %% as %%25", variable)
+		if key = strings.TrimSpace(key); found && key != "" && err == nil {
+			parsed[key] = value
+		} else if strings.TrimSpace(pair) != "" {
+			invalid = fmt.Errorf("%s must be a list of name=value, with %% as %%25", variable)
 		}
-		parsed[key] = value
 	}
-	return parsed, nil
+	return parsed, invalid
 }

@@ -4,9 +4,13 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
+	"math"
+	"math/rand/v2"
 	"net/http"
+	"strconv"
 	"sync"
 	"time"
 
@@ -20,6 +24,11 @@ const (
 	maxQueued = 256
 	// closeGrace is how long a stop waits for the collector.
 	closeGrace = time.Second
+	// retryFor is how long a post is repeated, with a backoff that starts at firstBackoff.
+	retryFor     = time.Minute
+	firstBackoff = time.Second
+	// maxAnswerBytes is how much of a collector's response is read.
+	maxAnswerBytes = 64 << 10
 )
 
 // An exporter posts traces in the background. Those that arrive during one post share the next.
@@ -28,6 +37,7 @@ type exporter struct {
 	log           *slog.Logger
 	warnings      loglimit.Limiter
 	sent, dropped prometheus.Counter
+	rejected      prometheus.Counter
 	ctx           context.Context
 	cancel        context.CancelFunc
 	sender        sync.WaitGroup
@@ -42,12 +52,14 @@ type exporter struct {
 func newExporter(c *collector, log *slog.Logger, r prometheus.Registerer) *exporter {
 	traces := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "oncelog_traces_total",
-		Help: "Traces of slow requests, by result: sent to the collector, or dropped.",
+		Help: "Traces of slow requests, by result: sent to the collector, rejected by it, " +
+			"or dropped.",
 	}, []string{"result"})
 	r.MustRegister(traces)
 	e := &exporter{
 		collector: c, log: log,
 		sent: traces.WithLabelValues("sent"), dropped: traces.WithLabelValues("dropped"),
+		rejected: traces.WithLabelValues("rejected"),
 	}
 	e.ctx, e.cancel = context.WithCancel(context.Background())
 	return e
@@ -80,34 +92,70 @@ func (e *exporter) run() {
 	// An idle connection would keep two goroutines.
 	defer e.collector.client.CloseIdleConnections()
 	for traces := e.take(); len(traces) > 0; traces = e.take() {
-		result := e.sent
-		if err := e.post(traces); err != nil {
-			result = e.dropped
+		answer, err := e.deliver(encodeExport(e.collector.resource, traces))
+		if err != nil {
+			e.dropped.Add(float64(len(traces)))
 			e.log.Log(e.ctx, e.warnings.Level("", nil),
 				"traces are dropped; check tracing.endpoint and the collector", "error", err)
+			continue
 		}
-		result.Add(float64(len(traces)))
+		// The collector counts spans and does not name them, so the traces get their share.
+		spans, reason := partialSuccess(answer)
+		all := countSpans(traces)
+		rejected := math.Ceil(float64(min(spans, all)) * float64(len(traces)) / float64(all))
+		e.rejected.Add(rejected)
+		e.sent.Add(float64(len(traces)) - rejected)
+		if spans > 0 || reason != "" {
+			e.log.Log(e.ctx, e.warnings.Level("partial", nil), "the collector objects to traces",
+				"rejectedSpans", spans, "reason", fmt.Sprintf("%.200s", reason))
+		}
 	}
 }
 
-func (e *exporter) post(traces []message) error {
+// deliver posts body until the collector takes it or refuses it for good, and returns the response.
+func (e *exporter) deliver(body []byte) ([]byte, error) {
+	deadline := time.Now().Add(retryFor)
+	for backoff := firstBackoff; ; backoff *= 2 {
+		answer, pause, err := e.post(body)
+		if pause < 0 {
+			return answer, err
+		} else if pause = max(pause, backoff/2+rand.N(backoff/2)); time.Until(deadline) < pause {
+			return nil, err
+		}
+		select {
+		case <-time.After(pause):
+		case <-e.ctx.Done():
+			return nil, err
+		}
+	}
+}
+
+// post makes one attempt. pause is the least time before another, or negative if none may follow.
+func (e *exporter) post(body []byte) (answer []byte, pause time.Duration, err error) {
 	c := e.collector
-	body := bytes.NewReader(encodeExport(c.resource, traces))
-	req, err := http.NewRequestWithContext(e.ctx, http.MethodPost, c.url, body)
+	req, err := http.NewRequestWithContext(e.ctx, http.MethodPost, c.url, bytes.NewReader(body))
 	if err != nil {
-		return err
+		return nil, -1, err
 	}
 	req.Header = c.headers.Clone()
 	resp, err := c.client.Do(req)
 	if err != nil {
-		return err
+		return nil, 0, err
 	}
 	defer resp.Body.Close()
-	io.CopyN(io.Discard, resp.Body, 4<<10) // lets the next post reuse the connection
-	if resp.StatusCode/100 != 2 {
-		return errors.New("the collector answered " + resp.Status)
+	answer, _ = io.ReadAll(io.LimitReader(resp.Body, maxAnswerBytes))
+	if resp.StatusCode/100 == 2 {
+		return answer, -1, nil
 	}
-	return nil
+	pause = -1
+	switch after := resp.Header.Get("Retry-After"); resp.StatusCode {
+	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable,
+		http.StatusGatewayTimeout:
+		seconds, _ := strconv.ParseUint(after, 10, 31)
+		date, _ := http.ParseTime(after)
+		pause = max(time.Duration(seconds)*time.Second, time.Until(date))
+	}
+	return nil, pause, errors.New("the collector answered " + resp.Status)
 }
 
 func (e *exporter) close() {

@@ -148,3 +148,45 @@ func encodeExport(resource message, traces []message) message {
 	return message{}.bytes(requestResourceSpans,
 		message{}.bytes(resourceSpansResource, resource).bytes(resourceScopes, scope))
 }
+
+// fields yields the numbers and values of a message's fields, up to the first invalid one.
+func (m message) fields(yield func(protowire.Number, message) bool) {
+	for len(m) > 0 {
+		number, kind, n := protowire.ConsumeField(m)
+		if n < 0 {
+			return
+		}
+		_, _, tag := protowire.ConsumeTag(m)
+		value := m[tag:n]
+		if kind == protowire.BytesType {
+			value, _ = protowire.ConsumeBytes(value)
+		}
+		if m = m[n:]; !yield(number, value) {
+			return
+		}
+	}
+}
+
+func countSpans(traces []message) (n uint64) {
+	for _, spans := range traces {
+		for range spans.fields {
+			n++
+		}
+	}
+	return n
+}
+
+// partialSuccess reads an ExportTraceServiceResponse.
+func partialSuccess(response message) (rejectedSpans uint64, reason string) {
+	const partial, rejected, errorMessage = 1, 1, 2
+	for outer, content := range response.fields {
+		for number, value := range content.fields {
+			if outer == partial && number == rejected {
+				rejectedSpans, _ = protowire.ConsumeVarint(value)
+			} else if outer == partial && number == errorMessage {
+				reason = string(value)
+			}
+		}
+	}
+	return rejectedSpans, reason
+}

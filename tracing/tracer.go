@@ -38,7 +38,8 @@ type Tracer struct {
 	}
 }
 
-// New returns a tracer, or what is wrong with the collector's environment variables.
+// New returns a tracer. The error is always nil: what is wrong with the collector's environment
+// variables is logged.
 func New(o Options) (*Tracer, error) {
 	t := &Tracer{
 		threshold: time.Duration(o.Config.Int("slow.request.ms")) * time.Millisecond,
@@ -51,11 +52,9 @@ func New(o Options) (*Tracer, error) {
 		}, []string{"api"}),
 	}
 	if o.Config.String("tracing.endpoint") != "" {
-		c, err := newCollector(o.Config, o.Getenv)
-		if err != nil {
-			return nil, err
+		if c := newCollector(o.Config, o.Getenv, o.Logger); c != nil {
+			t.exporter = newExporter(c, o.Logger, o.Registerer)
 		}
-		t.exporter = newExporter(c, o.Logger, o.Registerer)
 	}
 	t.slow.WithLabelValues(kmsg.Produce.Name()) // lets a rate see the first one
 	t.slow.WithLabelValues(kmsg.Fetch.Name())

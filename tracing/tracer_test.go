@@ -1,6 +1,7 @@
 package tracing
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -35,14 +37,14 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func newTracer(env map[string]string, set ...string) (*Tracer, error) {
+func newTracer(env map[string]string, log io.Writer, set ...string) (*Tracer, error) {
 	cfg, _, err := config.Load(config.LoadOptions{File: os.DevNull, Set: set})
 	if err != nil {
 		return nil, err
 	}
 	return New(Options{
 		Config: cfg, Getenv: func(name string) string { return env[name] },
-		Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry(),
+		Logger: slog.New(slog.NewTextHandler(log, nil)), Registerer: prometheus.NewRegistry(),
 		TopicName: func(id [16]byte) string { return fmt.Sprint("topic-", id[0]) },
 	})
 }
@@ -54,7 +56,8 @@ type rig struct {
 	client   net.Conn
 	accepted chan net.Conn
 	script   chan func(*network.Request) network.Pending
-	hang     bool // the collector never answers
+	hang     bool             // the collector never answers
+	answers  []*http.Response // to the next posts, which then record nothing
 
 	mu    sync.Mutex
 	spans []string
@@ -62,7 +65,8 @@ type rig struct {
 
 func run(t *testing.T, test func(*testing.T, *rig), set ...string) {
 	synctest.Test(t, func(t *testing.T) {
-		tracer, err := newTracer(nil, append(set, "tracing.endpoint=http://127.0.0.1:1")...)
+		tracer, err := newTracer(nil, io.Discard,
+			append(set, "tracing.endpoint=http://127.0.0.1:1")...)
 		must(t, err)
 		client, server := net.Pipe()
 		r := &rig{
@@ -144,6 +148,10 @@ func (r *rig) RoundTrip(req *http.Request) (*http.Response, error) {
 	body, _ := io.ReadAll(req.Body)
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if len(r.answers) > 0 {
+		defer func() { r.answers = r.answers[1:] }()
+		return r.answers[0], nil
+	}
 	for _, span := range fields(body, 1, 2, 2) {
 		at := func(n protowire.Number) uint64 {
 			return binary.LittleEndian.Uint64(fields(span, n)[0])
@@ -277,8 +285,44 @@ func TestDeadCollectorDelaysNothingAndBoundsTheQueue(t *testing.T) {
 	}, "slow.request.ms=0", "tracing.max.per.second=1000")
 }
 
+func TestCollectorDecidesWhatIsSentAgain(t *testing.T) {
+	answer := func(status int, after string, body message) *http.Response {
+		return &http.Response{
+			StatusCode: status, Header: http.Header{"Retry-After": {after}},
+			Body: io.NopCloser(bytes.NewReader(body)),
+		}
+	}
+	for want, answers := range map[string][]*http.Response{
+		"sent 1 after 7s":     {answer(429, "7", nil)},
+		"sent 1 after 30s":    {answer(503, "Sat, 01 Jan 2000 00:00:30 GMT", nil)},
+		"dropped 1 after 0s":  {answer(400, "", nil)},
+		"dropped 1 after 40s": {answer(503, "40", nil), answer(503, "40", nil)},
+		"rejected 1 after 0s": {answer(200, "", message{}.bytes(1, message{}.number(1, 1)))},
+		"sent 1 after 0s":     {answer(200, "", message{}.bytes(1, message{}.text(2, "a hint")))},
+	} {
+		run(t, func(t *testing.T, r *rig) {
+			r.answers = answers
+			began, e := time.Now(), r.exporter
+			r.send(new(kmsg.MetadataRequest), 0, 0, nil)
+			synctest.Wait()
+			e.sender.Wait()
+			got := ""
+			for name, c := range map[string]prometheus.Counter{
+				"sent": e.sent, "dropped": e.dropped, "rejected": e.rejected,
+			} {
+				if count(c) > 0 {
+					got += fmt.Sprint(name, " ", count(c), " after ", time.Since(began))
+				}
+			}
+			if got != want {
+				t.Errorf("got %q, want %q", got, want)
+			}
+		}, "slow.request.ms=0")
+	}
+}
+
 func TestFastRequestAllocatesNothing(t *testing.T) {
-	tracer, err := newTracer(nil, "tracing.endpoint=http://127.0.0.1:1")
+	tracer, err := newTracer(nil, io.Discard, "tracing.endpoint=http://127.0.0.1:1")
 	must(t, err)
 	r := new(network.Request)
 	if n := testing.AllocsPerRun(10, func() { tracer.Completed(r, time.Millisecond) }); n > 0 {
@@ -294,13 +338,17 @@ func TestEnvironmentAppliesOnceTracingIsOn(t *testing.T) {
 		{"https://a/x/v1/traces", "", "https://a/x/v1/traces "},
 		{"env", p + "ENDPOINT=http://b/x/", "http://b/x/v1/traces "},
 		{"env", p + "ENDPOINT=http://b " + p + "TRACES_ENDPOINT=http://c/t", "http://c/t "},
-		{"http://a", p + "HEADERS=a=1,authorization=Basic%20x==", "Authorization:[Basic x==]"},
+		{"http://a", p + "HEADERS=a=1,authorization=Basic%20x==", `Authorization:\[Basic x==\]`},
 		{"http://a", "OTEL_SERVICE_NAME=bus OTEL_RESOURCE_ATTRIBUTES=service.name=no", "bus"},
-		{"env", "", "needs a URL"},
-		{"env", p + "ENDPOINT=http://b " + p + "PROTOCOL=grpc", "HTTP port"},
-		{"http://a", p + "HEADERS=hunter2", "name=value"},
-		{"http://a", p + "TIMEOUT=10s", "milliseconds"},
-		{"http://a", p + "CERTIFICATE=" + os.DevNull, "no PEM certificate"},
+		{"env", "", `off.*needs a URL`},
+		{"env", p + "ENDPOINT=http://b " + p + "PROTOCOL=grpc", "off.*HTTP port"},
+		{"http://a", p + "HEADERS=hunter2,a=1", `A:\[1\].*name=value`},
+		{"http://a", p + "HEADERS=a=hunter2%0A", "traces.*invalid name or value"},
+		{"http://a", p + "TIMEOUT=10s", "traces.*milliseconds"},
+		{"http://a", p + "CERTIFICATE=" + os.DevNull, "off.*no PEM certificate"},
+		{"http://a", "OTEL_SDK_DISABLED=TRUE", "off"},
+		{"http://a", "OTEL_SDK_DISABLED=maybe", "traces"},
+		{"http://a", "OTEL_TRACES_EXPORTER=none", "off"},
 		{"a:4318", "", "Expected a URL"},
 	} {
 		env := map[string]string{}
@@ -309,13 +357,15 @@ func TestEnvironmentAppliesOnceTracingIsOn(t *testing.T) {
 			env[name] = value
 		}
 		got := "off"
-		if tracer, err := newTracer(env, "tracing.endpoint="+c.endpoint); err != nil {
+		var log strings.Builder
+		if tracer, err := newTracer(env, &log, "tracing.endpoint="+c.endpoint); err != nil {
 			got = err.Error()
 		} else if e := tracer.exporter; e != nil {
 			to := e.collector
 			got = fmt.Sprintf("%s %v %s", to.url, to.headers, to.resource)
 		}
-		if !strings.Contains(got, c.want) || strings.Contains(got, "hunter2") {
+		got += log.String()
+		if !regexp.MustCompile("(?s)"+c.want).MatchString(got) || strings.Contains(got, "hunter2") {
 			t.Errorf("%+v: got %q", c, got)
 		}
 	}

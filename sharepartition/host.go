@@ -80,6 +80,7 @@ type Host struct {
 	mu       sync.Mutex
 	groups   map[string]*group // those with a session or a partition
 	sessions int
+	owned    map[string][]*Session // by principal, oldest first
 	closed   bool
 }
 
@@ -92,7 +93,7 @@ type group struct {
 
 // NewHost returns a Host without sessions.
 func NewHost(o Options) *Host {
-	h := &Host{options: o, groups: map[string]*group{}}
+	h := &Host{options: o, groups: map[string]*group{}, owned: map[string][]*Session{}}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
 	h.metrics = newMetrics(o.Registerer, h)
 	return h

@@ -2,6 +2,7 @@ package sharepartition
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"math"
 	"slices"
@@ -27,6 +28,7 @@ type Session struct {
 	host   *Host
 	group  *group
 	member string
+	owner  string      // the principal
 	ended  atomic.Bool // set under Host.mu
 
 	// Guarded by Host.mu.
@@ -49,6 +51,7 @@ func (s *Slot) Report(failed bool) bool { return !s.quiet.Swap(!failed) || faile
 // A Visit is the part of a request that concerns its session.
 type Visit struct {
 	Group, Member string
+	Principal     string // who pays for a session that the request opens
 	Epoch         int32
 	Add, Forget   []TopicPartition
 	// Connection ends a session that the request opens.
@@ -59,7 +62,36 @@ type Visit struct {
 // modify. An error leaves everything as it was. After ClosingEpoch the caller must call End.
 //
 // A session that is opened again passes its locks on to the new one.
+//
+// A full host ends the newest session of the principal that has the most, if the newcomer's has at
+// least two fewer. So one user can have all sessions, but cannot keep others out.
 func (h *Host) Begin(v Visit) (*Session, []*Slot, error) {
+	s, slots, err := h.begin(v)
+	if errors.Is(err, kerr.ShareSessionLimitReached) {
+		if victim := h.victimFor(v.Principal); victim != nil {
+			victim.End()
+			return h.begin(v)
+		}
+	}
+	return s, slots, err
+}
+
+func (h *Host) victimFor(principal string) *Session {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	var most []*Session
+	for owner, owned := range h.owned {
+		if len(owned) > len(most) || len(owned) == len(most) && owner < most[0].owner {
+			most = owned
+		}
+	}
+	if len(most) < len(h.owned[principal])+2 {
+		return nil
+	}
+	return most[len(most)-1]
+}
+
+func (h *Host) begin(v Visit) (*Session, []*Slot, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var old *Session
@@ -98,6 +130,7 @@ func (h *Host) insertLocked(s, old *Session, v Visit) {
 		old.removeLocked()
 	}
 	s.group.sessions[s.member] = s
+	s.owner, h.owned[v.Principal] = v.Principal, append(h.owned[v.Principal], s)
 	h.sessions++
 	s.detach = context.AfterFunc(v.Connection, s.End)
 }
@@ -107,6 +140,11 @@ func (s *Session) removeLocked() {
 	s.detach()
 	delete(s.group.sessions, s.member)
 	s.host.sessions--
+	owned := s.host.owned
+	owned[s.owner] = slices.DeleteFunc(owned[s.owner], func(o *Session) bool { return o == s })
+	if len(owned[s.owner]) == 0 {
+		delete(owned, s.owner)
+	}
 }
 
 // updateLocked changes the session's partitions. add must have no duplicates.

@@ -102,7 +102,7 @@ func (f *shareFetch) begin(req *kmsg.ShareFetchRequest) (slots []*sharepartition
 	}
 	v := sharepartition.Visit{
 		Group: *req.GroupID, Member: *req.MemberID, Epoch: req.ShareSessionEpoch,
-		Connection: f.request.Context(),
+		Principal: f.request.Session.Principal, Connection: f.request.Context(),
 	}
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {

@@ -24,6 +24,7 @@ var ownTable = []Def{
 	{Name: "max.groups", Type: Long, Default: "1000000", check: atLeast(1), Scope: ClusterWide, Own: true, Use: Used, Doc: "Maximum number of groups that this broker coordinates."},
 	{Name: "max.partitions", Type: Long, Default: "2000000", check: atLeast(1), Scope: ClusterWide, Own: true, Use: Used, Doc: "Maximum number of partitions of all topics."},
 	{Name: "max.producer.ids", Type: Long, Default: "1000000", check: atLeast(1), Scope: ClusterWide, Own: true, Use: Used, Doc: "Maximum number of producer ids that one partition tracks."},
+	{Name: "max.streams.tasks", Type: Long, Default: "500000", check: atLeast(1), Scope: ClusterWide, Own: true, Use: Used, Doc: "Maximum number of tasks in all streams groups that this broker coordinates."},
 	{Name: "max.topics", Type: Long, Default: "1000000", check: atLeast(1), Scope: ClusterWide, Own: true, Use: Used, Doc: "Maximum number of topics; internal topics are always created."},
 	{Name: "max.transactional.ids", Type: Long, Default: "10000000", check: atLeast(1), Scope: ClusterWide, Own: true, Use: Used, Doc: "Maximum number of transactional ids that this broker coordinates."},
 	{Name: "max.unauthenticated.connections", Type: Int, Default: "4096", check: atLeast(1), ReadOnly: true, Own: true, Use: Used, Doc: "Maximum number of connections that have not finished the TLS handshake and the login."},

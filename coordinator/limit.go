@@ -15,8 +15,7 @@ const (
 	limitLogInterval = time.Minute
 )
 
-// An IDCount counts the group ids or transactional ids of one machine. It is the only state of a
-// machine that other goroutines read.
+// An IDCount counts the group ids or transactional ids of one machine. Any goroutine may read it.
 type IDCount struct{ n atomic.Int64 }
 
 // Add counts a new id.
@@ -52,7 +51,7 @@ func LimitIDs[M CountingMachine](
 	var logged atomic.Pointer[time.Time]
 	return func(id string) bool {
 		limit := value(setting)
-		if countIDs(h)+idWeight(id) <= limit {
+		if Sum(h, countIDs)+idWeight(id) <= limit {
 			return true
 		}
 		refused.Inc()
@@ -65,12 +64,16 @@ func LimitIDs[M CountingMachine](
 	}
 }
 
-func countIDs[M CountingMachine](h *Host[M]) (n int64) {
+func countIDs[M CountingMachine](m M) int64 { return m.IDCount().n.Load() }
+
+// Sum adds up a number of the loaded machines. count runs beside their operations, so it may read
+// only an atomic value.
+func Sum[M Machine](h *Host[M], count func(M) int64) (n int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, e := range h.hosted {
 		if e.state == loaded {
-			n += e.shard.machine.IDCount().n.Load()
+			n += count(e.shard.machine)
 		}
 	}
 	return n

@@ -36,6 +36,8 @@ type Options struct {
 	NewUUID func() string
 	// Admit, if set, reports whether there is room for a new group. Replay does not call it.
 	Admit func(id string) bool
+	// AdmitTasks, if set, reports whether there is room for more tasks of streams groups.
+	AdmitTasks func(more int64) bool
 	// View returns the current metadata. Only consumer, share and streams groups need it.
 	View func() View
 	// TopicID returns the id of a topic, or zero. If it is nil, offsets apply by name alone.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"oncelog/coordinator"
@@ -18,6 +19,7 @@ type Machine struct {
 	settings         Settings
 	newUUID          func() string
 	hasRoom          func(id string) bool
+	admitTasks       func(more int64) bool // may be nil
 	view             func() View
 	topicID          func(string) [16]byte
 	persister        SharePersister
@@ -27,6 +29,7 @@ type Machine struct {
 	// Hard state, written only by Replay.
 	groups map[string]*group
 	ids    coordinator.IDCount // of groups
+	tasks  atomic.Int64        // see CountTasks
 	// pendingGroups maps a producer id to the groups in which it has pending offsets. It is the
 	// inverse of group.pending.
 	pendingGroups map[int64]map[*group]struct{}
@@ -48,6 +51,7 @@ func New(partition, epoch int32, o Options) *Machine {
 		settings:      o.Settings,
 		newUUID:       o.NewUUID,
 		hasRoom:       o.Admit,
+		admitTasks:    o.AdmitTasks,
 		view:          o.View,
 		topicID:       o.TopicID,
 		persister:     o.Persister,

@@ -26,6 +26,7 @@ type streamsGroup struct {
 
 	// Soft state.
 	plan          streamsPlan
+	counted       int64 // the group's share of CountTasks
 	delay         timer // holds back the first assignment of an empty group
 	notes         map[string]*streamsNotes
 	endpointEpoch int32  // rises when a member with an endpoint gets other tasks
@@ -63,6 +64,7 @@ type streamsNotes struct {
 // streamsPlan is the plan of a topology for the topics with the given hash.
 type streamsPlan struct {
 	*streamstopology.Plan
+	refused *streamstopology.Plan // the plan proper, while Plan says that there is no room for it
 	of      *streamstopology.Topology
 	hash    int64
 	version int64 // of the last view that matched hash
@@ -99,6 +101,7 @@ func (g *streamsGroup) replay(keyType int16, memberID string, r *flex.Reader) {
 	if keyType == streamsTypes.member && r == nil {
 		if delete(g.notes, memberID); g.empty() {
 			g.shutdownBy = ""
+			g.count(0)
 		}
 	}
 }

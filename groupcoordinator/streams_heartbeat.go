@@ -244,7 +244,8 @@ func (h *streamsHeartbeat) checkTopology() *refusal {
 	if code, ok := errors.AsType[*kerr.Error](t.Err); ok {
 		return refuse(code, "%v", t.Err)
 	}
-	if h.g.replan(h.view, t); h.g.plan.Problem != nil {
+	h.g.replan(h.view, t)
+	if h.g.admitPlan(); h.g.plan.Problem != nil {
 		return nil
 	}
 	for _, list := range h.owned {
@@ -318,6 +319,10 @@ func (h *streamsHeartbeat) assign(now time.Time) coordinator.Output {
 		g.note(now, report.Joined, h.mem)
 	}
 	g.replan(h.view, g.topology)
+	if g.basis.validated != g.topology.Epoch { // else register has admitted it
+		g.admitPlan()
+	}
+	g.count(g.plan.Total)
 	h.m.startTimer(&h.mem.session, now, int64(h.config.SessionTimeoutMs))
 	if h.ShutdownApplication {
 		g.shutdownBy = h.mem.id

@@ -184,7 +184,14 @@ func newGroupHost(
 		Registerer:    reg,
 	})
 	options.Admit = coordinator.LimitIDs(host, "max.groups", n.Limit)
-	reg.MustRegister(groupCollector{host})
+	tasks := func() int64 { return coordinator.Sum(host, groupcoordinator.CountTasks) }
+	options.AdmitTasks = func(more int64) bool {
+		return tasks()+more <= n.Limit("max.streams.tasks")
+	}
+	reg.MustRegister(groupCollector{host}, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "oncelog_streams_tasks",
+		Help: "Tasks of the streams groups that this node coordinates.",
+	}, func() float64 { return float64(tasks()) }))
 	return host, effects
 }
 

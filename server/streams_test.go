@@ -133,6 +133,23 @@ func TestCreationsFitOneRequest(t *testing.T) {
 	}
 }
 
+func TestTasksOfAllStreamsGroupsAreLimited(t *testing.T) {
+	_, c, _ := startGroups(t, append(streamsAtOnce, "max.streams.tasks=5")...)
+	send := func(group string, req *kmsg.StreamsGroupHeartbeatRequest) string {
+		req.Group = group
+		return formatStreamsBeat(do(c, req))
+	}
+	const full = "epoch 2: The topology has 2 tasks, and the broker has reached max.streams.tasks."
+	equal(t, "first", send("a", streamsJoin("m")), "epoch 2 [0 1]")
+	equal(t, "second", send("b", streamsJoin("m")), "epoch 2 [0 1]")
+	equal(t, "third", send("c", streamsJoin("m")), full)
+	equal(t, "a running one", send("b", streamsBeat("m", 2, 0, 1)), "epoch 2")
+	equal(t, "still", send("c", streamsBeat("m", 2)), full)
+	send("a", streamsBeat("m", -1))
+	equal(t, "with room", send("c", streamsBeat("m", 2)), "epoch 3 [0 1]")
+	equal(t, "returning", send("a", streamsJoin("m")), strings.Replace(full, "2", "4", 1))
+}
+
 func TestStreamsGroupsCanBeSwitchedOff(t *testing.T) {
 	check := func(c *client) {
 		t.Helper()

@@ -36,6 +36,8 @@ type Plan struct {
 	Missing []kmsg.CreateTopicsRequestTopic
 	// Tasks holds the number of tasks by subtopology id, if the topology is ready.
 	Tasks map[string]int32
+	// Total is the sum of Tasks.
+	Total int64
 	// Partitions holds the partition counts by topic, if the topology is ready.
 	Partitions map[string]int32
 }
@@ -64,6 +66,9 @@ func (t *Topology) Plan(existing func(topic string) int32) *Plan {
 		return &Plan{Problem: problem, Missing: missing}
 	}
 	plan := &Plan{Tasks: tasks, Partitions: make(map[string]int32, len(t.Topics))}
+	for _, n := range tasks {
+		plan.Total += int64(n)
+	}
 	for _, name := range t.Topics {
 		plan.Partitions[name] = existing(name)
 	}

@@ -66,6 +66,10 @@ func checkGroupConfigs(
 		if err := config.CheckGroup(key, merged[key]); err != nil {
 			return invalidConfig(err)
 		}
+		if key == "errors.deadletterqueue.topic.name" &&
+			strings.HasPrefix(strings.TrimSpace(merged[key]), "__") {
+			return reject(kerr.InvalidConfig, "%s: DLQ topic name must not start with '__'", key)
+		}
 	}
 	b := d.broker()
 	for _, r := range groupRanges {

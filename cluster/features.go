@@ -20,6 +20,11 @@ const (
 	ShareVersion   = "share.version"   // 1: share groups (KIP-932); 2: dead letters (KIP-1191)
 	StreamsVersion = "streams.version" // 1: streams groups (KIP-1071)
 
+	// ELRVersion is always at level 1: eligible leader replicas (KIP-966). It is not stored, so it
+	// keeps no earlier release out of the cluster.
+	ELRVersion = "eligible.leader.replicas.version"
+
+	kraftVersion       = "kraft.version"
 	metadataVersion    = "metadata.version"
 	transactionVersion = "transaction.version"
 )
@@ -83,6 +88,9 @@ func (d *decider) updateFeatures(req *kmsg.UpdateFeaturesRequest) ([]record, err
 				kind = featureSafeDowngrade
 			}
 		}
+		if isImplied(u, req) {
+			continue
+		}
 		if err := d.checkFeature(u.Feature, u.MaxVersionLevel, kind); err != nil {
 			return nil, reject(kerr.InvalidUpdateVersion,
 				"The update failed for all features since the following feature had an error: %s",
@@ -93,6 +101,17 @@ func (d *decider) updateFeatures(req *kmsg.UpdateFeaturesRequest) ([]record, err
 		}
 	}
 	return records, nil
+}
+
+// isImplied reports whether an update is accepted without effect. The upgrade to a release names
+// kraft.version beside metadata.version, and must not fail because the voters stay static.
+func isImplied(u *kmsg.UpdateFeaturesRequestFeatureUpdate, req *kmsg.UpdateFeaturesRequest) bool {
+	ofRelease := slices.ContainsFunc(req.FeatureUpdates,
+		func(other kmsg.UpdateFeaturesRequestFeatureUpdate) bool {
+			return other.Feature == metadataVersion
+		})
+	return u.MaxVersionLevel == 1 &&
+		(u.Feature == ELRVersion || u.Feature == kraftVersion && ofRelease)
 }
 
 // checkFeature returns a rejection if the feature cannot be set to level.
@@ -109,6 +128,8 @@ func (d *decider) checkFeature(name string, level int16, kind int8) *rejection {
 		return invalid("The controller does not support the given upgrade type.")
 	case level < 0:
 		return invalid("A feature version cannot be less than 0.")
+	case name == ELRVersion:
+		return invalid("Eligible leader replicas are always at level 1.")
 	case i < 0 && level == 0:
 		return invalid("Feature %s not found.", name)
 	case i < 0:

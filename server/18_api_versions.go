@@ -60,7 +60,8 @@ func (h *versionsHandler) handleApiVersions(
 	if req.Version < 3 {
 		return network.Respond(resp)
 	}
-	for _, f := range cluster.Features() {
+	for _, f := range append([]cluster.Feature{{Name: cluster.ELRVersion, Max: 1}},
+		cluster.Features()...) {
 		if f.Min > 0 || req.Version >= 4 {
 			resp.SupportedFeatures = append(resp.SupportedFeatures,
 				kmsg.ApiVersionsResponseSupportedFeature{
@@ -69,7 +70,8 @@ func (h *versionsHandler) handleApiVersions(
 		}
 	}
 	resp.FinalizedFeaturesEpoch = im.Index
-	features := im.Features()
+	features := map[string]int16{cluster.ELRVersion: 1}
+	maps.Copy(features, im.Features())
 	for _, name := range slices.Sorted(maps.Keys(features)) {
 		f := kmsg.NewApiVersionsResponseFinalizedFeature()
 		f.Name, f.MinVersionLevel, f.MaxVersionLevel = name, features[name], features[name]

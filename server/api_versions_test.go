@@ -3,6 +3,7 @@ package server
 import (
 	"encoding/hex"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"strconv"
@@ -61,8 +62,14 @@ func TestApiVersionsListsTheTable(t *testing.T) {
 		for _, f := range resp.SupportedFeatures {
 			names[f.Name] = f.MaxVersion
 		}
-		want := map[bool]int{true: len(cluster.Features()), false: 1}[version >= 4]
-		if len(names) != want || names["metadata.version"] != 33 {
+		want := map[string]int16{"metadata.version": 33}
+		if version >= 4 { // earlier clients cannot read a range that starts at 0
+			want["eligible.leader.replicas.version"] = 1
+			for _, f := range cluster.Features() {
+				want[f.Name] = f.Max
+			}
+		}
+		if !maps.Equal(names, want) || names["metadata.version"] != 33 {
 			t.Errorf("v%d supports %v", version, names)
 		}
 		finalized := map[string]int16{}

@@ -186,6 +186,8 @@ func featureLevels(t *testing.T, from kmsg.Requestor) map[string]int16 {
 	for _, f := range resp.FinalizedFeatures {
 		levels[f.Name] = f.MaxVersionLevel
 	}
+	// Only its listing is new, so it need not wait for the last node.
+	delete(levels, "eligible.leader.replicas.version")
 	return levels
 }
 

@@ -3,6 +3,7 @@ package arch
 import (
 	"go/ast"
 	"go/token"
+	"go/types"
 	"path"
 	"regexp"
 	"slices"
@@ -37,6 +38,36 @@ func TestNoSleeps(t *testing.T) {
 			}
 			return true
 		})
+	}
+}
+
+// See "Faults of clients" in docs/compatibility.md. Tests use brokertest.ExactCommits.
+func TestCommitsWaitForTheMetadataUpdate(t *testing.T) {
+	fset, files := tree(t)
+	exact := map[string]bool{}
+	for _, f := range files {
+		if !f.test && strings.Contains(f.source, "brokertest.ExactCommits()") {
+			exact[f.dir()] = true
+		}
+	}
+	for _, f := range files {
+		for _, decl := range f.ast.Decls {
+			settled := f.test || exact[f.dir()]
+			ast.Inspect(decl, func(n ast.Node) bool {
+				call, ok := n.(*ast.CallExpr)
+				if !ok {
+					return true
+				}
+				switch name := types.ExprString(call.Fun); {
+				case strings.HasSuffix(name, ".PurgeTopicsFromProducing"):
+					settled = true
+				case strings.HasSuffix(name, ".EndTransaction") && !settled &&
+					types.ExprString(call.Args[1]) != "kgo.TryAbort":
+					t.Errorf("%s: the first commit may be lost", fset.Position(call.Pos()))
+				}
+				return true
+			})
+		}
 	}
 }
 

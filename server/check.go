@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
 	"oncelog/config"
@@ -28,11 +29,6 @@ import (
 // It changes nothing, and the broker may be running: it opens an outline of the log directories
 // and a copy of the metadata, with the code that a start uses. What it cannot read is a warning.
 func Check(ctx context.Context, cfg *config.Broker, log *slog.Logger) error {
-	for _, t := range cfg.InitialTopics() {
-		if err := protocol.CheckTopicName(t.Name); err != nil {
-			return fmt.Errorf("create.topics: %w", err)
-		}
-	}
 	effective, err := rehearse(ctx, cfg)
 	if errors.Is(err, fs.ErrPermission) || errors.As(err, new(copyError)) {
 		log.Warn("the data directory is not checked", "error", err)
@@ -44,7 +40,7 @@ func Check(ctx context.Context, cfg *config.Broker, log *slog.Logger) error {
 
 type copyError struct{ error }
 
-// rehearse returns cfg with the dynamic settings, or nil if there is no metadata.
+// rehearse returns cfg with the dynamic settings.
 func rehearse(ctx context.Context, cfg *config.Broker) (*config.Broker, error) {
 	s := &Server{opts: Options{Config: cfg, FS: vfs.OS}}
 	nodeID := int32(cfg.Int("node.id"))
@@ -66,13 +62,14 @@ func rehearse(ctx context.Context, cfg *config.Broker) (*config.Broker, error) {
 		return nil, err
 	}
 	dirs.Close()
-	if has, err := cluster.HasMetadata(MetadataDir(cfg)); !has {
-		return nil, err
+	has, err := cluster.HasMetadata(MetadataDir(cfg))
+	if err != nil || !has && len(cfg.InitialTopics()) == 0 {
+		return cfg, err
 	}
 	scratch, err := os.MkdirTemp("", "oncelog-check")
-	if err == nil {
-		defer os.RemoveAll(scratch)
-		err = os.CopyFS(scratch, os.DirFS(MetadataDir(cfg)))
+	defer os.RemoveAll(scratch)
+	if err == nil && has {
+		err = copyTree(scratch, MetadataDir(cfg))
 	}
 	if err != nil {
 		return nil, copyError{err}
@@ -87,7 +84,55 @@ func rehearse(ctx context.Context, cfg *config.Broker) (*config.Broker, error) {
 		return nil, errors.New(strings.ReplaceAll(err.Error(), scratch, MetadataDir(cfg)))
 	}
 	defer c.Close()
-	return c.Image().BrokerConfig(cfg, nodeID), nil
+	return c.Image().BrokerConfig(cfg, nodeID), rehearseTopics(ctx, c, cfg, dirs.ClusterID())
+}
+
+// copyTree follows links, unlike os.CopyFS, so that nothing in the copy leads to the original.
+func copyTree(to, from string) error {
+	entries, err := os.ReadDir(from)
+	for i := 0; i < len(entries) && err == nil; i++ {
+		name := entries[i].Name()
+		target, source := filepath.Join(to, name), filepath.Join(from, name)
+		var data []byte
+		if info, _ := os.Stat(source); info != nil && info.IsDir() {
+			err = cmp.Or(os.Mkdir(target, 0o700), copyTree(target, source))
+		} else if data, err = os.ReadFile(source); err == nil {
+			err = os.WriteFile(target, data, 0o600)
+		}
+	}
+	return err
+}
+
+// rehearseTopics creates the topics of create.topics in the copy. A clustered node's copy has no
+// quorum, so only their names are checked.
+func rehearseTopics(
+	ctx context.Context, c *cluster.Controller, cfg *config.Broker, clusterID string,
+) error {
+	req := &kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: 10_000}
+	for _, t := range cfg.InitialTopics() {
+		if err := protocol.CheckTopicName(t.Name); err != nil {
+			return fmt.Errorf("create.topics: %w", err)
+		} else if c.Image().Topic(t.Name) == nil && !cfg.Clustered() {
+			req.Topics = append(req.Topics, kmsg.CreateTopicsRequestTopic{
+				Topic: t.Name, NumPartitions: t.Partitions, ReplicationFactor: t.Replicas,
+			})
+		}
+	}
+	if req.Topics == nil {
+		return nil
+	}
+	if _, err := c.Register(ctx, cluster.Registration{
+		BrokerID: int32(cfg.Int("node.id")), ClusterID: cmp.Or(c.Image().ClusterID, clusterID),
+		Incarnation: protocol.NewUUID(), LogDirs: [][16]byte{protocol.NewUUID()},
+	}); err != nil {
+		return err
+	}
+	for _, t := range c.CreateTopics(ctx, req).Topics {
+		if t.ErrorCode != 0 {
+			return fmt.Errorf("create.topics: topic %s: %s", t.Topic, creationError(t))
+		}
+	}
+	return nil
 }
 
 // outlineOf returns log directories in memory that have the identity and the foreign directories of

@@ -92,6 +92,12 @@ Settings that were altered at run time are not shown.`,
 			if err != nil {
 				return p.fail(1, err)
 			}
+			for _, dir := range cfg.LogDirs() {
+				if err := checkWritable(dir); err != nil { // the broker may run as another user
+					report.Warnings = append(report.Warnings,
+						fmt.Sprintf("this user cannot write to %s: %v", dir, err))
+				}
+			}
 			defaults := []string{"listeners", "http.listener"}
 			if *all {
 				defaults = brokerKeys()

@@ -4,8 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 
 	"oncelog/config"
@@ -16,10 +18,13 @@ import (
 // dependsOnWorkDir reports whether the data directory of n would be another one elsewhere.
 func dependsOnWorkDir(n *setup.Node) bool { return !filepath.IsAbs(n.Config.LogDirs()[0]) }
 
-// checkMeant returns an error if the user may mean a running broker, while the working directory
-// has led to n. A command on n would report success and leave that broker as it is.
+// checkMeant returns an error if the user may mean a running broker that has another data directory
+// than n, because of its working directory, flags or variables. A command on n would report success
+// and leave that broker as it is.
 func (s source) checkMeant(n *setup.Node) error {
-	if s.dir != "" || !s.repeatable() || !dependsOnWorkDir(n) || n.Running() {
+	named := !dependsOnWorkDir(n) &&
+		slices.ContainsFunc(s.Set, func(s string) bool { return strings.HasPrefix(s, "log.dir") })
+	if s.dir != "" || !s.repeatable() || named || n.Running() {
 		return nil
 	}
 	given, _, err := config.Load(s.LoadOptions) // without the lock's listeners
@@ -33,8 +38,15 @@ func (s source) checkMeant(n *setup.Node) error {
 	}
 	unnamed := !n.Used() && !slices.ContainsFunc([]string{"log.dirs", "log.dir", "listeners"},
 		given.IsGiven)
-	if others := runningSources(); unnamed && others != nil {
-		return refuse("one runs on " + others[0].node.DataDir())
+	file, _ := os.Stat(s.File)
+	for _, other := range runningSources() {
+		its, _ := os.Stat(other.File)
+		if !filepath.IsAbs(other.File) && other.File != "" {
+			its, _ = os.Stat(other.dir + "/" + other.File)
+		}
+		if unnamed || os.SameFile(file, its) {
+			return refuse("one runs on " + other.node.DataDir())
+		}
 	}
 	for _, l := range slices.Concat(given.Listeners(), n.Config.Listeners()) {
 		socket, err := net.Listen("tcp", l.Address())

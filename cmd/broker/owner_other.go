@@ -3,3 +3,5 @@
 package main
 
 func asOwner(_ string, f func() error) error { return f() }
+
+func checkWritable(string) error { return nil }

@@ -7,8 +7,11 @@ import (
 	"fmt"
 	"os"
 	"os/user"
+	"path/filepath"
 	"strconv"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
 // asOwner runs f as the owner of dir if the process is root's. So the broker can read what f
@@ -34,4 +37,13 @@ func asOwner(dir string, f func() error) error {
 		return fmt.Errorf("run this as user %d, who owns %s: %w", st.Uid, dir, err)
 	}
 	return errors.Join(f(), syscall.Seteuid(0), syscall.Setegid(gid))
+}
+
+// checkWritable reports why this user cannot use or create a directory.
+func checkWritable(dir string) error {
+	err := unix.Access(dir, unix.W_OK|unix.X_OK)
+	if parent := filepath.Dir(dir); errors.Is(err, unix.ENOENT) && parent != dir {
+		return checkWritable(parent)
+	}
+	return err
 }

@@ -35,6 +35,7 @@ func TestConfigCheckRefusesWhatTheStartRefuses(t *testing.T) {
 		{single.Dir() + "," + twin, "same directory.id"},
 		{twin + " --set metadata.log.dir=" + other.Dir(), "belongs to cluster"},
 		{single.Dir() + " --set create.topics=..:1", "'..' is not allowed"},
+		{t.TempDir() + " --set max.partitions=2 --set create.topics=x:5", "max.partitions"},
 		{member, "belongs to a node of a cluster"},
 		{member + voters, "voters of a cluster cannot change"},
 		{orphan, "holds partitions"},
@@ -42,7 +43,15 @@ func TestConfigCheckRefusesWhatTheStartRefuses(t *testing.T) {
 		{filepath.Join(single.Dir(), "meta.properties", "below"), "not a directory"},
 	}
 	o := &operator{t: t}
-	o.run("config check "+alone+single.Dir(), 0)
+	o.run("config check "+alone+single.Dir()+" --set create.topics=a:2:1", 0)
+	o.run("config check "+alone+t.TempDir()+" --set create.topics=a:2:1", 0)
+	store, linked := filepath.Join(other.Dir(), "raft", "metadata.db"), t.TempDir()+"/linked.db"
+	must(t, os.Rename(store, linked))
+	must(t, os.Symlink(linked, store))
+	before := readFile(t, linked)
+	if o.run("config check "+alone+other.Dir(), 0); readFile(t, linked) != before {
+		t.Error("the check has changed the metadata")
+	}
 	on(t, c.Node(1)).run("config check", 0)
 	for _, row := range cases {
 		o.run("config check "+alone+row[0], 1, row[1])

@@ -179,6 +179,7 @@ func TestCommandsInAnotherDirectoryDoNotClaimSuccess(t *testing.T) {
 	for _, command := range []string{"secure status", "user add alice", "deny alice all t"} {
 		s.run("cd stale; ! broker "+command, "is in use")
 	}
+	s.run(`echo "log.dirs=$PWD/other" >file; ! broker secure file`, "is in use")
 	s.run(`cd stale; broker user add alice --set "log.dirs=$PWD/data"`, "The password of alice")
 }
 

@@ -23,12 +23,16 @@ func TestOffsetsFileAsPeopleSaveIt(t *testing.T) {
 		"GROUP  TOPIC  PARTITION  NEW-OFFSET\ng  t  0  3\ng  u  1  7": read,
 		",topic,partition,offset,note\n,t,0,3,x\n,u,1,7":              read,
 
-		"t,0,3\nu,1,7,000":                    "line 2: 'u,1,7,000' is not",
-		"t;0;3\nu;1;7.000":                    "line 2: 'u;1;7.000' is not",
-		"topic,partition,offset\nu,1,7,000":   "line 2",
-		"Thema,Offset,Partition\nt,3,0":       "line 1: 'Thema,Offset,Partition' is not",
-		"t,0,3\nt,0,4":                        "line 2: 't,0,4' contradicts",
-		"topic,partition,offset\nt,0,\nu,1,7": "line 2",
+		"t,0,3\nu,1,7,000":                              "line 2: 'u,1,7,000' is not",
+		"t;0;3\nu;1;7.000":                              "line 2: 'u;1;7.000' is not",
+		"topic,partition,offset\nu,1,7,000":             "line 2",
+		"Thema,Offset,Partition\nt,3,0":                 "line 1: 'Thema,Offset,Partition' is not",
+		"group,topic,partition,offset\ng,t,0,5\n,t,1,7": "line 3: ',t,1,7' has an empty cell",
+		"topic,partition,offset,Groups\nt,0,5,other":    "map[] <nil>",
+		"t,0,5x\ntopic,partition,offset\nt,1,3":         "line 1",
+		"t,0,1,000":                                     "a comma within",
+		"t,0,3\nt,0,4":                                  "line 2: 't,0,4' contradicts",
+		"topic,partition,offset\nt,0,\nu,1,7":           "line 2",
 	} {
 		name := filepath.Join(t.TempDir(), "offsets.csv")
 		os.WriteFile(name, []byte(text), 0o600)

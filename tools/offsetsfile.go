@@ -72,7 +72,10 @@ func parseOffsets(text string, separator rune, group string) (map[partition]posi
 		if line, _ := r.FieldPos(0); title == nil {
 			title = fmt.Errorf("line %d: '%s' %w", line, strings.Join(row, string(separator)), err)
 		}
-		if t.rows > 0 || t.header != nil {
+		// A title has no column of numbers.
+		isNumber := func(cell string) bool { return validValue("LONG", strings.TrimSpace(cell)) }
+		isData := len(row) > 2 && separator != ' ' && slices.ContainsFunc(row[1:], isNumber)
+		if t.rows > 0 || t.header != nil || isData {
 			return nil, &lineError{title, cells}
 		}
 	}
@@ -91,13 +94,19 @@ func (t *offsetTable) readHeader(row []string) bool {
 	names := mapSlice(row, func(cell string) string {
 		name := strings.NewReplacer(" ", "", "_", "", "-", "", "#", "").
 			Replace(strings.ToLower(cell))
-		name = strings.TrimPrefix(strings.TrimPrefix(strings.TrimSpace(name), "new"), "consumer")
+		if strings.Contains(name, "group") { // ignoring this column would apply others' offsets
+			return "group"
+		}
+		name = strings.TrimPrefix(strings.TrimSpace(name), "new")
 		return strings.TrimSuffix(strings.TrimSuffix(name, "id"), "name")
 	})
 	for _, column := range offsetColumns[1:] {
 		if i := slices.Index(names, column); i < 0 || slices.Contains(names[i+1:], column) {
 			return false
 		}
+	}
+	if i := slices.Index(names, "group"); i >= 0 && slices.Contains(names[i+1:], "group") {
+		return false
 	}
 	t.header = names
 	return true
@@ -127,6 +136,12 @@ func (t *offsetTable) readRow(row []string) error {
 	if t.rows > 0 && t.header == nil && len(row) != t.width || len(row) > len(header) ||
 		!indexOK || !offsetOK || p.topic == "" || strings.HasPrefix(p.topic, "#") {
 		return errors.New("is not [GROUP,]TOPIC,PARTITION,OFFSET with whole numbers")
+	}
+	if slices.Contains(header, "group") && cell("group") == "" && t.group != "" {
+		return errors.New("has an empty cell for the group")
+	} else if t.header == nil && len(row) == 4 && strings.HasPrefix(cell("offset"), "0") &&
+		len(cell("offset")) == 3 {
+		return errors.New("seems to have a comma within its offset")
 	}
 	t.rows, t.width = t.rows+1, len(row)
 	if id := cell("group"); slices.Contains(header, "group") && id != t.group &&

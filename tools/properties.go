@@ -26,7 +26,8 @@ func (c *command) properties(fileOption, pairOption string) *properties {
 	p := &properties{values: map[string]string{}}
 	if c.has(fileOption) {
 		read := config.ReadClientFile
-		if !strings.HasSuffix(fileOption, "command-config") && fileOption != "admin.config" {
+		if slices.Contains([]string{"formatter-config", "reader-config", "add-config-file"},
+			fileOption) {
 			read = readLiteralFile // a separator may be a quote
 		}
 		values, err := read(c.value(fileOption))

@@ -4,6 +4,8 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"os"
+	"slices"
 	"strings"
 
 	"oncelog/console/internal/profiles"
@@ -72,14 +74,24 @@ func isLoopbackName(host string) bool {
 	return ip.IsLoopback() || host == "localhost" || strings.HasSuffix(host, ".localhost")
 }
 
+// ownNames returns the further names that no foreign site controls.
+func ownNames(address string) []string {
+	machine, _ := os.Hostname()
+	return []string{
+		"", hostName(address), hostName(machine), "localhost.localdomain", "ip6-localhost",
+		"host.docker.internal", "host.containers.internal",
+	}
+}
+
 // isForeign reports whether r reaches an open loopback port under a name that a foreign site may
-// control. A port on the network is scraped under any name. The pages have their own refusal.
+// control. A port on the network is scraped under any name. The pages and /faults have their own
+// refusals.
 func (g *gate) isForeign(r *http.Request) bool {
 	host := hostName(r.Host)
 	open := r.TLS == nil && (g.authenticate == nil || g.pagesOnly)
-	return g.loopback && open && !strings.HasPrefix(r.URL.Path, ui.Root) &&
-		!isLoopbackName(host) && net.ParseIP(host) == nil && host != g.name &&
-		host != "host.docker.internal" && host != ""
+	guarded := strings.HasPrefix(r.URL.Path, ui.Root) || strings.HasPrefix(r.URL.Path, "/faults")
+	return g.loopback && open && !guarded &&
+		!isLoopbackName(host) && net.ParseIP(host) == nil && !slices.Contains(g.names, host)
 }
 
 // skips reports whether r passes the gate without a login, and so as nobody.

@@ -131,7 +131,7 @@ func TestLoopbackPortRefusesForeignNames(t *testing.T) {
 	}
 	defer c.Stop(t.Context())
 	for url, want := range map[string]int{
-		"site.example:1/": 403, "site.example/metrics": 403, "site.example/faults": 403,
+		"site.example:1/": 403, "site.example/metrics": 403, "site.example/faults": 404,
 		"site.example/healthz": 200, "localhost/metrics": 200, "[::1]:1/": 200,
 		"192.0.2.1/metrics": 200,
 	} {

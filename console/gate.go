@@ -29,8 +29,8 @@ type gate struct {
 	authenticate func(ctx context.Context, user, password string) (bool, error)
 	authorize    func(user string, state *tls.ConnectionState, source netip.Addr) bool
 	pagesOnly    bool
-	loopback     bool   // the port listens only there; set before it is served
-	name         string // of the host that it listens on, as configured
+	loopback     bool     // the port listens only there; set before it is served
+	names        []string // see ownNames
 	delay        time.Duration
 	log          *slog.Logger
 	logLimiter   loglimit.Limiter
@@ -45,7 +45,7 @@ func newGate(
 ) *gate {
 	g := &gate{
 		authenticate: o.Authenticate, authorize: o.Authorize, delay: o.FailureDelay, log: log,
-		pagesOnly: o.PagesOnly, name: hostName(o.Address),
+		pagesOnly: o.PagesOnly, names: ownNames(o.Address),
 		pending: pending, logins: map[string]int{},
 		logLimiter: loglimit.Limiter{Window: time.Minute},
 		failures: prometheus.NewCounter(prometheus.CounterOpts{

@@ -2,6 +2,7 @@ package access
 
 import (
 	"context"
+	"log/slog"
 	"net/netip"
 	"slices"
 	"strings"
@@ -54,10 +55,11 @@ func (g *Guard) handleAudited(r *network.Request, next Handler, audit auditor) n
 	return pending
 }
 
-// AuditConsole logs an action of the console. Not every one is a request that is audited by itself.
+// AuditConsole logs an action of the console, also on an open broker. Not every one is a request
+// that is audited by itself.
 func (g *Guard) AuditConsole(principal string, source netip.Addr, details ...any) {
-	if g.audit.enabled(g.auditLevel) {
-		g.audit.log(g.auditLevel, auditMessage, append([]any{
+	if g.audit.enabled(slog.LevelInfo) {
+		g.audit.log(slog.LevelInfo, auditMessage, append([]any{
 			"principal", principal, "client", source, "listener", config.HTTPListener,
 		}, details...))
 	}

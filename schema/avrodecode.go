@@ -65,7 +65,7 @@ func (d *avroDecoder) index(n int, thing string) (i int64, ok bool) {
 }
 
 func (d *avroDecoder) value(t *avroType, depth int) any {
-	if d.fail(d.budget.spend(nodeCost)); depth > maxAvroDepth {
+	if depth > maxAvroDepth {
 		d.fail(errTooDeep)
 	}
 	if d.err != nil {
@@ -73,7 +73,7 @@ func (d *avroDecoder) value(t *avroType, depth int) any {
 	}
 	switch t.kind {
 	case "record":
-		if d.fail(d.budget.spend(nodeCost / 2 * len(t.fields))); d.err != nil {
+		if d.fail(d.budget.spend(nodeCost * (1 + len(t.fields)))); d.err != nil {
 			return nil
 		}
 		members := make(object, len(t.fields))
@@ -104,6 +104,7 @@ func (d *avroDecoder) blocks(item func()) {
 			d.long() // the block's size
 		}
 		for ; count != 0 && d.err == nil; count-- {
+			d.fail(d.budget.spend(nodeCost))
 			item()
 		}
 	}
@@ -116,11 +117,16 @@ func (d *avroDecoder) union(t *avroType, depth int) any {
 		return nil
 	}
 	v := d.value(t.branches[i], depth+1)
-	takes := func(earlier *avroType) bool {
-		_, err := d.trial.value(nil, earlier, v, 0)
+	takes := func(branch *avroType) bool {
+		if branch.kind == "null" {
+			return v == nil // the usual case, at no cost
+		}
+		_, err := d.trial.value(nil, branch, v, 0)
 		return err == nil || d.trial.budget < 0
 	}
-	if d.err == nil && (t.namedBranch(v) >= 0 || slices.ContainsFunc(t.branches[:i], takes)) {
+	tooLong := t.branches[i].logical == "decimal" && !takes(t.branches[i]) // a later one might
+	if d.err == nil &&
+		(tooLong || t.namedBranch(v) >= 0 || slices.ContainsFunc(t.branches[:i], takes)) {
 		return object{{t.branches[i].name, v}}
 	}
 	return v

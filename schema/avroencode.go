@@ -121,7 +121,9 @@ func (t *avroType) namedBranch(v any) int {
 	if i := slices.IndexFunc(t.branches, func(b *avroType) bool { return b.name == name }); i >= 0 {
 		return i
 	}
-	return slices.IndexFunc(t.branches, func(b *avroType) bool { return shortName(b.name) == name })
+	return slices.IndexFunc(t.branches, func(b *avroType) bool {
+		return shortName(b.name) == name || b.logical != "" && name == b.kind+"."+b.logical
+	})
 }
 
 // union writes the branch that v names, or else the first that takes it.

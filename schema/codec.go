@@ -50,6 +50,7 @@ type Codec struct {
 	message  string  // if that is one of Protobuf
 	registry *registry
 	pool     *pool
+	dir      *directory
 	waited   time.Duration
 }
 
@@ -83,15 +84,22 @@ func ShowAll(ctx context.Context, parts []Part) []Shown {
 		shown[i] = s
 	}
 	var bundles []*bundle
+	var local time.Duration
 	plans := map[*bundle][]*plan{}
 	for i, part := range parts {
 		s, p, err := part.show(ctx)
 		if p != nil {
 			p.part, p.job.Limit = i, part.Limit
 		}
-		if p != nil && p.bundle == schemaless && len(part.Data) <= maxLocalBytes {
-			s, err = p.result(schemaless.local().run(p.job), nil)
-			p = nil
+		if p != nil && p.bundle == schemaless {
+			start := time.Now()
+			if invalid := checkFields(p.job.Data); invalid != nil {
+				p, err = nil, fmt.Errorf("%w: %w", errNotProtobuf, invalid)
+			} else if len(part.Data) <= maxLocalBytes && local < maxLocalTime {
+				s, err = p.result(schemaless.local().run(p.job), nil)
+				p = nil
+			}
+			local += time.Since(start)
 		}
 		if p == nil {
 			finish(i, s, err)
@@ -104,14 +112,14 @@ func ShowAll(ctx context.Context, parts []Part) []Shown {
 	if len(bundles) == 0 {
 		return shown
 	}
-	pool := parts[plans[bundles[0]][0].part].Codec.pool
-	deadline := pool.deadline()
+	c := parts[plans[bundles[0]][0].part].Codec
+	deadline := c.dir.shorten(c.pool.deadline()).Add(-local)
 	for _, b := range bundles {
 		var jobs []job
 		for _, p := range plans[b] {
 			jobs = append(jobs, p.job)
 		}
-		pool.run(ctx, deadline, b, jobs, func(i int, o outcome, err error) {
+		c.pool.run(ctx, deadline, b, jobs, func(i int, o outcome, err error) {
 			s, err := plans[b][i].result(o, err)
 			finish(plans[b][i].part, s, err)
 		})
@@ -119,9 +127,12 @@ func ShowAll(ctx context.Context, parts []Part) []Shown {
 	return shown
 }
 
-// maxLocalBytes is the size up to which Protobuf without a schema needs no decoder process. No
-// library sees it, and its budget is small.
-const maxLocalBytes = 4 << 10
+// Small values of Protobuf without a schema need no decoder process, until a page has spent some
+// time on them. No library sees them, and their budget is small.
+const (
+	maxLocalBytes = 4 << 10
+	maxLocalTime  = 50 * time.Millisecond
+)
 
 // A plan is the decoding that a part needs.
 type plan struct {

@@ -128,7 +128,10 @@ func compile(documents []document, cache map[digest]*parsed) *compiled {
 	if room < 0 {
 		c.summary, err = summary{}, errors.New("the names of the schema's types are too long")
 	}
-	c.Needs = slices.DeleteFunc(c.Needs, func(name string) bool { return len(name) > maxProblem })
+	c.Needs = slices.Clone(slices.DeleteFunc(c.Needs, func(name string) bool {
+		room -= len(name) + nodeCost
+		return room < 0
+	}))
 	c.Problem = problem(err)
 	return c
 }

@@ -73,10 +73,8 @@ func (c *compiled) named(name string) (*protoFile, []protoreflect.MessageDescrip
 func (c *compiled) selected(j job) (_ []protoreflect.MessageDescriptor, data []byte, err error) {
 	f, indexes := c.protos[0], j.Data
 	if name, rest, ok := splitTypeName(j.Data); ok && len(j.Indexes) == 0 {
-		if i := slices.IndexFunc(f.messages, func(m protoreflect.MessageDescriptor) bool {
-			return string(m.Name()) == name || string(m.FullName()) == name
-		}); i >= 0 {
-			return f.messages[i : i+1], rest, nil
+		if types := f.byShortName(name); types != nil {
+			return types, rest, nil
 		}
 	}
 	if j.Framing == inHeader {

@@ -55,6 +55,20 @@ func (d *directory) sources() []*source {
 	return r.snapshot()
 }
 
+// shorten returns an earlier deadline for a page that may have waited for the files already.
+func (d *directory) shorten(deadline time.Time) time.Time {
+	const spare = 150 * time.Millisecond
+	if d == nil {
+		return deadline
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if r := d.current; r != nil && time.Since(r.deadline) < spare/3 {
+		return r.deadline.Add(spare)
+	}
+	return deadline
+}
+
 func (r *reading) snapshot() []*source {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -120,11 +134,11 @@ func (d *directory) read(ctx context.Context, r *reading, names []string) {
 			publish(i, s)
 		}
 	}
-	usable := slices.DeleteFunc(slices.Clone(all), func(s *source) bool {
+	usable := newCatalog(slices.DeleteFunc(slices.Clone(all), func(s *source) bool {
 		return s.bundle == nil || s.retry
-	})
+	}))
 	for i := 0; i < len(all) && ctx.Err() == nil; i++ {
-		if needed := all[i].needed(usable); len(needed) > 0 {
+		if needed := usable.needed(all[i]); len(needed) > 0 {
 			publish(i, load(*all[i], needed))
 		} else {
 			publish(i, all[i])

@@ -2,6 +2,8 @@ package schema
 
 import (
 	"context"
+	"maps"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -45,44 +47,73 @@ func (p *pool) load(ctx context.Context, deadline time.Time, s source, needed []
 	return &s
 }
 
-// needed returns the documents that s uses, directly or not, in the order of others. Of two that
-// provide a name, it takes the earlier.
-func (s *source) needed(others []*source) (documents []document) {
-	used := make([]bool, len(others))
-	for queue := []*source{s}; len(queue) > 0; queue = queue[1:] {
-		for _, name := range queue[0].alone.Needs {
-			if i := s.provider(others, name); i >= 0 && !used[i] {
-				used[i], queue = true, append(queue, others[i])
+// maxLookups bounds the names that one schema looks for, with those of the files that it uses.
+const maxLookups = 4000
+
+// A catalog finds the source that provides a name. Of two, it takes the earlier.
+type catalog struct {
+	sources []*source
+	exact   map[provided]int
+	byBase  map[string][]string // the paths of Protobuf files, by their last element
+}
+
+type provided struct {
+	avro bool
+	name string
+}
+
+func newCatalog(sources []*source) catalog {
+	c := catalog{sources, map[provided]int{}, map[string][]string{}}
+	for i, s := range sources {
+		names := s.alone.Provides
+		if names == nil && !s.alone.Avro && strings.HasSuffix(s.Name, ".proto") {
+			names = []string{s.Name} // so that its error is reported, not a missing import
+		}
+		for _, name := range names {
+			if _, taken := c.exact[provided{s.alone.Avro, name}]; taken {
+				continue
+			}
+			c.exact[provided{s.alone.Avro, name}] = i
+			if base := path.Base(name); !s.alone.Avro && len(c.byBase[base]) < maxLookups/10 {
+				c.byBase[base] = append(c.byBase[base], name)
 			}
 		}
 	}
-	for i, other := range others {
-		if used[i] {
-			documents = append(documents, other.document)
+	return c
+}
+
+// needed returns the documents that s uses, directly or not, in the catalog's order.
+func (c catalog) needed(s *source) (documents []document) {
+	used, seen := map[int]bool{}, map[string]bool{}
+	for _, name := range s.alone.Provides {
+		seen[name] = true
+	}
+	limit := len(seen) + maxLookups
+	for queue := []*source{s}; len(queue) > 0; queue = queue[1:] {
+		for _, name := range queue[0].alone.Needs {
+			if seen[name] || len(seen) > limit {
+				continue
+			}
+			seen[name] = true
+			if i, ok := c.find(s, name); ok && !used[i] {
+				used[i], queue = true, append(queue, c.sources[i])
+			}
 		}
+	}
+	for _, i := range slices.Sorted(maps.Keys(used)) {
+		documents = append(documents, c.sources[i].document)
 	}
 	return documents
 }
 
-func (s *source) provider(others []*source, name string) int {
-	if slices.Contains(s.alone.Provides, name) {
-		return -1
+func (c catalog) find(user *source, name string) (i int, ok bool) {
+	if i, ok = c.exact[provided{user.alone.Avro, name}]; ok || user.alone.Avro {
+		return i, ok
 	}
-	loose := -1
-	for i, other := range others {
-		provides := other.alone.Provides
-		switch {
-		case other == s || other.alone.Avro != s.alone.Avro:
-			continue
-		case provides == nil && !s.alone.Avro && strings.HasSuffix(other.Name, ".proto"):
-			provides = []string{other.Name} // so that its error is reported, not a missing import
-		}
-		if slices.Contains(provides, name) {
-			return i
-		} else if loose < 0 && !s.alone.Avro &&
-			slices.ContainsFunc(provides, func(file string) bool { return mayImport(name, file) }) {
-			loose = i
+	for _, file := range c.byBase[path.Base(name)] {
+		if i = c.exact[provided{false, file}]; c.sources[i] != user && mayImport(name, file) {
+			return i, true
 		}
 	}
-	return loose
+	return 0, false
 }

@@ -86,7 +86,7 @@ func (l *Library) Files(owner string) []File {
 // Codec returns the codec for a format, or for a type of one of the owner's [Library.Files]. An
 // empty choice is Auto.
 func (l *Library) Codec(owner, choice string) (*Codec, error) {
-	c := &Codec{choice: cmp.Or(choice, Auto), registry: l.registry, pool: l.pool}
+	c := &Codec{choice: cmp.Or(choice, Auto), registry: l.registry, pool: l.pool, dir: l.dir}
 	switch c.choice {
 	case Auto, Text, JSON, Hex, Number, Protobuf, Registry:
 		return c, nil
@@ -130,7 +130,7 @@ func (l *Library) Upload(owner, name string, data []byte) (File, error) {
 		others := slices.DeleteFunc(l.visible(owner), func(other *source) bool {
 			return s.replaces(other) || other.bundle == nil || other.retry
 		})
-		if needed := s.needed(others); len(needed) > 0 {
+		if needed := newCatalog(others).needed(s); len(needed) > 0 {
 			s = l.pool.load(ctx, deadline, *s, needed)
 		}
 	}

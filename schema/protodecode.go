@@ -125,7 +125,7 @@ func (d *protoDecoder) message(
 	}
 	d.unknown++
 	numbered, err := d.numbered(unknown, depth)
-	return append(members, numbered...), err
+	return append(members, exactly(numbered, unknown)...), err
 }
 
 // wellKnown returns the name of a type that has its own form in JSON, and "" for another.
@@ -172,21 +172,23 @@ func last(own []occurrence) []byte {
 // packed decodes an Any.
 func (d *protoDecoder) packed(
 	t protoreflect.MessageDescriptor, found []occurrence, depth int,
-) (_ any, err error) {
+) (any, error) {
 	urls, values := cut(found, t.Fields().Get(0))
 	url := string(last(urls))
-	var content any
-	flat := true
-	if inner, missing := d.types.FindMessageByURL(url); missing == nil {
-		content, err = d.message(inner.Descriptor(), last(values), depth+1)
-		flat = wellKnown(inner.Descriptor()) == ""
-	} else {
-		content, err = d.untyped(last(values), depth+1)
+	head, data := object{{"@type", url}}, last(values)
+	inner, missing := d.types.FindMessageByURL(url)
+	if missing != nil {
+		members, err := d.numbered(data, depth+1)
+		if err != nil && d.budget < 0 {
+			return nil, err
+		}
+		return append(head, exactly(members, data)...), nil
 	}
-	if members, ok := content.(object); ok && flat {
-		return append(object{{"@type", url}}, members...), err
+	content, err := d.message(inner.Descriptor(), data, depth+1)
+	if members, ok := content.(object); ok && wellKnown(inner.Descriptor()) == "" {
+		return append(head, members...), err
 	}
-	return object{{"@type", url}, {"value", content}}, err
+	return append(head, member{"value", content}), err
 }
 
 func (d *protoDecoder) field(

@@ -85,9 +85,13 @@ func (e protoEncoder) fields(
 ) (data []byte, err error) {
 	written := map[protowire.Number][]byte{}
 	taken := map[protoreflect.FullName]bool{} // fields and oneofs
+	var unknown object
 	for _, m := range members {
 		f := e.find(t, m.name)
-		if f == nil {
+		if isUnknown(m) {
+			unknown = append(unknown, m)
+			continue
+		} else if f == nil {
 			return nil, fmt.Errorf("the message %s has no field %.100q", t.FullName(), m.name)
 		} else if m.value == nil && !takesNull(f) {
 			continue
@@ -110,6 +114,14 @@ func (e protoEncoder) fields(
 				t.Fields().ByNumber(n).Name())
 		}
 	}
+	rest, err := encodeUnknown(unknown)
+	if err = cmp.Or(err, checkFields(rest)); err != nil {
+		return nil, err
+	}
+	for len(rest) > 0 {
+		n, _, _, after := nextField(rest)
+		written[n], rest = append(written[n], rest[:len(rest)-len(after)]...), after
+	}
 	for _, n := range slices.Sorted(maps.Keys(written)) {
 		data = append(data, written[n]...)
 	}
@@ -128,16 +140,22 @@ func isNullEnum(f protoreflect.FieldDescriptor) bool {
 // packed encodes an Any.
 func (e protoEncoder) packed(members object, depth int) ([]byte, error) {
 	url := get[string](members, "@type")
+	var value, data []byte
 	t, err := e.types.FindMessageByURL(url)
-	if err != nil {
-		return nil, fmt.Errorf("the schema lacks the @type %.100q", url)
+	switch {
+	case err != nil:
+		if value, err = encodeUnknown(withoutType(members)); err != nil {
+			err = fmt.Errorf("the schema lacks the @type %.100q: %w", url, err)
+		}
+	case wellKnown(t.Descriptor()) != "":
+		content, _ := members.lookup("value")
+		value, err = e.message(t.Descriptor(), content, depth+1)
+	default:
+		value, err = e.message(t.Descriptor(), withoutType(members), depth+1)
 	}
-	var content any = withoutType(members)
-	if wellKnown(t.Descriptor()) != "" {
-		content, _ = members.lookup("value")
+	if url != "" {
+		data = appendField(nil, 1, protowire.BytesType, []byte(url))
 	}
-	value, err := e.message(t.Descriptor(), content, depth+1)
-	data := appendField(nil, 1, protowire.BytesType, []byte(url))
 	if len(value) > 0 {
 		data = appendField(data, 2, protowire.BytesType, value)
 	}

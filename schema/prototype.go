@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/dynamicpb"
@@ -49,6 +50,19 @@ func (f *protoFile) byName(name string) protoreflect.MessageDescriptor {
 		}
 	}
 	return nil
+}
+
+// byShortName returns the types that Apicurio may mean by a name, the outermost first.
+func (f *protoFile) byShortName(name string) (found []protoreflect.MessageDescriptor) {
+	for _, m := range f.messages {
+		if string(m.Name()) == name || string(m.FullName()) == name {
+			found = append(found, m)
+		}
+	}
+	slices.SortStableFunc(found, func(a, b protoreflect.MessageDescriptor) int {
+		return strings.Count(string(a.FullName()), ".") - strings.Count(string(b.FullName()), ".")
+	})
+	return found
 }
 
 // byIndexes returns the types that a path of message indexes may mean. Confluent's serializer for
@@ -104,7 +118,9 @@ func (f *protoFile) byContent(tree any) (protoreflect.MessageDescriptor, any, er
 		return m, withoutType(members), nil
 	}
 	for _, t := range f.messages {
-		lacks := func(m member) bool { return protoEncoder{f.types}.find(t, m.name) == nil }
+		lacks := func(m member) bool {
+			return protoEncoder{f.types}.find(t, m.name) == nil && !isUnknown(m)
+		}
 		if !slices.ContainsFunc(members, lacks) {
 			return t, tree, nil
 		}

@@ -91,6 +91,12 @@ func TestSchemasThatARegistryAccepts(t *testing.T) {
 		{p3 + `message M { repeated MEntry m = 1; message MEntry {` + entry + `}
 			message A { bool a = 1; } }`,
 			"\x04\x00\x02\x08\x01", `{"a": true}`},
+		{p3 + `message M { bool b = 2; }`, "\x00\x0a\x01x\x10\x01\x1d\x01\x00\x00\x00",
+			`{"b": true, "1": "x", "3": "0x00000001"}`},
+		{p3 + `message M {}`, "\x00\x0a\x04\xff\x00\x00\x00",
+			`{"1": "0xff000000", "@unknown": "0x0a04ff000000"}`},
+		{p3 + `import "google/protobuf/any.proto"; message M { google.protobuf.Any a = 1; }`,
+			"\x00\x0a\x08\x0a\x02/X\x12\x02\x08\x07", `{"a": {"@type": "/X", "1": 7}}`},
 		{base64.StdEncoding.EncodeToString(descriptor), "\x00\x08\x01", `{"b": true}`},
 	} {
 		kind := avroKind
@@ -104,6 +110,41 @@ func TestSchemasThatARegistryAccepts(t *testing.T) {
 		}
 		codec.choice = Registry
 		roundTrip(t, codec, data, c.schema)
+	}
+}
+
+func TestNameOfApicurioPrefersTheOuterType(t *testing.T) {
+	c := holding(t, Options{}, protoKind, `syntax = "proto3";
+		message Order { message Item { string sku = 1; } } message Item { string title = 1; }`)
+	s := c.Show(t.Context(), append(appendTypeName(appendFrame(nil, 1), "Item"), 0x0a, 1, 'x'), 99)
+	if s.Text != `{"title": "x"}` {
+		t.Errorf("%+v", s)
+	}
+}
+
+func TestLargeRecordOfNullableFieldsIsShown(t *testing.T) {
+	var fields []string
+	for i := range 50 {
+		fields = append(fields, fmt.Sprintf(`{"name":"f%d","type":["null","int"]}`, i))
+	}
+	c := upload(t, new(Library), `{"type":"array","items":{"type":"record","name":"R","fields":[`+
+		strings.Join(fields, ",")+`]}}`)
+	data := append(appendCount(nil, 15000), make([]byte, 15000*50+1)...)
+	if s := c.Show(t.Context(), data, 9); s.Format != Avro {
+		t.Errorf("%+v", s)
+	}
+}
+
+func TestSummaryOfMissingNamesIsBounded(t *testing.T) {
+	var union strings.Builder
+	for i := range 5000 {
+		fmt.Fprintf(&union, `"u%d",`, i)
+	}
+	text := fmt.Sprintf(`{"type":"record","name":"%s.R","fields":[{"name":"a","type":[%s"int"]}]}`,
+		strings.Repeat("n", 380), &union)
+	c := compile([]document{newDocument("s", "", []byte(text))}, map[digest]*parsed{})
+	if size := len(strings.Join(c.Needs, "")); size == 0 || size > 9*len(text) {
+		t.Errorf("%d bytes of names for a schema of %d", size, len(text))
 	}
 }
 

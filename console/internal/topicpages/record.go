@@ -169,6 +169,7 @@ type recordPage struct {
 }
 
 func (p pages) loadRecord(r *ui.Request) (recordPage, error) {
+	formats := p.readFormats(r) // first, because a wait for the files counts against the decoding
 	d, err := p.decoder(r)
 	if err != nil {
 		return recordPage{}, err
@@ -178,7 +179,7 @@ func (p pages) loadRecord(r *ui.Request) (recordPage, error) {
 		return recordPage{}, err
 	}
 	shown := d.show(r, []survey.Record{raw}, recordBytes, recordBytes, math.MaxInt)
-	return recordPage{shown[0], p.readFormats(r)}, nil
+	return recordPage{shown[0], formats}, nil
 }
 
 func renderRecord(r *ui.Request, page recordPage) ui.View {

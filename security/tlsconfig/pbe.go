@@ -32,6 +32,9 @@ const (
 
 	maxIterations = 5_000_000 // as in Java
 
+	// nullPassword stands for none at all, as in Java. An empty one has its two final zeros.
+	nullPassword = "\x00"
+
 	forKey, forIV, forMAC = 1, 2, 3
 )
 
@@ -148,6 +151,9 @@ func (p pbeParameters) derive(hash crypto.Hash, password string, purpose byte, s
 	v := h.BlockSize()
 	fill := func(b []byte) []byte { return bytes.Repeat(b, v/max(len(b), 1)+2)[:(len(b)+v-1)/v*v] }
 	wide, _ := binary.Append(nil, binary.BigEndian, utf16.Encode([]rune(password+"\x00")))
+	if password == nullPassword {
+		wide = nil
+	}
 	input := slices.Concat(fill([]byte{purpose}), fill(p.Salt), fill(wide))
 	var out []byte
 	for len(out) < size {

@@ -76,6 +76,9 @@ func (b safeBag) isKey() bool {
 
 func (s *store) decodePKCS12(data []byte, p passwords) error {
 	bags, err := readBags(data, p.store)
+	if errors.Is(err, errStorePassword) && p.store == "" {
+		bags, err = readBags(data, nullPassword)
+	}
 	if err != nil {
 		return err
 	}
@@ -118,11 +121,13 @@ func (b safeBag) key(p passwords) (any, error) {
 	if b.Type.String() == keyBag {
 		return parseKey(b.Value.Bytes)
 	}
-	key, err := decryptKey(b.Value.Bytes, p.key)
-	if errors.Is(err, errKeyPassword) && p.store != p.key {
-		return decryptKey(b.Value.Bytes, p.store)
+	candidates := []string{p.key, p.store, cmp.Or(p.store, nullPassword)}
+	for _, password := range slices.Compact(candidates) {
+		if key, err := decryptKey(b.Value.Bytes, password); !errors.Is(err, errKeyPassword) {
+			return key, err
+		}
 	}
-	return key, err
+	return nil, errKeyPassword
 }
 
 func readBags(data []byte, password string) (all []safeBag, err error) {

@@ -70,6 +70,11 @@ func TestStoresOfKeytoolAndOpenSSL(t *testing.T) {
 	}
 }
 
+func TestStoreWithoutAnyPassword(t *testing.T) {
+	_, err := parseIdentity([]byte(fixture("null-password.p12")), "")
+	wantError(t, err, "")
+}
+
 func TestTruststoresTrustNoMoreThanInJava(t *testing.T) {
 	for _, c := range [][3]string{
 		{"root.der", "", "root"}, {"trust.jks", "", "root"}, {"trust.jks", "store-secret", "root"},

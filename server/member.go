@@ -76,9 +76,10 @@ func acceptVoter(ctx context.Context, n *handler.Node, from *network.Session, co
 
 // join keeps a new node from formatting its directories until the cluster has taken it.
 func (m *member) join(ctx context.Context) error {
-	if slices.ContainsFunc(m.Listeners, func(l *network.Listener) bool {
+	secured := func(l *network.Listener) bool {
 		return l.Name == m.Config().InterBrokerListener() && l.Protocol != "PLAINTEXT"
-	}) {
+	}
+	if m.Config().AuthorizerEnabled() || slices.ContainsFunc(m.Listeners, secured) {
 		m.refusal.Store(new(errors.New("starting")))
 	}
 	stored, err := storedClusterID(m.fs, m.Config())
@@ -198,8 +199,8 @@ func (m *member) startWatchdog(context.Context) error {
 	return nil
 }
 
-// awaitAcceptance blocks while the nodes refuse each other's certificates or logins. The quorum
-// would not notice, because it has its own listener.
+// awaitAcceptance blocks while the nodes refuse each other's certificates, logins or rights. The
+// quorum would not notice, because it has its own listener.
 func (m *member) awaitAcceptance(ctx context.Context) error {
 	retry := time.NewTicker(time.Second)
 	defer retry.Stop()
@@ -211,8 +212,8 @@ func (m *member) awaitAcceptance(ctx context.Context) error {
 		}
 		m.refusal.Store(new(fmt.Errorf("cannot replicate with %w", err)))
 		m.Log.Log(ctx, m.Warnings.Level("replication refused"),
-			"not ready, because this node cannot replicate; check the certificates and logins "+
-				"of the inter-broker listener", "error", err)
+			"not ready, because this node cannot replicate; check the certificates, logins and "+
+				"rights of the inter-broker listener", "error", err)
 		select {
 		case <-retry.C:
 		case <-ctx.Done():

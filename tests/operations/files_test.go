@@ -125,11 +125,19 @@ func TestNodesThatRefuseEachOthersCertificatesAreNotReady(t *testing.T) {
 			t.Errorf("node %d: %s", i+1, answer)
 		}
 	}
-	for _, p := range nodes {
-		p.Process.Kill()
-		p.Wait()
+	restart := func(more ...string) []*process {
+		for _, p := range nodes {
+			p.Process.Kill()
+			p.Wait()
+		}
+		nodes = start(append(more, "KAFKA_SSL_ENDPOINT_IDENTIFICATION_ALGORITHM=")...)
+		return nodes
 	}
-	for _, p := range start("KAFKA_SSL_ENDPOINT_IDENTIFICATION_ALGORITHM=") {
+	for _, p := range restart("KAFKA_SSL_CLIENT_AUTH=required", "KAFKA_SUPER_USERS=User:ANONYMOUS",
+		"KAFKA_AUTHORIZER_CLASS_NAME=org.apache.kafka.metadata.authorizer.StandardAuthorizer") {
+		p.awaitLine("lacks CLUSTER_ACTION")
+	}
+	for _, p := range restart() {
 		p.awaitLine("does not check the names")
 		p.awaitLine("msg=ready")
 	}

@@ -100,7 +100,7 @@ func (h *Host) begin(v Visit) (*Session, []*Slot, error) {
 	}
 	s := old
 	switch {
-	case v.Epoch == OpeningEpoch && (h.closed || old == nil && h.sessions >= h.options.MaxSessions):
+	case v.Epoch == OpeningEpoch && h.closed:
 		return nil, nil, kerr.ShareSessionLimitReached
 	case v.Epoch == OpeningEpoch:
 		s, v.Forget = &Session{host: h, member: v.Member, slots: map[TopicPartition]*Slot{}}, nil
@@ -113,6 +113,8 @@ func (h *Host) begin(v Visit) (*Session, []*Slot, error) {
 	}
 	if err := s.updateLocked(v.Add, v.Forget); err != nil {
 		return nil, nil, err
+	} else if old == nil && h.sessions >= h.options.MaxSessions { // only a valid request evicts
+		return nil, nil, kerr.ShareSessionLimitReached
 	}
 	s.epoch = s.epoch%math.MaxInt32 + 1
 	if s != old {

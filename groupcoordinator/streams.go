@@ -83,6 +83,10 @@ func newStreamsGroup(m *Machine, id string) *streamsGroup {
 		if g.empty() || g.epoch <= g.targetEpoch {
 			return done(now)
 		}
+		if g.plan.Plan != nil { // a description may have replaced it
+			g.admitPlan()
+			g.count(g.plan.Total)
+		}
 		records := g.assign(now, m.view().Config(id).Streams.StandbyReplicas)
 		return writeAllThen(now, coordinator.Token{}, records, done)
 	})

@@ -53,6 +53,7 @@ func (c *conn) authenticate() error {
 // peerLeft reports whether err is a plain disconnect, as a port probe causes.
 func peerLeft(err error) bool {
 	return err == io.EOF || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, net.ErrClosed) ||
+		errors.Is(err, syscall.EPIPE) || errors.Is(err, io.ErrClosedPipe) ||
 		errors.Is(err, context.Canceled)
 }
 

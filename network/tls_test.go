@@ -43,6 +43,28 @@ func TestPlaintextOnTLSListener(t *testing.T) {
 	})
 }
 
+func TestLeavingDuringAHandshakeIsNoFailure(t *testing.T) {
+	run(t, 1<<20, func(t *testing.T, h *harness) {
+		config := selfSigned(t)
+		config.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
+			<-h.gate
+			return nil, nil
+		}
+		l := h.listen(&Listener{Name: "SSL", TLS: fixedTLS{config}})
+		p := h.dialTo(l, stranger)
+		go tls.Client(p, config).Handshake()
+		synctest.Wait()
+		p.Close()
+		close(h.gate)
+		synctest.Wait()
+
+		p = h.dialTo(l, friend)
+		p.send("")
+		io.ReadAll(p)
+		h.wantLog("this listener requires TLS")
+	})
+}
+
 func TestSourcesTakeTurnsAtHandshakes(t *testing.T) {
 	run(t, 1<<20, func(t *testing.T, h *harness) {
 		h.pending.computing = make(chan struct{}, 1)

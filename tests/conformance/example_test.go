@@ -101,7 +101,8 @@ func TestGlobalCountContinuesAnEarlierVersion(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "text")
 	check(os.WriteFile(file, []byte("a a b a"), 0o600))
 	client, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.AllowAutoTopicCreation(),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(10*time.Millisecond))
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(10*time.Millisecond),
+		kgo.UnknownTopicRetries(-1)) // a topic is unknown until its creation has reached the disk
 	check(err)
 	defer client.Close()
 	for _, prefix := range []string{"kept-", "expired-"} {

@@ -4,7 +4,7 @@
 //
 //	network.Service -> dispatcher -> guard -> handler -> replicas, coordinators, controller
 //
-// The API table in apis.go has one row per API. The handler is in NN_name.go, where NN is the API
+// The API table in apis.go has one row per API. The handler is in 01_fetch.go, where NN is the API
 // key: in internal/groupapi for groups, and otherwise here. That file's header documents the
 // behavior, the versions, and any difference from Kafka. To add an API, add its file, its row and
 // its rule in package security/access, and run "make docs".

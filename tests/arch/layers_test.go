@@ -1,9 +1,7 @@
 package arch
 
 import (
-	"os"
 	"path"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -201,22 +199,21 @@ func TestLayersHaveNoCycle(t *testing.T) {
 	}
 }
 
-func TestArchitectureMatchesTheTree(t *testing.T) {
-	text, err := os.ReadFile("../../ARCHITECTURE.md")
-	if err != nil {
-		t.Fatal(err)
+// The file names in a package's doc.go are its map, so each must exist.
+func TestDocsNameExistingFiles(t *testing.T) {
+	_, files := tree(t)
+	exists := map[string]bool{}
+	for _, f := range files {
+		exists[f.path] = true
 	}
-	if !strings.Contains(string(text), layerTable) {
-		t.Errorf("ARCHITECTURE.md lacks this table:%s", layerTable)
-	}
-	rows := regexp.MustCompile("(?m)^\\| `(\\S+/)` (.*)").FindAllStringSubmatch(string(text), -1)
-	if len(rows) == 0 {
-		t.Error("ARCHITECTURE.md has no file map")
-	}
-	for _, row := range rows {
-		for _, name := range regexp.MustCompile("`(.*?)`").FindAllStringSubmatch(row[2], -1) {
-			if found, _ := filepath.Glob("../../" + row[1] + name[1]); len(found) == 0 {
-				t.Errorf("the file map names %s%s, which does not exist", row[1], name[1])
+	goFile := regexp.MustCompile(`[\w/*]*\w\.go\b`)
+	for _, f := range files {
+		if path.Base(f.path) != "doc.go" {
+			continue
+		}
+		for _, name := range goFile.FindAllString(f.source, -1) {
+			if !strings.Contains(name, "*") && !exists[name] && !exists[path.Join(f.dir(), name)] {
+				t.Errorf("%s names %s, which does not exist", f.path, name)
 			}
 		}
 	}

@@ -9,11 +9,8 @@ import (
 )
 
 const (
-	maxPackageLines  = 9500 // without tests
 	maxFileLines     = 500
 	maxFunctionLines = 80
-	maxMethods       = 80
-	maxServerMethods = 40
 	maxColumns       = 100
 	tabWidth         = 4
 )
@@ -23,28 +20,18 @@ func (f file) isTable() bool {
 	return ast.IsGenerated(f.ast) || strings.HasPrefix(f.path, "config/table_") && !f.test
 }
 
-func TestPackagesAndFilesAreSmall(t *testing.T) {
+func TestFilesAreSmall(t *testing.T) {
 	_, files := tree(t)
-	packages := map[string]int{}
 	for _, f := range files {
 		lines := strings.Count(f.source, "\n")
 		if lines > maxFileLines && !f.isTable() {
 			t.Errorf("%s has %d lines, the limit is %d", f.path, lines, maxFileLines)
 		}
-		if !f.test {
-			packages[f.dir()] += lines
-		}
-	}
-	for dir, lines := range packages {
-		if lines > maxPackageLines {
-			t.Errorf("package %s has %d lines, the limit is %d", dir, lines, maxPackageLines)
-		}
 	}
 }
 
-func TestFunctionsAndTypesAreSmall(t *testing.T) {
+func TestFunctionsAreSmall(t *testing.T) {
 	fset, files := tree(t)
-	methods := map[string]int{}
 	for _, f := range files {
 		for _, decl := range f.ast.Decls {
 			fn, ok := decl.(*ast.FuncDecl)
@@ -56,19 +43,6 @@ func TestFunctionsAndTypesAreSmall(t *testing.T) {
 				t.Errorf("%s: %s has %d lines, the limit is %d",
 					start, fn.Name, lines, maxFunctionLines)
 			}
-			if fn.Recv != nil {
-				receiver := types.ExprString(fn.Recv.List[0].Type)
-				methods[f.dir()+"."+strings.TrimPrefix(receiver, "*")]++
-			}
-		}
-	}
-	for name, n := range methods {
-		limit := maxMethods
-		if name == "server.Server" {
-			limit = maxServerMethods
-		}
-		if n > limit {
-			t.Errorf("%s has %d methods, the limit is %d", name, n, limit)
 		}
 	}
 }

@@ -1,0 +1,2 @@
+// Package docs tests the manual. It links no broker.
+package docs

@@ -90,7 +90,7 @@ func TestUncommittedReplyTimesOut(t *testing.T) {
 		h.log.Hold()
 		start := time.Now()
 		write := h.shard().Do(put("a", "1"))
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		for i, call := range []coordinator.Pending{write, h.shard().Do(get("a"))} {
 			_, err := call.Await(t.Context())
 			took := time.Since(start) - time.Duration(i)*time.Minute

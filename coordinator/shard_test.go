@@ -317,9 +317,9 @@ func TestTimer(t *testing.T) {
 			return to.Reply(nil)
 		})
 		h.log.Fail(kerr.NotEnoughReplicas)
-		<-time.After(time.Minute + 350*time.Millisecond)
+		time.Sleep(time.Minute + 350*time.Millisecond)
 		h.log.Fail(nil)
-		<-time.After(time.Hour)
+		time.Sleep(time.Hour)
 		if v := h.mustDo(get("t")); v != "1" {
 			t.Error(v)
 		}

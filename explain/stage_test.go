@@ -5,13 +5,13 @@ import (
 	"net"
 	"net/netip"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/testenv"
 	"oncelog/protocol"
 	"oncelog/survey"
 	"oncelog/survey/surveytest"
@@ -22,31 +22,13 @@ import (
 type stage struct {
 	*testing.T
 	admin *surveytest.Cluster // in process, so it is not among the clients
-	pipes *pipes
+	pipes *testenv.Listener
 }
 
 var orders = survey.TopicPartition{Topic: "orders"}
 
-type pipes struct {
-	accepted chan net.Conn
-	closed   chan struct{}
-	once     sync.Once
-}
-
 func tcp(address string) net.Addr {
 	return net.TCPAddrFromAddrPort(netip.MustParseAddrPort(address))
-}
-
-func (p *pipes) Addr() net.Addr { return tcp("10.0.0.1:9092") }
-func (p *pipes) Close() error   { p.once.Do(func() { close(p.closed) }); return nil }
-
-func (p *pipes) Accept() (net.Conn, error) {
-	select {
-	case c := <-p.accepted:
-		return serverEnd{c}, nil
-	case <-p.closed:
-		return nil, net.ErrClosed
-	}
 }
 
 type serverEnd struct{ net.Conn }
@@ -56,7 +38,7 @@ func (serverEnd) RemoteAddr() net.Addr { return tcp("10.0.0.7:40000") }
 
 func onStage(t *testing.T, settings []string, play func(s *stage)) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &stage{T: t, pipes: &pipes{accepted: make(chan net.Conn), closed: make(chan struct{})}}
+		s := &stage{T: t, pipes: testenv.NewListener("10.0.0.1:9092")}
 		s.admin = surveytest.StartOn(t, s.pipes, append([]string{
 			"auto.create.topics.enable=false", "group.initial.rebalance.delay.ms=0",
 			"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1",
@@ -190,7 +172,7 @@ type client struct {
 
 func (s *stage) connect(id string) *client {
 	near, far := net.Pipe()
-	s.pipes.accepted <- far
+	s.must(s.pipes.Offer(serverEnd{far}))
 	c := &client{s, protocol.NewClient(near, id), id}
 	s.Cleanup(c.close)
 	return c

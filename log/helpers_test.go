@@ -24,7 +24,7 @@ var clock = time.UnixMilli(1_700_000_000_000)
 // the race detector, which has nothing to find here, use an eighth of the seeds.
 func eachSeed(t *testing.T, seeds int, test func(t *testing.T, seed int)) {
 	t.Helper()
-	if !testenv.Exhaustive() || raceEnabled || testing.Short() {
+	if !testenv.Exhaustive() || testenv.Race || testing.Short() {
 		seeds = max(1, seeds/8)
 	}
 	for seed := range seeds {

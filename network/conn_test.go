@@ -117,7 +117,7 @@ func TestPanicClosesOnlyItsConnection(t *testing.T) {
 			h.wantLog("harness_test.go")
 		}
 		socket, _ := net.Pipe()
-		h.listener <- panickingConn{socket}
+		h.listener.Offer(panickingConn{socket})
 		h.wantLog("connection panicked")
 		other.send("ready")
 		other.want(1)

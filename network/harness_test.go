@@ -18,6 +18,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/goleak"
+
+	"oncelog/internal/testenv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -35,21 +37,18 @@ func (c halfConn) Close() error {
 	return errors.Join(c.Conn.Close(), c.outgoing.Close())
 }
 
-// memListener accepts the connections sent to it. A nil connection is a temporary failure.
-type memListener chan net.Conn
+// memListener turns a nil connection into a temporary failure of Accept.
+type memListener struct{ *testenv.Listener }
+
+func newMemListener() memListener { return memListener{testenv.NewListener("")} }
 
 func (l memListener) Accept() (net.Conn, error) {
-	c, ok := <-l
-	if !ok {
-		return nil, net.ErrClosed
-	} else if c == nil {
+	c, err := l.Listener.Accept()
+	if c == nil && err == nil {
 		return nil, syscall.EMFILE
 	}
-	return c, nil
+	return c, err
 }
-
-func (l memListener) Close() error   { close(l); return nil }
-func (l memListener) Addr() net.Addr { return &net.TCPAddr{} }
 
 // harness is a service with a scripted handler. Its requests are Produce requests whose
 // transactional id names the action; see Handle.
@@ -70,7 +69,7 @@ func run(t *testing.T, memory int64, test func(*testing.T, *harness)) {
 
 func newHarness(t *testing.T, memory int64, more ...net.Listener) *harness {
 	h := &harness{
-		t: t, listener: make(memListener, 16), gate: make(chan struct{}),
+		t: t, listener: newMemListener(), gate: make(chan struct{}),
 		logs: make(chan string, 100),
 	}
 	h.Service = New(Options{
@@ -200,7 +199,7 @@ func (h *harness) dialFrom(ip string) *peer { return h.dialTo(h.listener, ip) }
 func (h *harness) dialTo(l memListener, ip string) *peer {
 	requestsIn, requestsOut := net.Pipe()
 	responsesIn, responsesOut := net.Pipe()
-	l <- halfConn{requestsIn, responsesOut, &net.TCPAddr{IP: net.ParseIP(ip)}}
+	l.Offer(halfConn{requestsIn, responsesOut, &net.TCPAddr{IP: net.ParseIP(ip)}})
 	synctest.Wait()
 	p := &peer{halfConn: halfConn{Conn: responsesIn, outgoing: requestsOut}, t: h.t}
 	h.t.Cleanup(func() { p.Close() })

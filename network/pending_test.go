@@ -21,7 +21,7 @@ const (
 
 // listen serves another listener.
 func (h *harness) listen(l *Listener) memListener {
-	socket, others := make(memListener, 16), h.listeners
+	socket, others := newMemListener(), h.listeners
 	l.Sockets = append(l.Sockets, socket)
 	h.Serve([]*Listener{l})
 	h.listeners = append(others, l)

@@ -55,7 +55,7 @@ func TestAcceptIsRetriedWithBackoff(t *testing.T) {
 	run(t, 1<<20, func(t *testing.T, h *harness) {
 		start := time.Now()
 		for range 3 {
-			h.listener <- nil
+			h.listener.Offer(nil)
 		}
 		p := h.dial()
 		p.send("ready")

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"oncelog/controlmarkers"
+	"oncelog/internal/testenv"
 	"oncelog/internal/vfs"
 	"oncelog/protocol"
 )
@@ -274,7 +275,7 @@ func TestAppendDoesNotAllocate(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	if allocs > 0.5 && !raceEnabled {
+	if allocs > 0.5 && !testenv.Race {
 		t.Errorf("%v allocations", allocs)
 	}
 }

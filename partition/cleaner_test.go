@@ -2,6 +2,7 @@ package partition
 
 import (
 	"fmt"
+	"log/slog"
 	"math"
 	"os"
 	"strings"
@@ -21,14 +22,15 @@ import (
 func cleanerNode(t *testing.T, settings []string, topic ...string) *node {
 	t.Helper()
 	n := &node{
-		t: t, fsys: vfs.NewMem(), logs: &logBuffer{}, now: time.Now(),
+		t: t, fsys: vfs.NewMem(), logs: &testenv.LogBuffer{}, now: time.Now(),
 		topic: compactedTopic(t, 600, topic...),
 	}
 	var err error
 	n.LogDir, err = OpenLogDir(Options{
 		FS: n.fsys, Dir: "/data", NodeID: 1, Config: brokerConfig(t, settings...),
 		Registerer:  prometheus.NewRegistry(),
-		TopicConfig: func(string) *config.Topic { return n.topic }, Logger: n.logs.logger(),
+		TopicConfig: func(string) *config.Topic { return n.topic },
+		Logger:      n.logs.Logger(slog.LevelDebug),
 	},
 		time.Now())
 	if err != nil {

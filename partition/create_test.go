@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"oncelog/internal/testenv"
 	"oncelog/internal/vfs"
 	"oncelog/logdir"
 	"oncelog/protocol"
@@ -252,7 +253,7 @@ func TestRecreatedPartitionInheritsNoOffsets(t *testing.T) {
 
 // TestIdlePartitionIsSmall limits the allocations of an empty replica.
 func TestIdlePartitionIsSmall(t *testing.T) {
-	if raceEnabled {
+	if testenv.Race {
 		t.Skip("the race detector changes allocations")
 	}
 	n := open(t, vfs.NewMem(), topicConfig(t))

@@ -34,36 +34,14 @@ type node struct {
 	t     testing.TB
 	fsys  vfs.FS
 	topic *config.Topic
-	logs  *logBuffer
+	logs  *testenv.LogBuffer
 	now   time.Time
-}
-
-// logBuffer collects log output. It is safe for concurrent use.
-type logBuffer struct {
-	mu sync.Mutex
-	bytes.Buffer
-}
-
-func (b *logBuffer) logger() *slog.Logger {
-	return slog.New(slog.NewTextHandler(b, &slog.HandlerOptions{Level: slog.LevelDebug}))
-}
-
-func (b *logBuffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.Buffer.Write(p)
-}
-
-func (b *logBuffer) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.Buffer.String()
 }
 
 // searchSize returns the size of a long search: quick by default and full in an exhaustive run,
 // where the race detector and -short reduce it to short.
 func searchSize[T any](quick, short, full T) T {
-	if raceEnabled || testing.Short() {
+	if testenv.Race || testing.Short() {
 		full = short
 	}
 	return testenv.Size(quick, full)
@@ -111,7 +89,7 @@ func open(t testing.TB, fsys vfs.FS, topic *config.Topic) *node {
 
 func tryOpen(t testing.TB, fsys vfs.FS, dir string, topic *config.Topic) (*node, error) {
 	t.Helper()
-	n := &node{t: t, fsys: fsys, topic: topic, logs: &logBuffer{}, now: start}
+	n := &node{t: t, fsys: fsys, topic: topic, logs: &testenv.LogBuffer{}, now: start}
 	var err error
 	n.LogDir, err = OpenLogDir(Options{
 		FS:          fsys,
@@ -120,7 +98,7 @@ func tryOpen(t testing.TB, fsys vfs.FS, dir string, topic *config.Topic) (*node,
 		RaftDir:     "raft",
 		Config:      brokerConfig(t),
 		TopicConfig: func(string) *config.Topic { return topic },
-		Logger:      n.logs.logger(),
+		Logger:      n.logs.Logger(slog.LevelDebug),
 		BrokerEpoch: func() int64 { return 7 },
 		Clock:       new(clock.Clock),
 	}, n.now)

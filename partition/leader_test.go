@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"oncelog/internal/testenv"
 	"oncelog/internal/vfs"
 )
 
@@ -264,7 +265,7 @@ func TestWaitTimesOutAndReusesItsWaiter(t *testing.T) {
 				t.Error(err)
 			}
 		})
-		if allocs > 0 && !raceEnabled {
+		if allocs > 0 && !testenv.Race {
 			t.Errorf("%v allocations per wait", allocs)
 		}
 	})

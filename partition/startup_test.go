@@ -8,13 +8,14 @@ import (
 	"syscall"
 	"testing"
 
+	"oncelog/internal/testenv"
 	"oncelog/internal/vfs"
 	"oncelog/log"
 )
 
 func TestStartupSummaryCoversAllDirectories(t *testing.T) {
 	disk := vfs.NewMem()
-	var logs logBuffer
+	var logs testenv.LogBuffer
 	var reports [][2]int64
 	restart := func(want Startup) *LogDirs {
 		t.Helper()

@@ -323,7 +323,7 @@ func allocated(f func()) uint64 {
 
 func TestDecompressionBombsUseBoundedMemory(t *testing.T) {
 	size := 1 << 28
-	if !testenv.Exhaustive() || raceEnabled {
+	if !testenv.Exhaustive() || testenv.Race {
 		size = 1 << 25
 	}
 	for _, codec := range allCodecs[1:] {
@@ -383,7 +383,7 @@ func TestDeclaredSizesAreNotAllocated(t *testing.T) {
 }
 
 func TestWalkAllocatesNothing(t *testing.T) {
-	if raceEnabled {
+	if testenv.Race {
 		t.Skip("pools drop at random under the race detector")
 	}
 	records := randomRecords(rand.New(rand.NewPCG(5, 6)), 100)

@@ -143,7 +143,7 @@ func growEachSlice(v reflect.Value, n int, f func()) {
 func TestDecodingMemoryIsProportionalToRequestSize(t *testing.T) {
 	schemas() // initialize before measuring
 	elements, overhead := 100_000, 1
-	if raceEnabled { // append allocates twice under the race detector
+	if testenv.Race { // append allocates twice under the race detector
 		elements, overhead = 10_000, 2
 	}
 	sampleRequests(func(key, version int16) {

@@ -26,7 +26,7 @@ func level22(t *testing.T, blocks int) Batch {
 
 // Concurrent readers that yield while they hold a decoder allocate only a few windows.
 func TestZstdMemoryIsBounded(t *testing.T) {
-	if raceEnabled {
+	if testenv.Race {
 		t.Skip("pools drop at random under the race detector")
 	}
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))

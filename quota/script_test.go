@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"github.com/cockroachdb/datadriven"
-	"github.com/hashicorp/raft"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
 	"oncelog/config"
+	"oncelog/internal/testenv/memraft"
 )
 
 // A fixture is a manager with a controller that keeps its metadata in memory.
@@ -29,16 +29,9 @@ type fixture struct {
 func newFixture(t testing.TB) *fixture {
 	f := &fixture{t: t}
 	f.configure()
-	stores := func(string, *slog.Logger) (cluster.Stores, error) {
-		s := raft.NewInmemStore()
-		return cluster.Stores{
-			Log: s, Stable: s, Snapshots: raft.NewInmemSnapshotStore(),
-			Close: func() error { return nil },
-		}, nil
-	}
 	var err error
 	f.ctrl, err = cluster.Open(cluster.Options{
-		NodeID: 1, Stores: stores, Config: f.cfg, Logger: slog.New(slog.DiscardHandler),
+		NodeID: 1, Stores: memraft.New(), Config: f.cfg, Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -11,13 +11,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
 	"oncelog/config"
+	"oncelog/internal/testenv/memraft"
 	"oncelog/internal/vfs"
 	"oncelog/partition"
 	"oncelog/protocol"
@@ -78,13 +78,7 @@ func (r *leaderRig) openController(cfg *config.Broker, partitions int32) *cluste
 	var err error
 	r.controller, err = cluster.Open(cluster.Options{
 		NodeID: 1, Config: cfg, Logger: slog.New(slog.DiscardHandler),
-		Stores: func(string, *slog.Logger) (cluster.Stores, error) {
-			s := raft.NewInmemStore()
-			return cluster.Stores{
-				Log: s, Stable: s, Snapshots: raft.NewInmemSnapshotStore(),
-				Close: func() error { return nil },
-			}, nil
-		},
+		Stores: memraft.New(),
 	})
 	r.must(err)
 	for id := range int32(3) {

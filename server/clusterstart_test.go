@@ -21,7 +21,7 @@ func TestInitialTopicsWaitForTheirBrokers(t *testing.T) {
 			until := time.Now().Add(10 * time.Second)
 			c.nodes[3].inject = func(op vfs.Op) error {
 				if op.Kind == vfs.OpRename && strings.Contains(op.Name, logdir.PropertiesFile) {
-					<-time.After(time.Until(until))
+					time.Sleep(time.Until(until))
 				}
 				return nil
 			}

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/testenv"
 	"oncelog/protocol/report"
 	"oncelog/survey"
 	"oncelog/survey/surveytest"
@@ -121,7 +122,9 @@ func TestAbortSparesALaterTransaction(t *testing.T) {
 	succeed(t, err)
 	racing := before[*kmsg.EndTxnRequest](c, func() {
 		succeed(t, w.Commit())
-		<-time.After(time.Until(shown.Started.Add(2 * time.Millisecond)))
+		testenv.WaitFor(t, time.Minute, "a later start time", func() bool {
+			return time.Since(shown.Started) >= 2*time.Millisecond
+		})
 		w.Write(orders(0), 1)
 	})
 	err = survey.AbortTransaction(t.Context(), racing, shown)

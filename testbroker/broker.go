@@ -8,13 +8,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
 	"oncelog/config"
 	"oncelog/faults"
+	"oncelog/internal/testenv/memraft"
 	"oncelog/internal/vfs"
 	"oncelog/server"
 )
@@ -98,7 +98,7 @@ func New(t testing.TB, opts ...Option) *Broker {
 		b.dir, b.files, b.stores = t.TempDir(), vfs.OS, cluster.UnsyncedStores
 		dir = b.dir
 	} else {
-		b.files, b.stores = vfs.NewMem(), memoryStores()
+		b.files, b.stores = vfs.NewMem(), memraft.New()
 	}
 	var err error
 	b.port, err = openPort()
@@ -133,16 +133,6 @@ func loadConfig(addr, dir string, settings []string) (*config.Broker, error) {
 		err = fmt.Errorf("unknown setting %s: %s", key, report.Hints[key])
 	}
 	return cfg, err
-}
-
-// memoryStores returns raft's stores, the same ones at every call.
-func memoryStores() cluster.StoresFunc {
-	log, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
-	return func(string, *slog.Logger) (cluster.Stores, error) {
-		return cluster.Stores{
-			Log: log, Stable: log, Snapshots: snapshots, Close: func() error { return nil },
-		}, nil
-	}
 }
 
 func (b *Broker) start() error {

@@ -10,7 +10,6 @@ import (
 	"maps"
 	"net"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -20,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/testenv"
 	"oncelog/tests/brokertest"
 	"oncelog/topology/internal/lane"
 )
@@ -192,7 +192,7 @@ func (s *site) echo(t *Topology) {
 type process struct {
 	t        *testing.T
 	registry *prometheus.Registry
-	log      logBuffer
+	log      testenv.LogBuffer
 	cancel   func()
 	done     chan struct{}
 	err      error // valid once done is closed
@@ -259,24 +259,7 @@ func (p *process) wantMetric(name string, want float64) {
 
 func (p *process) wantLog(text string) {
 	p.t.Helper()
-	eventually(p.t, true, func() bool { return p.log.count(text) > 0 })
-}
-
-type logBuffer struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (l *logBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(p)
-}
-
-func (l *logBuffer) count(text string) int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return strings.Count(l.text.String(), text)
+	eventually(p.t, true, func() bool { return p.log.Count(text) > 0 })
 }
 
 // intercept returns client options that call before for each request. It may block, and reports

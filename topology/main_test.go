@@ -128,11 +128,9 @@ func wantError(t testing.TB, err error, parts ...string) {
 // eventually polls state that has no notification, until it equals want.
 func eventually[T any](t testing.TB, want T, get func() T) {
 	t.Helper()
-	deadline, tick := time.Now().Add(patience), time.Tick(5*time.Millisecond)
-	for got := get(); !reflect.DeepEqual(got, want); got = get() {
-		if (<-tick).After(deadline) {
-			equal(t, got, want)
-		}
+	var got T
+	if !testenv.Poll(patience, func() bool { got = get(); return reflect.DeepEqual(got, want) }) {
+		equal(t, got, want)
 	}
 }
 

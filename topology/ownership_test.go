@@ -107,7 +107,7 @@ func TestPausedProcessLosesItsLaneAndChangesNothing(t *testing.T) {
 	paused.wantLog("group membership failed")
 	s.send(0, "c")
 	s.wantOutput("a b c")
-	equal(t, other.log.count("commit from offset"), 0)
+	equal(t, other.log.Count("commit from offset"), 0)
 	other.stop()
 	s.send(0, "a")
 	s.wantOutput("a b c a")
@@ -149,10 +149,10 @@ func TestRebalanceStopsOnlyLanesThatMove(t *testing.T) {
 
 	second.wantMetric("claims_total", 2)
 	sendToAll()
-	equal(t, first.log.count("lane claimed"), 4)
+	equal(t, first.log.Count("lane claimed"), 4)
 	second.stop()
 	sendToAll()
-	equal(t, first.log.count("lane claimed"), 6)
+	equal(t, first.log.Count("lane claimed"), 6)
 }
 
 // The first process is cut off within a transaction, and its session outlasts the test.

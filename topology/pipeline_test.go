@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"oncelog/internal/testenv"
 	"oncelog/topology/internal/lane"
 	"oncelog/topology/internal/table"
 )
@@ -146,7 +147,7 @@ func (f *fakeTransport) Close() {}
 // A rig is a worker on a fake transport, within a synctest bubble.
 type rig struct {
 	*worker
-	log logBuffer
+	log testenv.LogBuffer
 	err error // valid once done is closed
 }
 
@@ -254,8 +255,8 @@ func TestFailedProcessIsRetriedWithBackoff(t *testing.T) {
 		equal(t, r.after(time.Minute).failures, 9)
 		equal(t, first.gaps(), "30.1s 200ms 400ms 800ms 1.6s 3.2s 6.4s 10s 10s")
 		equal(t, f.committed("a")+f.committed("b"), "11")
-		equal(t, r.log.count("Options.Timeout"), 1)
-		equal(t, r.log.count(`panic: boom" stack=`), 1)
+		equal(t, r.log.Count("Options.Timeout"), 1)
+		equal(t, r.log.Count(`panic: boom" stack=`), 1)
 	})
 }
 

@@ -38,7 +38,7 @@ func TestFullDiskCostsOnlyTime(t *testing.T) {
 		f.send(words.String() + "a")
 		r.after(time.Second)
 		check(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &usual))
-		equal(t, r.log.count("file too large") > 0, true)
+		equal(t, r.log.Count("file too large") > 0, true)
 		r.after(time.Minute)
 		check(t, r.stop())
 		files, _ := os.ReadDir(filepath.Dir(file))

@@ -58,7 +58,7 @@ func TestDamagedFileIsRebuiltFromTheLog(t *testing.T) {
 		f := newFakeTransport()
 		runLane(t, f, o, "apple")
 		writeFile(t, file, bytes.ReplaceAll(readFile(t, file), []byte("apple"), []byte("ample")))
-		equal(t, runLane(t, f, o, "apple").log.count("damaged"), 1)
+		equal(t, runLane(t, f, o, "apple").log.Count("damaged"), 1)
 		writeFile(t, file, []byte("garbage"))
 		runLane(t, f, o, "apple")
 		equal(t, f.committed("apple"), "3")
@@ -155,7 +155,7 @@ func TestUnusableLaneDirectory(t *testing.T) {
 			wantError(t, newRig(t, f, o, Whole, countKeys).begin(t).stop(), "Options.Dir")
 			return
 		}
-		equal(t, runLane(t, f, o, "a").log.count("cannot save the table"), 1)
+		equal(t, runLane(t, f, o, "a").log.Count("cannot save the table"), 1)
 		equal(t, f.committed("a"), "1")
 	})
 }

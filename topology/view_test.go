@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/testenv"
 	"oncelog/tests/brokertest"
 )
 
@@ -155,7 +156,7 @@ func TestFollowBehindAnOpenTransactionWarns(t *testing.T) {
 	check(t, other.BeginTransaction())
 	check(t, other.ProduceSync(t.Context(), open).FirstErr())
 
-	var log logBuffer
+	var log testenv.LogBuffer
 	o := s.options(Options{Timeout: 20 * time.Millisecond})
 	o.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	followed := make(chan error, 1)
@@ -167,7 +168,7 @@ func TestFollowBehindAnOpenTransactionWarns(t *testing.T) {
 		followed <- err
 	}()
 	warning := fmt.Sprintf("waits for the open transaction at offset %d;", open.Offset)
-	eventually(t, true, func() bool { return log.count(warning) > 0 })
+	eventually(t, true, func() bool { return log.Count(warning) > 0 })
 	check(t, other.EndTransaction(t.Context(), kgo.TryAbort))
 	check(t, <-followed)
 }

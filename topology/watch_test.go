@@ -62,12 +62,12 @@ func TestOnlyABlockedLaneWarnsOncePerTimeout(t *testing.T) {
 					{Topic: "in"}: {Start: start, Stable: end, End: end},
 				})
 			}
-			return r.log.count("lane is blocked")
+			return r.log.Count("lane is blocked")
 		}
 		equal(t, warnings("", 7, 7), 0)    // retention has emptied the input
 		equal(t, warnings("a", 7, 100), 0) // behind, but moving
 		equal(t, warnings("hang", 7, 200), 3)
-		equal(t, r.log.count(`for=1m30s offset=20 lag=180 cause="process, commit`), 1)
+		equal(t, r.log.Count(`for=1m30s offset=20 lag=180 cause="process, commit`), 1)
 	})
 }
 
@@ -92,6 +92,6 @@ func TestCommitThatTimesOutIsLoggedAsSuch(t *testing.T) {
 	}
 	r.start(t.Context(), func(err error) { t.Error(err) })
 	defer r.stop()
-	eventually(t, true, func() bool { return r.log.count("a commit timed out after 20s") > 0 })
-	equal(t, r.log.count("client closed")+r.log.count("context canceled"), 0)
+	eventually(t, true, func() bool { return r.log.Count("a commit timed out after 20s") > 0 })
+	equal(t, r.log.Count("client closed")+r.log.Count("context canceled"), 0)
 }

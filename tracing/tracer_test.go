@@ -25,6 +25,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"oncelog/config"
+	"oncelog/internal/testenv"
 	"oncelog/network"
 )
 
@@ -54,7 +55,7 @@ type rig struct {
 	*Tracer
 	t        *testing.T
 	client   net.Conn
-	accepted chan net.Conn
+	listener *testenv.Listener
 	script   chan func(*network.Request) network.Pending
 	hang     bool             // the collector never answers
 	answers  []*http.Response // to the next posts, which then record nothing
@@ -70,13 +71,13 @@ func run(t *testing.T, test func(*testing.T, *rig), set ...string) {
 		must(t, err)
 		client, server := net.Pipe()
 		r := &rig{
-			Tracer: tracer, t: t, client: client, accepted: make(chan net.Conn, 1),
+			Tracer: tracer, t: t, client: client, listener: testenv.NewListener(""),
 			script: make(chan func(*network.Request) network.Pending, 1),
 		}
 		tracer.exporter.collector.client.Transport = r
-		r.accepted <- server
+		r.listener.Offer(server)
 		s := network.New(network.Options{Handler: r, MaxRequestBytes: 1 << 20})
-		s.Serve([]*network.Listener{{Name: "TEST", Sockets: []net.Listener{listener(r.accepted)}}})
+		s.Serve([]*network.Listener{{Name: "TEST", Sockets: []net.Listener{r.listener}}})
 		go io.Copy(io.Discard, client)
 		defer func() {
 			s.Drain(t.Context())
@@ -86,17 +87,6 @@ func run(t *testing.T, test func(*testing.T, *rig), set ...string) {
 		test(t, r)
 	})
 }
-
-type listener chan net.Conn
-
-func (l listener) Accept() (net.Conn, error) {
-	if c, ok := <-l; ok {
-		return c, nil
-	}
-	return nil, net.ErrClosed
-}
-func (l listener) Close() error { close(l); return nil }
-func (listener) Addr() net.Addr { return &net.TCPAddr{} }
 
 func (*rig) Route(*network.Session, int16, int16) (_ network.Route, _ error) { return }
 func (*rig) InternalError(*network.Request) kmsg.Response                    { return nil }

@@ -21,7 +21,7 @@ func TestListFilters(t *testing.T) {
 			mustAdd(t, h.shard(), id, Producer{producerID, 0}, Partitions{{"t", []int32{0}}})
 		}
 		begin("old", 1001)
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		begin("young", 1002)
 		for _, c := range []struct {
 			name   string

@@ -24,9 +24,9 @@ func TestAbsentTopicIsNotDeletedBeforeBarrier(t *testing.T) {
 			return nil
 		}
 		s.commit("a", "gone-0", "new-0")
-		<-time.After(time.Minute - time.Second)
+		time.Sleep(time.Minute - time.Second)
 		s.expect("a", "PrepareCommit [gone-0 new-0]", "")
-		<-time.After(2 * maxRetryBackoff)
+		time.Sleep(2 * maxRetryBackoff)
 		s.expect("a", "CompleteCommit []", "new-0@2")
 	})
 }
@@ -61,7 +61,7 @@ func TestRepeatedRequestOutdatesTheFirst(t *testing.T) {
 		s.mu.Lock()
 		s.paused = 0
 		s.mu.Unlock()
-		<-time.After(firstWait + responseGrace + minRetryBackoff)
+		time.Sleep(firstWait + responseGrace + minRetryBackoff)
 		s.expect("a", "CompleteCommit []", "t-0@2")
 		first, second := s.stamps[0], s.stamps[1]
 		other := protocol.MarkerStamp{Node: 2, BrokerEpoch: 1}
@@ -93,15 +93,15 @@ func TestStalledPartitionDelaysNoOthers(t *testing.T) {
 			s.commit(fmt.Sprint("slow", i), "slow-0")
 		}
 		s.commit("a", "t-0")
-		<-time.After(2 * firstWait)
+		time.Sleep(2 * firstWait)
 		s.expect("a", "CompleteCommit []", "t-0@2")
 		for range 60 {
-			<-time.After(time.Second)
+			time.Sleep(time.Second)
 			s.commit("a", "t-0")
 			s.expect("a", "CompleteCommit []", "t-0@2")
 		}
 		s.fail(nil, "slow-0")
-		<-time.After(3 * lane{timeouts: lastLane}.wait())
+		time.Sleep(3 * lane{timeouts: lastLane}.wait())
 		synctest.Wait()
 		if len(s.written) != 40 {
 			t.Errorf("%d markers written", len(s.written))

@@ -64,7 +64,7 @@ func (h *harness) command(t *testing.T, d *datadriven.TestData) string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		<-time.After(by)
+		time.Sleep(by)
 	case "restart":
 		h.restart()
 	case "seed":

@@ -282,7 +282,7 @@ func TestMarkerWaitsForLeader(t *testing.T) {
 		s.setLeader(-1, "t-1")
 		s.commit("a", "t-0", "t-1", "gone-0")
 		s.expect("a", "PrepareCommit [t-1]", "t-0@1")
-		<-time.After(time.Hour)
+		time.Sleep(time.Hour)
 		s.expect("a", "PrepareCommit [t-1]", "")
 		s.setLeader(1, "t-1")
 		s.expect("a", "CompleteCommit []", "t-1@1")
@@ -307,7 +307,7 @@ func TestMarkerIsRetried(t *testing.T) {
 				s.fail(err, "t-0")
 				s.down[2] = true
 				s.commit("a", "t-0", "t-1")
-				<-time.After(time.Minute)
+				time.Sleep(time.Minute)
 				s.expect("a", "PrepareCommit [t-0 t-1]", "")
 				if s.requests < 10 || s.requests > 60 {
 					t.Errorf("%d tries in a minute", s.requests)
@@ -315,7 +315,7 @@ func TestMarkerIsRetried(t *testing.T) {
 				s.setLeader(3, "t-1")
 				s.expect("a", "PrepareCommit [t-0]", "t-1@3")
 				s.fail(nil, "t-0")
-				<-time.After(maxRetryBackoff)
+				time.Sleep(maxRetryBackoff)
 				s.expect("a", "CompleteCommit []", "t-0@1")
 			})
 		})
@@ -335,10 +335,10 @@ func TestRejectedMarkerStaysPending(t *testing.T) {
 		} {
 			s.fail(err, "t-0")
 			s.commit(id, "t-0", "t-1")
-			<-time.After(time.Hour)
+			time.Sleep(time.Hour)
 			s.expect(id, "PrepareCommit [t-0]", "t-1@1")
 			s.fail(nil, "t-0")
-			<-time.After(maxRetryBackoff)
+			time.Sleep(maxRetryBackoff)
 			s.expect(id, "CompleteCommit []", "t-0@1")
 		}
 		if log := s.logged.String(); strings.Count(log, "level=WARN") != 2 {
@@ -355,7 +355,7 @@ func TestMarkersOfLostShard(t *testing.T) {
 		log := s.log
 		s.host.Unload(0, 0)
 		s.setLeader(2, "t-0")
-		<-time.After(time.Hour)
+		time.Sleep(time.Hour)
 		if got := s.takeWritten(); got != "" {
 			t.Errorf("written %q", got)
 		}

@@ -3,7 +3,8 @@ package main
 import (
 	"runtime"
 	"testing"
-	"time"
+
+	"oncelog/internal/testenv"
 )
 
 // The GC target is at least twice the floor, unless the environment configures the collector.
@@ -39,12 +40,7 @@ func TestHeapIsTrimmedWhenIdle(t *testing.T) {
 	}
 	runtime.KeepAlive(work)
 	runtime.GC() // frees work
-	deadline := time.After(2 * heapIdleDelay)
-	for free := spareHeap(); free > maxSpareHeap; free = spareHeap() {
-		select {
-		case <-time.After(heapIdleDelay / 500):
-		case <-deadline:
-			t.Fatalf("%d bytes were not released", free)
-		}
+	if !testenv.Poll(2*heapIdleDelay, func() bool { return spareHeap() <= maxSpareHeap }) {
+		t.Fatalf("%d bytes were not released", spareHeap())
 	}
 }

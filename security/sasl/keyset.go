@@ -61,7 +61,7 @@ func openKeySet(cfg *config.Broker, source *endpoint, log *slog.Logger) (*keySet
 	deadline := time.Now().Add(s.maxBackoff)
 	keys, err := s.read()
 	for wait := millis("retry.backoff.ms"); err != nil && wait < time.Until(deadline); wait *= 2 {
-		<-time.After(wait)
+		s.pause(wait)
 		keys, err = s.read()
 	}
 	if err == nil && len(keys) == 0 {
@@ -149,11 +149,18 @@ func (s *keySet) refresh(fits func(jose.JSONWebKey) bool) <-chan struct{} {
 	return s.fetching
 }
 
+// pause waits for d, and reports whether the key set is still in use.
+func (s *keySet) pause(d time.Duration) bool {
+	select {
+	case <-time.After(d):
+	case <-s.ctx.Done():
+	}
+	return s.ctx.Err() == nil
+}
+
 func (s *keySet) fetch(delay time.Duration, done chan<- struct{}) {
 	defer close(done)
-	select {
-	case <-time.After(delay):
-	case <-s.ctx.Done():
+	if !s.pause(delay) {
 		return
 	}
 	keys, err := s.read()

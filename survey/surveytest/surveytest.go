@@ -10,11 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"oncelog/cluster"
 	"oncelog/config"
+	"oncelog/internal/testenv/memraft"
 	"oncelog/internal/vfs"
 	"oncelog/server"
 	"oncelog/survey"
@@ -122,13 +121,7 @@ func newServer(t testing.TB, sockets map[string]net.Listener, settings []string)
 			}
 			return new(net.ListenConfig).Listen(ctx, network, address)
 		},
-		RaftStores: func(string, *slog.Logger) (cluster.Stores, error) {
-			store := raft.NewInmemStore()
-			return cluster.Stores{
-				Log: store, Stable: store, Snapshots: raft.NewInmemSnapshotStore(),
-				Close: func() error { return nil },
-			}, nil
-		},
+		RaftStores: memraft.New(),
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/testenv"
 	"oncelog/protocol"
 	"oncelog/survey"
 )
@@ -20,13 +21,7 @@ func Until(t testing.TB, try func(ctx context.Context) error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	for err := try(ctx); err != nil; err = try(ctx) {
-		select {
-		case <-time.After(2 * time.Millisecond):
-		case <-ctx.Done():
-			t.Fatal(err)
-		}
-	}
+	testenv.Eventually(t, time.Minute, func() error { return try(ctx) })
 }
 
 // NewTopics creates topics with one replica of each partition. Their settings are the defaults.

@@ -38,14 +38,15 @@ console            -> schema console/ui console/internal/ survey protocol intern
                       internal/prose
 survey             -> controlmarkers internal/prose protocol protocol/report
 schema             -> config protocol internal/cgroup
-survey/surveytest  -> survey server tools cluster config internal/vfs protocol
+survey/surveytest  -> survey server tools config internal/vfs protocol internal/testenv
+                      internal/testenv/memraft
 survey/health      -> survey internal/prose
 explain            -> survey protocol protocol/report internal/prose internal/spelling
 doctor             -> survey survey/health protocol protocol/report internal/prose
 doctor/host        -> logdir config protocol/report internal/cgroup internal/vfs
 tools              -> config protocol internal/spelling security security/sasl security/tlsconfig
                       survey/health internal/prose
-testbroker         -> server faults cluster config internal/vfs
+testbroker         -> server faults cluster config internal/vfs internal/testenv/memraft
 faults             -> network txncoordinator groupcoordinator sharepartition sharecoordinator
                       coordinator cluster partition protocol internal/clock internal/spelling
 security/access    -> security network cluster config protocol internal/loglimit
@@ -103,6 +104,7 @@ internal/loglimit  ->
 internal/prose     ->
 internal/spelling  ->
 internal/testenv   ->
+internal/testenv/memraft -> cluster
 internal/timerheap ->
 internal/vfs       ->
 topology           -> topology/internal/
@@ -115,7 +117,7 @@ topology/internal/codec ->
 // outside does the same for the directories that are not part of the broker. An entry that ends in
 // a slash stands for all packages below it.
 var outside = map[string]string{
-	"tests":           "protocol topology security/sasl security/tlsconfig tests/",
+	"tests":           "protocol topology security/sasl security/tlsconfig internal/testenv tests/",
 	"examples":        "topology testbroker",
 	"tests/assignors": "groupcoordinator/assignor",
 	"tests/faults":    "testbroker",
@@ -124,7 +126,8 @@ var outside = map[string]string{
 }
 
 // testImports may be imported by any test file.
-const testImports = "protocol config controlmarkers internal/vfs internal/testenv tests/brokertest"
+const testImports = "protocol config controlmarkers internal/vfs internal/testenv " +
+	"internal/testenv/memraft tests/brokertest"
 
 var layers = func() map[string][]string {
 	parsed := map[string][]string{}

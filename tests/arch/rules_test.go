@@ -24,21 +24,39 @@ func TestStandardLogIsBanned(t *testing.T) {
 	}
 }
 
-// Code and tests wait for events, not for time to pass.
+// Code and tests wait for events, not for time to pass. A receive from time.After is a sleep too,
+// unless it is one of several cases of a select.
 func TestNoSleeps(t *testing.T) {
 	fset, files := tree(t)
 	for _, f := range files {
+		if inBubble(f) {
+			continue
+		}
+		timeouts := map[ast.Node]bool{}
 		ast.Inspect(f.ast, func(n ast.Node) bool {
-			if call, ok := n.(*ast.CallExpr); ok {
-				if sel, ok := call.Fun.(*ast.SelectorExpr); ok && sel.Sel.Name == "Sleep" {
-					if pkg, ok := sel.X.(*ast.Ident); ok && pkg.Name == "time" && !inBubble(f) {
-						t.Errorf("%s: time.Sleep", fset.Position(call.Pos()))
-					}
+			switch n := n.(type) {
+			case *ast.SelectStmt:
+				for _, clause := range n.Body.List {
+					timeouts[clause.(*ast.CommClause).Comm] = len(n.Body.List) > 1
+				}
+			case *ast.UnaryExpr:
+				if n.Op == token.ARROW && callsTime(n.X, "After") {
+					t.Errorf("%s: <-time.After is a sleep", fset.Position(n.Pos()))
+				}
+			case *ast.CallExpr:
+				if callsTime(n, "Sleep") {
+					t.Errorf("%s: time.Sleep", fset.Position(n.Pos()))
 				}
 			}
-			return true
+			return n == nil || !timeouts[n]
 		})
 	}
+}
+
+// callsTime reports whether e calls the named function of package time.
+func callsTime(e ast.Expr, name string) bool {
+	call, ok := e.(*ast.CallExpr)
+	return ok && types.ExprString(call.Fun) == "time."+name
 }
 
 // See "Faults of clients" in docs/compatibility.md. Tests use brokertest.ExactCommits.

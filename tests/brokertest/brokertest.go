@@ -2,17 +2,17 @@ package brokertest
 
 import (
 	"bufio"
-	"bytes"
 	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"oncelog/internal/testenv"
 )
 
 const (
@@ -39,15 +39,11 @@ type process struct {
 	cmd    *exec.Cmd
 	ready  chan string // receives the ready line; closed if the process exits first
 	exited chan struct{}
-	err    error // result of Wait, valid once exited is closed
+	log    testenv.LogBuffer // standard error
+	err    error             // result of Wait, valid once exited is closed
 	// errorsAllowed is set if the test expects the process to log errors. Owned by the test's
 	// goroutine.
 	errorsAllowed bool
-
-	mu struct {
-		sync.Mutex
-		log bytes.Buffer // standard error
-	}
 }
 
 // Start starts a broker on a free port and stops it when the test ends. Each setting has the form
@@ -129,13 +125,7 @@ func (b *Broker) Restart() {
 }
 
 // Log returns the standard error of the current process.
-func (b *Broker) Log() string { return b.process.log() }
-
-func (p *process) log() string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.mu.log.String()
-}
+func (b *Broker) Log() string { return b.process.log.String() }
 
 func (p *process) running() bool {
 	select {
@@ -203,9 +193,7 @@ func (p *process) watch(stderr io.Reader) {
 	found := false
 	for {
 		line, err := lines.ReadString('\n')
-		p.mu.Lock()
-		p.mu.log.WriteString(line)
-		p.mu.Unlock()
+		io.WriteString(&p.log, line)
 		if !found && strings.Contains(line, readyMark) {
 			found = true
 			p.ready <- line

@@ -9,7 +9,12 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
+
+	"oncelog/internal/testenv"
 )
+
+// Race reports whether the test and the broker are built with the race detector.
+const Race = testenv.Race
 
 // binaryDir holds the broker binary of this test process. Main removes it.
 var binaryDir string

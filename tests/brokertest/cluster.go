@@ -109,7 +109,7 @@ func (c *Cluster) cleanup() {
 	c.Kill()
 	for _, n := range c.Nodes {
 		for _, p := range n.runs {
-			for line := range strings.Lines(p.log()) {
+			for line := range strings.Lines(p.log.String()) {
 				if !p.errorsAllowed && hasError(line) {
 					c.t.Errorf("node %d logged an error: %s", n.id, line)
 					break

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"oncelog/internal/testenv"
 )
 
 // Node controls one node of a [Cluster]. Its addresses and directory stay the same across restarts.
@@ -83,18 +85,14 @@ func (n *Node) Restart() {
 // WaitLog blocks until the log of the current process contains text.
 func (n *Node) WaitLog(text string) {
 	n.t.Helper()
-	poll := time.NewTicker(5 * time.Millisecond)
-	defer poll.Stop()
-	for deadline := time.Now().Add(readyTimeout); ; <-poll.C {
-		running := n.Running() // read first: the log of an exited process is complete
-		switch {
-		case strings.Contains(n.Log(), text):
-			return
-		case !running:
-			n.t.Fatalf("node %d exited before it logged %q: %v", n.id, text, n.process.err)
-		case time.Now().After(deadline):
-			n.t.Fatalf("node %d did not log %q within %v", n.id, text, readyTimeout)
-		}
+	// The log of an exited process is complete.
+	testenv.Poll(readyTimeout, func() bool { return !n.Running() || n.process.log.Count(text) > 0 })
+	switch {
+	case n.process.log.Count(text) > 0:
+	case n.Running():
+		n.t.Fatalf("node %d did not log %q within %v", n.id, text, readyTimeout)
+	default:
+		n.t.Fatalf("node %d exited before it logged %q: %v", n.id, text, n.process.err)
 	}
 }
 
@@ -138,7 +136,7 @@ func (n *Node) Wipe() {
 func (n *Node) Logs() string {
 	var all strings.Builder
 	for _, p := range n.runs {
-		all.WriteString(p.log())
+		all.WriteString(p.log.String())
 	}
 	return all.String()
 }

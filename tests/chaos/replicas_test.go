@@ -13,21 +13,16 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"oncelog/internal/testenv"
 	"oncelog/protocol"
 )
 
 // eventually fails the test unless check succeeds within the limit.
 func (r *run) eventually(limit time.Duration, check func() error) {
 	r.t.Helper()
-	for deadline := time.Now().Add(limit); ; r.wait(50 * time.Millisecond) {
-		err := check()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			r.t.Errorf("%s: after %v: %v", clock(), limit, err)
-			return
-		}
+	var err error
+	if !testenv.Poll(limit, func() bool { err = check(); return err == nil }) {
+		r.t.Errorf("%s: after %v: %v", clock(), limit, err)
 	}
 }
 

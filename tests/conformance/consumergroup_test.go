@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/testenv"
 	"oncelog/tests/brokertest"
 )
 
@@ -132,14 +133,10 @@ func (c *crew) await(groupType string, members ...string) {
 
 func (c *crew) until(want string, observe func() string) {
 	c.t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for got := observe(); got != want; got = observe() {
-		select {
-		case <-tick.C:
-		case <-c.ctx.Done():
-			c.t.Fatalf("got %s, want %s", got, want)
-		}
+	deadline, _ := c.ctx.Deadline()
+	var got string
+	if !testenv.Poll(time.Until(deadline), func() bool { got = observe(); return got == want }) {
+		c.t.Fatalf("got %s, want %s", got, want)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"oncelog/internal/testenv"
 	"oncelog/protocol"
 	"oncelog/tests/brokertest"
 )
@@ -74,7 +75,7 @@ func (s *stage) leaveHanging(id, topic string) {
 		Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}},
 	}}
 	node := 0
-	s.until("a node accepts the batch", func() bool {
+	testenv.WaitFor(s.t, time.Minute, "a node accepts the batch", func() bool {
 		node = node%3 + 1
 		resp, err := req.RequestWith(s.t.Context(), c.Broker(node))
 		return err == nil && resp.Topics[0].Partitions[0].ErrorCode == 0
@@ -82,14 +83,6 @@ func (s *stage) leaveHanging(id, topic string) {
 }
 
 func (s *stage) await(path, text string, shown bool) {
-	s.until(fmt.Sprintf("%s shows %q: %t", path, text, shown),
+	testenv.WaitFor(s.t, time.Minute, fmt.Sprintf("%s shows %q: %t", path, text, shown),
 		func() bool { return strings.Contains(get(s.t, s.URL()+path), text) == shown })
-}
-
-func (s *stage) until(what string, done func() bool) {
-	for tick, end := time.Tick(20*time.Millisecond), time.Now().Add(time.Minute); !done(); {
-		if now := <-tick; now.After(end) {
-			s.t.Fatal("not within a minute: ", what)
-		}
-	}
 }

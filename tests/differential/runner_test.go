@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/testenv"
 )
 
 // runner runs one script against one broker.
@@ -178,21 +180,19 @@ func (r *runner) execute(c *command) (string, error) {
 	if c.until == nil && c.while == nil {
 		return r.try(c)
 	}
-	deadline := time.Now().Add(pollTimeout)
 	before := r.names
-	for {
+	var text string
+	var err error
+	if !testenv.Poll(pollTimeout, func() bool {
 		r.names = before.clone()
-		text, err := r.try(c)
+		text, err = r.try(c)
 		reached := c.until == nil || c.until.MatchString(text)
 		pending := c.while != nil && c.while.MatchString(text)
-		if err != nil || reached && !pending {
-			return text, err
-		}
-		if time.Now().After(deadline) {
-			return "", fmt.Errorf("still %s", text)
-		}
-		<-time.After(20 * time.Millisecond)
+		return err != nil || reached && !pending
+	}) {
+		return "", fmt.Errorf("still %s", text)
 	}
+	return text, err
 }
 
 func (r *runner) try(c *command) (string, error) {

@@ -5,6 +5,8 @@ import (
 	"os"
 	"regexp"
 	"testing"
+
+	"oncelog/internal/testenv"
 )
 
 func TestDoctorChecksEveryNodeOrAStoppedOne(t *testing.T) {
@@ -20,7 +22,7 @@ func TestDoctorChecksEveryNodeOrAStoppedOne(t *testing.T) {
 // awaitFindings ignores the exit code, which depends on this machine's disk and memory.
 func (o *operator) awaitFindings(line string, patterns ...string) {
 	o.t.Helper()
-	eventually(o.t, func() error {
+	testenv.Eventually(o.t, timeout, func() error {
 		out, _ := o.try(line, "", 0)
 		for _, p := range patterns {
 			if !regexp.MustCompile(p).MatchString(out) {

@@ -14,10 +14,11 @@ import (
 	"testing"
 	"time"
 
+	"oncelog/internal/testenv"
 	"oncelog/tests/brokertest"
 )
 
-const patience = time.Minute
+const timeout = time.Minute
 
 func TestMain(m *testing.M) { os.Exit(brokertest.Main(m.Run)) }
 
@@ -33,22 +34,6 @@ func readFile(t *testing.T, name string) string {
 	data, err := os.ReadFile(name)
 	must(t, err)
 	return string(data)
-}
-
-// eventually repeats try until it returns nil.
-func eventually(t *testing.T, try func() error) {
-	t.Helper()
-	poll := time.NewTicker(50 * time.Millisecond)
-	defer poll.Stop()
-	for deadline := time.Now().Add(patience); ; <-poll.C {
-		err := try()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatal(err)
-		}
-	}
 }
 
 // An operator runs commands, each with the same further arguments.
@@ -71,7 +56,7 @@ func on(t *testing.T, n *brokertest.Node) *operator {
 // try returns the output of a command, and an error unless it has the exit code and a match for
 // each pattern.
 func (o *operator) try(line, input string, code int, patterns ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(o.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(o.t.Context(), timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, brokertest.Binary(o.t),
 		slices.Concat(strings.Fields(line), o.args)...)
@@ -100,7 +85,7 @@ func (o *operator) run(line string, code int, patterns ...string) string {
 // await repeats a command until it has the exit code and output.
 func (o *operator) await(line string, code int, patterns ...string) (out string) {
 	o.t.Helper()
-	eventually(o.t, func() (err error) {
+	testenv.Eventually(o.t, timeout, func() (err error) {
 		out, err = o.try(line, "", code, patterns...)
 		return err
 	})

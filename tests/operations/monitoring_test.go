@@ -14,6 +14,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"oncelog/internal/testenv"
 	"oncelog/security/tlsconfig"
 	"oncelog/tests/brokertest"
 )
@@ -99,7 +100,7 @@ func TestAlertsAndDashboardUseExportedMetrics(t *testing.T) {
 		"", 0) // for an error
 	o.run("kafka-console-consumer --topic orders --from-beginning --max-messages 1", 0)
 	optional := scrapeOptional(t)
-	eventually(t, func() error {
+	testenv.Eventually(t, timeout, func() error {
 		metrics := optional
 		for _, n := range c.Nodes {
 			metrics += get(t, n.URL()+"/metrics")

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"oncelog/internal/testenv"
 	"oncelog/tests/brokertest"
 )
 
@@ -46,7 +47,7 @@ func launch(t *testing.T, env []string, args ...string) *process {
 // awaitLine returns the first line of the log that contains text.
 func (p *process) awaitLine(text string) (found string) {
 	p.t.Helper()
-	eventually(p.t, func() error {
+	testenv.Eventually(p.t, timeout, func() error {
 		for found = range strings.Lines(readFile(p.t, p.log)) {
 			if strings.Contains(found, text) {
 				return nil
@@ -121,7 +122,7 @@ func TestLoneVoterWaitsUntilItIsStopped(t *testing.T) {
 			}
 			began := time.Now()
 			must(t, p.Process.Signal(syscall.SIGTERM))
-			defer time.AfterFunc(patience, func() { p.Process.Kill() }).Stop()
+			defer time.AfterFunc(timeout, func() { p.Process.Kill() }).Stop()
 			must(t, p.Wait())
 			log := readFile(t, p.log)
 			if took := time.Since(began); took > 5*time.Second ||
@@ -145,7 +146,7 @@ func TestWaitingVoterIsAliveButNotReady(t *testing.T) {
 	}
 	await := func(url, want string) {
 		t.Helper()
-		eventually(t, func() error {
+		testenv.Eventually(t, timeout, func() error {
 			resp, err := http.Get(url)
 			if err != nil {
 				return err

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"oncelog/internal/testenv"
 	"oncelog/tests/brokertest"
 )
 
@@ -30,13 +31,9 @@ func startQueue(t *testing.T, configs string) (*brokertest.Broker, *shell) {
 // await repeats a script until it prints want.
 func (s *shell) await(script, want string) {
 	s.t.Helper()
-	tick := time.Tick(20 * time.Millisecond)
-	for end := time.Now().Add(time.Minute); time.Now().Before(end); <-tick {
-		if got, _ := s.run(script); got == want {
-			return
-		}
+	if !testenv.Poll(time.Minute, func() bool { got, _ := s.run(script); return got == want }) {
+		s.expect(script, want)
 	}
-	s.expect(script, want)
 }
 
 func (s *shell) awaitDead(n int) {

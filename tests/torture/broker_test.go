@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"oncelog/tests/brokertest"
+	"oncelog/tests/workload"
 )
 
 // broker controls Oncelog, or another broker through the commands in the environment.
@@ -69,7 +70,7 @@ func (b *broker) restart(how string, away time.Duration) {
 	b.downSince = time.Now()
 	b.mu.Unlock()
 	b.do(how)
-	<-time.After(away)
+	workload.Wait(b.t.Context(), away)
 	b.do("START")
 	b.mu.Lock()
 	b.down, b.downSince = b.down+time.Since(b.downSince), time.Time{}

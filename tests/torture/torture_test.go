@@ -16,7 +16,9 @@ import (
 	"testing"
 	"time"
 
+	"oncelog/internal/testenv"
 	"oncelog/tests/brokertest"
+	"oncelog/tests/workload"
 )
 
 var (
@@ -54,7 +56,7 @@ func TestExamplesSurviveFaults(t *testing.T) {
 	for round, end := 0, time.Now().Add(*duration); time.Now().Before(end); round++ {
 		r.strike(round)
 		r.awaitLanes()
-		<-time.After(r.between(time.Second, 3*time.Second))
+		workload.Wait(t.Context(), r.between(time.Second, 3*time.Second))
 	}
 	// The last victims return while input still flows.
 	for _, p := range slices.Concat(r.processes...) {
@@ -63,7 +65,7 @@ func TestExamplesSurviveFaults(t *testing.T) {
 	r.awaitLanes()
 	r.observer.endLiveness()
 	r.feeder.stop()
-	if !await(time.Minute, r.observer.drained) {
+	if !testenv.Poll(time.Minute, r.observer.drained) {
 		violation(t, "input is still unprocessed after a minute")
 	}
 	r.observer.stop()
@@ -117,17 +119,7 @@ func (r *run) between(low, high time.Duration) time.Duration {
 // that do not.
 func (r *run) awaitLanes() {
 	since := time.Now()
-	await(2*maxIdle, func() bool { return r.observer.allCommittedSince(since) })
-}
-
-// await reports whether done returns true within limit.
-func await(limit time.Duration, done func() bool) bool {
-	for end, tick := time.Now().Add(limit), time.Tick(200*time.Millisecond); !done(); <-tick {
-		if time.Now().After(end) {
-			return false
-		}
-	}
-	return true
+	testenv.Poll(2*maxIdle, func() bool { return r.observer.allCommittedSince(since) })
 }
 
 // background runs f until the returned function is called or the test ends.

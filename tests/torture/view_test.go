@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"oncelog/internal/testenv"
 	"oncelog/topology"
 )
 
@@ -37,7 +38,7 @@ func followTables(t *testing.T, dir string, b *broker) map[string]*topology.View
 func checkViews(t *testing.T, views map[string]*topology.View[int], final map[string]table) {
 	for topic, view := range views {
 		got := table{}
-		await(maxIdle, func() bool {
+		testenv.Poll(maxIdle, func() bool {
 			clear(got)
 			for key, n := range view.All("") {
 				got[key] += n

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"oncelog/internal/testenv"
 	"oncelog/tests/brokertest"
 )
 
@@ -80,12 +81,10 @@ func populate(t *testing.T, b *brokertest.Broker) {
 		}, "table")
 		noError(t, err)
 	}
-	for range time.Tick(time.Second) {
+	testenv.WaitFor(t, 5*time.Minute, "a snapshot", func() bool {
 		found, _ := filepath.Glob(filepath.Join(b.Dir(), "raft/snapshots/*[0-9]"))
-		if len(found) > 0 {
-			break
-		}
-	}
+		return len(found) > 0
+	})
 	create("payments", 2, map[string]*string{"retention.ms": new("-1")})
 	offsets.AddOffset("orders", 1, 4, -1)
 	noError(t, admin.CommitAllOffsets(ctx, "readers", offsets))

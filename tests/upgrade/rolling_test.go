@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/testenv"
 	"oncelog/tests/brokertest"
 	"oncelog/tests/workload"
 )
@@ -119,11 +120,8 @@ func (r *roll) startLoad(prefix string, replicas int16) *workload.Load {
 
 func (r *roll) await(check func() error) {
 	r.t.Helper()
-	for err := check(); err != nil; err = check() {
-		if workload.Wait(r.ctx, 100*time.Millisecond); r.ctx.Err() != nil {
-			r.t.Fatal(err)
-		}
-	}
+	deadline, _ := r.ctx.Deadline()
+	testenv.Eventually(r.t, time.Until(deadline), check)
 }
 
 func (r *roll) awaitProgress(l *workload.Load) {

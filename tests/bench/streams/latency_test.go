@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"oncelog/tests/workload"
 )
 
 // onBothSides runs measure with the word count of the library, and with that of Kafka Streams.
@@ -43,7 +45,7 @@ func TestLatency(t *testing.T) {
 		defer sender.Wait()
 		sender.Go(func() {
 			b.send(t, 2*n, func(i int) string {
-				<-time.After(time.Until(due(i)))
+				workload.Wait(t.Context(), time.Until(due(i)))
 				return strconv.Itoa(i)
 			})
 		})

@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"oncelog/tests/workload"
 )
 
 func TestMillionKeys(t *testing.T) {
@@ -62,7 +64,7 @@ func TestIdleLanes(t *testing.T) {
 				r.verify(b.words)
 			}
 			report(name+": connections per busy lane", float64(p.sockets())/lanes, goal{})
-			<-time.After(idleTime)
+			workload.Wait(t.Context(), idleTime)
 			report(name+": connections per idle lane", float64(p.sockets())/lanes, goal{max: 3})
 			report(name+": MB per idle lane", p.memoryMiB("VmRSS")*(1<<20)/1e6/lanes, goal{max: 1})
 			p.stop(syscall.SIGTERM)

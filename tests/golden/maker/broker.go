@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/protocol"
+	"oncelog/tests/workload"
 )
 
 // broker holds the clients for the broker that writes a data set.
@@ -68,7 +69,7 @@ func until(what string, done func() bool) {
 	}
 }
 
-func wait(d time.Duration) { <-time.After(d) }
+func wait(d time.Duration) { workload.Wait(context.Background(), d) }
 
 func (b *broker) createTopic(name string, partitions int32, configs ...string) {
 	values := map[string]*string{}

@@ -1,6 +1,0 @@
-//go:build race
-
-package brokertest
-
-// Race reports whether the test and the broker are built with the race detector.
-const Race = true

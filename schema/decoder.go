@@ -35,7 +35,7 @@ const (
 	exitTime   = 11
 )
 
-// ServeDecoder is the main function of a decoder process; see [Options.DecoderArgs]. It returns
+// ServeDecoder is the main function of a decoder process; see [Options.DecoderArg]. It returns
 // when in ends. It exits the process if a request takes too much memory.
 func ServeDecoder(in io.Reader, out io.Writer) error {
 	os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0) // Linux kills it before the broker

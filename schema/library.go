@@ -28,10 +28,10 @@ type Options struct {
 	RegistryURL      string
 	RegistryUserInfo string // user:password
 
-	// DecoderArgs are the arguments with which this executable calls [ServeDecoder]. Without them
-	// schemas are parsed in this process, where nothing limits the time and memory of that.
-	DecoderArgs []string
-	Metrics     prometheus.Registerer
+	// DecoderArg is the argument that makes this executable call [ServeDecoder]. Without it,
+	// schemas are parsed in this process, with no limit on time or memory.
+	DecoderArg string
+	Metrics    prometheus.Registerer
 }
 
 // A Library holds schemas. It is safe for concurrent use. The zero value has only uploads.
@@ -47,8 +47,8 @@ type Library struct {
 // NewLibrary returns a library. It does not touch the directory or the registry.
 func NewLibrary(o Options) (l *Library, err error) {
 	l = new(Library)
-	if o.DecoderArgs != nil {
-		if l.pool = newPool(o.DecoderArgs); o.Metrics != nil {
+	if o.DecoderArg != "" {
+		if l.pool = newPool(o.DecoderArg); o.Metrics != nil {
 			o.Metrics.MustRegister(l.pool.ended)
 		}
 	}

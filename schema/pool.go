@@ -34,7 +34,7 @@ var errBusy = errors.New("there was no time left to decode this; try again")
 // A pool runs jobs in decoder processes, which it starts on demand. A nil pool runs them in this
 // process.
 type pool struct {
-	args   []string
+	arg    string
 	memory func() uint64
 	step   time.Duration
 	page   time.Duration
@@ -46,9 +46,9 @@ type pool struct {
 	closed bool
 }
 
-func newPool(args []string) *pool {
+func newPool(arg string) *pool {
 	return &pool{
-		args: args, step: stepLimit, page: pageLimit, slots: make(chan struct{}, maxDecoders),
+		arg: arg, step: stepLimit, page: pageLimit, slots: make(chan struct{}, maxDecoders),
 		memory: sync.OnceValue(func() uint64 {
 			return uint64(min(max(cgroup.MemoryLimit(os.DirFS("/"))/8, minMemory), maxMemory))
 		}),
@@ -152,7 +152,7 @@ func (p *pool) send(deadline time.Time, b *bundle, jobs []job) (*process, error)
 	for {
 		c, err := p.take(nil), error(nil)
 		if c == nil {
-			if c, err = start(p.args); err != nil {
+			if c, err = start(p.arg); err != nil {
 				return nil, fmt.Errorf("cannot start the decoder process: %w", err)
 			}
 		}
@@ -248,7 +248,7 @@ type process struct {
 	timer    *time.Timer     // runs while it is idle
 }
 
-func start(args []string) (_ *process, err error) {
+func start(arg string) (_ *process, err error) {
 	// On Linux this is the running version, even after an upgrade has replaced the file.
 	self := "/proc/self/exe"
 	if _, err := os.Stat(self); err != nil {
@@ -257,7 +257,7 @@ func start(args []string) (_ *process, err error) {
 		}
 	}
 	c := &process{bundles: map[digest]bool{}, cmd: &exec.Cmd{
-		Path: self, Args: append([]string{"oncelog"}, args...),
+		Path: self, Args: []string{"oncelog", arg},
 		// It gets none of the broker's variables, which may be secret. The watchdog needs a thread.
 		Env: []string{fmt.Sprint("GOMAXPROCS=", min(max(runtime.GOMAXPROCS(0), 2), 4))},
 	}}

@@ -34,8 +34,8 @@ func TestMain(m *testing.M) {
 
 // isolated returns a library whose time limits a busy machine does not reach.
 func isolated(t testing.TB, o Options) *Library {
-	if o.DecoderArgs == nil {
-		o.DecoderArgs = []string{"decoder"}
+	if o.DecoderArg == "" {
+		o.DecoderArg = "decoder"
 	}
 	l := must(NewLibrary(o))
 	l.pool.step, l.pool.page = time.Minute, 2*time.Minute
@@ -93,7 +93,7 @@ func TestDecoderThatHangsOrCrashesGivesAReason(t *testing.T) {
 	for mode, want := range map[string]string{
 		"hanging-decoder": "takes more than 10ms", "crashing-decoder": "failed (exit status 2)",
 	} {
-		l := isolated(t, Options{DecoderArgs: []string{mode}})
+		l := isolated(t, Options{DecoderArg: mode})
 		if mode == "hanging-decoder" {
 			l.pool.step = 10 * time.Millisecond
 		}
@@ -104,7 +104,7 @@ func TestDecoderThatHangsOrCrashesGivesAReason(t *testing.T) {
 }
 
 func TestPartsOfAPageShareOneTimeLimit(t *testing.T) {
-	l := isolated(t, Options{DecoderArgs: []string{"hanging-decoder"}})
+	l := isolated(t, Options{DecoderArg: "hanging-decoder"})
 	l.pool.page = 10 * time.Millisecond
 	data := bytes.Repeat([]byte{8, 1}, maxLocalBytes)
 	part := Part{Codec: must(l.Codec("", Protobuf)), Data: data, Limit: 5}

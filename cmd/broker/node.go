@@ -137,7 +137,7 @@ func newSchemas(cfg *config.Broker, metrics prometheus.Registerer) (*schema.Libr
 		Dir:              cfg.String("http.console.schema.dir"),
 		RegistryURL:      cfg.String("http.console.schema.registry.url"),
 		RegistryUserInfo: cfg.String("http.console.schema.registry.user.info"),
-		DecoderArgs:      []string{decoderCommand},
+		DecoderArg:       decoderCommand,
 		Metrics:          metrics,
 	})
 	if err != nil && cfg.String("http.listener") != "" {

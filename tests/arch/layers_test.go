@@ -1,6 +1,8 @@
 package arch
 
 import (
+	"bytes"
+	"os"
 	"path"
 	"regexp"
 	"slices"
@@ -218,6 +220,28 @@ func TestDocsNameExistingFiles(t *testing.T) {
 			if !strings.Contains(name, "*") && !exists[name] && !exists[path.Join(f.dir(), name)] {
 				t.Errorf("%s names %s, which does not exist", f.path, name)
 			}
+		}
+	}
+}
+
+// libraries are the packages that are meant for other modules.
+var libraries = []string{"topology", "topology/topologytest", "testbroker"}
+
+// Every importable package must stay compatible forever, so a new package goes below an internal
+// directory unless it is a library. A directory of tests with only a doc.go has nothing to import.
+func TestNewPackagesAreInternal(t *testing.T) {
+	released, err := os.ReadFile("../compat/api.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, files := tree(t)
+	for _, f := range files {
+		switch dir := f.dir(); {
+		case f.test, f.ast.Name.Name == "main", strings.Contains("/"+dir+"/", "/internal/"):
+		case strings.HasPrefix(dir, "tests/") && len(f.ast.Decls) == 0:
+		case slices.Contains(libraries, dir):
+		case !bytes.Contains(released, []byte(` "oncelog/`+dir+"\"\n")):
+			t.Errorf("%s: a new package must be below an internal directory", f.path)
 		}
 	}
 }

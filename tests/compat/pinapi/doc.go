@@ -1,2 +1,0 @@
-// Pinapi generates package api from checkouts of releases, one file per package.
-package main

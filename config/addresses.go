@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// removedAddressKeys set the broker's addresses before Kafka 3.0.
+// removedAddressKeys are the keys that set the broker's addresses before Kafka 3.0.
 var removedAddressKeys = []string{"host.name", "port", "advertised.host.name", "advertised.port"}
 
 // deriveListeners derives listeners and advertised.listeners if the user has set only one of them,
@@ -131,6 +131,6 @@ func (l *loader) applyRemoved(
 		base.Port = int32(port)
 	}
 	l.entries[key] = entry{value: base.String(), origin: "derived from " + origin, rank: last.rank}
-	l.warnf("%s: in force, but outdated; write %s=%s", origin, last.spell(key), base)
+	l.warnf("%s: deprecated, but applied; write %s=%s", origin, last.spell(key), base)
 	return base, nil
 }

@@ -14,7 +14,7 @@ const minDiskBudget = 16 << 20
 const diskBudgetForms = "a share of the disk from 1% to 100%, or a size of at least 16MiB, " +
 	"such as 500GB"
 
-// A DiskBudget is a value of log.disk.budget. At most one field is set, and none for no budget.
+// A DiskBudget is a value of log.disk.budget. At most one field is set; zero means no budget.
 type DiskBudget struct {
 	Percent float64 // of each disk
 	Bytes   int64   // for the node

@@ -22,4 +22,8 @@
 // immutable and may be shared.
 //
 // Invariant: every default in the tables passes its own validation rule.
+//
+// table_*.go define the keys, and load.go is the entry point. file.go, env.go and providers.go read
+// the sources; resolve.go and supported.go validate them; broker.go, topic.go and group.go hold the
+// results.
 package config

@@ -76,8 +76,8 @@ var (
 		`TLS_(TYPE|TRUSTSTORE_FILE|(.*_)?CLIENT_AUTH)|CERTIFICATE_PASSWORD(_FILE)?|` +
 		`CLIENT_(LISTENER_NAME|SASL_MECHANISM)|` +
 		`(.*_)?PORT_\d+_(TCP|UDP|SCTP).*|NAME|)$`)
-	// continuation matches a quoted string, or a backslash at what was the end of a line. Other
-	// images copy variables into a properties file, which removes the latter.
+	// continuation matches a quoted string, or a backslash that used to end a line. Other images
+	// copy variables into a properties file, which removes such backslashes.
 	continuation = regexp.MustCompile(`("(?:\\.|[^"\\])*"|'[^']*')|\\\s`)
 	// envUsers matches Bitnami's lists of users and their passwords.
 	envUsers = regexp.MustCompile(
@@ -150,13 +150,13 @@ func (l *loader) readVariable(name string) error {
 	if e.value = unquoteValue(key, value); baseKey(key) == "sasl.jaas.config" {
 		e.value = continuation.ReplaceAllString(e.value, "$1 ")
 	}
-	if !strings.HasPrefix(name, envPrefix) && !plausible(key, e.value) {
+	if !strings.HasPrefix(name, envPrefix) && !fitsKey(key, e.value) {
 		l.warnf("%s is ignored: its value is not one for %s", name, e.spell(key))
 		return nil
 	}
 	if old := l.entries[key]; old.rank == fromEnv && old.value != e.value {
 		if requiresSecurity(key, old.value) && !requiresSecurity(key, e.value) {
-			return fmt.Errorf("%s asks for SASL or SSL and %s does not: remove one of them",
+			return fmt.Errorf("%s uses SASL or SSL and %s does not: remove one of them",
 				old.origin, name)
 		}
 		l.warnf("%s is ignored, since %s is set too", old.origin, name)
@@ -185,9 +185,9 @@ func (l *loader) isServiceLink(name string) bool {
 	return strings.HasSuffix(name, "_PORT") && strings.Contains(l.env[name], "://")
 }
 
-// plausible reports whether a variable without KAFKA_, which may belong to another program, has a
-// value that fits key.
-func plausible(key, value string) bool {
+// fitsKey reports whether value is plausible for key. It screens the variables without KAFKA_,
+// which may belong to another program.
+func fitsKey(key, value string) bool {
 	if key == "create.topics" {
 		return strings.Contains(value, ":")
 	}

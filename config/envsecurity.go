@@ -17,7 +17,7 @@ const secretsDir = "/etc/kafka/secrets"
 // User is a name with its password.
 type User struct{ Name, Password string }
 
-// InitialUsers returns the SCRAM users that Bitnami's variables ask for in a new cluster.
+// InitialUsers returns the SCRAM users that Bitnami's variables define for a new cluster.
 func (b *Broker) InitialUsers() []User { return b.initialUsers }
 
 // deriveSecurity applies the TLS and SASL conventions of the common Kafka images. It does nothing
@@ -34,7 +34,7 @@ func (l *loader) deriveSecurity() error {
 	all := slices.Concat(b.listeners.clients, b.listeners.controllers)
 	for _, listener := range all {
 		if listener.secure() {
-			l.respell(listener.Name)
+			l.normalizeListenerKeys(listener.Name)
 		}
 	}
 	if slices.ContainsFunc(all, Listener.UsesTLS) {
@@ -53,9 +53,10 @@ var (
 	dottedMechanism = regexp.MustCompile(`^(?:(plain|oauthbearer|scram\.sha\.\d+)\.)?(.*)`)
 )
 
-// respell corrects the keys of a listener whose name or mechanism has other separators or capitals.
-// In a variable, SASL_SSL and SCRAM_SHA_256 would otherwise need two and three underscores.
-func (l *loader) respell(listener string) {
+// normalizeListenerKeys corrects the keys of a listener whose name or mechanism has other
+// separators or capitals. In a variable, SASL_SSL and SCRAM_SHA_256 would otherwise need two and
+// three underscores.
+func (l *loader) normalizeListenerKeys(listener string) {
 	prefix := prefixOf(listener)
 	for _, written := range slices.Sorted(maps.Keys(l.entries)) {
 		rest, ok := strings.CutPrefix(dotted.Replace(strings.ToLower(written)),
@@ -75,7 +76,8 @@ func (l *loader) respell(listener string) {
 	}
 }
 
-// readSecretsDir resolves KAFKA_SSL_KEYSTORE_FILENAME, KAFKA_SSL_KEY_CREDENTIALS and their kin.
+// readSecretsDir resolves KAFKA_SSL_KEYSTORE_FILENAME, KAFKA_SSL_KEY_CREDENTIALS and similar
+// variables.
 func (l *loader) readSecretsDir() error {
 	for _, keys := range [][2]string{
 		{"ssl.keystore.filename", "ssl.keystore.location"},

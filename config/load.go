@@ -20,8 +20,8 @@ type LoadOptions struct {
 	Set   []string  // key=value, as given on the command line
 	Stdin io.Reader // if not nil, the contents of the file "-"
 
-	// Override, if not nil, sees the configuration of these sources and returns settings that take
-	// precedence, or nil. An empty value unsets a key that has no listener prefix.
+	// Override, if not nil, receives the configuration from the sources above and returns settings
+	// that take precedence, or nil. An empty value unsets a key that has no listener prefix.
 	Override func(*Broker) (settings map[string]string, origin string, err error)
 }
 

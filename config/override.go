@@ -30,8 +30,9 @@ func (l *loader) resolveWithOverride() (*Broker, error) {
 	return b, err
 }
 
-// IsFixed reports whether listeners ignore dynamic values of a key, with or without a prefix. Under
-// LoadOptions.Override that is true of TLS and SASL, since anybody may have stored them before.
+// IsFixed reports whether listeners ignore dynamic values of a key, with or without a prefix. With
+// LoadOptions.Override, that applies to the TLS and SASL keys, because an unauthenticated client
+// may have stored them before the broker was secured.
 func (b *Broker) IsFixed(key string) bool {
 	family, _, _ := strings.Cut(baseKey(key), ".")
 	return b.overridden && (family == "ssl" || family == "sasl" || family == "principal")

@@ -189,7 +189,8 @@ func (l *loader) checkGuardSpelling(b *Broker) error {
 		if meant != "" && (!isDefined(key) || baseKey(key) == baseKey(meant)) {
 			return &Error{
 				Key: key, Value: hidden, Suggestion: l.entries[key].spell(meant),
-				Reason: "unknown setting or listener, and without it strangers could connect",
+				Reason: "unknown setting or listener, and without it unauthenticated clients " +
+					"could connect",
 			}
 		}
 	}

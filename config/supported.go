@@ -34,7 +34,7 @@ func (b *Broker) checkSupported() error {
 }
 
 // checkQuorum rejects every layout but a single node and a cluster of static voters. A broker that
-// is not among several voters learns from them that it cannot join.
+// is not one of several voters is rejected later, when it tries to join.
 func (b *Broker) checkQuorum() error {
 	const reason = "clusters need every node to be a broker and a static voter"
 	isSelf := func(v Voter) bool { return v.ID == b.NodeID() }

@@ -38,7 +38,7 @@ var topicTable = []Def{
 	{Name: "remote.copy.lag.ms", Type: Long, Default: "0", check: atLeast(-1), Broker: "log.remote.copy.lag.ms", Doc: "Time by which copying to tiered storage may lag."},
 	{Name: "remote.copy.lag.bytes", Type: Long, Default: "-1", check: atLeast(-1), Broker: "log.remote.copy.lag.bytes", Doc: "Bytes by which copying to tiered storage may lag."},
 	{Name: "remote.log.delete.on.disable", Type: Boolean, Default: "false", Doc: "Delete the topic's tiered data when tiered storage is disabled for it."},
-	{Name: "errors.deadletterqueue.group.enable", Type: Boolean, Default: "false", Use: Used, Doc: "Let share groups write their dead letters to this topic."},
+	{Name: "errors.deadletterqueue.group.enable", Type: Boolean, Default: "false", Use: Used, Doc: "Let share groups write dead-letter records to this topic."},
 	{Name: "internal.segment.bytes", Type: Int, NullDefault: true, Internal: true, Use: Used, Doc: "Maximum size of a segment, without a lower bound; it overrides segment.bytes."},
 	{Name: "disk.budget.exempt", Type: Boolean, Default: "false", Own: true, Use: Used, Doc: "Keep log.disk.budget from deleting records of this topic."},
 }
@@ -49,7 +49,7 @@ var groupTable = []Def{
 	{Name: "consumer.assignor.offload.enable", Type: Boolean, Default: "true", Internal: true, Doc: "Compute assignments on a background thread."},
 	{Name: "consumer.heartbeat.interval.ms", Type: Int, Default: "5000", check: atLeast(1), Broker: "group.consumer.heartbeat.interval.ms", Use: Used, Doc: "How often members of the group should send heartbeats."},
 	{Name: "consumer.session.timeout.ms", Type: Int, Default: "45000", check: atLeast(1), Broker: "group.consumer.session.timeout.ms", Use: Used, Doc: "A member that sends no heartbeat for this long is removed."},
-	{Name: "errors.deadletterqueue.copy.record.enable", Type: Boolean, Default: "false", Use: Used, Doc: "Copy the record itself into the dead letter."},
+	{Name: "errors.deadletterqueue.copy.record.enable", Type: Boolean, Default: "false", Use: Used, Doc: "Copy the original key and value into the dead-letter record."},
 	{Name: "errors.deadletterqueue.topic.name", Type: String, Use: Used, Doc: "Topic for records that the share group could not deliver; empty for none."},
 	{Name: "share.assignment.interval.ms", Type: Int, Default: "1000", check: atLeast(0), Broker: "group.share.assignment.interval.ms", Doc: "Minimum time between two target assignments of the share group."},
 	{Name: "share.assignor.offload.enable", Type: Boolean, Default: "true", Internal: true, Doc: "Compute assignments of the share group on a background thread."},

@@ -9,9 +9,10 @@ import (
 // HTTPListener is the listener name under which the HTTP port takes its TLS and SASL settings.
 const HTTPListener = "HTTP"
 
-// ForListener returns b as one listener sees it: listener.name.NAME.KEY replaces KEY, even if only
-// the latter is dynamic. As in Kafka, ssl.client.auth reaches a SASL_SSL listener only with the
-// prefix. A view is too slow to build for each connection, and cannot take WithDynamic.
+// ForListener returns a view of b for one listener: listener.name.NAME.KEY overrides KEY, even if
+// only KEY is set dynamically. As in Kafka, ssl.client.auth applies to a SASL_SSL listener only
+// with the prefix. A view is too slow to build for each connection, and does not support
+// WithDynamic.
 func (b *Broker) ForListener(name string) *Broker { return b.view(name, prefixOf(name)) }
 
 // ForMechanism is like ForListener, but listener.name.NAME.MECHANISM.KEY takes precedence.
@@ -21,7 +22,7 @@ func (b *Broker) ForMechanism(listener, mechanism string) *Broker {
 
 func prefixOf(listener string) string { return listenerPrefix + strings.ToLower(listener) + "." }
 
-// view resolves the prefixes, of which the last wins.
+// view returns a view of b with the prefixed keys applied. The last prefix wins.
 func (b *Broker) view(listener string, prefixes ...string) *Broker {
 	v := &Broker{
 		static: map[string]string{}, clusterDefault: map[string]string{},

@@ -53,7 +53,7 @@ func (b *Broker) checkVoters() error {
 		}
 	}
 	for i, v := range voters {
-		if reason := v.flaw(voters[:i]); reason != "" {
+		if reason := v.invalidReason(voters[:i]); reason != "" {
 			return &Error{
 				Key: key, Value: b.String(key), Reason: reason,
 				Allowed: "one id@host:port per node, with the address of its controller listener",
@@ -70,8 +70,8 @@ func (b *Broker) checkVoters() error {
 	return nil
 }
 
-// flaw returns why v cannot be in a list with the other voters, or "".
-func (v Voter) flaw(others []Voter) string {
+// invalidReason returns why v is invalid or conflicts with the other voters, or "".
+func (v Voter) invalidReason(others []Voter) string {
 	l := v.Listener
 	if l.Host == "" || net.ParseIP(l.Host).IsUnspecified() || l.Port == 0 {
 		return fmt.Sprintf("no node can connect to voter %d at %s", v.ID, l.Address())

@@ -31,4 +31,6 @@
 // lastOffset is the offset of the marker, and strictly increases. lastStableOffset is the last
 // stable offset just after the marker. A search for transactions that began below some offset can
 // stop at the first entry whose lastStableOffset reaches that offset.
+//
+// marker.go encodes markers, aborted.go the index, and version.go lists the transaction versions.
 package controlmarkers

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// maxLockstepBytes limits the response to a login or a greeting.
+// maxLockstepBytes limits the response to a login or a handshake.
 const maxLockstepBytes = 1 << 20
 
 // Lockstep returns a requestor that sends one request at a time and reads nothing beyond its

@@ -79,8 +79,9 @@ func (e MarkerEpochs) At(i int) int32 {
 	return int32(binary.BigEndian.Uint32(e[4*i:]))
 }
 
-// PutTopicID adds an id to the tags of a topic that a request between nodes has only a name for, as
-// in WriteTxnMarkers and AddPartitionsToTxn. The two nodes may know different topics by that name.
+// PutTopicID adds a topic id to the tags of a request between nodes that identifies the topic only
+// by name, such as WriteTxnMarkers or AddPartitionsToTxn. If the topic was recreated, the name may
+// mean different topics on the two nodes.
 func PutTopicID(tags *kmsg.Tags, id [16]byte) { tags.Set(topicIDTag, id[:]) }
 
 // TopicIDOf returns the id that PutTopicID has added, and reports whether there is one.

@@ -24,7 +24,7 @@ type QueueCounts struct {
 	Waiting int64 // not delivered yet
 	Locked  int64 // acquired by a member
 	Retried int64 // released or timed out, and waiting for another delivery
-	Dying   int64 // on their way to the dead letter queue
+	Dying   int64 // being written to the dead-letter queue
 	Done    int64 // accepted or archived
 }
 

@@ -22,7 +22,7 @@ func Dirs(root fs.FS, controller string) (dirs []string) {
 	return dirs
 }
 
-// MemoryLimit returns the least limit of the process's group and its ancestors, in bytes, or
+// MemoryLimit returns the lowest limit of the process's group and its ancestors, in bytes, or
 // math.MaxInt64.
 func MemoryLimit(root fs.FS) int64 {
 	limit := int64(math.MaxInt64)

@@ -31,5 +31,5 @@ func (c *Clock) At(real time.Time) time.Time {
 	return real.Add(c.Offset())
 }
 
-// Until returns the real time that passes until c shows t, unless c jumps.
+// Until returns the real duration until c reaches t, assuming that c does not jump.
 func (c *Clock) Until(t time.Time) time.Duration { return t.Sub(c.Now()) }

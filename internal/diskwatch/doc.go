@@ -1,3 +1,3 @@
-// Package diskwatch finds disks that hang, crawl or fail, from the operations that are in flight on
-// them. It issues none of its own, and an operation costs it three atomic additions.
+// Package diskwatch detects disks that hang, are slow or fail, by observing the operations in
+// flight. It does no I/O of its own, and adds three atomic additions to each operation.
 package diskwatch

@@ -8,17 +8,18 @@ import (
 // flushWindow is the time over which flushes are averaged.
 const flushWindow = time.Second
 
-// Flushes measures the syncs that acknowledgements wait for. Unlike those in the background, they
-// are small on every node, so the nodes can compare them. It is safe for concurrent use.
+// Flushes measures the syncs that acknowledgements wait for. Unlike background syncs, they are
+// small on every node, so their latencies are comparable across nodes. It is safe for concurrent
+// use.
 type Flushes struct {
 	mu     sync.Mutex
-	window time.Duration // how much of the current one has passed
+	window time.Duration // elapsed part of the current window
 	total  time.Duration
 	count  int64
 	means  [2]time.Duration // of the last two windows; 0 without a flush
 }
 
-// Observe notes the duration of one flush.
+// Observe records the duration of one flush.
 func (f *Flushes) Observe(d time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

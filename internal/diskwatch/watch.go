@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// A Class groups operations whose progress is judged together. The page cache serves one class
-// while another hangs.
+// A Class groups operations whose progress is judged together. The page cache may keep serving one
+// class while another hangs.
 type Class int
 
 // The classes of operations.
@@ -49,10 +49,11 @@ type class struct {
 	failedFor time.Duration // how much longer failure is reported
 }
 
-// Begin notes the start of an operation.
+// Begin records the start of an operation.
 func (d *Disk) Begin(c Class) { d.classes[c].pending.Add(1) }
 
-// End notes its result, and returns err. Other errors than those below take a replica offline.
+// End records the result of an operation and returns err. It tracks only the errors listed below;
+// others take a replica offline.
 func (d *Disk) End(c Class, err error) error {
 	k := &d.classes[c]
 	k.done.Add(1)

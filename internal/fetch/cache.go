@@ -250,9 +250,9 @@ func (shard *sessionShard) makeRoom(owner *session, more int, now time.Time) boo
 	return excess <= 0 || shard.reclaim(owner.principal, more, excess, size)
 }
 
-// reclaim frees excess slots or partitions, as measured by cost, for a principal that wants more of
-// them. It takes only from consumers whose principal holds more than this one then would, so nobody
-// can keep the others out. If that is not enough, it evicts nothing.
+// reclaim frees excess slots or partitions, as measured by cost, for a principal that needs more.
+// It evicts only consumers whose principal would still hold more than this one, so no principal can
+// starve the others. If that frees too little, it evicts nothing.
 func (shard *sessionShard) reclaim(
 	principal string, more, excess int, cost func(*session) int,
 ) bool {
@@ -261,7 +261,7 @@ func (shard *sessionShard) reclaim(
 		held[s.principal] += cost(s)
 	}
 	if len(held) == 1 {
-		return false // always so without logins
+		return false // always the case without authentication
 	}
 	spared := func(s *session) bool { return s.privileged || held[s.principal] <= held[principal] }
 	candidates := slices.DeleteFunc(slices.Collect(maps.Values(shard.sessions)), spared)
@@ -286,15 +286,15 @@ func (shard *sessionShard) reclaim(
 }
 
 // evict tries to free a slot for a session of the given size.
-func (shard *sessionShard) evict(newcomer *session, size int, now time.Time) bool {
-	privileged := newcomer.privileged
+func (shard *sessionShard) evict(incoming *session, size int, now time.Time) bool {
+	privileged := incoming.privileged
 	var oldest, smallest *session
 	for _, s := range shard.sessions {
 		if oldest == nil || s.lastUsed.Before(oldest.lastUsed) {
 			oldest = s
 		}
-		rival := privileged || s.principal == newcomer.principal
-		if !(s.evictable && rival) && !(privileged && !s.privileged) {
+		competes := privileged || s.principal == incoming.principal
+		if !(s.evictable && competes) && !(privileged && !s.privileged) {
 			continue
 		}
 		if smallest == nil || s.less(smallest) {

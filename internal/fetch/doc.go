@@ -7,4 +7,7 @@
 // A handler calls [Sessions.Begin] to fill a [Response] with entries, stores a read result in each
 // entry, and calls [Response.UpdateSession]. The connection then writes and releases the response.
 // Only one goroutine at a time may use a Response.
+//
+// cache.go holds the sessions, session.go the partitions of one, and encode.go writes responses.
+// sessionShard.mu and a partition's view lock are acquired before session.mu.
 package fetch

@@ -78,7 +78,7 @@ type Response struct {
 	pollTimer *time.Timer // see PollTimer
 }
 
-// Results returns Entries, for those who see the response as an interface.
+// Results returns Entries, for callers that hold the response as an interface.
 func (resp *Response) Results() []Entry { return resp.Entries }
 
 // ReleaseRecords unpins the segment files of all results.

@@ -146,7 +146,7 @@ func TestGrowingFetchSessionsAreBounded(t *testing.T) {
 	}
 }
 
-// Whoever comes first and however often they ask, two principals end with equal shares.
+// Regardless of the order and the number of their requests, two principals end with equal shares.
 func TestPrincipalsShareTheFetchSessions(t *testing.T) {
 	for _, full := range []struct{ slots, size int }{{4, 1}, {100, maxShardPartitions / 4}} {
 		cache, now := NewSessions(full.slots*sessionShards), time.Now()
@@ -181,7 +181,7 @@ func TestPrincipalsShareTheFetchSessions(t *testing.T) {
 }
 
 // Consumers hold every slot, or every partition that the shards allow.
-func TestFollowersDisplaceConsumersAndNeverTheReverse(t *testing.T) {
+func TestFollowersEvictConsumersAndNeverTheReverse(t *testing.T) {
 	for _, full := range []struct{ slots, partitions int }{{1, 2}, {10, maxShardPartitions}} {
 		cache, now := NewSessions(full.slots*sessionShards), time.Now()
 		create := func(replica int32, partitions int) *session {

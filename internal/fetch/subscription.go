@@ -6,14 +6,14 @@ import (
 	"oncelog/partition"
 )
 
-// A follower's session is a standing subscription. Its ring holds only the partitions that need a
-// read: a partition leaves it when the follower has settled, and returns when the partition changes
-// or a request lists it. So a fetch costs what has changed, and a follower that stops fetching
-// costs one flag per partition.
+// A follower's session acts as a subscription. Its ring holds only the partitions that need a read.
+// A partition leaves the ring when the follower has settled, and returns when the partition changes
+// or a request lists it. So the cost of a fetch depends only on the changed partitions, and a
+// follower that stops fetching costs one flag per partition.
 
-// newsDelay is how long a session must go without a request before its parked fetch returns for a
-// high watermark alone. Under load, the next records carry the high watermark instead.
-const newsDelay = 3 * time.Millisecond
+// watermarkDelay is how long a session must go without a request before its parked fetch returns
+// only to report a new high watermark. Under load, the next records carry it instead.
+const watermarkDelay = 3 * time.Millisecond
 
 // A subscription is the part of a session that only followers have. The session's mu guards it.
 type subscription struct {
@@ -21,9 +21,9 @@ type subscription struct {
 
 	open   bool // the latest request has not been answered
 	urgent bool // a partition has new records or another leader since the last read
-	due    bool // other changes have waited for newsDelay
+	due    bool // other changes have waited for watermarkDelay
 
-	timer   *time.Timer // calls newsDue
+	timer   *time.Timer // calls watermarkDue
 	armed   bool
 	armedAt int32 // the session epoch when the timer was set
 
@@ -58,13 +58,13 @@ func (s *session) activate(p *sessionPartition) {
 func (s *session) arm() {
 	s.armed, s.armedAt = true, s.epoch
 	if s.timer == nil {
-		s.timer = time.AfterFunc(newsDelay, s.newsDue)
+		s.timer = time.AfterFunc(watermarkDelay, s.watermarkDue)
 	} else {
-		s.timer.Reset(newsDelay)
+		s.timer.Reset(watermarkDelay)
 	}
 }
 
-func (s *session) newsDue() {
+func (s *session) watermarkDue() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.armedAt != s.epoch {

@@ -27,8 +27,8 @@ type event struct {
 	what   any
 }
 
-// Admit reports whether to log an event, and if so, how many were refused since the previous one.
-// what must be comparable.
+// Admit reports whether to log an event, and if so, how many were suppressed since the last logged
+// event. what must be comparable.
 func (l *Limiter) Admit(client string, what any) (suppressed int, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -55,8 +55,8 @@ func (l *Limiter) Level(client string, what any) slog.Level {
 	return slog.LevelDebug
 }
 
-// Source names a client by its address, or by its /64 in IPv6, which one host usually has to
-// itself.
+// Source identifies a client by its address. For IPv6 it uses the /64 prefix, which usually belongs
+// to a single host.
 func Source(host string) string {
 	ip, _ := netip.ParseAddr(host)
 	if prefix, err := ip.Unmap().Prefix(64); err == nil && prefix.IsValid() {

@@ -1,3 +1,4 @@
-// Package prose formats counts, lists and users' text for people. It alone decides how a name that
-// a client has chosen appears on a terminal, in a metric's label and in a command to paste.
+// Package prose formats counts, lists and untrusted text for display. A name that a client has
+// chosen must pass through this package before it appears on a terminal, in a metric label or in a
+// shell command.
 package prose

@@ -10,15 +10,15 @@ import (
 	"unicode/utf8"
 )
 
-// hidden reports whether a name's character would be acted on or overlooked. That includes U+FFFD,
-// which stands for bytes that are lost.
+// hidden reports whether a character of a name is invisible or could control a terminal. That
+// includes U+FFFD, which stands for invalid bytes.
 func hidden(r rune) bool { return !strconv.IsPrint(r) || r == utf8.RuneError }
 
 // Visible returns a name on one line, with its hidden characters escaped as in Go.
 func Visible(name string) string { return escape(name, hidden) }
 
 // Text is like Visible for running text. It escapes only invalid bytes, control characters that are
-// not in keep, and the marks that reverse text.
+// not in keep, and bidirectional control characters.
 func Text(text, keep string) string {
 	return escape(text, func(r rune) bool {
 		return (unicode.IsControl(r) || r > 0xff && unicode.Is(unicode.Bidi_Control, r)) &&
@@ -88,7 +88,7 @@ func Word(s string) string {
 }
 
 // Command returns a line to paste into a shell. It returns "" if a word has a hidden character,
-// because the shells have no escape for those in common.
+// because the shells share no escape syntax for those.
 func Command(words ...string) string {
 	words = slices.Clone(words)
 	for i, word := range words {

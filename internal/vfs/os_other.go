@@ -17,7 +17,7 @@ func lock(name string) (io.Closer, error) {
 
 func usage(string) (total, usable int64, err error) { return -1, -1, nil }
 
-// Device returns 0, because the platform does not tell file systems apart.
+// Device returns 0, because the platform does not identify file systems.
 func Device(os.FileInfo) uint64 { return 0 }
 
 // OpenFilesMax returns the process's limit on open files and sockets.

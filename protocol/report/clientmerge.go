@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Merge returns the sum of several parts of one client, such as its connections or what each node
-// knows of it, with all lists in order. It does not modify the parts.
+// Merge combines partial records of one client, such as one per connection or per node. All lists
+// of the result are sorted. The parts are not modified.
 func Merge(parts ...Client) Client {
 	parts = slices.Clone(parts)
 	slices.SortStableFunc(parts, func(a, b Client) int { return b.LastSeen.Compare(a.LastSeen) })
@@ -32,7 +32,7 @@ func Merge(parts ...Client) Client {
 	return c
 }
 
-// add adds a part that was not seen later than those before it.
+// add merges a part into the client. Parts must be added from the most to the least recently seen.
 func (c *Client) add(p *Client) {
 	if c.Library == "" {
 		c.Library, c.Version = p.Library, p.Version

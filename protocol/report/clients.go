@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// KindClients lists the clients of a node as [Clients]. The name is a filter: one of the prefixes
-// below and a name, or "" for all clients, without their partitions and with only a few topics.
+// KindClients lists the clients of a node as [Clients]. The query's name is a filter: one of the
+// prefixes below followed by a name. "" selects all clients, but omits their partitions and lists
+// only a few topics.
 const KindClients Kind = "clients"
 
 // The prefixes of a filter for KindClients.
@@ -18,16 +19,17 @@ const (
 	ByTransaction = "transaction:" // the same for a transactional id
 )
 
-// Clients are those that are connected, or were lately. The most recently seen come first. Topics,
-// groups and transactional ids that the caller may not describe are left out.
+// Clients lists the current and recent clients, most recently seen first. Topics, groups and
+// transactional ids that the caller may not describe are left out.
 type Clients struct {
 	Now     time.Time `json:"now"` // the node's clock
 	Clients []Client  `json:"clients"`
-	Omitted int       `json:"omitted,omitempty"` // beyond the size of a report
+	Omitted int       `json:"omitted,omitempty"` // clients that did not fit
 }
 
-// A Client is all connections with the same principal, host, listener and client id. Names are cut
-// to 255 bytes. Lists are sorted by name, and problems by their last occurrence, latest first.
+// A Client is all connections with the same principal, host, listener and client id. Names are
+// truncated to 255 bytes. Lists are sorted by name, and problems by their last occurrence, latest
+// first.
 type Client struct {
 	Key       string `json:"key"`       // a hash of the four, the same on all nodes
 	Principal string `json:"principal"` // empty if no login succeeded
@@ -46,9 +48,9 @@ type Client struct {
 	BytesIn  int64     `json:"bytesIn"`
 	BytesOut int64     `json:"bytesOut"`
 
-	// Dialed is the node's end of the last connection, and Advertised has the addresses in the last
-	// Metadata response. MetadataOnly counts the closed connections that asked for nothing else;
-	// healthy clients have those too, so see OnlyAsked.
+	// Dialed is the node's address on the last connection, and Advertised lists the addresses in
+	// the last Metadata response. MetadataOnly counts the closed connections that requested nothing
+	// but metadata. Healthy clients have such connections too; see OnlyAsked.
 	Dialed       string   `json:"dialed,omitempty"`
 	Advertised   []string `json:"advertised,omitempty"`
 	MetadataOnly int64    `json:"metadataOnly,omitempty"`
@@ -59,7 +61,7 @@ type Client struct {
 	Groups       []NameUse      `json:"groups,omitempty"`
 	Transactions []NameUse      `json:"transactions,omitempty"` // transactional ids
 	Problems     []Problem      `json:"problems,omitempty"`
-	Incomplete   bool           `json:"incomplete,omitempty"` // a list was cut
+	Incomplete   bool           `json:"incomplete,omitempty"` // list truncated
 }
 
 // An APIUse counts a client's requests of one API.
@@ -70,7 +72,7 @@ type APIUse struct {
 	Last    time.Time `json:"last"`
 }
 
-// A TopicUse is what a client does with a topic that exists. A zero time means never.
+// A TopicUse describes a client's use of an existing topic. A zero time means never.
 type TopicUse struct {
 	Name          string    `json:"name"`
 	ProducedBytes int64     `json:"producedBytes,omitempty"` // including rejected batches
@@ -113,8 +115,9 @@ type PartitionUse struct {
 type NameUse struct {
 	Name string    `json:"name"`
 	Last time.Time `json:"last"`
-	// Sought means that it was named only in FindCoordinator. Tools do that for whatever they show,
-	// so a node reports such a name only for a client that has done nothing else there.
+	// Sought means that the name appeared only in FindCoordinator. Admin tools send that for
+	// everything they display, so a node reports such a name only if the client has done nothing
+	// else there.
 	Sought bool `json:"sought,omitempty"`
 }
 
@@ -143,9 +146,9 @@ type Cause struct {
 	TransactionalID string      `json:"transactionalId,omitempty"`
 }
 
-// A Problem is something that went wrong for a client in the last hour. Routine errors that clients
-// retry, such as NOT_LEADER_OR_FOLLOWER or REBALANCE_IN_PROGRESS, are none. The details are those
-// of the last occurrence.
+// A Problem is an error that a client encountered in the last hour. Routine errors that clients
+// retry, such as NOT_LEADER_OR_FOLLOWER or REBALANCE_IN_PROGRESS, are excluded. The details
+// describe the last occurrence.
 type Problem struct {
 	Cause
 	Count int64     `json:"count"`
@@ -160,8 +163,8 @@ type Problem struct {
 	Millis    int64  `json:"millis,omitempty"`
 }
 
-// OnlyAsked reports whether c has asked where the brokers are, and has done nothing else. If that
-// holds for all nodes together, it either only lists topics or cannot reach what is advertised.
+// OnlyAsked reports whether c has requested metadata and done nothing else. If that holds across
+// all nodes, the client either only lists topics or cannot reach the advertised addresses.
 func (c *Client) OnlyAsked() bool {
 	works := func(a APIUse) bool {
 		switch a.Name {

@@ -3,7 +3,7 @@ package report
 import "time"
 
 // KindDisk describes the disks of a node as [DiskUsage]. The name is a value of log.disk.budget to
-// preview, or "" for the one that is set.
+// preview, or "" for the configured value.
 const KindDisk Kind = "disk"
 
 // The stages of a Disk, from the least pressure to the most.
@@ -15,10 +15,10 @@ const (
 	StageRefusing   = "refusing"
 )
 
-// DiskUsage is the use of a node's disks, and what its budget does next.
+// DiskUsage describes the use of a node's disks and the next actions of its disk budget.
 type DiskUsage struct {
 	Budget  string    `json:"budget"`  // "" for none
-	Preview bool      `json:"preview"` // Budget is the one that was asked for
+	Preview bool      `json:"preview"` // Budget comes from the query
 	Time    time.Time `json:"time"`
 	Disks   []Disk    `json:"disks"`
 }
@@ -26,7 +26,7 @@ type DiskUsage struct {
 // A Disk is a file system that holds log directories.
 type Disk struct {
 	Dirs []string `json:"dirs"`
-	// Stage is the stage once the segments that are due and not held have been deleted.
+	// Stage is the stage that applies once all due segments that are not held have been deleted.
 	Stage       string `json:"stage"`
 	TotalBytes  int64  `json:"totalBytes"`
 	FreeBytes   int64  `json:"freeBytes"`
@@ -34,9 +34,10 @@ type Disk struct {
 	BudgetBytes int64  `json:"budgetBytes"` // this disk's part of the budget
 	LimitBytes  int64  `json:"limitBytes"`  // less than that if other files leave less room
 	TargetBytes int64  `json:"targetBytes"` // segments are deleted while UsedBytes is above it
-	// DueBytes is the size of the segments that are due, without those that retention has given up.
+	// DueBytes is the size of the segments that are due, excluding those that retention deletes
+	// anyway.
 	DueBytes int64  `json:"dueBytes"`
-	Advice   string `json:"advice,omitempty"` // why producers are slowed or refused, and what to do
+	Advice   string `json:"advice,omitempty"` // why producers are limited, and the fix
 
 	Topics     []DiskTopic   `json:"topics"`     // the largest first
 	MoreTopics int           `json:"moreTopics"` // not listed
@@ -69,13 +70,14 @@ type DiskSegment struct {
 	Bytes       int64     `json:"bytes"`
 	Written     time.Time `json:"written"` // when this node last appended to it
 	Active      bool      `json:"active"`  // it may still grow
-	Due         bool      `json:"due"`     // it goes as soon as it is not held
+	Due         bool      `json:"due"`     // it is deleted once it is not held
 	Held        string    `json:"held,omitempty"`
-	// Unread lists the groups whose committed offset is not past it. A node leaves it empty.
+	// Unread lists the groups that have not committed an offset past the segment. A node leaves it
+	// empty.
 	Unread []string `json:"unread,omitempty"`
 }
 
-// When says in a few words when the segment is deleted.
+// When describes briefly when the segment is deleted.
 func (s DiskSegment) When() string {
 	switch {
 	case !s.Due:

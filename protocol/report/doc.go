@@ -1,4 +1,4 @@
-// Package report carries what Kafka's APIs do not tell, such as who is connected to a node. A
+// Package report defines diagnostics that Kafka's APIs lack, such as the clients of a node. A
 // report is a DescribeCluster request and response with one more tagged field, which holds JSON:
 //
 //	request tag 100:   {"kind": "clients", "name": base64}

@@ -2,16 +2,16 @@ package report
 
 import "time"
 
-// KindGroup asks the coordinator of the named group for a [Group].
+// KindGroup requests a [Group] from the coordinator of the named group.
 const KindGroup Kind = "group"
 
-// Group is what a coordinator knows about a group beyond Kafka's APIs. Events and Expired are soft
+// Group holds the state of a group that Kafka's APIs do not expose. Events and Expired are soft
 // state: they start empty when the coordinator moves or restarts.
 type Group struct {
 	Now   time.Time `json:"now"`  // the coordinator's clock, to which all other times relate
 	Type  string    `json:"type"` // "" if the group does not exist
 	State string    `json:"state"`
-	// Problem says why a streams group is not ready or is shutting down.
+	// Problem explains why a streams group is not ready or is shutting down.
 	Problem string `json:"problem,omitempty"`
 
 	Members []GroupMember   `json:"members,omitempty"`
@@ -21,7 +21,7 @@ type Group struct {
 	Expired []ExpiredOffset `json:"expired,omitempty"`
 }
 
-// A Duty is what a group waits for a member to do.
+// A Duty is the pending action that a group expects from a member.
 type Duty string
 
 // The duties of a member.
@@ -41,7 +41,8 @@ type GroupMember struct {
 	Topics     []string `json:"topics,omitempty"` // subscribed by name; they need not exist
 	Pattern    string   `json:"pattern,omitempty"`
 
-	// Heard and SessionEnds are zero while the member waits for the coordinator's response.
+	// Heard is the time of the last heartbeat. It and SessionEnds are zero while the member waits
+	// for the coordinator's response.
 	Heard       time.Time `json:"heard,omitzero"`
 	SessionEnds time.Time `json:"sessionEnds,omitzero"`
 
@@ -53,14 +54,14 @@ type GroupMember struct {
 // A Change is the kind of a GroupEvent.
 type Change string
 
-// The changes of membership. Each but Replaced starts a rebalance or belongs to one.
+// The changes of membership. Each except Replaced starts a rebalance or belongs to one.
 const (
 	Joined         Change = "joined"
 	Rejoined       Change = "rejoined" // a member started a rebalance
 	Replaced       Change = "replaced" // a client took over the instance id of a static member
 	Left           Change = "left"
 	SessionExpired Change = "session-expired"
-	TooSlow        Change = "too-slow" // removed because it did not do its duty in time
+	TooSlow        Change = "too-slow" // removed because it missed the deadline of its Duty
 )
 
 // GroupEvent is a change of membership. Its strings may be shortened.
@@ -70,7 +71,7 @@ type GroupEvent struct {
 	Member   string    `json:"member"`
 	ClientID string    `json:"clientId"`
 	Host     string    `json:"host"`
-	Reason   string    `json:"reason,omitempty"` // the client's words (KIP-800)
+	Reason   string    `json:"reason,omitempty"` // as sent by the client (KIP-800)
 }
 
 // GroupOffset is a committed offset with its times.
@@ -94,6 +95,6 @@ type PendingOffset struct {
 type ExpiredOffset struct {
 	Topic string    `json:"topic"`
 	Time  time.Time `json:"time"`
-	// Offsets holds the lost offsets by partition. It is nil if they were too many to remember.
+	// Offsets holds the lost offsets by partition. It is nil if there were too many to keep.
 	Offsets map[int32]int64 `json:"offsets,omitempty"`
 }

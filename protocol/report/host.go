@@ -3,10 +3,10 @@ package report
 import "time"
 
 // KindHost describes the machine, the limits and the addresses of a node as [Host]. It takes up to
-// two seconds, because it times a few fsyncs and asks the other nodes.
+// two seconds, because it times a few fsyncs and contacts the other nodes.
 const KindHost Kind = "host"
 
-// A Host is a node's view of its surroundings. A number that its platform does not tell is 0.
+// A Host describes the environment of a node. A number that the platform does not provide is 0.
 type Host struct {
 	Node      int32  `json:"node"`
 	ClusterID string `json:"clusterId"`
@@ -17,7 +17,7 @@ type Host struct {
 	// Began and Ended are the node's clock at the start and the end of the report.
 	Began        time.Time `json:"began"`
 	Ended        time.Time `json:"ended"`
-	Synchronized *bool     `json:"synchronized,omitempty"` // whether the clock is; nil if unknown
+	Synchronized *bool     `json:"synchronized,omitempty"` // clock sync; nil if unknown
 
 	Listeners []HostListener `json:"listeners"` // for clients and brokers
 	Links     []HostLink     `json:"links,omitempty"`

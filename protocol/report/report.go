@@ -19,12 +19,12 @@ const (
 
 // ErrUnsupported means that a response holds no report.
 var ErrUnsupported = errors.New(
-	"the broker gives no reports: it is Apache Kafka or an earlier release of Oncelog")
+	"the broker does not support reports: it is Apache Kafka or an earlier release of Oncelog")
 
 // A Kind names a report and determines the type of its answer.
 type Kind string
 
-// A Query asks for one report. The meaning of Name depends on the kind.
+// A Query requests one report. The meaning of Name depends on the kind.
 type Query struct {
 	Kind Kind
 	Name string

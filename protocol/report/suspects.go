@@ -1,10 +1,10 @@
 package report
 
-// KindSuspects lists as []Suspect the nodes that the active controller suspects, as far as the
-// answering node has heard.
+// KindSuspects lists, as []Suspect, the nodes that the active controller suspects of a fault. Other
+// nodes return the last list that they received.
 const KindSuspects Kind = "suspects"
 
-// A Suspect is a node from which the others have taken over.
+// A Suspect is a node whose partitions have failed over because it appears to be faulty.
 type Suspect struct {
 	Node     int32  `json:"node"`
 	Evidence string `json:"evidence"`

@@ -2,10 +2,10 @@ package report
 
 import "time"
 
-// KindTimeout asks the coordinator of the named transactional id for a [Timeout].
+// KindTimeout requests a [Timeout] from the coordinator of the named transactional id.
 const KindTimeout Kind = "timeout"
 
-// Timeout tells an abort by the broker from one by the producer, which Kafka's APIs show alike.
+// Timeout distinguishes an abort by timeout from an abort by the producer. Kafka's APIs do not.
 type Timeout struct {
 	Now time.Time `json:"now"` // the coordinator's clock
 	// Last is when a transaction of the id last timed out. It is zero if none has since the

@@ -8,7 +8,7 @@ const KindTraffic Kind = "traffic"
 type Traffic struct {
 	TimeMillis  int64 `json:"timeMs"` // on the node's clock
 	Connections int   `json:"connections"`
-	// BudgetTight is set if the disk budget held producers back when it last measured.
+	// BudgetTight is set if the disk budget was limiting producers at its last measurement.
 	BudgetTight bool `json:"budgetTight,omitempty"`
 
 	RecordsIn int64 `json:"recordsIn"`

@@ -3,8 +3,8 @@ package report
 // OpenTransactions is the kind of [Transactions]. It takes no name.
 const OpenTransactions Kind = "transactions"
 
-// Transactions tells where to look for open transactions on a node. Kafka's APIs would need a row
-// for each partition, and cannot show that a transaction which the caller may not describe exists.
+// Transactions locates the open transactions on a node. Kafka's APIs would need a row for each
+// partition, and hide the existence of transactions that the caller may not describe.
 type Transactions struct {
 	// Unstable holds, by topic, the partitions that the node leads and whose last stable offset is
 	// below the high watermark. It omits the topics that the caller may not describe.

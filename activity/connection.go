@@ -13,7 +13,7 @@ import (
 	"oncelog/protocol/report"
 )
 
-// The limits of one connection, and of one departed client.
+// Limits for one connection, and for one disconnected client.
 const (
 	maxNameBytes  = 255
 	maxTopics     = 256
@@ -23,7 +23,7 @@ const (
 	maxAdvertised = 16
 )
 
-// A connection is the record of one connection. It implements network.Watcher.
+// A connection records the activity of one client connection. It implements network.Watcher.
 type connection struct {
 	tracker  *Tracker
 	session  *network.Session // only the addresses and the listener are read, which never change
@@ -60,7 +60,7 @@ type address struct {
 	port int32
 }
 
-// clip bounds a name. The result does not keep a longer string alive.
+// clip truncates a name. The result does not keep a longer string alive.
 func clip(name string) string {
 	if len(name) > maxNameBytes {
 		return strings.Clone(name[:maxNameBytes])
@@ -68,7 +68,8 @@ func clip(name string) string {
 	return name
 }
 
-// list makes the connection visible. A port probe, which sends nothing, never is.
+// list registers the connection with the tracker. A port probe sends nothing, so it is never
+// listed.
 func (c *connection) list() {
 	if !c.listed {
 		c.listed = true
@@ -110,7 +111,7 @@ func (c *connection) Began(r *network.Request) {
 	c.noteRequest(r)
 }
 
-// countAPI keeps the last API first, because it is likely to be the next.
+// countAPI counts a request. It moves that API to the front, because it is likely to be used next.
 func (c *connection) countAPI(r *network.Request) {
 	i := slices.IndexFunc(c.apis, func(a apiUse) bool { return a.key == r.Header.Key })
 	if i < 0 {
@@ -135,7 +136,8 @@ func (c *connection) useName(list *[]report.NameUse, name string, r *network.Req
 	(*list)[i] = report.NameUse{Name: name, Last: r.Received, Sought: sought}
 }
 
-// place returns the index for a new element: at the end, or in a full list that of the oldest.
+// place returns the index for a new element: the end of the list or, if the list is full, the index
+// of the oldest element.
 func place[T any](list *[]T, limit int, last func(*T) time.Time) (oldest int) {
 	if len(*list) < limit {
 		*list = append(*list, *new(T))
@@ -149,7 +151,8 @@ func place[T any](list *[]T, limit int, last func(*T) time.Time) (oldest int) {
 	return oldest
 }
 
-// problem counts an occurrence and returns its entry, for the details. The caller holds mu.
+// problem counts an occurrence and returns its entry, so that the caller can add details. The
+// caller must hold mu.
 func (c *connection) problem(cause report.Cause, now time.Time) *report.Problem {
 	cause.Topic, cause.Group = clip(cause.Topic), clip(cause.Group)
 	cause.TransactionalID = clip(cause.TransactionalID)

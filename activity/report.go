@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	// maxReportBytes bounds a report, as size counts it, so that it is read in a moment.
+	// maxReportBytes bounds a report, as estimated by size, so that it is quick to transfer.
 	maxReportBytes = 8 << 20
-	// listedTopics is how many topics a client has in the list of all.
+	// listedTopics is the number of topics per client in an unfiltered report.
 	listedTopics = 8
 )
 
-// Visible reports whether the reader of a report may know of a resource.
+// Visible reports whether the reader of a report is authorized to see a resource.
 type Visible func(of kmsg.ACLResourceType, name string) bool
 
 // Report returns the clients that match a filter of report.KindClients.
@@ -37,7 +37,7 @@ func (t *Tracker) Report(filter string, visible Visible) (report.Clients, error)
 	for _, parts := range t.parts(now, filter != "") {
 		c := report.Merge(parts...)
 		c.Problems = slices.DeleteFunc(c.Problems,
-			func(p report.Problem) bool { return now.Sub(p.Last) > memory })
+			func(p report.Problem) bool { return now.Sub(p.Last) > retention })
 		if !c.OnlyAsked() {
 			sought := func(n report.NameUse) bool { return n.Sought }
 			c.Groups = slices.DeleteFunc(c.Groups, sought)
@@ -96,7 +96,7 @@ func parseFilter(filter string) (func(*report.Client) bool, error) {
 	return nil, fmt.Errorf("clients cannot be selected by %.40q: %w", prefix, kerr.InvalidRequest)
 }
 
-// hide removes from a merged client what names a resource that is not visible.
+// hide removes all references to invisible resources from a merged client.
 func hide(c *report.Client, visible Visible) {
 	const (
 		topic = kmsg.ACLResourceTypeTopic

@@ -9,8 +9,8 @@ import (
 	"oncelog/protocol/report"
 )
 
-// namesIn returns the group and the transactional id that a request acts for. Requests that
-// describe one have none.
+// namesIn returns the group and the transactional id that a request acts for. Describe requests
+// yield neither.
 func namesIn(body kmsg.Request) (group, txn string) {
 	switch req := body.(type) {
 	case *kmsg.ProduceRequest:
@@ -66,8 +66,8 @@ func orEmpty(s *string) string {
 	return *s
 }
 
-// isProblem reports whether a code is an error that clients do not get over by themselves. Denials
-// are recorded where they are decided, with their operation.
+// isProblem reports whether code is an error that clients do not recover from by themselves.
+// Denials are excluded: the access check records them, with their operation.
 func isProblem(code int16) bool {
 	if code == 0 {
 		return false
@@ -97,14 +97,14 @@ func denial(of kmsg.ACLResourceType, name string) report.Cause {
 	return cause
 }
 
-// An outcome records the errors in one response. Its user holds the connection's lock.
+// An outcome records the errors in one response. The caller must hold the connection's lock.
 type outcome struct {
 	c *connection
 	r *network.Request
 }
 
 // of records an error that concerns a topic, or none if both name and id are zero. It returns nil
-// if code is no problem.
+// if isProblem rejects code.
 func (o outcome) of(code int16, message *string, topic string, id [16]byte) *report.Problem {
 	if !isProblem(code) {
 		return nil
@@ -124,7 +124,7 @@ func (o outcome) of(code int16, message *string, topic string, id [16]byte) *rep
 // whole records an error that concerns the whole request.
 func (o outcome) whole(code int16, message *string) { o.of(code, message, "", noID) }
 
-// noteResponse records what a response tells. The caller holds mu.
+// noteResponse records the results in a response. The caller must hold mu.
 func (c *connection) noteResponse(r *network.Request) {
 	o := outcome{c, r}
 	switch resp := r.Response().(type) {
@@ -193,8 +193,8 @@ func (o outcome) produce(resp *kmsg.ProduceResponse) {
 	}
 }
 
-// batchBytes returns the size of the batch for a place in the response, or 0 if the request has
-// another order.
+// batchBytes returns the size of the batch at a position of the response, or 0 if the request lists
+// its partitions in another order.
 func batchBytes(req *kmsg.ProduceRequest, i, j int, partition int32) int64 {
 	if i < len(req.Topics) && j < len(req.Topics[i].Partitions) {
 		if p := &req.Topics[i].Partitions[j]; p.Partition == partition {

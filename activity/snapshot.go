@@ -51,7 +51,7 @@ func (c *connection) snapshot(withPartitions bool) report.Client {
 	return s
 }
 
-// trim cuts each list of a merged client to its limit.
+// trim truncates each list of a merged client to its limit.
 func trim(c *report.Client, topics int) {
 	name := func(n report.NameUse) time.Time { return n.Last }
 	keepLatest(c, &c.Problems, maxProblems, func(p report.Problem) time.Time { return p.Last })
@@ -62,7 +62,7 @@ func trim(c *report.Client, topics int) {
 		func(p report.PartitionUse) time.Time { return p.Last })
 }
 
-// keepLatest cuts a list of c to its n most recently used elements, in their order.
+// keepLatest truncates a list of c to its n most recently used elements, in their order.
 func keepLatest[T any](c *report.Client, list *[]T, n int, last func(T) time.Time) {
 	all := *list
 	if len(all) <= n {
@@ -80,8 +80,8 @@ func keepLatest[T any](c *report.Client, list *[]T, n int, last func(T) time.Tim
 	}
 }
 
-// size returns an upper bound of the bytes that c takes, in memory and as JSON. Topic names need no
-// escapes if the topic exists; any other byte may take six.
+// size returns an upper bound of the bytes that c takes, in memory and as JSON. The name of an
+// existing topic needs no JSON escapes; in other strings, one byte may expand to six.
 func size(c *report.Client) int {
 	const escape = 6
 	n := 700 + escape*(len(c.Principal)+len(c.Listener)+len(c.ID)+len(c.Library)+len(c.Version))

@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	// repeatedAfter is how many responses with the same records make a problem. A few are normal
-	// after a seek or an aborted transaction.
+	// repeatedAfter is the number of responses with the same records that counts as a problem. A
+	// few repeats are normal after a seek or an aborted transaction.
 	repeatedAfter = 10
-	// staleAfter is when a topic makes room for another.
+	// staleAfter is how long a topic must be unused before another may replace it.
 	staleAfter = 5 * time.Minute
 )
 
@@ -33,7 +33,7 @@ type position struct {
 }
 
 // topic returns the entry of a topic, which a request identifies by name or by id. It returns nil
-// if the topic does not exist or there is no room. The caller holds mu.
+// if the topic does not exist or there is no room. The caller must hold mu.
 func (c *connection) topic(name string, id [16]byte, now time.Time) *topicUse {
 	if t := c.recent; t != nil && (name == t.Name || name == "" && id == c.recentID && id != noID) {
 		return t
@@ -62,8 +62,8 @@ func (c *connection) topic(name string, id [16]byte, now time.Time) *topicUse {
 
 var noID [16]byte
 
-// makeRoom reports whether another topic fits. It looks for stale ones only now and then, so that a
-// client with more topics than fit costs no more than others.
+// makeRoom reports whether another topic fits. It scans for stale topics at most once per
+// staleAfter, so that a client that exceeds the limit costs no more than others.
 func (c *connection) makeRoom(now time.Time) bool {
 	if len(c.topics) == maxTopics && now.Sub(c.swept) >= staleAfter {
 		c.swept, c.recent = now, nil
@@ -91,7 +91,7 @@ func (c *connection) position(t *topicUse, index int32) *position {
 	return &t.partitions[index]
 }
 
-// noteRequest records what a request tells before it is handled. The caller holds mu.
+// noteRequest records a request before it is handled. The caller must hold mu.
 func (c *connection) noteRequest(r *network.Request) {
 	now := r.Received
 	switch req := r.Body.(type) {
@@ -125,7 +125,7 @@ func (c *connection) noteRequest(r *network.Request) {
 }
 
 // noteFetched records the results of a consumer's fetch. They include the partitions of its session
-// that the request does not list. The caller holds mu.
+// that the request does not list. The caller must hold mu.
 func (c *connection) noteFetched(r *network.Request, req *kmsg.FetchRequest, all []fetch.Entry) {
 	now, age := r.Received, r.Received.Sub(c.since)
 	problem := func(kind report.ProblemKind, e *fetch.Entry) {

@@ -12,32 +12,32 @@ import (
 )
 
 const (
-	// memory is how long problems and departed clients are remembered.
-	memory = time.Hour
-	// maxDepartedBytes bounds the departed clients, as size counts them.
-	maxDepartedBytes = 8 << 20
+	// retention is how long problems and disconnected clients are kept.
+	retention = time.Hour
+	// maxClosedBytes bounds the disconnected clients, as estimated by size.
+	maxClosedBytes = 8 << 20
 )
 
 // A Tracker holds the records of a node's connections. It is safe for concurrent use.
 type Tracker struct {
 	topicName func(name string, id [16]byte) string
 
-	mu       sync.Mutex // guards the fields below
-	open     map[*connection]struct{}
-	departed list.List                // of *departure, the oldest first
-	byKey    map[string]*list.Element // of departed
-	bytes    int                      // of departed
+	mu     sync.Mutex // guards the fields below
+	open   map[*connection]struct{}
+	closed list.List                // of *closedClient, oldest first
+	byKey  map[string]*list.Element // of closed
+	bytes  int                      // of closed
 }
 
-// A departure is the sum of a client's closed connections. It is immutable.
-type departure struct {
+// A closedClient is the merged record of a client's closed connections. It is immutable.
+type closedClient struct {
 	report.Client
 	at    time.Time
 	bytes int
 }
 
-// New returns a tracker. topicName returns the name of the topic with a name or, if that is empty,
-// with an id. It returns "" if there is none, and must not block.
+// New returns a tracker. topicName looks up a topic by name or, if the name is empty, by id. It
+// returns "" for an unknown topic, and must not block.
 func New(topicName func(name string, id [16]byte) string) *Tracker {
 	return &Tracker{
 		topicName: topicName, open: map[*connection]struct{}{}, byKey: map[string]*list.Element{},
@@ -70,41 +70,41 @@ func (t *Tracker) remove(c *connection, last report.Client) {
 	if e := t.byKey[last.Key]; e != nil {
 		parts = append(parts, t.forgetLocked(e).Client)
 	}
-	d := &departure{Client: report.Merge(parts...), at: now}
+	d := &closedClient{Client: report.Merge(parts...), at: now}
 	trim(&d.Client, maxTopics)
 	d.bytes = size(&d.Client)
-	t.byKey[d.Key] = t.departed.PushBack(d)
-	for t.bytes += d.bytes; t.bytes > maxDepartedBytes; {
-		t.forgetLocked(t.departed.Front())
+	t.byKey[d.Key] = t.closed.PushBack(d)
+	for t.bytes += d.bytes; t.bytes > maxClosedBytes; {
+		t.forgetLocked(t.closed.Front())
 	}
 }
 
 func (t *Tracker) expireLocked(now time.Time) {
-	for t.departed.Len() > 0 && now.Sub(t.departed.Front().Value.(*departure).at) > memory {
-		t.forgetLocked(t.departed.Front())
+	for t.closed.Len() > 0 && now.Sub(t.closed.Front().Value.(*closedClient).at) > retention {
+		t.forgetLocked(t.closed.Front())
 	}
 }
 
-func (t *Tracker) forgetLocked(e *list.Element) *departure {
-	d := t.departed.Remove(e).(*departure)
+func (t *Tracker) forgetLocked(e *list.Element) *closedClient {
+	d := t.closed.Remove(e).(*closedClient)
 	delete(t.byKey, d.Key)
 	t.bytes -= d.bytes
 	return d
 }
 
-// parts returns the open connections and the departed clients by key.
+// parts returns the open connections and the disconnected clients by key.
 func (t *Tracker) parts(now time.Time, withPartitions bool) map[string][]report.Client {
 	t.mu.Lock()
 	t.expireLocked(now)
 	open := slices.Collect(maps.Keys(t.open))
-	departed := make([]*departure, 0, t.departed.Len())
-	for e := t.departed.Front(); e != nil; e = e.Next() {
-		departed = append(departed, e.Value.(*departure))
+	closed := make([]*closedClient, 0, t.closed.Len())
+	for e := t.closed.Front(); e != nil; e = e.Next() {
+		closed = append(closed, e.Value.(*closedClient))
 	}
 	t.mu.Unlock()
 
-	parts := make(map[string][]report.Client, len(departed))
-	for _, d := range departed {
+	parts := make(map[string][]report.Client, len(closed))
+	for _, d := range closed {
 		part := d.Client
 		if !withPartitions {
 			part.Partitions = nil

@@ -122,7 +122,7 @@ func TestEverythingIsBounded(t *testing.T) {
 		got := c.Watcher.(*connection).snapshot(true)
 		if i < 11 {
 			c.Closed()
-			got = tracker.departed.Back().Value.(*departure).Client
+			got = tracker.closed.Back().Value.(*closedClient).Client
 		}
 		data, _ := json.Marshal(got)
 		if len(got.ID) != maxNameBytes || len(got.Topics) != maxTopics || !got.Incomplete ||
@@ -139,14 +139,14 @@ func TestEverythingIsBounded(t *testing.T) {
 		connect(tracker, c.id[1:]).send(&kmsg.ApiVersionsRequest{}, nil)
 	}
 	got, _ := tracker.Report("", all)
-	if tracker.bytes > maxDepartedBytes || len(tracker.byKey) >= 4000 || got.Omitted == 0 ||
-		len(tracker.byKey) != tracker.departed.Len() {
+	if tracker.bytes > maxClosedBytes || len(tracker.byKey) >= 4000 || got.Omitted == 0 ||
+		len(tracker.byKey) != tracker.closed.Len() {
 		t.Errorf("%d departed in %d bytes, %d omitted",
 			len(tracker.byKey), tracker.bytes, got.Omitted)
 	}
 }
 
-func TestProblemsAndDepartedClientsAreForgottenAfterAnHour(t *testing.T) {
+func TestProblemsAndClosedClientsExpireAfterAnHour(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tracker := newTracker()
 		connect(tracker, "port probe").Closed()
@@ -159,7 +159,7 @@ func TestProblemsAndDepartedClientsAreForgottenAfterAnHour(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 		}
-		time.Sleep(memory - time.Minute)
+		time.Sleep(retention - time.Minute)
 		got := clients(t, tracker, "")
 		if len(got) != 2 || got[0].Closed != 2 || got[0].Problems[0].Count != 2 ||
 			got[1].Open != 1 || got[1].Problems[0].TransactionalID != "x" {
@@ -191,7 +191,7 @@ func TestStaleTopicsMakeRoom(t *testing.T) {
 	})
 }
 
-func TestLookingForACoordinatorCountsOnlyIfNothingFollows(t *testing.T) {
+func TestFindCoordinatorCountsOnlyIfNothingFollows(t *testing.T) {
 	tracker := newTracker()
 	c := connect(tracker, "app")
 	c.send(&kmsg.MetadataRequest{},

@@ -31,15 +31,15 @@ type step struct {
 type action string
 
 const (
-	advance action = "advance" // move the clock, and do what is due
-	timeOut action = "timeOut" // at the transaction's coordinator
-	elect   action = "elect"   // at the active controller
-	settle  action = "settle"  // apply the election, and load the coordinators
-	stayed  action = "stayed"  // at a coordinator that has succeeded itself
+	advance   action = "advance" // move the clock, and run the due timers
+	timeOut   action = "timeOut" // at the transaction's coordinator
+	elect     action = "elect"   // at the active controller
+	settle    action = "settle"  // apply the election, and load the coordinators
+	reelected action = "stayed"  // at a coordinator that was re-elected
 )
 
-// AdvanceTime moves the clocks of all live nodes forward, and returns when what is due has
-// happened.
+// AdvanceTime moves the clocks of all live nodes forward, and blocks until all expired timers have
+// run.
 func (in *Injector) AdvanceTime(ctx context.Context, by time.Duration) error {
 	if err := in.checkJump(by); err != nil {
 		return err
@@ -69,8 +69,8 @@ func (in *Injector) TimeOutTransaction(ctx context.Context, id string) error {
 	})
 }
 
-// MoveGroupCoordinator has the next in-sync replica load the group, or the same node if there is no
-// other. It returns that node.
+// MoveGroupCoordinator moves the group's coordinator to the next in-sync replica, or reloads it on
+// the same node if there is no other. It returns the new coordinator.
 func (in *Injector) MoveGroupCoordinator(ctx context.Context, group string) (int32, error) {
 	return in.move(ctx, subject{groupKind: group})
 }
@@ -96,7 +96,7 @@ func (in *Injector) move(ctx context.Context, of subject) (node int32, err error
 		if node = to.leader; err != nil || node != from.leader {
 			return err
 		}
-		return n.runAt(ctx, node, step{Action: stayed, Subject: of})
+		return n.runAt(ctx, node, step{Action: reelected, Subject: of})
 	})
 	return node, err
 }
@@ -167,11 +167,11 @@ func (n *attachedNode) run(ctx context.Context, s step) error {
 		return n.Controller.MoveLeader(ctx, at.topic, at.index)
 	case settle:
 		return n.settle(ctx)
-	case stayed:
+	case reelected:
 		n.in.noteMove(s.Subject)
 		return nil
 	}
-	return fmt.Errorf("node %d does not know the step %.80q", n.ID, s.Action)
+	return fmt.Errorf("node %d does not support the step %.80q", n.ID, s.Action)
 }
 
 func (n *attachedNode) settle(ctx context.Context) error {
@@ -206,9 +206,10 @@ func (n *attachedNode) timeOut(ctx context.Context, of subject) error {
 	return txncoordinator.AwaitCompletions(ctx, shard, eventTimeout)
 }
 
-// advance ends with the logs, because an abort may free records for compaction.
+// advance moves the clock and runs the due timers. Log cleanup comes last, because an abort may
+// free records for compaction.
 func (n *attachedNode) advance(ctx context.Context, by time.Duration) error {
-	if err := n.settle(ctx); err != nil { // a load after the jump would start its sessions anew
+	if err := n.settle(ctx); err != nil { // a load after the jump would restart its sessions
 		return err
 	}
 	n.in.clock.Advance(by)

@@ -25,8 +25,8 @@ type handler struct {
 	in *Injector
 }
 
-// A strike is a fault on its way through one request.
-type strike struct {
+// An injection is the application of one fault to one request.
+type injection struct {
 	*Fault
 	r         *network.Request
 	next      func(*network.Request) network.Pending
@@ -63,8 +63,8 @@ func (h handler) Handle(r *network.Request) network.Pending {
 	return s.before()
 }
 
-// match returns the strike of the first rule that matches r, or a response that r gets instead.
-func (in *Injector) match(image *cluster.Image, r *network.Request) (*strike, kmsg.Response) {
+// match returns the injection for the first rule that matches r, or a response to send instead.
+func (in *Injector) match(image *cluster.Image, r *network.Request) (*injection, kmsg.Response) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	c := in.connectionLocked(r)
@@ -79,7 +79,7 @@ func (in *Injector) match(image *cluster.Image, r *network.Request) (*strike, km
 		if refusal := endFetchSession(&f.Rule, req); refusal != nil {
 			return nil, refusal
 		}
-		s := &strike{Fault: f, r: r, selector: newSelector(f.Rule.subject(), req, image)}
+		s := &injection{Fault: f, r: r, selector: newSelector(f.Rule.subject(), req, image)}
 		if s.hit, s.rest = s.selector.splitRequest(withAllTopics(req, image)); s.hit != nil {
 			f.taken++
 			return s, nil
@@ -88,8 +88,8 @@ func (in *Injector) match(image *cluster.Image, r *network.Request) (*strike, km
 	return nil, nil
 }
 
-// before applies the fault instead of the effect, or ahead of it.
-func (s *strike) before() network.Pending {
+// before applies the fault before the request is handled, or instead of handling it.
+func (s *injection) before() network.Pending {
 	s.countHit()
 	s.pause()
 	switch {
@@ -108,7 +108,7 @@ func (s *strike) before() network.Pending {
 }
 
 // after lets the request take effect, and applies the fault to its response.
-func (s *strike) after() network.Pending {
+func (s *injection) after() network.Pending {
 	var refusal kmsg.Response
 	var replace bool
 	if s.Rule.Error != nil {
@@ -136,8 +136,9 @@ func (s *strike) after() network.Pending {
 	return p
 }
 
-// refusal returns the error response for the matching entries, and whether it stands alone.
-func (s *strike) refusal() (resp kmsg.Response, replace bool) {
+// refusal returns the error response for the matching entries, and whether it replaces the whole
+// response.
+func (s *injection) refusal() (resp kmsg.Response, replace bool) {
 	resp, confined := refuse(s.hit, s.Rule.Error.Code, s.Rule.Topic != "")
 	switch s.hit.(type) {
 	case *kmsg.MetadataRequest, *kmsg.ShareFetchRequest, *kmsg.ShareAcknowledgeRequest:
@@ -148,8 +149,8 @@ func (s *strike) refusal() (resp kmsg.Response, replace bool) {
 	return resp, s.rest == nil || s.Rule.Topic != "" && !confined
 }
 
-// answer puts the refusal in the place of the matching entries of p's response.
-func (s *strike) answer(p network.Pending, refusal kmsg.Response, replace bool) network.Pending {
+// answer replaces the matching entries of p's response with the refusal.
+func (s *injection) answer(p network.Pending, refusal kmsg.Response, replace bool) network.Pending {
 	switch req := s.hit.(type) {
 	case *kmsg.ProduceRequest:
 		if req.Acks == 0 {
@@ -179,8 +180,8 @@ func (s *strike) answer(p network.Pending, refusal kmsg.Response, replace bool) 
 	})
 }
 
-// pause waits for the rule's delay. Like a slow broker, it holds up the whole connection.
-func (s *strike) pause() {
+// pause waits for the rule's delay. Like a slow broker, it blocks the whole connection.
+func (s *injection) pause() {
 	if s.Rule.Delay == 0 {
 		return
 	}

@@ -15,7 +15,7 @@ import (
 
 const (
 	maxBodyBytes = 64 << 10
-	maxWait      = time.Minute // less than the HTTP server gives a response
+	maxWait      = time.Minute // below the HTTP server's write timeout
 )
 
 // A statusError is an error with an HTTP status other than 400.
@@ -24,7 +24,7 @@ type statusError struct {
 	error
 }
 
-// ServeHTTP serves /faults and /faults/ID. A nil injector answers that faults are off.
+// ServeHTTP serves /faults and /faults/ID. A nil injector responds that faults are off.
 func (in *Injector) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	result, err := in.serve(w, r)
 	if err != nil {
@@ -66,8 +66,8 @@ func (in *Injector) serve(w http.ResponseWriter, r *http.Request) (result any, e
 	return map[string]any{"rules": all, "now": in.clock.Now().UTC()}, nil
 }
 
-// fromWebPage reports whether a page made a browser send r. The console has no use for the route,
-// so even the port's own origin is refused: DNS rebinding would let any site claim it.
+// fromWebPage reports whether a page made a browser send r. The console does not use the route, so
+// even the port's own origin is refused: DNS rebinding would let any site claim it.
 func fromWebPage(r *http.Request) bool {
 	site := r.Header.Get("Sec-Fetch-Site")
 	return r.Header.Get("Origin") != "" || site != "" && site != "none"

@@ -89,7 +89,7 @@ func TestRouteRefusesWebPages(t *testing.T) {
 	}
 }
 
-func TestSpentRulesMakeRoom(t *testing.T) {
+func TestExhaustedRulesAreEvicted(t *testing.T) {
 	in, rule := New(), Rule{Error: kerr.NotController}
 	for range maxRules {
 		in.Add(rule)

@@ -12,7 +12,7 @@ import (
 	"oncelog/network"
 )
 
-// maxRules bounds the rules of a node. Spent ones make room, oldest first.
+// maxRules bounds the rules of a node. Exhausted rules are evicted, oldest first.
 const maxRules = 1000
 
 // An Injector holds the rules and the clock of one node. It may outlive a restart of that node's
@@ -50,7 +50,7 @@ type Fault struct {
 	key     int16
 	removed chan struct{} // closed by Remove
 
-	taken, hits int // guarded by in.mu; a request that waits for its effect is no hit yet
+	taken, hits int // guarded by in.mu; hits lags while a request is being handled
 }
 
 // Add activates a rule for the requests that arrive from now on.
@@ -75,7 +75,7 @@ func (in *Injector) Add(r Rule) (*Fault, error) {
 	return f, nil
 }
 
-// List returns the rules, including spent ones, oldest first.
+// List returns the rules, including exhausted ones, oldest first.
 func (in *Injector) List() []*Fault {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -97,7 +97,7 @@ func (f *Fault) Remove() {
 	}
 }
 
-// Hits returns the number of requests that have got the fault or are being delayed.
+// Hits returns the number of requests that have received the fault or are being delayed.
 func (f *Fault) Hits() int {
 	f.in.mu.Lock()
 	defer f.in.mu.Unlock()
@@ -135,7 +135,8 @@ func (f *Fault) Wait(ctx context.Context) error {
 	}
 }
 
-// armedLocked reports whether f is waiting for requests like r, whatever they name.
+// armedLocked reports whether f is waiting for requests like r, ignoring its topic, group and
+// transactional id.
 func (f *Fault) armedLocked(r *network.Request) bool {
 	return f.taken != f.Rule.Count && (f.key == anyAPI || f.key == r.Header.Key) &&
 		(f.Rule.ClientID == "" || f.Rule.ClientID == r.Header.ClientID)

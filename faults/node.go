@@ -21,7 +21,7 @@ import (
 	"oncelog/txncoordinator"
 )
 
-// A Node is the parts of a running server that faults act on.
+// A Node holds the parts of a running server that faults act on.
 type Node struct {
 	ID              int32
 	Controller      *cluster.Controller
@@ -31,7 +31,7 @@ type Node struct {
 	ShareState      *coordinator.Host[*sharecoordinator.Machine]
 	SharePartitions *sharepartition.Host
 
-	// Settle returns when all committed metadata is in effect on this node.
+	// Settle blocks until all committed metadata is in effect on this node.
 	Settle func(context.Context) error
 	// Request sends a request to another node.
 	Request func(ctx context.Context, node int32, req kmsg.Request) (kmsg.Response, error)
@@ -100,8 +100,8 @@ func (in *Injector) withNode(
 	return f(ctx, n)
 }
 
-// fromClient reports whether r comes neither from this process nor from another node. Nodes call
-// themselves broker-ID, and their fetchers add a suffix.
+// fromClient reports whether r comes neither from this process nor from another node. Nodes use the
+// client id broker-ID, and their fetchers add a suffix.
 func (n *attachedNode) fromClient(r *network.Request) bool {
 	s := r.Session
 	if s.LocalAddr == nil || s.IsForwarded() || s.Listener.Controller ||
@@ -144,7 +144,7 @@ func (n *attachedNode) runAt(ctx context.Context, node int32, s step) error {
 	}
 	switch failure, ok := stepOf(&resp.(*kmsg.DescribeClusterResponse).UnknownTags); {
 	case !ok:
-		return fmt.Errorf("node %d does not take faults: set test.faults.enable=true on all nodes",
+		return fmt.Errorf("node %d has faults disabled: set test.faults.enable=true on all nodes",
 			node)
 	case len(failure) > 0:
 		return errors.New(string(failure))

@@ -10,14 +10,14 @@ import (
 
 const errorMessage = "Injected by a fault rule."
 
-// identities holds the fields by which a client finds the response to an entry of its request. A
-// bare name or index in a request goes to the first of them that has its type.
+// identities lists the fields by which a client matches a response entry to its request entry. A
+// bare name or index in a request is copied to the first of these fields that has its type.
 var identities = []string{
 	"Topic", "TopicID", "Partition", "Group", "GroupID", "TransactionalID", "Key", "User",
 	"ResourceType", "ResourceName", "MemberID", "InstanceID", "ProducerID", "Feature",
 }
 
-// listSources holds the lists of responses that answer lists of another name.
+// listSources lists the response fields whose request counterparts have a different name.
 var listSources = map[string][]string{
 	"Coordinators":      {"CoordinatorKeys"},
 	"Groups":            {"GroupIDs"},
@@ -28,7 +28,7 @@ var listSources = map[string][]string{
 	},
 }
 
-// unknowns holds the fields that are -1 beside an error, where kmsg's default is 0.
+// unknowns lists the fields that are -1 in an error response, although kmsg's default is 0.
 var unknowns = []string{
 	"BaseOffset", "HighWatermark", "LowWatermark", "Offset", "NodeID", "Port", "ProducerEpoch",
 }
@@ -86,7 +86,8 @@ func dropDetails(resp kmsg.Response) {
 	}
 }
 
-// fill makes the struct out the answer to in, and reports whether it has set any error code.
+// fill builds in out the error response to the struct in, and reports whether it set any error
+// code.
 func (r refuser) fill(out, in reflect.Value) (set bool) {
 	for _, name := range []string{"Topic", "TopicID", "ResourceName"} {
 		r.onlyTopics = r.onlyTopics && !out.FieldByName(name).IsValid()
@@ -123,7 +124,7 @@ func acknowledges(partition reflect.Value) bool {
 	return partition.FieldByName("AcknowledgementBatches").Len() > 0
 }
 
-// entriesFor returns the entries of in that a list of the response answers.
+// entriesFor returns the entries of in that correspond to a list of the response.
 func entriesFor(list string, in reflect.Value) (entries []reflect.Value) {
 	if in.Kind() != reflect.Struct {
 		return nil
@@ -135,7 +136,7 @@ func entriesFor(list string, in reflect.Value) (entries []reflect.Value) {
 			}
 		}
 	}
-	if list == "Topics" { // AlterReplicaLogDirs asks by directory, and is answered by topic
+	if list == "Topics" { // AlterReplicaLogDirs requests by directory, responds by topic
 		for _, dir := range entriesFor("Dirs", in) {
 			entries = append(entries, entriesFor(list, dir)...)
 		}
@@ -179,8 +180,8 @@ func assign(field, v reflect.Value) bool {
 	return true
 }
 
-// merge adds the entries of the struct src to dst. A group or a transaction that both answer for
-// stays one entry.
+// merge adds the entries of the struct src to dst. Entries for the same group or transaction are
+// combined.
 func merge(dst, src reflect.Value) {
 	for f, list := range src.Fields() {
 		if !isEntries(f) || list.Len() == 0 {

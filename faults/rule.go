@@ -17,7 +17,7 @@ import (
 // Always is the Count of a rule that matches until it is removed.
 const Always = -1
 
-// A Rule says which requests get which fault. An empty selector matches every request.
+// A Rule specifies which requests get which fault. An empty selector matches every request.
 type Rule struct {
 	API             string // Kafka's name, such as "Produce", or its key
 	ClientID        string
@@ -103,7 +103,7 @@ func parseAPI(text string) (int16, error) {
 // renamedErrors holds Kafka's names where kerr has others.
 var renamedErrors = map[string]*kerr.Error{"NOT_LEADER_OR_FOLLOWER": kerr.NotLeaderForPartition}
 
-// parseError accepts a name or any number, since clients must cope with codes that they lack.
+// parseError accepts a name or any number, since clients must cope with unknown codes.
 func parseError(text string) (*kerr.Error, error) {
 	if n, err := strconv.ParseInt(text, 10, 16); err == nil {
 		if known := kerr.TypedErrorForCode(int16(n)); known != nil && known.Code == int16(n) {

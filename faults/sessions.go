@@ -11,19 +11,18 @@ import (
 	"oncelog/network"
 )
 
-// Some requests leave out what they are about, because a session or a null list implies it.
+// Some requests omit their topics, because a session or a null list implies them.
 
-// Bounds on what is kept for a connection. The oldest entries go first.
+// Bounds on what is kept for a connection. The oldest entries are evicted first.
 const (
 	maxSharePartitions = 1000
 	maxMoves           = 100
 )
 
-// A connection is what the injector remembers of a client's connection. It is guarded by
-// Injector.mu.
+// A connection is the injector's state for one client connection. It is guarded by Injector.mu.
 type connection struct {
 	shared []sharePartition // of its share session
-	moved  []subject        // whose coordinators have moved since it last asked them
+	moved  []subject        // whose coordinators have moved since its last request to them
 }
 
 type sharePartition struct {
@@ -46,7 +45,8 @@ func (in *Injector) connectionLocked(r *network.Request) *connection {
 	return c
 }
 
-// noteMove makes each open connection look for a coordinator again, although it is still here.
+// noteMove makes each open connection look up the coordinator again, although this node was
+// re-elected.
 func (in *Injector) noteMove(of subject) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -114,7 +114,7 @@ func isSessionError(code int16) bool {
 		code == kerr.FetchSessionTopicIDError.Code
 }
 
-// withShareSession follows the connection's share session. For a ShareFetch, it returns a copy that
+// withShareSession tracks the connection's share session. For a ShareFetch, it returns a copy that
 // lists all partitions of the session.
 func (c *connection) withShareSession(req kmsg.Request) kmsg.Request {
 	fetch, ok := req.(*kmsg.ShareFetchRequest)
@@ -166,8 +166,8 @@ func withAllTopics(req kmsg.Request, image *cluster.Image) kmsg.Request {
 	return &full
 }
 
-// remainder returns what the handler gets of a request that is refused before its effect, or nil.
-func (s *strike) remainder(replace bool) kmsg.Request {
+// remainder returns the part of a refused request that the handler must still serve, or nil.
+func (s *injection) remainder(replace bool) kmsg.Request {
 	if replace {
 		return nil
 	}

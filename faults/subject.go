@@ -11,7 +11,8 @@ import (
 
 // Requests and responses are read by reflection, because kmsg names their fields alike in all APIs.
 
-// A subject is what a part of a message is about, by kind. "" means nothing of that kind.
+// A subject holds the topic, group and transactional id that a part of a message refers to, indexed
+// by kind. "" means none.
 type subject [3]string
 
 const (
@@ -32,8 +33,8 @@ var fieldKinds = map[string]int{
 	"TransactionID": txnKind, "TransactionalID": txnKind, "TransactionalIDs": txnKind,
 }
 
-// isEntries reports whether a field lists what a message asks or answers. What a session forgets is
-// no such list.
+// isEntries reports whether a field lists the entries of a request or response. The forgotten
+// topics of a session do not count.
 func isEntries(f reflect.StructField) bool {
 	if f.Type.Kind() != reflect.Slice || f.Name == "ForgottenTopics" ||
 		f.Name == "ForgottenTopicsData" {

@@ -59,7 +59,7 @@ type conn struct {
 	tls        *tls.Conn // nil on a plaintext connection
 	sasl       saslSession
 	failed     bool         // a failed login has been counted
-	newcomer   *pendingConn // nil once the peer has logged in, or if it need not
+	preAuth    *pendingConn // nil after the login, or if none is required
 
 	// out is owned by the reader while inflight is zero, and by the writer otherwise.
 	out FrameWriter
@@ -159,7 +159,7 @@ func (c *conn) readLoop() (err error) {
 		}
 	}()
 	defer c.frames.admission.release()
-	if c.newcomer != nil && (c.authenticate() != nil || c.conns.settle(c) != nil) {
+	if c.preAuth != nil && (c.authenticate() != nil || c.conns.countAfterLogin(c) != nil) {
 		return errStopReading
 	}
 	if c.stream != nil && c.session.Listener.Controller && c.serveStream() {

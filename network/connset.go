@@ -60,9 +60,9 @@ func (cs *connSet) waitLocked(ctx context.Context) {
 	}
 }
 
-// start adds c and starts its reader. It blocks while the broker or the listener is full. A peer
-// of the protected listener counts for the broker only after its login, because it may take the
-// place of another client.
+// start adds c and starts its reader. It blocks while the broker or the listener is full. A
+// connection to the protected listener counts against the broker's limit only after its login,
+// because it may evict another client.
 func (cs *connSet) start(c *conn) error {
 	listener := c.session.Listener.Name
 	cs.mu.Lock()
@@ -88,7 +88,7 @@ func (cs *connSet) start(c *conn) error {
 		cs.uncounted++
 	}
 	if c.session.Listener.authenticates() {
-		c.newcomer = c.pending.add(c)
+		c.preAuth = c.pending.add(c)
 	}
 	cs.open[c] = struct{}{}
 	cs.perIP[c.ip]++
@@ -103,10 +103,10 @@ func (cs *connSet) start(c *conn) error {
 	return nil
 }
 
-// awaitRoomLocked displaces a rival of c that has not logged in, if it can, and waits for a change.
-func (cs *connSet) awaitRoomLocked(c *conn, rival func(*conn) bool) {
+// awaitRoomLocked evicts an eligible unauthenticated connection, if it can, and waits for a change.
+func (cs *connSet) awaitRoomLocked(c *conn, eligible func(*conn) bool) {
 	ctx := c.ctx
-	if retry := c.pending.displace(rival); retry > 0 {
+	if retry := c.pending.evict(eligible); retry > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, retry)
 		defer cancel()
@@ -114,8 +114,8 @@ func (cs *connSet) awaitRoomLocked(c *conn, rival func(*conn) bool) {
 	cs.waitLocked(ctx)
 }
 
-// settle makes c count after its login. It blocks while the broker is full.
-func (cs *connSet) settle(c *conn) error {
+// countAfterLogin counts c against the broker's limit. It blocks while the broker is full.
+func (cs *connSet) countAfterLogin(c *conn) error {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	for c.uncounted && !c.session.Listener.Uncounted {
@@ -132,7 +132,8 @@ func (cs *connSet) settle(c *conn) error {
 	return nil
 }
 
-// makeRoomLocked reports whether the broker may have another connection. It may close one for that.
+// makeRoomLocked reports whether the broker may have another connection. It may close another
+// connection to make room.
 func (cs *connSet) makeRoomLocked(listener string) bool {
 	if len(cs.open)-cs.uncounted < cs.limits.MaxConnections {
 		return true

@@ -30,6 +30,18 @@
 //
 // # Concurrency
 //
+// Each listening socket has an acceptor goroutine, and each connection a reader. The writer starts
+// with the first request that waits, and ends after the reader, once the queue is empty. Up to 256
+// goroutines hold sockets that exceed a connection rate. On Linux, one more keeps the runtime's
+// sysmon awake under light load. Timer callbacks close idle connections and expire logins and
+// admission slots.
+//
 // No lock of this package is held during a handler, a write or a wait. admissionSlot.mu is acquired
 // before memoryPool.mu, and connSet.mu before pendingSet.mu; the other locks are leaves.
+//
+// # Files
+//
+// Start with handler.go and conn.go. service.go, listener.go and connset.go manage the lifecycle;
+// login.go, sasl.go and pending.go authenticate; frame.go and mute.go read; framewriter.go writes;
+// scheduler.go tunes the Go scheduler.
 package network

@@ -264,7 +264,7 @@ func sniffProtocol(b []byte) string {
 		return "the peer speaks SSH"
 	}
 	if b[0] == 0x16 && b[1] == 3 && b[2] <= 4 {
-		return "the peer wants TLS, and this listener is plaintext; check security.protocol"
+		return "the peer speaks TLS, and this listener is plaintext; check security.protocol"
 	}
 	return ""
 }

@@ -13,7 +13,8 @@ type Handler interface {
 	Route(s *Session, key, version int16) (Route, error)
 
 	// Handle runs the ordered phase of a request. It must do everything that later requests of the
-	// connection may depend on before it returns.
+	// connection may depend on before it returns, because its wait runs only after all earlier
+	// responses.
 	Handle(r *Request) Pending
 
 	// InternalError returns the response, or nil, for a request whose handler panicked.

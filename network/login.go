@@ -17,14 +17,14 @@ var errNotTLS = errors.New(
 // internalErrorAlert is Kafka's answer to plaintext on a TLS listener. Clients recognize it.
 const internalErrorAlert = "\x15\x03\x03\x00\x02\x02\x50"
 
-// authenticate runs the TLS handshake and the first SASL login, as far as the listener has them.
-// It logs a failure and returns errStopReading.
+// authenticate runs the TLS handshake and the first SASL login, if the listener requires them. It
+// logs a failure and returns errStopReading.
 func (c *conn) authenticate() error {
 	l := c.session.Listener
-	defer c.newcomer.finish()
-	ctx := c.newcomer.ctx
+	defer c.preAuth.finish()
+	ctx := c.preAuth.ctx
 	disarm := context.AfterFunc(ctx, c.close)
-	c.session.Principal, c.frames.conn = "", c.newcomer
+	c.session.Principal, c.frames.conn = "", c.preAuth
 
 	var err error
 	if l.TLS != nil {
@@ -40,7 +40,7 @@ func (c *conn) authenticate() error {
 	case err == nil:
 		c.metrics.logins.WithLabelValues(l.Name, "success").Inc()
 		c.watcher.LoggedIn(&c.session)
-		if c.newcomer = nil; c.tls == nil {
+		if c.preAuth = nil; c.tls == nil {
 			c.frames.conn = c.socket
 		}
 		return nil
@@ -59,8 +59,8 @@ func peerLeft(err error) bool {
 
 func (c *conn) handshakeTLS() error {
 	l := c.session.Listener
-	secured := tls.Server(c.newcomer, l.TLS.Config())
-	err := c.newcomer.runHandshake(secured.Handshake)
+	secured := tls.Server(c.preAuth, l.TLS.Config())
+	err := c.preAuth.runHandshake(secured.Handshake)
 	if header, ok := errors.AsType[tls.RecordHeaderError](err); ok && header.Conn != nil {
 		io.WriteString(c.socket, internalErrorAlert)
 		err = errNotTLS

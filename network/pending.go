@@ -18,7 +18,7 @@ const (
 	smallLoginBytes = 24 << 10
 	maxLargeLogins  = 32
 
-	// loginGrace is how long the only login of a source keeps a place that others wait for.
+	// loginGrace is how long the only login from a source is protected from eviction.
 	loginGrace = time.Second
 )
 
@@ -26,24 +26,24 @@ var (
 	errLoginTimeout   = errors.New("no login within connections.max.login.ms")
 	errTooManyPending = errors.New("max.unauthenticated.connections reached")
 	errTooManyLarge   = errors.New("too many large logins at once")
-	errPlaceNeeded    = errors.New("max.connections reached before the login was complete")
+	errEvicted        = errors.New("max.connections reached before the login was complete")
 )
 
 // pendingSet bounds the number, memory and processor time of connections that have not logged in.
-// They use none of the request memory. At a limit, the oldest login of the source that has the most
-// is aborted, so a flood displaces only itself.
+// They use none of the request memory. At a limit, it aborts the oldest login of the source with
+// the most logins, so a flood evicts only its own connections.
 type pendingSet struct {
 	computing chan struct{} // a token for each TLS handshake that is not waiting for its peer
 
 	mu         sync.Mutex // guards the fields below
-	all, large lobby
+	all, large loginGroup
 }
 
 func newPendingSet(limit int) *pendingSet {
 	return &pendingSet{
 		computing: make(chan struct{}, max(runtime.GOMAXPROCS(0)/2, 1)),
-		all:       lobby{limit: limit, bySource: map[string][]*pendingConn{}},
-		large:     lobby{limit: maxLargeLogins, bySource: map[string][]*pendingConn{}},
+		all:       loginGroup{limit: limit, bySource: map[string][]*pendingConn{}},
+		large:     loginGroup{limit: maxLargeLogins, bySource: map[string][]*pendingConn{}},
 	}
 }
 
@@ -57,15 +57,15 @@ func (s *pendingSet) add(c *conn) *pendingConn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if others := s.all.bySource[p.source]; len(others) > 0 {
-		p.turn = others[0].turn
+		p.sourceTokens = others[0].sourceTokens
 	} else {
-		p.turn = make(chan struct{}, cap(s.computing))
+		p.sourceTokens = make(chan struct{}, cap(s.computing))
 	}
 	s.enterLocked(&s.all, p, errTooManyPending)
 	return p
 }
 
-func (s *pendingSet) enterLocked(l *lobby, p *pendingConn, full error) {
+func (s *pendingSet) enterLocked(l *loginGroup, p *pendingConn, full error) {
 	l.bySource[p.source] = append(l.bySource[p.source], p)
 	if l.count++; l.count > l.limit {
 		victim, _ := l.victim(func(*conn) bool { return true })
@@ -79,9 +79,9 @@ func (s *pendingSet) endLocked(p *pendingConn, cause error) {
 	s.large.remove(p)
 }
 
-// displace aborts the login of one eligible connection, unless all are within their grace. It
-// returns when to try again, or 0 if none is eligible.
-func (s *pendingSet) displace(eligible func(*conn) bool) (retry time.Duration) {
+// evict aborts the login of one eligible connection, unless loginGrace protects it. It returns when
+// to try again, or 0 if none is eligible.
+func (s *pendingSet) evict(eligible func(*conn) bool) (retry time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	victim, fromSource := s.all.victim(eligible)
@@ -91,7 +91,7 @@ func (s *pendingSet) displace(eligible func(*conn) bool) (retry time.Duration) {
 	if left := loginGrace - time.Since(victim.began); fromSource == 1 && left > 0 {
 		return left
 	}
-	s.endLocked(victim, errPlaceNeeded)
+	s.endLocked(victim, errEvicted)
 	return loginGrace
 }
 
@@ -101,14 +101,14 @@ func (s *pendingSet) count() int {
 	return s.all.count
 }
 
-// A lobby is a bounded group of logins.
-type lobby struct {
+// A loginGroup is a bounded set of logins in progress.
+type loginGroup struct {
 	limit, count int
 	bySource     map[string][]*pendingConn // oldest first
 }
 
-// victim returns the oldest eligible login of the source that has the most, and how many that has.
-func (l *lobby) victim(eligible func(*conn) bool) (victim *pendingConn, most int) {
+// victim returns the oldest eligible login of the source with the most, and that source's count.
+func (l *loginGroup) victim(eligible func(*conn) bool) (victim *pendingConn, most int) {
 	for _, list := range l.bySource {
 		var oldest *pendingConn
 		n := 0
@@ -124,7 +124,7 @@ func (l *lobby) victim(eligible func(*conn) bool) (victim *pendingConn, most int
 	return victim, most
 }
 
-func (l *lobby) remove(p *pendingConn) {
+func (l *loginGroup) remove(p *pendingConn) {
 	list := l.bySource[p.source]
 	if i := slices.Index(list, p); i >= 0 {
 		l.count--
@@ -138,13 +138,13 @@ func (l *lobby) remove(p *pendingConn) {
 // until finish. After that it passes reads and writes through, for TLS.
 type pendingConn struct {
 	net.Conn
-	owner    *conn
-	source   string
-	began    time.Time
-	ctx      context.Context
-	abort    context.CancelCauseFunc
-	deadline *time.Timer
-	turn     chan struct{} // like pendingSet.computing, for the connections of one source
+	owner        *conn
+	source       string
+	began        time.Time
+	ctx          context.Context
+	abort        context.CancelCauseFunc
+	deadline     *time.Timer
+	sourceTokens chan struct{} // like pendingSet.computing, but per source
 
 	read                   int
 	handshaking, computing bool
@@ -164,19 +164,19 @@ func (p *pendingConn) Read(b []byte) (int, error) {
 
 func (p *pendingConn) Write(b []byte) (int, error) { return p.transfer(p.Conn.Write, b) }
 
-// transfer reads or writes. In a TLS handshake it then waits for its turn to compute, first within
-// its source, so that one source cannot fill the common queue.
+// transfer reads or writes. During a TLS handshake it then acquires a CPU token. It acquires a
+// token of its source first, so that one source cannot fill the shared queue.
 func (p *pendingConn) transfer(f func([]byte) (int, error), b []byte) (int, error) {
 	p.stopComputing()
 	n, err := f(b)
 	if err != nil || !p.handshaking {
 		return n, err
 	}
-	if p.take(p.turn) {
+	if p.take(p.sourceTokens) {
 		if p.computing = p.take(p.owner.pending.computing); p.computing {
 			return n, nil
 		}
-		<-p.turn
+		<-p.sourceTokens
 	}
 	return 0, net.ErrClosed
 }
@@ -194,11 +194,11 @@ func (p *pendingConn) stopComputing() {
 	if p.computing {
 		p.computing = false
 		<-p.owner.pending.computing
-		<-p.turn
+		<-p.sourceTokens
 	}
 }
 
-// runHandshake calls f, which uses p, within the bound on processors.
+// runHandshake calls f, which uses p, under the limit on concurrent handshakes.
 func (p *pendingConn) runHandshake(f func() error) error {
 	p.handshaking = true
 	defer func() {

@@ -16,7 +16,7 @@ const (
 	failureDelay = 2 * time.Second
 	maxPending   = maxLargeLogins + 8
 
-	friend, stranger = "192.0.2.7", "198.51.100.1"
+	goodIP, floodIP = "192.0.2.7", "198.51.100.1"
 )
 
 // listen serves another listener.
@@ -67,7 +67,7 @@ func wantElapsed(t *testing.T, since time.Time, want time.Duration) {
 func TestLoginHasADeadline(t *testing.T) {
 	run(t, 1<<20, func(t *testing.T, h *harness) {
 		l := h.listenSASL()
-		in, late, slow := h.dialTo(l, friend).logIn(1), h.dialTo(l, stranger), h.dialTo(l, stranger)
+		in, late, slow := h.dialTo(l, goodIP).logIn(1), h.dialTo(l, floodIP), h.dialTo(l, floodIP)
 		slow.sendBytes([]byte{0, 0, 1, 0})
 		time.Sleep(loginTimeout - failureDelay/2)
 		slow.sendBytes([]byte{0})
@@ -78,7 +78,7 @@ func TestLoginHasADeadline(t *testing.T) {
 	})
 }
 
-func TestFloodDisplacesOnlyItself(t *testing.T) {
+func TestFloodEvictsOnlyItself(t *testing.T) {
 	large := append(binary.BigEndian.AppendUint32(nil, 512<<10), make([]byte, smallLoginBytes)...)
 	for _, c := range []struct {
 		reason        error
@@ -88,8 +88,8 @@ func TestFloodDisplacesOnlyItself(t *testing.T) {
 	}{
 		{errTooManyPending, 99, 99, nil, maxPending + 1},
 		{errTooManyLarge, 99, 99, large, maxLargeLogins + 2},
-		{errPlaceNeeded, 6, 99, nil, 6},
-		{errPlaceNeeded, 99, 6, nil, 6},
+		{errEvicted, 6, 99, nil, 6},
+		{errEvicted, 99, 6, nil, 6},
 	} {
 		run(t, 1<<20, func(t *testing.T, h *harness) {
 			h.SetLimits(Limits{
@@ -97,7 +97,7 @@ func TestFloodDisplacesOnlyItself(t *testing.T) {
 				PerListener: map[string]int{"SASL": c.listener},
 			})
 			l, began := h.listenSASL(), time.Now()
-			in, early := h.dialTo(l, friend).logIn(1), h.dialTo(l, friend)
+			in, early := h.dialTo(l, goodIP).logIn(1), h.dialTo(l, goodIP)
 			for i := range 2 * maxPending {
 				h.dialTo(l, fmt.Sprintf("2001:db8::%x", i)).sendBytes(c.sends)
 			}
@@ -106,7 +106,7 @@ func TestFloodDisplacesOnlyItself(t *testing.T) {
 			}
 			in.wantServed()
 			early.logIn(100 << 10).wantServed()
-			h.dialTo(l, friend).logIn(1).wantServed()
+			h.dialTo(l, goodIP).logIn(1).wantServed()
 			wantElapsed(t, began, 0)
 			h.wantLog(c.reason.Error())
 		})
@@ -117,25 +117,25 @@ func TestSingleLoginKeepsItsPlaceBriefly(t *testing.T) {
 	run(t, 1<<20, func(t *testing.T, h *harness) {
 		h.SetLimits(Limits{MaxConnections: 1, MaxPerIP: 9})
 		l, began := h.listenSASL(), time.Now()
-		silent, in := h.dialTo(l, stranger), h.dialTo(l, friend).logIn(1)
+		silent, in := h.dialTo(l, floodIP), h.dialTo(l, goodIP).logIn(1)
 		wantElapsed(t, began, loginGrace)
 		silent.wantClosed()
-		h.dialTo(l, stranger)
+		h.dialTo(l, floodIP)
 		time.Sleep(time.Minute)
 		in.wantServed()
 	})
 }
 
-func TestProtectedListenerDisplacesOnlyAfterLogin(t *testing.T) {
+func TestProtectedListenerEvictsOnlyAfterLogin(t *testing.T) {
 	run(t, 1<<20, func(t *testing.T, h *harness) {
 		h.SetLimits(Limits{MaxConnections: 1, MaxPerIP: 9, Protected: "SASL"})
 		l, client := h.listenSASL(), h.dial()
-		h.dialTo(l, stranger).logIn(0).wantClosed()
+		h.dialTo(l, floodIP).logIn(0).wantClosed()
 		client.wantServed()
-		first := h.dialTo(l, friend).logIn(1)
+		first := h.dialTo(l, goodIP).logIn(1)
 		first.wantServed()
 		client.wantClosed()
-		second := h.dialTo(l, friend).logIn(1)
+		second := h.dialTo(l, goodIP).logIn(1)
 		second.send("")
 		second.wantSilence()
 		first.Close()
@@ -147,8 +147,8 @@ func TestFailuresAreLoggedOnceAMinutePerSource(t *testing.T) {
 	run(t, 1<<20, func(t *testing.T, h *harness) {
 		l := h.listenSASL()
 		for range 2 {
-			for _, ip := range []string{friend, stranger} {
-				h.dialTo(l, "192.0.2.99").Close() // a port probe is no failure
+			for _, ip := range []string{goodIP, floodIP} {
+				h.dialTo(l, "192.0.2.99").Close() // a port probe is not a failure
 				h.dialTo(l, ip).logIn(0)
 				h.dialTo(l, ip).logIn(0)
 				h.wantLog(ip)
@@ -160,7 +160,7 @@ func TestFailuresAreLoggedOnceAMinutePerSource(t *testing.T) {
 
 func TestDrainEndsLogins(t *testing.T) {
 	run(t, 1<<20, func(t *testing.T, h *harness) {
-		p := h.dialTo(h.listenSASL(), friend)
+		p := h.dialTo(h.listenSASL(), goodIP)
 		h.Drain(t.Context())
 		p.wantClosed()
 		if synctest.Wait(); len(h.logs) > 0 || len(h.pending.all.bySource) > 0 {

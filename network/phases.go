@@ -12,8 +12,8 @@ type Phases struct {
 	Queue   time.Duration // behind the earlier responses of the connection
 	Wait    time.Duration // in the wait of its Pending
 
-	// Intended is the part of Queue and Wait that the client asked for, with this request or with
-	// an earlier one on the connection.
+	// Intended is the part of Queue and Wait that the client requested, as with a long poll, in
+	// this request or in an earlier one on the connection.
 	Intended time.Duration
 }
 
@@ -24,7 +24,7 @@ type timing struct {
 	handled, dequeued, intended time.Duration
 }
 
-// Phases divides took, the age of r. Only Completed may call it.
+// Phases splits took, the total duration of r, into its phases. Only Completed may call it.
 func (r *Request) Phases(took time.Duration) Phases {
 	t := r.timing
 	if !t.queued {

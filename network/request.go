@@ -24,7 +24,8 @@ type Session struct {
 	IP                    netip.Addr // of the client; zero if it has none
 
 	// Principal is the client's identity, such as "User:alice". Waits read these fields too, so
-	// they must not change after the first login. A later one gives later requests a new Session.
+	// they must not change after the first login. A re-authentication creates a new Session for
+	// later requests.
 	Principal       string
 	Mechanism       string // of SASL, if any
 	DelegationToken bool   // the client logged in with a delegation token
@@ -35,7 +36,7 @@ type Session struct {
 	// SoftwareName and SoftwareVersion are empty until the client sends them in ApiVersions
 	// (KIP-511). Only Route and Handle may access them.
 	SoftwareName, SoftwareVersion string
-	// Referred is when the client was first told to ask another node. Only Handle may access it.
+	// Referred is when the client was first redirected to another node. Only Handle may access it.
 	Referred time.Time
 }
 

@@ -53,7 +53,7 @@ func (c *conn) firstLogin() error {
 	}
 }
 
-// startsReauthentication reports whether r renews a session that has an end (KIP-368). The handler
+// startsReauthentication reports whether r renews a session that expires (KIP-368). The handler
 // rejects any other handshake.
 func (c *conn) startsReauthentication(r *Request) bool {
 	req, ok := r.Body.(*kmsg.SASLHandshakeRequest)
@@ -203,8 +203,8 @@ func (c *conn) exchangeFramed(step LoginStep) (*Identity, error) {
 // refuse ends the connection after the failure delay, with resp as its last response unless nil.
 func (c *conn) refuse(r *Request, resp kmsg.Response, cause error) error {
 	c.noteLoginFailure(cause)
-	if c.newcomer != nil {
-		c.newcomer.deadline.Reset(c.login.FailureDelay + c.login.Timeout)
+	if c.preAuth != nil {
+		c.preAuth.deadline.Reset(c.login.FailureDelay + c.login.Timeout)
 	}
 	if c.pause(c.ctx, c.login.FailureDelay) && resp != nil {
 		c.sendLoginResponse(r, resp)

@@ -17,7 +17,7 @@ func TestRequestKeepsTheLoginUnderWhichItWasRead(t *testing.T) {
 			}
 		}
 		sasl := &SASL{Mechanisms: []string{"M"}, MaxFrameBytes: 1 << 10, Start: start}
-		p := h.dialTo(h.listen(&Listener{Name: "SASL", SASL: sasl}), friend).logIn(1)
+		p := h.dialTo(h.listen(&Listener{Name: "SASL", SASL: sasl}), goodIP).logIn(1)
 		p.send("tell token later")
 		for _, req := range []kmsg.Request{
 			&kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "M"}, &kmsg.SASLAuthenticateRequest{},

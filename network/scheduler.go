@@ -54,8 +54,8 @@ type syncStreak struct{ first, last int64 }
 
 const minSyncStreak = 16
 
-// canSyncInline reports whether no other connection has needed an fsync
-// lately. Inline syncs among several connections raise their tail latency.
+// canSyncInline reports whether no other connection has needed an fsync recently. Inline syncs
+// among several connections raise their tail latency.
 func (s *scheduler) canSyncInline(streak syncStreak) bool {
 	return s.inlineSync &&
 		streak.last-streak.first >= minSyncStreak && streak.last == s.blockedSeq.Load()

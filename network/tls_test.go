@@ -33,7 +33,7 @@ func selfSigned(t testing.TB) *tls.Config {
 
 func TestPlaintextOnTLSListener(t *testing.T) {
 	run(t, 1<<20, func(t *testing.T, h *harness) {
-		p := h.dialTo(h.listen(&Listener{Name: "SSL", TLS: fixedTLS{selfSigned(t)}}), friend)
+		p := h.dialTo(h.listen(&Listener{Name: "SSL", TLS: fixedTLS{selfSigned(t)}}), goodIP)
 		p.send("")
 		if got, _ := io.ReadAll(p); string(got) != internalErrorAlert {
 			t.Errorf("got %x, want an alert", got)
@@ -51,14 +51,14 @@ func TestLeavingDuringAHandshakeIsNoFailure(t *testing.T) {
 			return nil, nil
 		}
 		l := h.listen(&Listener{Name: "SSL", TLS: fixedTLS{config}})
-		p := h.dialTo(l, stranger)
+		p := h.dialTo(l, floodIP)
 		go tls.Client(p, config).Handshake()
 		synctest.Wait()
 		p.Close()
 		close(h.gate)
 		synctest.Wait()
 
-		p = h.dialTo(l, friend)
+		p = h.dialTo(l, goodIP)
 		p.send("")
 		io.ReadAll(p)
 		h.wantLog("this listener requires TLS")
@@ -77,12 +77,12 @@ func TestSourcesTakeTurnsAtHandshakes(t *testing.T) {
 		}
 		defer close(h.gate)
 		l, began := h.listen(&Listener{Name: "SSL", TLS: fixedTLS{config}}), time.Now()
-		h.dialTo(l, stranger).sendBytes([]byte{0x16, 3}) // a silent peer holds no turn
-		for _, ip := range append(slices.Repeat([]string{stranger}, 8), friend) {
+		h.dialTo(l, floodIP).sendBytes([]byte{0x16, 3}) // a silent peer holds no turn
+		for _, ip := range append(slices.Repeat([]string{floodIP}, 8), goodIP) {
 			go tls.Client(h.dialTo(l, ip), config).Handshake()
 			synctest.Wait()
 		}
-		for before := 0; <-hellos != friend; before++ { // a hello may take several turns
+		for before := 0; <-hellos != goodIP; before++ { // a hello may take several turns
 			if synctest.Wait(); len(hellos) > 0 || before == 4 {
 				t.Fatalf("%d handshakes at once, after %d of one source", 1+len(hellos), before)
 			}
@@ -95,7 +95,7 @@ func TestSourcesTakeTurnsAtHandshakes(t *testing.T) {
 func TestLimitsOfALoginEndWithIt(t *testing.T) {
 	run(t, 1<<20, func(t *testing.T, h *harness) {
 		config := selfSigned(t)
-		p := h.dialTo(h.listen(&Listener{Name: "SSL", TLS: fixedTLS{config}}), friend)
+		p := h.dialTo(h.listen(&Listener{Name: "SSL", TLS: fixedTLS{config}}), goodIP)
 		secured := tls.Client(p, config)
 		secured.Handshake()
 		time.Sleep(2 * loginTimeout)

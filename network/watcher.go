@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A Watcher is told what happens on one connection. Its methods must not block, nor keep a request.
+// A Watcher observes the events of one connection. Its methods must not block or retain a request.
 type Watcher interface {
 	// The reader calls these. Closed is the last.
 	LoggedIn(s *Session)
@@ -22,7 +22,7 @@ type Watcher interface {
 	Denied(r *Request, op kmsg.ACLOperation, of kmsg.ACLResourceType, name string)
 }
 
-// NoteDenied tells the watcher of r's connection, if any, that the client lacks a right.
+// NoteDenied reports an authorization failure to the watcher of r's connection, if any.
 func (r *Request) NoteDenied(op kmsg.ACLOperation, of kmsg.ACLResourceType, name string) {
 	if r.conn != nil {
 		r.conn.watcher.Denied(r, op, of, name)

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// maxCounters is the number of counters of one kind from which new clients share counters. A
+// maxCounters is the number of counters of one kind above which new clients share counters. A
 // counter takes at most 500 bytes with the default window.
 const maxCounters = 1 << 16
 

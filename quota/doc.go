@@ -15,4 +15,9 @@
 //
 // A [Manager] is safe for concurrent use. It has no goroutines or timers, and its locks are leaves.
 // The types in rate.go are pure: callers pass the time and the limit.
+//
+// # Files
+//
+// manager.go wraps every handler. rules.go finds a client's quota, and rate.go and counters.go
+// measure its usage. fetch.go, mutations.go and connections.go hold the other kinds of quota.
 package quota

@@ -68,9 +68,9 @@ func (f *Fetch) ChargeSent(size int, now time.Time) time.Duration {
 	return throttle
 }
 
-// chargeResponse withholds a response that exceeds the limit. A response beyond the burst would be
-// withheld forever, as it is by Kafka. It is sent once the rate is below half the limit, and the
-// client then pauses for the whole time that the response is worth.
+// chargeResponse withholds a response that exceeds the limit. Kafka withholds a response that is
+// larger than the burst forever. Here it is sent once the rate is below half the limit, and the
+// client is then throttled for its full size.
 func chargeResponse(
 	r *rate, w window, now instant, size, limit float64,
 ) (throttle time.Duration, send bool) {

@@ -81,8 +81,8 @@ func (l level) ownerOf(c client) entity {
 type account struct {
 	limited bool
 	limit   float64 // per second
-	rule    entity  // has the quota
-	owner   entity  // has the counter
+	rule    entity  // the entity that the quota is set for
+	owner   entity  // the entity whose counter is charged
 	user    string
 }
 

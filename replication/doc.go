@@ -6,18 +6,20 @@
 //
 // A [partition.Leader] proposes to add a follower when its fetch has reached the high watermark,
 // and to remove one that has lagged for replica.lag.time.max.ms. Leaders sends proposals in batches
-// and adopts each answer before the image has it. A proposal ends only when the partition epoch
-// rises. Until then, the high watermark waits for the members of both the old and the new ISR.
+// and applies each response without waiting for the image. A proposal ends only when the partition
+// epoch rises. Until then, the high watermark waits for the members of both the old and the new
+// ISR, even if a retry was rejected. One goroutine sends the proposals until Leaders is closed.
 //
 // # Fetchers
 //
 // A fetcher is one goroutine with one connection to a leader. It sends Fetch in an incremental
 // session (KIP-227) that lists only the partitions whose position has changed, appends the response
-// and fetches again. The position of a fetch acknowledges the records before it.
+// and fetches again. The position of a fetch acknowledges the records before it. Up to 16 workers
+// apply the parts of a response that need an fsync. A fetcher exits when it has no partitions.
 //
-// Each leader gets up to two fetchers. The tail lane has the replicas that keep up. A replica that
-// ends below the leader's high watermark cannot be in sync, and uses the catch-up lane until it has
-// reached it. Large reads therefore never delay an acknowledgement.
+// Each leader gets up to two fetchers. The tail fetcher serves the replicas that keep up. A replica
+// that ends below the leader's high watermark cannot be in sync, and uses the catch-up fetcher
+// until it reaches that offset. Large reads therefore never delay an acknowledgement.
 //
 // # Failures
 //
@@ -31,4 +33,9 @@
 //   - A fetcher changes a replica only through a [partition.Follower], which rejects responses from
 //     an earlier leader epoch or position. A role change therefore never waits for a fetcher.
 //   - Followers.mu is acquired before link.mu. Neither is held during I/O.
+//
+// # Files
+//
+// followers.go assigns replicas to fetchers, fetcher.go is the fetch loop, session.go builds its
+// requests, and link.go holds its connection. leaders.go and isr.go maintain the ISR.
 package replication

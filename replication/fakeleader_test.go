@@ -19,7 +19,7 @@ import (
 )
 
 // A fakeLeader serves the partitions of a log directory over in-memory connections. Its sessions
-// and long polls follow Kafka's rules, and it records what it is asked.
+// and long polls follow Kafka's rules, and it records its requests.
 type fakeLeader struct {
 	t       *testing.T
 	dir     *partition.LogDir

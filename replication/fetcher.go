@@ -22,10 +22,10 @@ const maxDiskWorkers = 16
 // listOffsetsVersion is the version of ListOffsets between brokers.
 const listOffsetsVersion = 7
 
-// A fetcher copies the partitions of one lane. Except for inbox and wake, it is owned by its
+// A fetcher copies partitions from one leader. Except for inbox and wake, it is owned by its
 // goroutine, which exits when no partition is left.
 type fetcher struct {
-	lane
+	fetcherKey
 	owner *Followers
 	inbox []*assignment // given to or taken from this fetcher; guarded by Followers.mu
 	wake  chan struct{} // capacity 1; a signal is dropped if one is pending
@@ -39,16 +39,16 @@ type fetcher struct {
 	resp       kmsg.FetchResponse
 }
 
-func newFetcher(owner *Followers, l lane) *fetcher {
+func newFetcher(owner *Followers, key fetcherKey) *fetcher {
 	f := &fetcher{
-		lane: l, owner: owner, wake: make(chan struct{}, 1),
-		log:     owner.options.Logger.With("leader", l.leader),
+		fetcherKey: key, owner: owner, wake: make(chan struct{}, 1),
+		log:     owner.options.Logger.With("leader", key.leader),
 		session: session{slots: map[partitionKey]*slot{}},
 		req:     kmsg.NewFetchRequest(),
 	}
-	f.link.options, f.link.leader = &owner.options, l.leader
+	f.link.options, f.link.leader = &owner.options, key.leader
 	f.link.clientID = fmt.Sprintf("broker-%d-fetcher-0", owner.options.NodeID)
-	if l.catchUp {
+	if key.catchUp {
 		f.link.clientID = fmt.Sprintf("broker-%d-fetcher-1", owner.options.NodeID)
 	}
 	f.req.Version, f.req.ReplicaState.ID = fetchVersion, owner.options.NodeID
@@ -116,7 +116,7 @@ func (f *fetcher) takeAssignments() bool {
 	if f.session.assigned > 0 || f.session.listed > 0 { // the leader must drop the session too
 		return true
 	}
-	delete(f.owner.mu.fetchers, f.lane)
+	delete(f.owner.mu.fetchers, f.fetcherKey)
 	return false
 }
 
@@ -137,7 +137,8 @@ func (f *fetcher) fetch() error {
 		f.sleep(s.nextRetry)
 		return nil
 	}
-	// A leader holds a long poll although a partition is unknown to it, so fresh ones do not wait.
+	// A leader holds a long poll even if it does not know a partition yet, so a request with fresh
+	// partitions does not wait.
 	wait := time.Duration(0)
 	if !fresh {
 		wait = f.pollDuration()
@@ -281,7 +282,8 @@ func applyConcurrently(updates []update, now time.Time) {
 	workers.Wait()
 }
 
-// finish records the result of an update, and moves the partition to the lane that suits its lag.
+// finish records the result of an update, and moves the partition to the fetcher that suits its
+// lag.
 func (f *fetcher) finish(u *update, now time.Time) {
 	x := u.slot
 	if u.err != nil {
@@ -298,7 +300,7 @@ func (f *fetcher) finish(u *update, now time.Time) {
 	lag := max(0, u.resp.HighWatermark-u.end)
 	x.assignment.lag.Store(lag)
 	if f.catchUp != (lag > 0) {
-		f.owner.switchLane(x.assignment, f)
+		f.owner.switchFetcher(x.assignment, f)
 	}
 }
 

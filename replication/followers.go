@@ -42,12 +42,12 @@ type Followers struct {
 	mu struct {
 		sync.Mutex
 		assigned map[*partition.Partition]*assignment
-		fetchers map[lane]*fetcher
+		fetchers map[fetcherKey]*fetcher
 	}
 }
 
-// A lane identifies a fetcher.
-type lane struct {
+// A fetcherKey identifies a fetcher.
+type fetcherKey struct {
 	leader  int32
 	catchUp bool
 }
@@ -65,7 +65,7 @@ func NewFollowers(o FollowerOptions) *Followers {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	f := &Followers{options: o}
 	f.ctx, f.cancel = context.WithCancel(context.Background())
-	f.mu.assigned, f.mu.fetchers = map[*partition.Partition]*assignment{}, map[lane]*fetcher{}
+	f.mu.assigned, f.mu.fetchers = map[*partition.Partition]*assignment{}, map[fetcherKey]*fetcher{}
 	f.metrics.register(o.Registerer, f.maxLag)
 	return f
 }
@@ -84,7 +84,7 @@ func (f *Followers) Follow(p *partition.Partition, leader, epoch int32) {
 	if leader >= 0 && f.ctx.Err() == nil {
 		a := &assignment{p: p, leader: leader, epoch: epoch}
 		f.mu.assigned[p] = a
-		f.placeLocked(a, lane{leader: leader})
+		f.placeLocked(a, fetcherKey{leader: leader})
 	}
 }
 
@@ -106,12 +106,12 @@ func (f *Followers) endLocked(a *assignment) {
 	a.fetcher = nil
 }
 
-// placeLocked gives an assignment to the fetcher of a lane, which it starts if necessary.
-func (f *Followers) placeLocked(a *assignment, l lane) {
-	to := f.mu.fetchers[l]
+// placeLocked gives an assignment to the fetcher for key, which it starts if necessary.
+func (f *Followers) placeLocked(a *assignment, key fetcherKey) {
+	to := f.mu.fetchers[key]
 	if to == nil {
-		to = newFetcher(f, l)
-		f.mu.fetchers[l] = to
+		to = newFetcher(f, key)
+		f.mu.fetchers[key] = to
 		f.running.Go(to.run)
 	}
 	a.fetcher = to
@@ -119,13 +119,13 @@ func (f *Followers) placeLocked(a *assignment, l lane) {
 	to.link.interrupt()
 }
 
-// switchLane moves an assignment that from still has to the other lane of its leader.
-func (f *Followers) switchLane(a *assignment, from *fetcher) {
+// switchFetcher moves an assignment to the other fetcher of its leader, if from still has it.
+func (f *Followers) switchFetcher(a *assignment, from *fetcher) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if a.fetcher == from && f.ctx.Err() == nil {
 		from.notifyLocked(a)
-		f.placeLocked(a, lane{a.leader, !from.catchUp})
+		f.placeLocked(a, fetcherKey{a.leader, !from.catchUp})
 	}
 }
 

@@ -311,7 +311,7 @@ func TestFollowerMatchesLeaderAfterDivergenceAndOutOfRange(t *testing.T) {
 }
 
 // A replica that is far behind uses a second connection, which is closed once it has caught up.
-func TestBacklogUsesTheCatchUpLane(t *testing.T) {
+func TestBacklogUsesTheCatchUpFetcher(t *testing.T) {
 	withPair(t, func(t *testing.T, c *pair) {
 		c.lead(0, 0)
 		c.follow(0, 0)
@@ -369,7 +369,7 @@ func TestFetcherOutlivesLeaderFaults(t *testing.T) {
 		time.Sleep(time.Second)
 		l.locked(func() { l.silent = false })
 		c.produce(p, 1)
-		c.wantEqualAfter(minPatience+time.Second/2, 0)
+		c.wantEqualAfter(minStallTimeout+time.Second/2, 0)
 
 		l.locked(func() { clear(l.sessions) })
 		time.Sleep(time.Second)

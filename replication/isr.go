@@ -109,7 +109,7 @@ func (l *Leaders) alter(ctx context.Context, changes []isrChange) (ok bool) {
 	}
 	ok = true
 	for _, c := range changes {
-		if !l.settle(c, results[key{c.p.TopicID(), c.p.Index()}]) {
+		if !l.applyResult(c, results[key{c.p.TopicID(), c.p.Index()}]) {
 			l.metrics.failures.Inc()
 			ok = false
 		}
@@ -145,9 +145,9 @@ func (l *Leaders) alterRequest(changes []isrChange) *kmsg.AlterPartitionRequest 
 	return req
 }
 
-// settle applies the result of a change, which is nil if unknown. It reports whether the change
-// succeeded.
-func (l *Leaders) settle(c isrChange, result *kmsg.AlterPartitionResponseTopicPartition) bool {
+// applyResult applies the result of a change, which is nil if unknown. It reports whether the
+// change succeeded.
+func (l *Leaders) applyResult(c isrChange, result *kmsg.AlterPartitionResponseTopicPartition) bool {
 	leader, code := c.p.Leader(), kerr.UnknownServerError.Code
 	if result != nil {
 		code = result.ErrorCode
@@ -157,7 +157,7 @@ func (l *Leaders) settle(c isrChange, result *kmsg.AlterPartitionResponseTopicPa
 		if c.counter != nil {
 			c.counter.Inc()
 		}
-		// At another leader epoch, the ISR is for the image to apply.
+		// At another leader epoch, the ISR is applied from the image instead.
 		if result.LeaderEpoch == c.proposal.LeaderEpoch {
 			leader.Adopt(c.proposal, result.PartitionEpoch, result.ISR)
 		}

@@ -118,9 +118,9 @@ func (l *Leaders) Fetched(p *partition.Partition, r partition.Progress) (settled
 		return false, kerr.NotLeaderForPartition
 	}
 	leader := p.Leader()
-	standing, err := leader.Fetched(r)
-	if standing == partition.Candidate && isActive(b) &&
-		(r.BrokerEpoch < 0 || r.BrokerEpoch == b.Epoch) && !l.doesWithout(p, r.Replica) {
+	status, err := leader.Fetched(r)
+	if status == partition.Candidate && isActive(b) &&
+		(r.BrokerEpoch < 0 || r.BrokerEpoch == b.Epoch) && !l.excludesSuspect(p, r.Replica) {
 		id := r.Replica
 		proposal, held := leader.Admit(id, r.Now)
 		if held {
@@ -128,11 +128,11 @@ func (l *Leaders) Fetched(p *partition.Partition, r partition.Progress) (settled
 		}
 		l.enqueue(isrChange{p: p, proposal: proposal, counter: l.metrics.expands})
 	}
-	return standing == partition.Settled, err
+	return status == partition.Settled, err
 }
 
-// doesWithout reports whether a follower is suspect, and the ISR has its minimum without it.
-func (l *Leaders) doesWithout(p *partition.Partition, id int32) bool {
+// excludesSuspect reports whether a follower is suspect and the ISR is large enough without it.
+func (l *Leaders) excludesSuspect(p *partition.Partition, id int32) bool {
 	if !l.o.Suspect(id) {
 		return false
 	}
@@ -206,7 +206,7 @@ func (l *Leaders) PreferredReplica(p *partition.Partition, rack string, offset i
 		return -1
 	}
 	var buf [4]partition.FollowerOffsets
-	r, _ := p.Leader().Replication(buf[:0]) // a follower has none to offer
+	r, _ := p.Leader().Replication(buf[:0]) // empty if this node follows
 	best := partition.FollowerOffsets{ID: -1, End: -1}
 	for _, f := range r.Followers {
 		if f.InISR && f.Start <= offset && offset <= f.End && f.End > best.End && inRack(f.ID) {

@@ -18,10 +18,11 @@ import (
 )
 
 const (
-	// minPatience is how long a connection may make no progress beyond a request's long poll. It
-	// doubles with each consecutive timeout, up to replica.socket.timeout.ms.
-	minPatience = 3 * time.Second
-	// interruptGrace lets a busy leader respond, which saves an interrupted connection.
+	// minStallTimeout is how long a connection may make no progress beyond a request's long poll.
+	// It doubles with each consecutive timeout, up to replica.socket.timeout.ms.
+	minStallTimeout = 3 * time.Second
+	// interruptGrace gives a busy leader time to respond, so that an interrupt need not close the
+	// connection.
 	interruptGrace = 3 * time.Millisecond
 	// shortPoll is the longest wait that is cheaper than a new connection and session.
 	shortPoll = 10 * time.Millisecond
@@ -39,15 +40,15 @@ type link struct {
 	leader   int32
 	clientID string
 
-	conn      net.Conn    // nil if there is none
-	expires   time.Time   // zero if conn may be used forever
-	stopClose func() bool // detaches conn from the context that closes it
-	in        *bufio.Reader
-	awaiting  bool // no byte of the response has arrived, and the read deadline is set
-	patience  time.Duration
-	lastID    int32
-	out       []byte
-	frame     []byte // the last response
+	conn         net.Conn    // nil if there is none
+	expires      time.Time   // zero if conn may be used forever
+	stopClose    func() bool // detaches conn from the context that closes it
+	in           *bufio.Reader
+	awaiting     bool // no byte of the response has arrived, and the read deadline is set
+	stallTimeout time.Duration
+	lastID       int32
+	out          []byte
+	frame        []byte // the last response
 
 	mu struct {
 		sync.Mutex
@@ -80,7 +81,8 @@ func (l *link) shortenLocked() {
 	}
 }
 
-// connect makes sure that there is a connection that outlasts a request. ctx closes it.
+// connect dials unless the current connection will outlast a request. Canceling ctx closes the
+// connection.
 func (l *link) connect(ctx context.Context) error {
 	if l.conn != nil && (l.expires.IsZero() || time.Now().Before(l.expires)) {
 		return nil
@@ -91,7 +93,7 @@ func (l *link) connect(ctx context.Context) error {
 	conn, lifetime, err := l.options.Connect(dial, l.leader)
 	if err != nil {
 		if dial.Err() != nil {
-			l.patience = 2 * l.timeout()
+			l.stallTimeout = 2 * l.timeout()
 		}
 		return err
 	}
@@ -114,7 +116,7 @@ func (l *link) close() {
 
 func (l *link) timeout() time.Duration {
 	limit := time.Duration(l.options.Config().Int("replica.socket.timeout.ms")) * time.Millisecond
-	return min(max(l.patience, minPatience), limit)
+	return min(max(l.stallTimeout, minStallTimeout), limit)
 }
 
 // request sends req, which the leader may hold for wait, and decodes the response into resp. The
@@ -127,10 +129,10 @@ func (l *link) request(req kmsg.Request, resp kmsg.Response, wait time.Duration)
 	}
 	switch {
 	case err == nil:
-		l.patience = 0
+		l.stallTimeout = 0
 		return nil
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		l.patience = 2 * l.timeout()
+		l.stallTimeout = 2 * l.timeout()
 	}
 	l.close()
 	return err
@@ -161,7 +163,8 @@ func (l *link) exchange(req kmsg.Request, wait time.Duration) error {
 	if cap(l.frame) > readAheadBytes && wait > shortPoll && !time.Now().Before(pollEnd) {
 		l.frame = nil // the leader is idle
 	}
-	// A response exceeds its limit by its headers and one batch, which was once part of a request.
+	// A response may exceed its limit by its headers and one batch, which is no larger than a
+	// request.
 	cfg := l.options.Config()
 	limit := cfg.Int("replica.fetch.response.max.bytes") + 2*cfg.Int("socket.request.max.bytes")
 	frames := protocol.FrameReader{Max: int32(min(limit, math.MaxInt32)), Grow: grow}

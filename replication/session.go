@@ -23,8 +23,8 @@ type backoff struct {
 }
 
 // fail records a failure and returns the delay before the next attempt. The delay is a quarter of
-// the time spent failing, so a recovery is noticed that much later at most. report is true once,
-// when the delay reaches limit.
+// the time spent failing, which bounds how late a recovery is noticed. report is true once, when
+// the delay reaches limit.
 func (b *backoff) fail(now time.Time, limit time.Duration) (delay time.Duration, report bool) {
 	if b.since.IsZero() {
 		b.since = now

@@ -27,7 +27,7 @@ const (
 	defaultTimeout = 10 * time.Second
 )
 
-// A collector is where traces go, and how. It is immutable.
+// A collector holds the address and the options of an OTLP endpoint. It is immutable.
 type collector struct {
 	url      string
 	headers  http.Header
@@ -44,7 +44,7 @@ func (env environment) option(name string) string {
 }
 
 // newCollector returns nil if the variables turn tracing off, or leave no safe way to send. As the
-// specification asks, it warns about an invalid one and goes on without it.
+// specification requires, it warns about an invalid variable and ignores it.
 func newCollector(cfg *config.Broker, env environment, log *slog.Logger) *collector {
 	if env.is("OTEL_SDK_DISABLED", "true") || env.is("OTEL_TRACES_EXPORTER", "none") {
 		log.Info("tracing is turned off by OTEL_SDK_DISABLED or OTEL_TRACES_EXPORTER")
@@ -98,7 +98,7 @@ func (env environment) timeout() (time.Duration, error) {
 	if err != nil {
 		return defaultTimeout, errors.New(envPrefix + "TIMEOUT must be a number of milliseconds")
 	}
-	// 0 means no limit, but a collector that hangs would then end tracing.
+	// 0 means no limit, but a collector that hangs would then block tracing forever.
 	return cmp.Or(time.Duration(millis)*time.Millisecond, defaultTimeout), nil
 }
 

@@ -99,20 +99,23 @@ func (e *exporter) run() {
 				"traces are dropped; check tracing.endpoint and the collector", "error", err)
 			continue
 		}
-		// The collector counts spans and does not name them, so the traces get their share.
+		// The collector reports only a count of rejected spans, so traces are counted in
+		// proportion.
 		spans, reason := partialSuccess(answer)
 		all := countSpans(traces)
 		rejected := math.Ceil(float64(min(spans, all)) * float64(len(traces)) / float64(all))
 		e.rejected.Add(rejected)
 		e.sent.Add(float64(len(traces)) - rejected)
 		if spans > 0 || reason != "" {
-			e.log.Log(e.ctx, e.warnings.Level("partial", nil), "the collector objects to traces",
+			e.log.Log(e.ctx, e.warnings.Level("partial", nil),
+				"the collector rejected spans or sent a warning",
 				"rejectedSpans", spans, "reason", fmt.Sprintf("%.200s", reason))
 		}
 	}
 }
 
-// deliver posts body until the collector takes it or refuses it for good, and returns the response.
+// deliver posts body until the collector accepts it or rejects it permanently, and returns the
+// response.
 func (e *exporter) deliver(body []byte) ([]byte, error) {
 	deadline := time.Now().Add(retryFor)
 	for backoff := firstBackoff; ; backoff *= 2 {
@@ -130,7 +133,8 @@ func (e *exporter) deliver(body []byte) ([]byte, error) {
 	}
 }
 
-// post makes one attempt. pause is the least time before another, or negative if none may follow.
+// post makes one attempt. pause is the minimum delay before a retry, or negative if the error is
+// not retriable.
 func (e *exporter) post(body []byte) (answer []byte, pause time.Duration, err error) {
 	c := e.collector
 	req, err := http.NewRequestWithContext(e.ctx, http.MethodPost, c.url, bytes.NewReader(body))

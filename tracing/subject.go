@@ -12,7 +12,7 @@ const (
 	maxVisited = 20_000 // values of one message, which bounds the time spent on a huge one
 )
 
-// A subject is what a request and its response name.
+// A subject holds the names and the first error code in a request and its response.
 type subject struct {
 	topics                 []string
 	group, transactionalID string

@@ -22,7 +22,7 @@ type Options struct {
 	Registerer prometheus.Registerer
 }
 
-// A Tracer judges completed requests. It is safe for concurrent use.
+// A Tracer counts and traces slow requests. It is safe for concurrent use.
 type Tracer struct {
 	threshold time.Duration
 	rate      float64
@@ -38,8 +38,7 @@ type Tracer struct {
 	}
 }
 
-// New returns a tracer. The error is always nil: what is wrong with the collector's environment
-// variables is logged.
+// New returns a tracer. The error is always nil: invalid environment variables are only logged.
 func New(o Options) (*Tracer, error) {
 	t := &Tracer{
 		threshold: time.Duration(o.Config.Int("slow.request.ms")) * time.Millisecond,
@@ -62,7 +61,8 @@ func New(o Options) (*Tracer, error) {
 	return t, nil
 }
 
-// Completed judges a request of age took. It must be called from network.Handler.Completed.
+// Completed checks whether a request that took the given time was slow. It must be called from
+// network.Handler.Completed.
 func (t *Tracer) Completed(r *network.Request, took time.Duration) {
 	if took < t.threshold {
 		return
@@ -90,7 +90,7 @@ func (t *Tracer) sample(now time.Time) bool {
 	return t.mu.traced <= t.perSecond
 }
 
-// Close gives the queued traces a moment to leave, and drops all later ones.
+// Close waits briefly for the queued traces to be sent, and drops all later ones.
 func (t *Tracer) Close() {
 	if t.exporter != nil {
 		t.exporter.close()

@@ -55,7 +55,7 @@ func (g *Guard) handleAudited(r *network.Request, next Handler, audit auditor) n
 	return pending
 }
 
-// AuditConsole logs an action of the console, also on an open broker. Not every one is a request
+// AuditConsole logs a console action, even on an unsecured broker. Some actions send no request
 // that is audited by itself.
 func (g *Guard) AuditConsole(principal string, source netip.Addr, details ...any) {
 	if g.audit.enabled(slog.LevelInfo) {
@@ -69,7 +69,7 @@ func (g *Guard) AuditConsole(principal string, source netip.Addr, details ...any
 type trail struct {
 	g       *Guard
 	client  client
-	unknown bool // the response does not tell whether the changes took effect
+	unknown bool // the response does not show whether the changes took effect
 	inert   bool // the changes have no effect, whatever their outcome
 }
 

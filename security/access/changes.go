@@ -252,7 +252,7 @@ func auditOffsetCommit(t trail, req *kmsg.OffsetCommitRequest, resp *kmsg.Offset
 	}
 	if outcome, failed := t.outcome(failure); failed {
 		t.add(failure, "group", req.Group)
-	} else if t.client.console { // no consumer; and its requests have no port to tell them apart
+	} else if t.client.console { // not a consumer, and has no port to identify it
 		t.add(failure, "group", req.Group, "partitions", partitions, "offsets", stored)
 	} else if len(req.Topics) > 0 {
 		what := [...]string{fmt.Sprint(t.client.addr), clip(req.Group), outcome}

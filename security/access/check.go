@@ -73,7 +73,7 @@ func (c check) subject() security.Subject {
 	return security.Subject{Principal: c.r.Session.Principal, Addr: c.r.Session.IP}
 }
 
-// allows reports whether the client has a right. It leaves no trace.
+// allows reports whether the client has a right, without counting or logging a denial.
 func (c check) allows(op kmsg.ACLOperation, res security.Resource) bool {
 	return c.g.authorizer.Authorize(c.im.ACLs(), c.subject(), op, res).Allowed
 }
@@ -103,7 +103,7 @@ func (c check) require(op kmsg.ACLOperation, res security.Resource) *refusal {
 	return clusterDenied
 }
 
-// holds is like require for a right that has an alternative, so its absence is no denial.
+// holds is like require for a right that has an alternative, so its absence is not a denial.
 func (c check) holds(op kmsg.ACLOperation, res security.Resource) bool {
 	return c.allows(op, res) && c.require(op, res) == nil
 }

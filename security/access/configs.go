@@ -86,7 +86,7 @@ func splitConfigs[T any](
 	})
 }
 
-// requireAlterConfigs follows two oddities of Kafka: a controller's loggers require CLUSTER_ACTION,
+// requireAlterConfigs follows two quirks of Kafka: a controller's loggers require CLUSTER_ACTION,
 // and a broker denies its own resources without a message.
 func (c check) requireAlterConfigs(o configOwner) *refusal {
 	loggers := o.kind == kmsg.ConfigResourceTypeBrokerLogger

@@ -12,8 +12,10 @@
 //
 //   - A request for an API without a rule closes the connection.
 //   - A denial is the same whether or not the named resource exists.
-//   - A rule answers an unknown topic ID itself, because the topic could appear before the handler
+//   - A rule rejects an unknown topic ID itself, because the topic could appear before the handler
 //     looks it up. A known ID never changes its name.
+//   - A handler may receive an empty list, because a rule removed every entry. It must not treat
+//     that as "all".
 //   - An allowed Produce or Fetch allocates nothing here.
 //   - In-process requests are trusted.
 //
@@ -24,4 +26,9 @@
 //
 // A decision reads one immutable image. The only locks are those that limit the logs; they are
 // leaves.
+//
+// # Files
+//
+// Start with matrix.go and check.go. The rules are grouped by area, such as records.go and
+// topics.go. audit.go, changes.go and log.go write the audit log.
 package access

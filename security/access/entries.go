@@ -3,7 +3,7 @@ package access
 import "slices"
 
 // These functions never write to the arrays of a request or a response. The audit log still reads
-// the former, and the duplicate entries of the latter share theirs.
+// those of the request, and duplicate entries of a response share their arrays.
 
 // A refused is an entry of a request with the reason for its removal.
 type refused[T any] struct {
@@ -11,8 +11,8 @@ type refused[T any] struct {
 	why   *refusal
 }
 
-// split removes and returns the entries that judge refuses. It allocates only if there are any. The
-// list does not become nil, which often selects everything.
+// split removes and returns the entries that the callback refuses. It allocates only if there are
+// any. The list does not become nil, which often selects everything.
 func split[T any](entries *[]T, judge func(T) *refusal) (removed []refused[T]) {
 	all := *entries
 	for i, e := range all {

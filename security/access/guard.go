@@ -26,7 +26,8 @@ type Options struct {
 	Registerer  prometheus.Registerer
 }
 
-// A Guard stands between the clients and the handlers. It is safe for concurrent use.
+// A Guard authorizes and audits requests before they reach the handlers. It is safe for concurrent
+// use.
 type Guard struct {
 	authorizer *security.Authorizer // nil allows everything
 	image      func() *cluster.Image
@@ -126,7 +127,8 @@ func (g *Guard) Authorized(r *network.Request, op kmsg.ACLOperation, res securit
 	return g.trusts(r) || g.check(r, nil).require(op, res) == nil
 }
 
-// Allows is like [Guard.Authorized], but leaves no trace. It is for filtering lists.
+// Allows is like [Guard.Authorized], but neither counts nor logs a denial. It is for filtering
+// lists.
 func (g *Guard) Allows(r *network.Request, op kmsg.ACLOperation, res security.Resource) bool {
 	return g.trusts(r) || g.check(r, nil).allows(op, res)
 }

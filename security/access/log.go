@@ -37,7 +37,8 @@ type limitedLog struct {
 	limiter *loglimit.Limiter // by principal
 }
 
-// newLimitedLog has the limits for the lines that clients can cause without changing anything.
+// newLimitedLog returns a rate-limited log, for lines that clients can cause without changing
+// anything.
 func newLimitedLog(log *slog.Logger) limitedLog {
 	return limitedLog{log, &loglimit.Limiter{Window: time.Minute, Lines: 300, LinesPerClient: 30}}
 }

@@ -101,8 +101,8 @@ func replicaID(req *kmsg.FetchRequest) *int32 {
 	return &req.ReplicaID
 }
 
-// isolate makes a consumer of a client without CLUSTER_ACTION. Other replica IDs see beyond the
-// high watermark.
+// isolate treats a client without CLUSTER_ACTION as a consumer, whatever replica ID it sends. Other
+// replica IDs can read beyond the high watermark.
 func (c check) isolate(replicaID *int32) {
 	const consumer = -1
 	if *replicaID != consumer && !c.allows(opClusterAction, Cluster) {

@@ -9,7 +9,7 @@ import (
 // denyShareState fails every partition of a request to the share coordinator. Its five APIs have
 // the same structure.
 func denyShareState(req kmsg.Request, why *refusal) kmsg.Response {
-	// mirror gives out one element for each of in's in the named list.
+	// mirror builds the named list of out, with one element for each element of the input's list.
 	mirror := func(in, out reflect.Value, list string, fill func(in, out reflect.Value)) {
 		in, out = in.FieldByName(list), out.FieldByName(list)
 		out.Set(reflect.MakeSlice(out.Type(), in.Len(), in.Len()))

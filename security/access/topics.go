@@ -16,7 +16,7 @@ var (
 )
 
 // metadata requires DESCRIBE on each topic. To create a missing one, it also requires CREATE on the
-// cluster or the topic. It judges the response, in which topic IDs are resolved; the handler's only
+// cluster or the topic. It checks the response, in which topic IDs are resolved; the handler's only
 // effect goes through [Guard.AdmitAutoCreation].
 func metadata(c check, req *kmsg.MetadataRequest) network.Pending {
 	type result = kmsg.MetadataResponseTopic

@@ -45,19 +45,19 @@ type HTTP struct {
 	// Audit logs a change that a user has made in the console. The server sets it.
 	Audit func(principal string, source netip.Addr, details ...any)
 
-	// PagesOnly means that only the console's pages need a login, because a Kafka listener asks for
+	// PagesOnly means that only the console's pages need a login, because a Kafka listener requires
 	// one and the port has no protocol of its own. Authenticate is nil if no user has a password.
 	PagesOnly bool
 }
 
-// HTTP returns the checks of the HTTP port. If the port asks for a password or a certificate,
+// HTTP returns the checks of the HTTP port. If the port requires a password or a certificate,
 // allows decides on each request.
 func (ls *Listeners) HTTP(allows func(*network.Session) bool) (h HTTP) {
 	l, server := httpListener(ls.opts.Config), ls.tls[config.HTTPListener]
 	if l.UsesTLS() {
 		h.TLS = server.Config()
 	}
-	h.PagesOnly = !ls.opts.Config.IsSet("http.security.protocol") && ls.asksForIdentity()
+	h.PagesOnly = !ls.opts.Config.IsSet("http.security.protocol") && ls.requiresIdentity()
 	switch {
 	case l.UsesSASL(), h.PagesOnly && slices.ContainsFunc(ls.sasl, hasPasswords):
 		h.Authenticate = sasl.NewPasswords(ls.credentials, ls.sasl...).Check
@@ -85,8 +85,8 @@ func (ls *Listeners) HTTP(allows func(*network.Session) bool) (h HTTP) {
 	return h
 }
 
-// asksForIdentity reports whether a Kafka listener asks for a login or a client certificate.
-func (ls *Listeners) asksForIdentity() bool {
+// requiresIdentity reports whether a Kafka listener uses a login or a client certificate.
+func (ls *Listeners) requiresIdentity() bool {
 	cfg := ls.opts.Config
 	return slices.ContainsFunc(slices.Concat(cfg.Listeners(), cfg.ControllerListeners()),
 		func(l config.Listener) bool {

@@ -36,8 +36,8 @@ type Listeners struct {
 	http        atomic.Pointer[config.Broker] // the HTTP port's current settings
 }
 
-// static returns cfg without its dynamic settings. SASL uses no others, because anyone may have
-// stored some while the broker was open.
+// static returns cfg without its dynamic settings. SASL ignores dynamic settings, because anyone
+// could store them while the broker was unsecured.
 func static(cfg *config.Broker) *config.Broker { return cfg.WithDynamic(nil, nil) }
 
 // Secure sets the TLS and SASL of the listeners, which must not be served yet.

@@ -115,7 +115,7 @@ func (c *Client) Login(
 	return lifetime, nil
 }
 
-// refused is a broker's error code with a better text than the code's own.
+// refused is a broker's error code with a more specific message.
 type refused struct {
 	code error
 	text string

@@ -9,7 +9,7 @@ import (
 	"slices"
 )
 
-// decoyModels is how many stored credentials are candidates for the shape of a decoy.
+// decoyModels is the number of stored credentials whose shape a decoy may copy.
 const decoyModels = 16
 
 // shape is what a salt and its iterations reveal about the tool that chose them.

@@ -10,7 +10,11 @@
 //     for an unknown user and a wrong password, at the same step.
 //   - A listener accepts signed tokens or unsigned tokens, never both. Keys come only from the
 //     configured URL, never from a token.
-//   - Peers cannot cause unbounded work: password hashing and key fetches are paced.
+//   - Peers cannot cause unbounded work: password hashing and key fetches are rate-limited.
 //
-// The only goroutine fetches a key set, and a login starts it. All locks are leaves.
+// A listener has at most one goroutine, which a login starts to fetch the key set. All locks are
+// leaves.
+//
+// Start with server.go and client.go. plain.go, scram.go and oauth.go are the mechanisms, jaas.go
+// parses their settings, keyset.go and jwk.go load signing keys, and passwords.go serves HTTP.
 package sasl

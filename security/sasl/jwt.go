@@ -70,7 +70,7 @@ func decodePart(part string) ([]byte, bool) {
 
 type claims map[string]any
 
-// time returns a date. A far one is moved closer, so that the time until then fits a Duration.
+// time returns a date. A distant date is clamped, so that the time until then fits in a Duration.
 func (c claims) time(name string) (time.Time, bool) {
 	seconds, ok := c[name].(float64)
 	return time.UnixMilli(int64(min(max(seconds, 0), 1<<33) * 1000)), ok

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// fetchInterval is the least time between fetches, whatever key ids peers send.
+	// fetchInterval is the minimum time between fetches, whatever key ids peers send.
 	fetchInterval = time.Second
 	// fetchWait is how long a login waits for a fetch.
 	fetchWait = 3 * time.Second

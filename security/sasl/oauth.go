@@ -19,7 +19,7 @@ const (
 	unsecuredKey     = oauthPrefix + "allow.unsecured"
 	unsecuredHandler = "oauthbearer.internals.unsecured." +
 		"OAuthBearerUnsecuredValidatorCallbackHandler"
-	// maxBearerMessage bounds the JSON that is parsed for a stranger.
+	// maxBearerMessage bounds the JSON that is parsed for an unauthenticated client.
 	maxBearerMessage = 64 << 10
 )
 
@@ -61,7 +61,8 @@ func newValidator(
 		return nil, fmt.Errorf("%s excludes unsigned tokens: remove %s or the unsecured handler "+
 			"class", jwksKey, unsecuredKey)
 	case cfg.String(jwksKey) != "":
-		// Kafka's own login often has an unsecuredLogin option here. It opens nothing.
+		// Kafka's own login often has an unsecuredLogin option here. It does not enable unsigned
+		// tokens.
 		return v, v.useKeys(cfg, options, log)
 	case handler != "" && handler != unsecuredHandler:
 		return nil, fmt.Errorf("the class in %s needs %s", handlerKey, jwksKey)

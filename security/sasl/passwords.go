@@ -10,11 +10,11 @@ import (
 )
 
 const (
-	// hashRest is the pause after a hash in units of its duration, which leaves a hasher a quarter
-	// of one core. maxHashRest keeps a suspended process from pausing for long afterwards.
-	hashRest    = 3
-	maxHashRest = 250 * time.Millisecond
-	maxCached   = 4096
+	// hashPause is the pause after a hash, as a multiple of its duration. It limits a hasher to a
+	// quarter of one core. maxHashPause keeps a process that was suspended from pausing for long.
+	hashPause    = 3
+	maxHashPause = 250 * time.Millisecond
+	maxCached    = 4096
 )
 
 // Passwords checks passwords that arrive in the clear, as in HTTP basic authentication. It is safe
@@ -32,8 +32,8 @@ func NewPasswords(credentials Credentials, servers ...*Server) *Passwords {
 	return &Passwords{credentials: credentials, servers: servers, key: []byte(rand.Text())}
 }
 
-// Check reports whether the password is the user's. Unless it has been right before, it waits for
-// its turn to be hashed, and Check returns an error if ctx ends first.
+// Check reports whether the password is the user's. Verified passwords are cached. Any other
+// password is queued for hashing, and Check returns an error if ctx ends first.
 func (p *Passwords) Check(ctx context.Context, user, password string) (bool, error) {
 	if user == "" || password == "" {
 		return false, nil
@@ -85,7 +85,7 @@ func (h *hasher) acquire(ctx context.Context) (release func(), err error) {
 	}
 	start := time.Now()
 	return func() {
-		time.AfterFunc(min(hashRest*time.Since(start), maxHashRest), func() { <-h.slot })
+		time.AfterFunc(min(hashPause*time.Since(start), maxHashPause), func() { <-h.slot })
 	}, nil
 }
 
@@ -108,7 +108,7 @@ func (h *hasher) derive(
 	return c, err
 }
 
-// cache is a concurrent map that starts over when it is full. The zero value is ready for use.
+// cache is a concurrent map that is cleared when it is full. The zero value is ready for use.
 type cache[V any] struct {
 	mu      sync.Mutex
 	entries map[string]V

@@ -35,7 +35,7 @@ func (s *scanner) more() bool {
 	for {
 		before := len(s.rest)
 		s.rest = strings.TrimLeftFunc(s.rest, blank)
-		apart := len(s.rest) < before || before == len(s.text) // a#b is no comment
+		apart := len(s.rest) < before || before == len(s.text) // a#b is not a comment
 		switch {
 		case strings.HasPrefix(s.rest, "//"), apart && strings.HasPrefix(s.rest, "#"):
 			s.rest = strings.TrimLeftFunc(s.rest, func(r rune) bool { return r != '\n' })

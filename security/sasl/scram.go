@@ -108,7 +108,8 @@ func (s *scramServer) login(ctx context.Context, message string) (outcome, error
 func (s *scramServer) token(
 	ctx context.Context, id string, c Credential,
 ) (Credential, Identity, error) {
-	// With the salt of a user's decoy, a peer could compare the two to tell who exists.
+	// If this decoy had the salt of a user's decoy, a peer could compare them to learn which users
+	// exist.
 	c.Salt, c.Iterations = expand(s.credentials.Seed(), 24, "token", id), defaultIterations
 	token, ok := s.credentials.Token(id)
 	if !ok || len(token.HMAC) == 0 || !time.Now().Before(token.Expiry) {

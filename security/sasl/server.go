@@ -43,7 +43,7 @@ type Token struct {
 	Expiry time.Time
 }
 
-// Credentials gives the current users and tokens. It must be safe for concurrent use. Mechanisms
+// Credentials supplies the current users and tokens. It must be safe for concurrent use. Mechanisms
 // are numbered as in the protocol: 1 is SHA-256 and 2 is SHA-512.
 type Credentials interface {
 	Scram(user string, mechanism int8) (Credential, bool)
@@ -52,7 +52,8 @@ type Credentials interface {
 	// Token returns a token, even if it has expired.
 	Token(id string) (Token, bool)
 	// Seed returns the key for the salts of unknown users. It should survive restarts and be
-	// unknown to strangers. It must not depend on a password, which the salts would help to guess.
+	// unknown to unauthenticated clients. It must not depend on a password, which the salts would
+	// help to guess.
 	Seed() []byte
 }
 
@@ -106,7 +107,7 @@ var errAuthorizationID = &refusal{
 	"the authorization id is not the user name",
 }
 
-// Message returns what the peer is told about an error of Step.
+// Message returns the text that the peer receives for an error of Step.
 func Message(err error, mechanism string, reauthentication bool) string {
 	if r, ok := errors.AsType[*refusal](err); ok {
 		return r.message

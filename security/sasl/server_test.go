@@ -373,7 +373,7 @@ func TestPasswords(t *testing.T) {
 		release()
 		start := time.Now()
 		users.set("alice", "new")
-		if check("alice", secret, false, nil); time.Since(start) != maxHashRest {
+		if check("alice", secret, false, nil); time.Since(start) != maxHashPause {
 			t.Errorf("the hasher rested for %v", time.Since(start))
 		}
 		delete(users.users, "only512")

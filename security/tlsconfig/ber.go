@@ -10,8 +10,8 @@ const (
 	maxNesting  = 32
 )
 
-// unmarshalBER is like asn1.Unmarshal, but also takes what Bouncy Castle writes: open lengths, and
-// octet strings in pieces.
+// unmarshalBER is like asn1.Unmarshal, but also accepts what Bouncy Castle writes: indefinite
+// lengths and constructed octet strings.
 func unmarshalBER(data []byte, into any) error {
 	tag, content, _, ok := readBER(data, 0)
 	if !ok {

@@ -8,4 +8,7 @@
 //
 // Invariants: a Server always holds a complete, validated configuration, and no error contains a
 // password or a part of a store.
+//
+// Start with server.go and client.go. store.go, pem.go and pkcs12.go decode stores, and pbe.go
+// decrypts them. name.go and rules.go derive principals, and issuer.go issues certificates.
 package tlsconfig

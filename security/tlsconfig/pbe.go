@@ -32,7 +32,8 @@ const (
 
 	maxIterations = 5_000_000 // as in Java
 
-	// nullPassword stands for none at all, as in Java. An empty one has its two final zeros.
+	// nullPassword means no password, as in Java. An empty password differs: it is encoded as two
+	// zero bytes.
 	nullPassword = "\x00"
 
 	forKey, forIV, forMAC = 1, 2, 3

@@ -11,7 +11,7 @@ import (
 	"slices"
 )
 
-// The structures of RFC 7292. No Go library reads all the stores that Java does, or tells which
+// The structures of RFC 7292. No Go library reads all the stores that Java does, or reports which
 // certificate belongs to a key and which is trusted.
 type (
 	pfx struct {

@@ -18,15 +18,15 @@ import (
 const (
 	// rereadInterval is the minimum time between two reads of the files.
 	rereadInterval = time.Second
-	// settleTime is how long files must be unmodified. A PEM file that is still being written can
-	// be valid and lack certificates.
+	// settleTime is how long files must be unmodified before they are loaded. A PEM file that is
+	// still being written can be valid and lack certificates.
 	settleTime = 200 * time.Millisecond
 	// expiryNotice is how long before a certificate expires the daily warnings begin.
 	expiryNotice = 30 * 24 * time.Hour
 )
 
-// Server is the TLS configuration of one listener. It follows its files and dynamic settings, and
-// is a prometheus.Collector. It is safe for concurrent use.
+// Server is the TLS configuration of one listener. It reloads when its files or dynamic settings
+// change, and is a prometheus.Collector. It is safe for concurrent use.
 type Server struct {
 	log     *slog.Logger
 	rules   []rule
@@ -228,8 +228,9 @@ func (s *Server) build(snap *snapshot, now time.Time) (*material, error) {
 	return m, nil
 }
 
-// checkDates rejects a certificate that clients would reject. The one in use always passes, so that
-// it does not block a new truststore. At startup, one that will become valid is better than none.
+// checkDates rejects a certificate that clients would reject. The certificate in use always passes,
+// so that it does not block a new truststore. At startup, a certificate that is not valid yet is
+// accepted.
 func (s *Server) checkDates(leaf *x509.Certificate, now time.Time) error {
 	old := s.current.Load()
 	switch {

@@ -34,7 +34,7 @@ type store struct {
 	skipped []error // why entries are unusable
 }
 
-// An entry is a key, with what its store says about its certificates.
+// An entry is a key, with the certificates that its store associates with it.
 type entry struct {
 	crypto.Signer
 	chain [][]byte // as stored with the key; nil if it has to be found
@@ -103,7 +103,7 @@ func (s *store) addKey(key any, err error) error {
 	return nil
 }
 
-// addEntry is like addKey for a store, which may have further keys than the one that is meant.
+// addEntry is like addKey for a store, which may contain other keys than the intended one.
 func (s *store) addEntry(key any, err error, e entry) error {
 	if err = s.addKey(key, err); errors.Is(err, errKeyType) {
 		s.skipped = append(s.skipped, err)
@@ -223,7 +223,7 @@ func (s *store) chainOf(key entry) []*x509.Certificate {
 		last := certs[i]
 		chain = append(chain, last)
 		i = find(func(c *x509.Certificate) bool {
-			sameKey := func(link *x509.Certificate) bool { // a renewal of a link is no issuer
+			sameKey := func(link *x509.Certificate) bool { // a renewed certificate is not an issuer
 				return bytes.Equal(link.RawSubjectPublicKeyInfo, c.RawSubjectPublicKeyInfo) &&
 					bytes.Equal(link.RawIssuer, c.RawIssuer)
 			}

@@ -111,5 +111,6 @@
 //		})
 //	}
 //
-// The module's docs/topologies.md covers joins, windows, databases, upgrades and metrics.
+// The module's docs/topologies.md covers joins, windows, databases and upgrades, and
+// docs/topologies-reference.md covers metrics, failures and formats.
 package topology

@@ -8,7 +8,10 @@ import (
 	"testing"
 )
 
-const manualPage = "../docs/topologies.md"
+const (
+	manualPage    = "../docs/topologies.md"
+	referencePage = "../docs/topologies-reference.md"
+)
 
 // excerpts returns the first group of each match of pattern in a file. There must be one.
 func excerpts(t *testing.T, path, pattern string) (found []string) {
@@ -46,8 +49,8 @@ func TestManualShowsTestedCode(t *testing.T) {
 }
 
 func TestManualListsEveryMetric(t *testing.T) {
-	listed := excerpts(t, manualPage, "(?m)^\\| `topology_(\\w+)`")
+	listed := excerpts(t, referencePage, "(?m)^\\| `topology_(\\w+)`")
 	if defined := excerpts(t, "metrics.go", `\{"(\w+)", "[A-Z]`); !slices.Equal(listed, defined) {
-		t.Errorf("%s lists %v, want %v", manualPage, listed, defined)
+		t.Errorf("%s lists %v, want %v", referencePage, listed, defined)
 	}
 }

@@ -76,7 +76,7 @@ func Load(o config.LoadOptions, change *Change) (*Node, error) {
 }
 
 var errClustered = errors.New(`"broker secure" locks only a single node: ` +
-	`see "Secure a cluster" in operations.md`)
+	`see "Secure a cluster" in cluster.md`)
 
 // checkSingle keeps locks away from clustered nodes, which could not log in at each other.
 func (n *Node) checkSingle(base *config.Broker, change *Change) error {

@@ -46,7 +46,7 @@ type Change struct {
 // NotLocked is the error for a command that needs a lock.
 func (n *Node) NotLocked() error {
 	if n.Config.Clustered() {
-		return errors.New(`a cluster has no lock: see "Secure a cluster" in operations.md, and ` +
+		return errors.New(`a cluster has no lock: see "Secure a cluster" in cluster.md, and ` +
 			`manage users with --bootstrap-server and an admin's --command-config`)
 	}
 	return fmt.Errorf(`%s is not locked: run "broker secure", or pass the broker's --config or `+

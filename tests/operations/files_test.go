@@ -70,7 +70,7 @@ func TestComposeFileFormsACluster(t *testing.T) {
 
 // documented returns the lines of the properties blocks in a section of the manual.
 func documented(t *testing.T, heading string) (blocks [][]string) {
-	_, section, _ := strings.Cut(readFile(t, "../../docs/operations.md"), "\n## "+heading+"\n")
+	_, section, _ := strings.Cut(readFile(t, "../../docs/cluster.md"), "\n## "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	for _, m := range regexp.MustCompile("(?s)```properties\n(.*?)\n```").
 		FindAllStringSubmatch(section, -1) {

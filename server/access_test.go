@@ -172,7 +172,7 @@ func TestDeniedMetadataDoesNotRevealWhichTopicsExist(t *testing.T) {
 	if after := do(c, req).AppendTo(nil); !bytes.Equal(before, after) {
 		t.Errorf("before %x, after %x", before, after)
 	}
-	if s.creator.running.Wait(); s.node.Image().Topic("a") != nil {
+	if s.creator.Wait(); s.node.Image().Topic("a") != nil {
 		t.Error("a hidden topic was created automatically")
 	}
 }
@@ -204,7 +204,8 @@ func TestOnlyBrokersSeeBeyondTheHighWatermark(t *testing.T) {
 		grant(t, s, security.Anonymous, kmsg.ACLOperationAll, "t")
 		c := dial(t, s)
 		id := c.createTopic("t", 1)
-		if err := s.replicas.Get("t", 0).Lead(9, []int32{1, 2}, []int32{1, 2}); err != nil {
+		_, epoch := s.node.LeaderOf("t", 0)
+		if err := s.replicas.Get("t", 0).Lead(epoch, []int32{1, 2}, []int32{1, 2}); err != nil {
 			t.Fatal(err)
 		}
 		do(c, produceRequest(9, "t", 0, 1, batch(t, 1, 1)))

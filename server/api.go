@@ -1,22 +1,14 @@
 package server
 
 import (
-	"errors"
-	"fmt"
-	"log/slog"
-	"sync/atomic"
-	"time"
-
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/loglevel"
 	"oncelog/network"
-	"oncelog/quota"
+	"oncelog/protocol"
 	"oncelog/security/access"
 	"oncelog/server/internal/handler"
-	"oncelog/tracing"
 )
 
 // An api is one row of the API table. It is immutable while requests are served.
@@ -54,6 +46,8 @@ func serve[Req kmsg.Request](
 }
 
 func (a *api) has(flag apiFlags) bool { return a.flags&flag != 0 }
+
+func (a *api) supports(version int16) bool { return version >= a.min && version <= a.max }
 
 func (a *api) servedOn(l *network.Listener) bool {
 	if l.Controller {
@@ -97,55 +91,51 @@ func (t apiTable) guard(o Options, n *handler.Node, loggers *loglevel.Registry) 
 	return g
 }
 
-// A dispatcher implements network.Handler with an API table.
-type dispatcher struct {
-	apis    apiTable
-	latency []prometheus.Observer // by API key
-	loggers *loglevel.Registry
-	quotas  *quota.Manager
-	tracer  *tracing.Tracer
-	ready   *atomic.Bool // all handlers are wired, and the image has the cluster's ACLs
-}
-
-func (d *dispatcher) Route(s *network.Session, key, version int16) (network.Route, error) {
-	a := d.apis.lookup(key)
-	switch {
-	case a == nil || !a.servedOn(s.Listener):
-		return network.Route{}, fmt.Errorf("API key %d is not served", key)
-	case s.Listener.Controller && !d.ready.Load() && !a.has(betweenNodes|greeting):
-		return network.Route{}, errors.New("the node is not ready")
-	case version >= a.min && version <= a.max:
-		return network.Route{MayBlock: a.has(blocks), ZeroCopy: a.has(zeroCopy)}, nil
-	case key == apiVersionsKey:
-		return network.Route{Response: unsupportedApiVersions(a)}, nil
+// advertised returns the APIs that ApiVersions lists on a listener.
+func (t apiTable) advertised(
+	l *network.Listener, withTelemetry bool,
+) []kmsg.ApiVersionsResponseApiKey {
+	var keys []kmsg.ApiVersionsResponseApiKey
+	for a := range t.all {
+		if a.servedOn(l) && (withTelemetry || !a.has(ifTelemetry)) {
+			keys = append(keys, advertisedVersions(a))
+		}
 	}
-	return network.Route{}, fmt.Errorf("%s v%d is not served", kmsg.NameForKey(key), version)
+	return keys
 }
 
-// Handle applies quotas around authorization, so that denied requests count too.
-func (d *dispatcher) Handle(r *network.Request) network.Pending {
-	return d.quotas.Handle(r, d.handle)
-}
-
-func (d *dispatcher) handle(r *network.Request) network.Pending {
-	a := d.apis[r.Header.Key]
-	if a.guard != nil {
-		return a.guard.Handle(r, a.handle)
+func advertisedVersions(a *api) kmsg.ApiVersionsResponseApiKey {
+	k := kmsg.ApiVersionsResponseApiKey{ApiKey: a.key, MinVersion: a.min, MaxVersion: a.max}
+	if a.has(advertiseV0) {
+		k.MinVersion = 0
 	}
-	return a.handle(r)
+	return k
 }
 
-func (*dispatcher) InternalError(r *network.Request) kmsg.Response {
-	return handler.ErrorResponse(r.Body, kerr.UnknownServerError.Code)
+// unsupportedApiVersions returns the response to an unsupported version of ApiVersions, whose row
+// is a.
+func unsupportedApiVersions(a *api) kmsg.Response {
+	resp := kmsg.NewPtrApiVersionsResponse()
+	resp.ErrorCode = kerr.UnsupportedVersion.Code
+	resp.ApiKeys = append(resp.ApiKeys, advertisedVersions(a))
+	return resp
 }
 
-func (d *dispatcher) Completed(r *network.Request) {
-	h, took := &r.Header, time.Since(r.Received)
-	d.latency[h.Key].Observe(took.Seconds())
-	d.tracer.Completed(r, took)
-	if d.loggers.Enabled(loglevel.Requests, slog.LevelDebug) {
-		d.loggers.Logger(loglevel.Requests).Debug("request", "api", kmsg.NameForKey(h.Key),
-			"version", h.Version, "correlation", h.CorrelationID, "clientId", h.ClientID,
-			"client", r.Session.RemoteAddr.String(), "took", took)
+// forwarded returns the handler for a request in an Envelope.
+func (t apiTable) forwarded(
+	h protocol.RequestHeader,
+) (func(*network.Request) network.Pending, error) {
+	a := t.lookup(h.Key)
+	if a == nil || !a.has(forwarded) {
+		return nil, kerr.InvalidRequest
+	} else if !a.supports(h.Version) {
+		return nil, kerr.UnsupportedVersion
 	}
+	return a.handle, nil
+}
+
+// serves reports whether a listener serves a request.
+func (t apiTable) serves(l *network.Listener, h protocol.RequestHeader) bool {
+	a := t.lookup(h.Key)
+	return a != nil && a.servedOn(l) && a.supports(h.Version)
 }

@@ -23,6 +23,7 @@ import (
 	"oncelog/partition"
 	"oncelog/protocol"
 	"oncelog/security/login"
+	"oncelog/server/internal/adminapi"
 )
 
 // Check returns the error with which a start would refuse cfg together with its data directories.
@@ -42,9 +43,8 @@ type copyError struct{ error }
 
 // rehearse returns cfg with the dynamic settings.
 func rehearse(ctx context.Context, cfg *config.Broker) (*config.Broker, error) {
-	s := &Server{opts: Options{Config: cfg, FS: vfs.OS}}
 	nodeID := int32(cfg.Int("node.id"))
-	if err := s.checkDataDirs(ctx); err != nil {
+	if err := (dataDirs{cfg: cfg, fs: vfs.OS}).check(ctx); err != nil {
 		return nil, err
 	}
 	clusterID, err := storedClusterID(vfs.OS, cfg)
@@ -129,7 +129,7 @@ func rehearseTopics(
 	}
 	for _, t := range c.CreateTopics(ctx, req).Topics {
 		if t.ErrorCode != 0 {
-			return fmt.Errorf("create.topics: topic %s: %s", t.Topic, creationError(t))
+			return fmt.Errorf("create.topics: topic %s: %s", t.Topic, adminapi.CreationError(t))
 		}
 	}
 	return nil

@@ -77,7 +77,7 @@ func TestClusterFormsWithoutWaitingForTimeouts(t *testing.T) {
 				n.stores.Log = slowLog{n.stores.Log, delay}
 			}
 			c.start(1, 2, 3)
-			took, term := time.Since(began), c.nodes[1].ctrl.Quorum().LeaderEpoch
+			took, term := time.Since(began), c.nodes[1].controller.Quorum().LeaderEpoch
 			if took > 500*time.Millisecond || term != 2 {
 				t.Errorf("with appends of %v, forming took %v and %d elections",
 					delay, took, term-1)

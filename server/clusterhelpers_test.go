@@ -20,6 +20,7 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/internal/vfs"
+	"oncelog/server/internal/adminapi"
 )
 
 // A testCluster is a cluster without files or sockets, for a synctest bubble. Node i has the
@@ -269,7 +270,7 @@ func (c *testCluster) controller() (id int32) {
 	c.t.Helper()
 	c.await("a controller", func() bool {
 		for _, n := range c.nodes {
-			if n.Server != nil && n.ctrl.Active() {
+			if n.Server != nil && n.controller.Active() {
 				id = n.id
 			}
 		}
@@ -309,7 +310,7 @@ func (c *testCluster) createTopic(name string, replicas [][]int32, configs ...st
 		Version: 7, TimeoutMillis: 10000, Topics: []kmsg.CreateTopicsRequestTopic{topic},
 	}).Topics[0]
 	if created.ErrorCode != 0 {
-		c.t.Fatalf("creating %s: %s", name, creationError(created))
+		c.t.Fatalf("creating %s: %s", name, adminapi.CreationError(created))
 	}
 	time.Sleep(10 * time.Millisecond) // an announcement that overtook its entry is repeated
 	synctest.Wait()

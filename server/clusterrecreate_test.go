@@ -65,7 +65,7 @@ func (c *laggingCluster) lag(id int32) (catchUp func()) {
 		if active.Server == c.guide {
 			return true
 		}
-		r := active.ctrl.Member().Raft()
+		r := active.controller.Member().Raft()
 		for _, s := range r.GetConfiguration().Configuration().Servers {
 			if string(s.ID) == fmt.Sprint(c.guide.node.NodeID) {
 				r.LeadershipTransferToServer(s.ID, s.Address).Error() // a failure is repeated
@@ -258,7 +258,7 @@ func TestOffsetBelongsToItsTopicID(t *testing.T) {
 				time.AfterFunc(time.Second, c.lag(group.Leader))
 				c.recreate(others(group.Leader))
 			} else {
-				c.nodes[group.Leader].coordinators.unload(offsetsTopic, 0, group.LeaderEpoch)
+				c.nodes[group.Leader].coordinators.Unload(offsetsTopic, 0, group.LeaderEpoch)
 				c.recreate(others(group.Leader))
 				c.stop(group.Leader)
 			}

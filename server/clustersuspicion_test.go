@@ -88,7 +88,7 @@ func TestHealthyNodesTakeOverFromASickOne(t *testing.T) {
 					if took := c.awaitWrites(sick); took > f.goal {
 						t.Errorf("writes resumed after %v", took)
 					}
-					s := c.nodes[others(sick)[0]].ctrl.Suspects()
+					s := c.nodes[others(sick)[0]].controller.Suspects()
 					if len(s) != 1 || s[0].Node != sick ||
 						!strings.Contains(s[0].Evidence, f.evidence) {
 						t.Errorf("suspects %v, want node %d with %q", s, sick, f.evidence)
@@ -123,7 +123,7 @@ func TestVoterWithTheLongerLogFollowsAFailedCandidate(t *testing.T) {
 		blind := dropping(ahead, "127.0.0.%d:9093", leader)
 		c.reroute(func(from int32, to string) string { return blind(from, cut(from, to)) })
 		c.kill(leader)
-		if took := c.await("a controller", c.nodes[ahead].ctrl.Active); took > time.Second/2 {
+		if took := c.await("a controller", c.nodes[ahead].controller.Active); took > time.Second/2 {
 			t.Errorf("the election took %v", took)
 		}
 	})
@@ -138,7 +138,7 @@ func TestOneEndOfACutLinkStepsAside(t *testing.T) {
 			time.Sleep(time.Second)
 			c.reroute(dropping(link[0], "127.0.0.%d:", link[1]))
 			took := c.awaitWrites(0)
-			s := c.nodes[controller].ctrl.Suspects()
+			s := c.nodes[controller].controller.Suspects()
 			if took > 5*time.Second || len(s) != 1 || !slices.Contains(link[:], s[0].Node) ||
 				s[0].Node == controller {
 				t.Errorf("link %v: suspects %v after %v", link, s, took)
@@ -158,7 +158,7 @@ func TestFaultOfAllNodesHasNoSuspect(t *testing.T) {
 			return address
 		})
 		time.Sleep(10 * time.Second)
-		if s := c.nodes[c.controller()].ctrl.Suspects(); s != nil {
+		if s := c.nodes[c.controller()].controller.Suspects(); s != nil {
 			t.Errorf("suspects %v", s)
 		}
 	})
@@ -198,7 +198,11 @@ func TestSuspectKeepsAPartitionThatNobodyCanTake(t *testing.T) {
 		c := startCluster(t)
 		sick, fenced := others(c.controller())[0], others(c.controller())[1]
 		c.createTopic("t", [][]int32{{sick, fenced}}, "min.insync.replicas=2")
-		c.nodes[fenced].member.lifecycle.Load().Close()
+		for _, st := range c.nodes[fenced].started {
+			if st.name == "registration" {
+				st.stop(t.Context()) // ends the heartbeats
+			}
+		}
 		c.await("fencing", func() bool { return c.nodes[sick].node.Image().Broker(fenced).Fenced })
 		c.reroute(dropping(0, "127.0.0.%d:9092", sick))
 		n := c.nodes[sick].node

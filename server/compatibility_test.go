@@ -83,9 +83,7 @@ func TestDifferencesPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	text := strings.ToLower(string(page))
-	files, err := filepath.Glob("[0-9][0-9]_*.go")
-	more, _ := filepath.Glob("internal/*/[0-9][0-9]_*.go")
-	files = append(files, more...)
+	files, err := filepath.Glob("internal/*/[0-9][0-9]_*.go")
 	if err != nil || len(files) < 30 {
 		t.Fatalf("%d files of APIs, %v", len(files), err)
 	}

@@ -149,8 +149,8 @@ func TestDeposedCoordinatorVerifiesNothing(t *testing.T) {
 		synctest.Wait()
 		c.isolate(c.coordinator)
 		c.await("a successor", func() bool {
-			return c.guide.coordinators.loaded(transactionsTopic, 0) ||
-				c.nodes[c.rest[1]].coordinators.loaded(transactionsTopic, 0)
+			return c.guide.coordinators.Loaded(transactionsTopic, 0) ||
+				c.nodes[c.rest[1]].coordinators.Loaded(transactionsTopic, 0)
 		})
 		c.end(p, false)
 		for _, verifyOnly := range []bool{true, false} {

@@ -306,7 +306,7 @@ func TestBudgetIsDividedAmongDisks(t *testing.T) {
 			s.Request(t.Context(), produceRequest(11, "t", i%3, 1, batch(t, 1, budgetBatch)))
 			synctest.Wait()
 		}
-		usage, _ := s.handlers.budget.Report("")
+		usage, _ := s.budget.Report("")
 		var got []string
 		for _, d := range usage.Disks {
 			got = append(got, fmt.Sprint(d.Dirs, " ", d.UsedBytes>>20, " of ", d.LimitBytes>>20))

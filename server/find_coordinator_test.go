@@ -78,14 +78,14 @@ func TestCancelDuringInternalTopicCreation(t *testing.T) {
 	s, lines := startLogged(t)
 	gone, leave := context.WithCancel(t.Context())
 	leave()
-	_, err := s.creator.ensureInternalTopic(gone, offsetsTopic)
+	_, err := s.creator.EnsureInternalTopic(gone, offsetsTopic)
 	if err != nil && !errors.Is(err, context.Canceled) {
 		t.Fatalf("got %v, want context.Canceled", err)
 	}
 	if warnings := lines.take("WARN"); len(warnings) > 0 {
 		t.Errorf("logged %s", warnings)
 	}
-	if _, err := s.creator.ensureInternalTopic(t.Context(), offsetsTopic); err != nil {
+	if _, err := s.creator.EnsureInternalTopic(t.Context(), offsetsTopic); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -177,8 +177,7 @@ func TestCoordinatorsWaitForTheDisk(t *testing.T) {
 	find.Version, find.CoordinatorType, find.CoordinatorKeys = 4, 1, []string{"id"}
 	waitFor(t, "the coordinator", func() bool {
 		do(c, find) // creates the topic
-		_, err := s.handlers.txns.txnShard("id")
-		return err == nil
+		return s.coordinators.Loaded(transactionsTopic, protocol.CoordinatorPartition("id", 2))
 	})
 	init := kmsg.NewPtrInitProducerIDRequest()
 	init.Version, init.TransactionTimeoutMillis = 4, 60000

@@ -45,7 +45,7 @@ func followScripted(t testing.TB, s *Server, partitions int32) *scriptedFollower
 		Version: 7, TimeoutMillis: 60_000, Topics: []kmsg.CreateTopicsRequestTopic{topic},
 	})
 	f.topic = s.node.Image().Topic("t")
-	s.node.Leaders = replication.NewLeaders(replication.LeaderOptions{
+	leaders := replication.NewLeaders(replication.LeaderOptions{
 		NodeID: 1, BrokerEpoch: func() int64 { return 0 },
 		Config: s.node.Config, Image: s.node.Image,
 		AlterPartition: func(
@@ -54,7 +54,8 @@ func followScripted(t testing.TB, s *Server, partitions int32) *scriptedFollower
 			return nil, kerr.NotController
 		},
 	})
-	t.Cleanup(s.node.Leaders.Close)
+	s.node.Leaders = leaders
+	t.Cleanup(leaders.Close)
 	f.session = do(f.client, f.request(0, 0, all...)).SessionID
 	do(f.client, f.request(0, 0))
 	return f

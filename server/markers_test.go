@@ -12,6 +12,9 @@ import (
 	"oncelog/txncoordinator"
 )
 
+// completionWait is how long EndTxn waits for its markers.
+const completionWait = 50 * time.Millisecond
+
 // The marker for a leaderless partition is retried until it is written. Meanwhile the outcome is
 // final, and requests wait only for a bounded time.
 func TestStuckMarker(t *testing.T) { synctest.Test(t, testStuckMarker) }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,68 +11,119 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
+	"oncelog/budget"
 	"oncelog/cluster"
+	"oncelog/cluster/quorum"
 	"oncelog/coordinator"
 	"oncelog/internal/loglevel"
-	"oncelog/internal/vfs"
 	"oncelog/logdir"
 	"oncelog/membership"
 	"oncelog/network"
 	"oncelog/partition"
 	"oncelog/reconcile"
 	"oncelog/replication"
+	"oncelog/server/internal/adminapi"
 	"oncelog/server/internal/handler"
 	"oncelog/server/internal/watchdog"
 )
 
+// shareLease is sharepartition.Options.Lease in a cluster. A share partition waits that long after
+// its load, and an unacknowledged stream of deliveries costs one write in that time.
+const shareLease = 100 * time.Millisecond
+
+// memberRole returns the role of a node that is one of several.
+//
+// The node votes before it opens its logs, because their recovery may take long and a new node
+// learns its cluster ID from the quorum. The broker is unfenced only when its replicas have their
+// roles, and it hands them over before it stops serving.
+func (s *Server) memberRole() role {
+	n, link := s.node, s.controller.Link
+	m := &member{
+		env: s.env, Node: n, frontend: &s.frontend, budget: s.budget, link: link,
+		watchdog: watchdog.New(n, s.opts.FS, n.Peers.Dialer),
+	}
+	s.handlers.addClusterAPIs(s.apis)
+	n.Barrier = coordinator.ShareBarrier(link.Barrier)
+	n.Suspect = func(id int32) bool { return m.quorum().IsSuspect(id) }
+	n.Voters = adminapi.ConfiguredVoters
+	n.AwaitAcks = network.LongPoll // the fetches that end the wait need request memory too
+	n.Peers.Failed = m.watchdog.Redial
+	n.Peers.Dialer.ClusterID = func() string { return m.quorum().ClusterID() }
+	return role{
+		steps: []step{
+			{"listeners", s.openListeners, s.closeListeners},
+			{"log directories", s.dirs.check, nil},
+			{"metadata", s.openMetadata, s.closeMetadata},
+			{"security", s.secureListeners, always(s.closeLogins)},
+			{"controller listeners", always(s.serveControllers), s.awaitResponses},
+			{"joining the cluster", m.join, nil},
+			{"replicas", s.openReplicas, s.closeReplicas},
+			{"responses", nil, s.awaitResponses},
+			{"coordinators", always(s.openCoordinators), always(s.coordinators.close)},
+			{"registration", s.register, always(m.endHeartbeats)},
+			{"replication", always(m.startReplication), always(m.stopReplication)},
+			{"partitions", s.startReconciler, always(s.stopReconciler)},
+			{"brokers for create.topics", m.awaitBrokers, nil},
+			{"unfencing", m.unfence, nil},
+			{"create.topics", s.createInitialTopics, nil},
+			{"disk budget", always(s.budget.Start), always(s.budget.Stop)},
+			{"connections", always(s.serve), s.stopServing},
+			{"watchdog", always(m.startWatchdog), always(m.watchdog.Stop)},
+			{"inter-broker listener", m.awaitAcceptance, nil},
+			{"controlled shutdown", nil, m.handOver},
+		},
+		commitTimeout:  handler.ReplicationWait,
+		shareLease:     shareLease,
+		examine:        m.watchdog.Examine,
+		replicaOptions: m.replicaOptions,
+		// The log directories are not open yet.
+		loginSeed: func() []byte { return fmt.Append(nil, m.quorum().Directory()) },
+		acceptVoter: func(ctx context.Context, from *network.Session, conn net.Conn) {
+			m.quorum().Accept(ctx, conn, n.Guard.AdmitVoter(from))
+		},
+		register: func(ctx context.Context, r cluster.Registration) error {
+			return m.register(ctx, r, s.replicas, s.reconciler)
+		},
+		allocateProducerIDs: func(ctx context.Context) (int64, int32, error) {
+			return link.AllocateProducerIDs(ctx, s.brokerEpoch.Load())
+		},
+		assignDirectories: func(ctx context.Context, placements []cluster.Placement) error {
+			return link.AssignDirectories(ctx, s.brokerEpoch.Load(), placements)
+		},
+		reportLogDirs: m.reportLogDirs,
+	}
+}
+
 // A member starts and stops the components that only a clustered node has.
 type member struct {
 	// Set by New.
+	*env
 	*handler.Node
-	fs       vfs.FS
-	registry prometheus.Registerer
-	loggers  *loglevel.Registry
-	network  *network.Service
-	peers    *peers
-	epoch    *atomic.Int64
-	failure  context.Context
-	ready    *atomic.Bool
-	budget   diskBudget
+	frontend *frontend
+	budget   *budget.Keeper
+	link     *membership.Link
 	watchdog *watchdog.Watchdog
-	joining  func(context.Context, func() error) error // may be nil
 
 	// Set by Start.
-	link       *membership.Link
 	reconciler *reconcile.Reconciler
+	leaders    *replication.Leaders
 	followers  *replication.Followers
 	refusal    atomic.Pointer[error]                // why a node that serves is not ready yet
 	lifecycle  atomic.Pointer[membership.Lifecycle] // nil until the broker has registered
 }
 
-// connect returns the link from this node's controller to the active one.
-func (m *member) connect(ctrl *cluster.Controller) *membership.Link {
-	m.link = &membership.Link{NodeID: m.NodeID, Controller: ctrl, Send: m.peers.requestVoter}
-	m.Barrier = coordinator.ShareBarrier(m.link.Barrier)
-	return m.link
-}
+func (m *member) quorum() *quorum.Member { return m.Metadata.Load().Member() }
 
-func (m *member) serveVoters(context.Context) error {
-	m.network.Serve(slices.DeleteFunc(slices.Clone(m.Listeners),
-		func(l *network.Listener) bool { return !l.Controller }))
-	return nil
-}
-
-// acceptVoter serves a stream from another voter. A single node has no use for one.
-func acceptVoter(ctx context.Context, n *handler.Node, from *network.Session, conn net.Conn) {
-	if quorum := n.Metadata.Load().Member(); quorum != nil {
-		quorum.Accept(ctx, conn, n.Guard.AdmitVoter(from))
-		return
+func (m *member) replicaOptions(o *partition.Options) error {
+	stored, err := storedClusterID(o.FS, o.Config)
+	o.ClusterID = cmp.Or(stored, m.Image().ClusterID)
+	o.FS, o.ObserveFlush = m.watchdog.FS, m.watchdog.Flushes.Observe
+	o.ReplicaFailed = func(topic string, index int32) {
+		if m.lifecycle.Load() != nil { // otherwise the reconciler's first round will see it
+			m.reconciler.Revisit(topic, index)
+		}
 	}
-	n.Log.Log(ctx, n.Warnings.Level(from.IP.String()), "refused a node",
-		slog.String("from", conn.RemoteAddr().String()),
-		slog.String("reason", "it lists this single node in its controller.quorum.voters"))
+	return err
 }
 
 // join keeps a new node from formatting its directories until the cluster has taken it.
@@ -82,9 +134,9 @@ func (m *member) join(ctx context.Context) error {
 	if m.Config().AuthorizerEnabled() || slices.ContainsFunc(m.Listeners, secured) {
 		m.refusal.Store(new(errors.New("starting")))
 	}
-	stored, err := storedClusterID(m.fs, m.Config())
-	if err == nil && m.joining != nil {
-		err = m.joining(ctx, m.pending)
+	stored, err := storedClusterID(m.opts.FS, m.Config())
+	if err == nil && m.opts.Joining != nil {
+		err = m.opts.Joining(ctx, m.pending)
 	}
 	if err == nil && stored == "" {
 		err = m.link.AwaitClusterID(ctx)
@@ -94,13 +146,13 @@ func (m *member) join(ctx context.Context) error {
 
 // pending returns why the node does not serve clients yet, or nil.
 func (m *member) pending() error {
-	if err := m.refusal.Load(); m.ready.Load() && err != nil {
+	if err := m.refusal.Load(); m.frontend.ready.Load() && err != nil {
 		return *err
-	} else if m.ready.Load() {
+	} else if m.frontend.ready.Load() {
 		return nil
 	}
-	quorum := m.link.Controller.Member()
-	if up, all := quorum.Reachable(), len(quorum.Voters()); up < all && quorum.Leader() < 0 {
+	q := m.quorum()
+	if up, all := q.Reachable(), len(q.Voters()); up < all && q.Leader() < 0 {
 		return fmt.Errorf("waiting for the other voters, with %d of %d reachable", up, all)
 	}
 	return errors.New("starting")
@@ -111,13 +163,18 @@ func (m *member) register(
 	ctx context.Context, r cluster.Registration,
 	replicas *partition.LogDirs, reconciler *reconcile.Reconciler,
 ) error {
+	for i := range r.Endpoints {
+		if e := &r.Endpoints[i]; e.Host == "" {
+			m.setDefaultAddress(e)
+		}
+	}
 	found := replicas.Integrity()
 	m.reconciler, r.PreviousEpoch = reconciler, found.Epoch
 	if found.Lost {
 		r.PreviousEpoch = cluster.EpochAfterLoss
 	}
 	lc, err := membership.Register(ctx, membership.LifecycleOptions{
-		Link: m.link, Registration: r, Epoch: m.epoch,
+		Link: m.link, Registration: r, Epoch: &m.brokerEpoch,
 		Interval: m.Duration("broker.heartbeat.interval.ms"),
 		Applied:  reconciler.Progress, LogDirs: replicas.IDs,
 		// A kill during the registration must neither look like a loss of records nor hide one.
@@ -134,8 +191,27 @@ func (m *member) register(
 		Logger: m.loggers.Logger(loglevel.Metadata),
 	})
 	m.lifecycle.Store(lc)
-	m.Synced.Store(err == nil)
 	return err
+}
+
+// setDefaultAddress completes an endpoint without an advertised host. It uses the host that the
+// listener is bound to, or else the one under which the other voters reach this node.
+func (m *member) setDefaultAddress(e *cluster.Endpoint) {
+	for _, c := range m.Config().Listeners() {
+		if c.Name == e.Name && !net.ParseIP(c.Host).IsUnspecified() {
+			e.Host = c.Host
+		}
+	}
+	for _, v := range m.Config().Voters() {
+		if v.ID == m.NodeID {
+			e.Host = cmp.Or(e.Host, v.Listener.Host)
+		}
+	}
+	for _, l := range m.Listeners {
+		if l.Name == e.Name && e.Port == 0 {
+			_, e.Port = network.SplitAddr(l.Addr())
+		}
+	}
 }
 
 // logEnd returns the end of a replica's log. A missing replica has an empty one.
@@ -150,53 +226,41 @@ func logEnd(p *partition.Partition) cluster.LogEnd {
 	return cluster.LogEnd{Epoch: last.Epoch, Offset: last.EndOffset}
 }
 
-func (m *member) endHeartbeats(context.Context) error {
-	m.lifecycle.Load().Close()
-	return nil
-}
+func (m *member) endHeartbeats() { m.lifecycle.Load().Close() }
 
-// reportLogDirs tells the controller of a failed log directory.
-func (m *member) reportLogDirs() {
+// reportLogDirs sends a heartbeat, which lists the failed log directories.
+func (m *member) reportLogDirs([][16]byte) {
 	if lc := m.lifecycle.Load(); lc != nil { // otherwise the first heartbeat will
 		lc.Wake()
 	}
 }
 
-// replicaFailed lets another replica take over. m is nil on a single node, which has no other.
-func (m *member) replicaFailed(topic string, index int32) {
-	if m != nil && m.lifecycle.Load() != nil { // otherwise the first round will see it
-		m.reconciler.Revisit(topic, index)
-	}
-}
-
-func (m *member) startReplication(context.Context) error {
+func (m *member) startReplication() {
 	log := m.loggers.Logger(loglevel.Replicas)
-	m.Leaders = replication.NewLeaders(replication.LeaderOptions{
-		NodeID: m.NodeID, BrokerEpoch: m.epoch.Load, Config: m.Config, Image: m.Image,
+	m.leaders = replication.NewLeaders(replication.LeaderOptions{
+		NodeID: m.NodeID, BrokerEpoch: m.brokerEpoch.Load, Config: m.Config, Image: m.Image,
 		AlterPartition: m.link.AlterPartition, Suspect: m.Suspect,
-		Logger: log, Registerer: m.registry,
+		Logger: log, Registerer: m.opts.Registry,
 	})
 	m.followers = replication.NewFollowers(replication.FollowerOptions{
-		NodeID: m.NodeID, BrokerEpoch: m.epoch.Load, Config: m.Config,
-		Connect: m.peers.connect, AdmitCopy: m.budget.AdmitCopy,
-		Logger: log, Registerer: m.registry,
+		NodeID: m.NodeID, BrokerEpoch: m.brokerEpoch.Load, Config: m.Config,
+		Connect: m.Peers.Connect, AdmitCopy: m.budget.AdmitCopy,
+		Logger: log, Registerer: m.opts.Registry,
 	})
-	m.reconciler.Replicate(m.Leaders, m.followers)
-	return nil
+	m.Leaders = m.leaders
+	m.reconciler.Replicate(m.leaders, m.followers)
 }
 
-func (m *member) stopReplication(context.Context) error {
+func (m *member) stopReplication() {
 	m.followers.Close()
-	m.Leaders.Close()
-	return nil
+	m.leaders.Close()
 }
 
-func (m *member) startWatchdog(context.Context) error {
+func (m *member) startWatchdog() {
 	m.watchdog.Start(func() int64 {
 		applied, _ := m.reconciler.Progress()
 		return applied
-	}, m.network.Disconnect)
-	return nil
+	}, m.frontend.network.Disconnect)
 }
 
 // awaitAcceptance blocks while the nodes refuse each other's certificates, logins or rights. The
@@ -205,7 +269,7 @@ func (m *member) awaitAcceptance(ctx context.Context) error {
 	retry := time.NewTicker(time.Second)
 	defer retry.Stop()
 	for m.refusal.Load() != nil {
-		err := m.peers.dialer.CheckAccepted(ctx, m.Image())
+		err := m.Peers.Dialer.CheckAccepted(ctx, m.Image())
 		if err == nil {
 			m.refusal.Store(nil)
 			break
@@ -220,11 +284,6 @@ func (m *member) awaitAcceptance(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
-	return nil
-}
-
-func (m *member) stopWatchdog(context.Context) error {
-	m.watchdog.Stop()
 	return nil
 }
 
@@ -275,6 +334,6 @@ func (m *member) handOver(ctx context.Context) error {
 			m.Log.Warn("stopping without a controlled shutdown", slog.Any("reason", err))
 		}
 	}
-	m.link.Controller.Member().Resign()
+	m.quorum().Resign()
 	return nil
 }

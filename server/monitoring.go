@@ -1,26 +1,11 @@
 package server
 
 import (
-	"os"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-
-	"oncelog/server/internal/handler"
-	"oncelog/tracing"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
-
-func newTracer(n *handler.Node, r prometheus.Registerer) (*tracing.Tracer, error) {
-	return tracing.New(tracing.Options{
-		Config: n.Config(), Getenv: os.Getenv, Logger: n.Log, Registerer: r,
-		TopicName: func(id [16]byte) string {
-			if t := n.Image().TopicByID(id); t != nil {
-				return t.Name
-			}
-			return ""
-		},
-	})
-}
 
 // registerDiskMetrics exports the space of the log directories, and returns the observer of fsyncs.
 func registerDiskMetrics(o Options) func(time.Duration) {
@@ -44,4 +29,24 @@ func registerDiskMetrics(o Options) func(time.Duration) {
 	})
 	o.Registry.MustRegister(syncs)
 	return func(took time.Duration) { syncs.Observe(took.Seconds()) }
+}
+
+// latencyBuckets, in seconds, range from a small request to a typical client timeout.
+var latencyBuckets = []float64{
+	.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30,
+}
+
+// newLatencyObservers registers the request histogram and returns its series by API key.
+func newLatencyObservers(r prometheus.Registerer, apis apiTable) []prometheus.Observer {
+	latency := prometheus.NewHistogramVec(prometheus.HistogramOpts{
+		Namespace: "oncelog", Name: "request_duration_seconds",
+		Help:    "Time from request to response, including long polls and waits for acks.",
+		Buckets: latencyBuckets,
+	}, []string{"api"})
+	r.MustRegister(latency)
+	observers := make([]prometheus.Observer, len(apis))
+	for a := range apis.all {
+		observers[a.key] = latency.WithLabelValues(kmsg.NameForKey(a.key))
+	}
+	return observers
 }

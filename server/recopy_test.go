@@ -258,7 +258,7 @@ func TestIntactReplicaIsDiscardedOnlyIfTwoOthersAreInSync(t *testing.T) {
 		c.fill(1, 2, 3)
 		discard := func(id int32) (replaced bool) {
 			old := c.replica(id)
-			ctrl := c.nodes[c.controller()].ctrl
+			ctrl := c.nodes[c.controller()].controller
 			err := ctrl.AssignDirectories(t.Context(), id, []cluster.Placement{
 				{TopicID: old.TopicID(), Directory: cluster.DiscardedDirectory},
 			})

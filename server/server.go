@@ -7,26 +7,28 @@ import (
 	"log/slog"
 	"net"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"oncelog/budget"
 	"oncelog/cluster"
+	"oncelog/cluster/quorum"
 	"oncelog/config"
 	"oncelog/faults"
 	"oncelog/internal/fetch"
 	"oncelog/internal/loglevel"
 	"oncelog/internal/vfs"
+	"oncelog/membership"
 	"oncelog/network"
 	"oncelog/partition"
 	"oncelog/reconcile"
+	"oncelog/security/access"
 	"oncelog/security/login"
+	"oncelog/server/internal/adminapi"
+	"oncelog/server/internal/dataapi"
 	"oncelog/server/internal/handler"
-	"oncelog/server/internal/watchdog"
 	"oncelog/telemetry"
-	"oncelog/tracing"
-	"oncelog/txncoordinator"
 )
 
 // Options configure a Server. Only Config is required.
@@ -55,42 +57,56 @@ type Options struct {
 // A Server is one broker. It starts, connects and stops the broker's components. Start and Stop may
 // each be called once.
 type Server struct {
-	// Set by New.
-	opts       Options // with defaults filled in; Config lacks the dynamic configs
-	node       *handler.Node
-	loggers    *loglevel.Registry
-	metrics    *metrics
+	*env
+	frontend
+	storage
+	role         role
+	coordinators coordinators
+	handlers     handlers
+
+	controller *adminapi.ControllerClient
+	creator    *adminapi.TopicCreator
 	sessions   *fetch.Sessions
-	telemetry  *telemetry.Receiver
-	tracer     *tracing.Tracer
-	apis       apiTable
-	network    *network.Service
-	failed     chan error      // capacity 1; holds the first fatal error
-	failure    context.Context // canceled with that error as its cause
-	setFailure context.CancelCauseFunc
-	ready      atomic.Bool // see dispatcher.ready
-	peers      *peers
-	member     *member         // nil on a single node
-	ctx        context.Context // canceled when Stop no longer waits for requests
-	cancel     context.CancelFunc
+	metrics    *dataapi.Metrics
 
 	// Set by Start.
-	replicas     *partition.LogDirs
-	ctrl         *cluster.Controller
-	logins       *login.Listeners
-	producerIDs  *producerIDs
-	markers      markerWriter
-	coordinators coordinators
-	sender       *txncoordinator.Sender
-	brokerEpoch  atomic.Int64 // -1 until the broker has registered
 	reconciler   *reconcile.Reconciler
 	assigning    context.Context // of assignDirectories; canceled when the reconciler stops
 	endAssigning context.CancelFunc
-	mover        *replicaMover
-	creator      topicCreator
-	handlers     handlers
+	started      []step // owned by Start, then by Stop
+}
 
-	started []step // owned by Start, then by Stop
+// An env is what all parts of a server share. New sets its fields.
+type env struct {
+	opts        Options // with defaults filled in; Config lacks the dynamic configs
+	node        *handler.Node
+	loggers     *loglevel.Registry
+	brokerEpoch atomic.Int64 // -1 until the broker has registered
+
+	ctx        context.Context // canceled when Stop no longer waits for requests
+	cancel     context.CancelFunc
+	failed     chan error      // capacity 1; holds the first fatal error
+	failure    context.Context // canceled with that error as its cause
+	setFailure context.CancelCauseFunc
+}
+
+// A role is all that differs between a single node and a member of a cluster.
+type role struct {
+	steps []step // in the order of startup
+
+	commitTimeout time.Duration                       // see coordinator.Options
+	shareLease    time.Duration                       // see sharepartition.Options
+	examine       func(time.Duration) quorum.Findings // see cluster.Options
+
+	replicaOptions func(*partition.Options) error // completes the options
+	loginSeed      func() []byte                  // see login.Options
+	acceptVoter    func(context.Context, *network.Session, net.Conn)
+
+	// The broker's requests to the controller.
+	register            func(context.Context, cluster.Registration) error
+	allocateProducerIDs func(context.Context) (first int64, n int32, err error)
+	assignDirectories   func(context.Context, []cluster.Placement) error
+	reportLogDirs       func(remaining [][16]byte)
 }
 
 // New returns a server that is not started yet.
@@ -98,6 +114,35 @@ func New(o Options) (*Server, error) {
 	if o.Config == nil {
 		return nil, errors.New("server needs a configuration")
 	}
+	e := newEnv(o)
+	n, cfg, reg := e.node, o.Config, e.opts.Registry
+	s := &Server{env: e, frontend: frontend{env: e}, coordinators: coordinators{env: e}}
+	s.storage.init(e)
+	s.controller = &adminapi.ControllerClient{
+		Link: &membership.Link{NodeID: n.NodeID, Send: n.Peers.RequestVoter},
+		Log:  n.Log, Context: e.ctx,
+	}
+	s.creator = adminapi.NewTopicCreator(n, s.controller)
+	s.sessions = fetch.NewSessions(int(cfg.Int("max.incremental.fetch.session.cache.slots")))
+	s.metrics = dataapi.NewMetrics(reg, s.sessions)
+	s.handlers.telemetry = adminapi.Telemetry{
+		Node: n, Receiver: telemetry.New(int(cfg.Int("telemetry.max.bytes")), reg),
+	}
+	s.handlers.markers = &s.coordinators.markers
+	s.apis = s.handlers.apiTable()
+	if cfg.Clustered() {
+		s.role = s.memberRole()
+	} else {
+		s.role = s.singleRole()
+	}
+	if err := s.frontend.init(s.role.acceptVoter); err != nil {
+		return nil, err
+	}
+	s.wireAdminHandlers()
+	return s, nil
+}
+
+func newEnv(o Options) *env {
 	if o.FS == nil {
 		o.FS = vfs.OS
 	}
@@ -111,70 +156,53 @@ func New(o Options) (*Server, error) {
 		o.Registry = prometheus.NewRegistry()
 	}
 	loggers := loglevel.New(cmp.Or(o.Logger, slog.Default()).Handler())
-	sessions := fetch.NewSessions(int(o.Config.Int("max.incremental.fetch.session.cache.slots")))
-	n := &handler.Node{NodeID: int32(o.Config.Int("node.id")), Log: loggers.Logger(loglevel.Server)}
-	n.Clock = o.Faults.Clock()
-	s := &Server{
-		opts:      o,
-		node:      n,
-		loggers:   loggers,
-		metrics:   newMetrics(o.Registry, sessions),
-		sessions:  sessions,
-		telemetry: telemetry.New(int(o.Config.Int("telemetry.max.bytes")), o.Registry),
-		failed:    make(chan error, 1),
+	n := &handler.Node{
+		NodeID: int32(o.Config.Int("node.id")), Log: loggers.Logger(loglevel.Server),
+		Clock: o.Faults.Clock(),
 	}
-	s.apis = s.handlers.apiTable()
-	if o.Config.Clustered() {
-		s.handlers.addClusterAPIs(s.apis)
-	}
-	s.peers = newPeers(o, n)
-	n.Guard = s.apis.guard(o, n, loggers)
-	s.brokerEpoch.Store(-1)
-	s.node.Settings.Store(o.Config)
-	n.Quotas = newQuotas(n, o.Registry)
-	var err error
-	if s.tracer, err = newTracer(n, o.Registry); err != nil {
-		return nil, err
-	}
-	latency := newLatencyObservers(o.Registry, s.apis)
-	d := &dispatcher{s.apis, latency, loggers, n.Quotas, s.tracer, &s.ready}
-	s.handlers.clients = newClientsHandler(n)
-	s.network = network.New(network.Options{
-		Handler: observed(o.Faults.Wrap(d), o.Observe),
-		Stream: func(ctx context.Context, from *network.Session, conn net.Conn) {
-			acceptVoter(ctx, n, from, conn)
-		},
-		Watch:           s.handlers.clients.tracker.Watch,
-		ConnectionRate:  n.Quotas,
-		MaxRequestBytes: o.Config.Int("socket.request.max.bytes"),
-		MaxQueuedBytes:  o.Config.Int("queued.max.request.bytes"),
-		Login:           loginOptions(n),
-		Logger:          loggers.Logger(loglevel.Network),
-		Registerer:      o.Registry,
-	})
-	s.handlers.controller.relay = &relay{n, s.network, s.peers, s.apis, &s.ready}
-	s.handlers.traffic = trafficReporter{latency, s.network}
-	s.handlers.budget.Keeper = budget.New(budget.Options{
-		NodeID: n.NodeID, FS: o.FS, Config: n.Config, TopicConfig: n.TopicConfig,
-		Replicas: func() *partition.LogDirs { return s.replicas },
-		Logger:   loggers.Logger(loglevel.Replicas), Registerer: o.Registry,
-	})
-	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.failure, s.setFailure = context.WithCancelCause(context.Background())
-	if o.Config.Clustered() {
-		s.member = &member{
-			Node: n, fs: o.FS, registry: o.Registry, loggers: loggers, network: s.network,
-			peers: s.peers, epoch: &s.brokerEpoch, failure: s.failure, ready: &s.ready,
-			joining: o.Joining, budget: s.handlers.budget,
-			watchdog: watchdog.New(n, o.FS, s.peers.dialer),
-		}
-		s.peers.failed = s.member.watchdog.Redial
-	}
-	return s, nil
+	n.Settings.Store(o.Config)
+	n.Peers = handler.NewPeers(n, o.Dial)
+	e := &env{opts: o, node: n, loggers: loggers, failed: make(chan error, 1)}
+	e.brokerEpoch.Store(-1)
+	e.ctx, e.cancel = context.WithCancel(context.Background())
+	e.failure, e.setFailure = context.WithCancelCause(context.Background())
+	return e
 }
 
 // Startup returns what Start found in the log directories.
 func (s *Server) Startup() partition.Startup { return s.replicas.Startup() }
+
+// Addrs returns the address of each listener by name. It must be called after Start.
+func (s *Server) Addrs() map[string]net.Addr {
+	addrs := make(map[string]net.Addr, len(s.node.Listeners))
+	for _, l := range s.node.Listeners {
+		addrs[l.Name] = l.Addr()
+	}
+	return addrs
+}
+
+// AlternateAddr returns the second address of the only client listener, or nil. It must be called
+// after Start.
+func (s *Server) AlternateAddr() net.Addr {
+	if sockets := s.node.Listeners[0].Sockets; len(sockets) > 1 {
+		return sockets[1].Addr()
+	}
+	return nil
+}
+
+// HTTPSecurity returns the checks of the HTTP port, which admit those who may describe the cluster.
+// It must be called after Start, or from Options.Joining.
+func (s *Server) HTTPSecurity() login.HTTP {
+	requiring := func(op kmsg.ACLOperation) login.HTTP {
+		return s.logins.HTTP(func(client *network.Session) bool {
+			return s.node.Guard.Allows(&network.Request{Session: client}, op, access.Cluster)
+		})
+	}
+	h := requiring(kmsg.ACLOperationDescribe)
+	h.AuthorizeAlter = requiring(kmsg.ACLOperationAlter).Authorize
+	h.Audit = s.node.Guard.AuditConsole
+	return h
+}
 
 // Request serves an in-process request as if it had arrived on the first listener. The caller sets
 // the request's version.
@@ -187,7 +215,7 @@ func (s *Server) Request(ctx context.Context, req kmsg.Request) (resp kmsg.Respo
 func (s *Server) RequestAt(
 	ctx context.Context, broker int32, req kmsg.Request,
 ) (kmsg.Response, error) {
-	return s.peers.request(ctx, broker, req)
+	return s.node.Peers.Request(ctx, broker, req)
 }
 
 // Failed returns a channel that receives an error when no disk is left for data or metadata. Apache
@@ -195,10 +223,10 @@ func (s *Server) RequestAt(
 func (s *Server) Failed() <-chan error { return s.failed }
 
 // fail reports a fatal error. Only the first one is kept.
-func (s *Server) fail(err error) {
-	s.setFailure(err)
+func (e *env) fail(err error) {
+	e.setFailure(err)
 	select {
-	case s.failed <- err:
+	case e.failed <- err:
 	default:
 	}
 }

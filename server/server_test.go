@@ -16,8 +16,25 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/goleak"
 
+	"oncelog/cluster"
 	"oncelog/config"
 	"oncelog/protocol"
+)
+
+const (
+	offsetsTopic      = cluster.ConsumerOffsets
+	transactionsTopic = cluster.TransactionState
+	shareStateTopic   = cluster.ShareGroupState
+	metadataTopic     = "__cluster_metadata"
+
+	// Endpoint types of DescribeCluster.
+	endpointBrokers     int8 = 1
+	endpointControllers int8 = 2
+
+	// Replica IDs of Fetch and ListOffsets.
+	consumerID      = -1
+	debuggingID     = -2
+	movingReplicaID = -3
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -81,7 +81,7 @@ func (c *testCluster) shareGroupNode() (id int32) {
 		index := protocol.CoordinatorPartition("g", 2)
 		id = c.partition(offsetsTopic, index).Leader
 		n := c.nodes[id]
-		return n != nil && n.Server != nil && n.coordinators.loaded(offsetsTopic, index)
+		return n != nil && n.Server != nil && n.coordinators.Loaded(offsetsTopic, index)
 	})
 	return id
 }

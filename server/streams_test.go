@@ -120,19 +120,6 @@ func TestInternalTopicsWaitForTheMutationQuota(t *testing.T) {
 	})
 }
 
-func TestCreationsFitOneRequest(t *testing.T) {
-	var c creations
-	var topics []kmsg.CreateTopicsRequestTopic
-	for _, name := range strings.Fields("a b c") {
-		topics = append(topics, kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: 4000})
-	}
-	for _, want := range []int{2, 1, 0} {
-		if due, _ := c.begin(topics); len(due) != want {
-			t.Errorf("%d topics are due, want %d", len(due), want)
-		}
-	}
-}
-
 func TestTasksOfAllStreamsGroupsAreLimited(t *testing.T) {
 	_, c, _ := startGroups(t, append(streamsAtOnce, "max.streams.tasks=5")...)
 	send := func(group string, req *kmsg.StreamsGroupHeartbeatRequest) string {

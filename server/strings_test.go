@@ -162,7 +162,7 @@ func (c *client) expectReadable(req kmsg.Request) {
 	c.t.Helper()
 	_, body := c.frame()
 	resp := req.ResponseKind()
-	if resp.IsFlexible() && req.Key() != apiVersionsKey {
+	if resp.IsFlexible() && req.Key() != kmsg.ApiVersions.Int16() {
 		body = body[1:]
 	}
 	if err := resp.ReadFrom(body); err != nil {

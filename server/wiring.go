@@ -2,179 +2,135 @@ package server
 
 import (
 	"context"
-	"errors"
-	"log/slog"
-	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
 	"oncelog/config"
 	"oncelog/doctor/host"
-	"oncelog/groupcoordinator"
+	"oncelog/faults"
 	"oncelog/internal/loglevel"
 	"oncelog/network"
+	"oncelog/protocol/report"
 	"oncelog/reconcile"
+	"oncelog/security/access"
+	"oncelog/server/internal/adminapi"
+	"oncelog/server/internal/dataapi"
 	"oncelog/server/internal/groupapi"
 	"oncelog/server/internal/shareapi"
-	"oncelog/sharecoordinator"
-	"oncelog/sharepartition"
-	"oncelog/txncoordinator"
+	"oncelog/server/internal/txnapi"
 )
 
-// wireHandlers gives each handler its dependencies, except those that openMetadata has wired.
-func (s *Server) wireHandlers(context.Context) error {
+// wireAdminHandlers wires the handlers that a controller listener serves before the logs are open.
+func (s *Server) wireAdminHandlers() {
 	n, h := s.node, &s.handlers
-	verifier := &txnVerifier{n, s.coordinators.txns, s.peers}
-
-	h.produce = produceHandler{n, s.replicas, verifier, s.metrics, h.budget}
-	h.fetch = fetchHandler{n, s.replicas, s.sessions, s.metrics}
-	h.replicas = replicaHandler{n, s.replicas}
-	h.metadata = metadataHandler{n, &s.creator, &s.coordinators, nil}
-	h.groups = groupapi.Handler{
-		Node: n, Groups: s.coordinators.groups, CreateTopics: s.creator.createForStreams,
-		VerifyOffsets: func(req *kmsg.TxnOffsetCommitRequest, i int32) (any, error) {
-			return verifier.verifyOffsets(s.ctx, req, s.replicas.Get(offsetsTopic, i))
-		},
-		ShareState: s.coordinators.persister,
-		HighWatermark: func(ctx context.Context, topic string, index int32) (int64, error) {
-			return h.replicas.highWatermark(ctx, s.peers, topic, index)
-		},
-	}
-	h.shareState = shareapi.Handler{Node: n, Persister: s.coordinators.persister}
-	h.txns = txnHandler{n, s.coordinators.txns, s.producerIDs}
-	h.markers = s.markers
-	h.logDirs = logDirHandler{n, s.replicas, s.mover, s.opts.FS}
-	h.telemetry = telemetryHandler{n, s.telemetry}
-	h.host = hostReporter{n, &host.Prober{FS: s.opts.FS}, s.network, s.peers, s.opts.Version}
-	h.metadata.reports = h.reportTable()
-	return nil
+	h.admin = adminapi.Handler{Node: n, Controller: s.controller, Loggers: s.loggers}
+	h.versions = adminapi.Versions{Node: n, Advertised: s.apis.advertised}
+	relay := &adminapi.Relay{Node: n, Network: s.network, Serves: s.apis.serves, Ready: &s.ready}
+	h.voter = adminapi.Voter{Forwarded: s.apis.forwarded, Relay: relay}
 }
 
-func (s *Server) createInitialTopics(ctx context.Context) error {
-	return s.creator.createInitialTopics(ctx, s.opts.Config.InitialTopics())
-}
-
-// openCoordinators creates the coordinators, and the reconciler that will load their partitions.
-func (s *Server) openCoordinators(context.Context) error {
-	allocate := func(ctx context.Context) (int64, int32, error) {
-		if s.member != nil {
-			return s.member.link.AllocateProducerIDs(ctx, s.brokerEpoch.Load())
-		}
-		return s.ctrl.AllocateProducerIDs(ctx, s.node.NodeID, s.brokerEpoch.Load())
-	}
-	txnLog, groupLog := s.loggers.Logger(loglevel.Transactions), s.loggers.Logger(loglevel.Groups)
-	s.producerIDs = newProducerIDs(allocate, txnLog)
-	s.markers = markerWriter{s.node, s.replicas, &s.coordinators, s.peers, new(txncoordinator.Gate)}
-	s.coordinators.txns, s.sender = newTxnHost(
-		s.node, &s.markers, s.producerIDs, s.ctrl.Changed, txnLog, s.opts.Registry)
-	s.coordinators.shares = newShareHost(s.node, s.replicas, groupLog, s.opts.Registry)
-	s.coordinators.persister = newPersister(s.node, s.coordinators.shares, &s.creator, s.peers)
-	s.coordinators.groups, s.coordinators.groupEffects = newGroupHost(
-		s.node, s.coordinators.persister, groupLog, s.opts.Registry)
-	s.reconciler = reconcile.New(s.node.NodeID, s.ctrl, s.replicas, reconcile.Hooks{
-		Load:          s.coordinators.load,
-		Unload:        s.coordinators.unload,
-		TopicsDeleted: s.topicsDeleted,
-		SetConfig:     s.setConfig,
-		TopicConfig:   s.node.TopicConfig,
-		Assign:        s.assignDirectories,
+// openCoordinators creates the coordinators and the reconciler that will load their partitions, and
+// wires the remaining handlers.
+func (s *Server) openCoordinators() {
+	c := &s.coordinators
+	c.open(&s.role, s.replicas, s.creator, s.Request)
+	s.reconciler = reconcile.New(s.node.NodeID, s.controller, s.replicas, reconcile.Hooks{
+		Load:   c.Load,
+		Unload: c.Unload,
+		TopicsDeleted: func(names []string) {
+			s.metrics.ForgetTopics(names)
+			c.forgetTopics(names)
+		},
+		SetConfig:   s.setConfig,
+		TopicConfig: s.node.TopicConfig,
+		Assign:      s.assignDirectories,
 	}, s.loggers.Logger(loglevel.StateChanges))
-	// A coordinator may create topics as soon as it is loaded.
-	ctrl := s.handlers.admin.ctrl
-	ctrl.reconciler = s.reconciler
-	s.creator = topicCreator{
-		Node: s.node, controller: ctrl, slots: make(chan struct{}, maxAutoCreations),
-	}
-	s.handlers.delivery = newDelivery(&s.creator, s.replicas, s.metrics, sharepartition.Options{
-		Persister: s.coordinators.persister, Logger: groupLog, Registerer: s.opts.Registry,
-	}, s.Request, s.peers)
-	return nil
+	s.controller.Reconciler = s.reconciler
+	s.wireHandlers()
 }
 
-// closeCoordinators stops the coordinators. Waiting requests fail with NOT_COORDINATOR.
-func (s *Server) closeCoordinators(context.Context) error {
-	s.handlers.delivery.Host.Close()
-	s.coordinators.groups.Close()
-	s.coordinators.groupEffects.Close()
-	s.coordinators.txns.Close()
-	s.coordinators.shares.Close()
-	s.sender.Close()
-	return nil
+func (s *Server) wireHandlers() {
+	n, h, c := s.node, &s.handlers, &s.coordinators
+	verifier := &txnapi.Verifier{Node: n, Host: c.Transactions}
+	h.data = dataapi.Handler{
+		Node: n, Replicas: s.replicas, Sessions: s.sessions, Verifier: verifier,
+		Budget: s.budget, Metrics: s.metrics,
+	}
+	h.logDirs = dataapi.LogDirs{Node: n, Replicas: s.replicas, FS: s.opts.FS, Mover: &dataapi.Mover{
+		Context: s.ctx, Replicas: s.replicas, Log: n.Log,
+		Assign: s.assignDirectories, Moved: s.reconciler.Revisit,
+	}}
+	h.txns = txnapi.Handler{
+		Node: n, Host: c.Transactions, ProducerIDs: c.producerIDs, Replicas: s.replicas,
+	}
+	h.groups = groupapi.Handler{
+		Node: n, Groups: c.Groups, ShareState: c.persister,
+		CreateTopics: s.creator.CreateForStreams, HighWatermark: h.data.HighWatermark,
+		VerifyOffsets: func(req *kmsg.TxnOffsetCommitRequest, i int32) (any, error) {
+			return verifier.VerifyOffsets(s.ctx, req, s.replicas.Get(cluster.ConsumerOffsets, i))
+		},
+	}
+	h.shareState = shareapi.Handler{Node: n, Persister: c.persister}
+	h.delivery = shareapi.Delivery{
+		Node: n, Replicas: s.replicas, Host: c.sharePartitions, Groups: c.shareConfigs,
+		Sent: s.metrics.CountSent,
+	}
+	h.discovery = adminapi.Discovery{
+		Node: n, Creator: s.creator, Coordinators: &c.Coordinators, Reports: s.reports(),
+	}
 }
 
-// startReconciler applies the metadata and allocates the first block of producer IDs. Both need the
-// broker's registration.
-func (s *Server) startReconciler(ctx context.Context) error {
-	s.assigning, s.endAssigning = context.WithCancel(s.ctx)
-	s.reconciler.Start()
-	s.mover = &replicaMover{
-		ctx: s.ctx, replicas: s.replicas, log: s.node.Log,
-		assign: s.assignDirectories, moved: s.reconciler.Revisit,
+// reports returns every report that the broker serves.
+func (s *Server) reports() map[report.Kind]adminapi.Reporter {
+	node := &adminapi.NodeReports{
+		Node: s.node, Network: s.network, Tracker: s.tracker, Prober: &host.Prober{FS: s.opts.FS},
+		Budget: s.budget, Counters: s.metrics.Traffic, Latency: s.latency, Version: s.opts.Version,
 	}
-	if err := s.producerIDs.fill(ctx); err != nil {
-		// Stop skips a step that failed to start.
-		return errors.Join(err, s.stopReconciler(ctx))
+	return map[report.Kind]adminapi.Reporter{
+		report.KindClients:      node.Clients,
+		report.KindDisk:         node.Disk,
+		report.KindTraffic:      node.Traffic,
+		report.KindHost:         node.Host,
+		report.KindSuspects:     node.Suspects,
+		report.KindGroup:        s.handlers.groups.Report,
+		report.KindTimeout:      s.handlers.txns.ReportTimeout,
+		report.OpenTransactions: s.handlers.txns.ReportOpen,
 	}
-	return nil
 }
 
-func (s *Server) stopReconciler(context.Context) error {
-	s.mover.close()
-	s.endAssigning()
-	s.reconciler.Stop()
-	s.producerIDs.close()
-	return nil
-}
-
-// topicsDeleted removes the share state and the committed offsets of deleted topics. Groups that
-// are loading keep their offsets until they expire, but no longer return them.
-func (s *Server) topicsDeleted(names []string) {
-	s.metrics.forgetTopics(names)
-	s.handlers.delivery.Host.Sweep()
-	shares, _ := s.coordinators.shares.Shards()
-	for _, shard := range shares {
-		sharecoordinator.SubmitForgetDeletedTopics(shard)
-	}
-	shards, _ := s.coordinators.groups.Shards()
-	for _, shard := range shards {
-		for _, name := range names {
-			groupcoordinator.SubmitForgetTopic(shard, name, s.node.TopicID)
-		}
-	}
+// attachFaults passes the injector the parts that its events act on.
+func (s *Server) attachFaults() {
+	n, c := s.node, &s.coordinators
+	n.Log.Warn("test.faults.enable is set: whoever can use /faults on the HTTP port can fail " +
+		"requests and expire data; use this broker only for tests")
+	s.opts.Faults.Attach(faults.Node{
+		ID:              n.NodeID,
+		Controller:      s.controller.Controller,
+		Replicas:        s.replicas,
+		Groups:          c.Groups,
+		Transactions:    c.Transactions,
+		ShareState:      c.Shares,
+		SharePartitions: c.sharePartitions,
+		Request:         n.Peers.Request,
+		PeerListener:    n.Config().InterBrokerListener(),
+		Settle: func(ctx context.Context) error {
+			if err := n.Barrier(ctx); err != nil {
+				return err
+			}
+			return s.reconciler.Await(ctx, n.Image().Index)
+		},
+		MayCommand: func(r *network.Request) bool {
+			return n.Authorized(r, kmsg.ACLOperationClusterAction, access.Cluster)
+		},
+	})
 }
 
 // assignDirectories records the log directories of replicas in the metadata.
 func (s *Server) assignDirectories(placements []cluster.Placement) error {
 	ctx, cancel := context.WithTimeout(s.assigning, s.node.RequestTimeout())
 	defer cancel()
-	if s.member != nil {
-		return s.member.link.AssignDirectories(ctx, s.brokerEpoch.Load(), placements)
-	}
-	return s.ctrl.AssignDirectories(ctx, s.node.NodeID, placements)
-}
-
-// directoryFailed records the remaining log directories in the metadata. If none remains, the
-// server fails.
-func (s *Server) directoryFailed(remaining [][16]byte) {
-	if len(remaining) == 0 {
-		s.fail(errors.New("all log directories have failed"))
-		return
-	}
-	if s.member != nil {
-		s.member.reportLogDirs()
-		return
-	}
-	ctx, cancel := context.WithTimeout(s.ctx, s.node.RequestTimeout())
-	defer cancel()
-	if s.brokerEpoch.Load() < 0 {
-		return // the registration will list them
-	}
-	if err := s.ctrl.SetLogDirs(ctx, s.node.NodeID, s.brokerEpoch.Load(), remaining); err != nil {
-		s.node.Log.Error("cannot record failed log directory in the metadata",
-			slog.Any("error", err))
-	}
+	return s.role.assignDirectories(ctx, placements)
 }
 
 // setConfig replaces the dynamic configs and returns the resulting configuration.
@@ -183,27 +139,6 @@ func (s *Server) setConfig(clusterDefault, perBroker map[string]string) *config.
 	s.node.Settings.Store(cfg)
 	s.network.SetLimits(connectionLimits(cfg))
 	s.logins.Update(cfg)
-	s.handlers.budget.Reconsider()
+	s.budget.Reconsider()
 	return cfg
-}
-
-func connectionLimits(cfg *config.Broker) network.Limits {
-	idleMillis := max(cfg.Int("connections.max.idle.ms"), 0)
-	limits := network.Limits{
-		PerListener:    map[string]int{},
-		MaxConnections: int(cfg.Int("max.connections")),
-		MaxPerIP:       int(cfg.Int("max.connections.per.ip")),
-		IPOverrides:    network.ResolveIPOverrides(cfg.String("max.connections.per.ip.overrides")),
-		MaxIdle:        time.Duration(idleMillis) * time.Millisecond,
-	}
-	const key = "max.connections"
-	for _, l := range slices.Concat(cfg.Listeners(), cfg.ControllerListeners()) {
-		if view := cfg.ForListener(l.Name); view.Key(key) != key {
-			limits.PerListener[l.Name] = int(view.Int(key))
-		}
-	}
-	if len(cfg.Listeners()) > 1 {
-		limits.Protected = cfg.InterBrokerListener()
-	}
-	return limits
 }

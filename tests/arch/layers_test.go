@@ -18,16 +18,26 @@ cmd/broker         -> schema internal/prose explain
                       security security/ cluster survey protocol/report doctor doctor/host faults
 server             -> activity budget
                       network telemetry txncoordinator groupcoordinator coordinator cluster
-                      partition logdir controlmarkers config protocol internal/fetch
+                      cluster/quorum partition logdir config protocol internal/fetch
                       internal/loglevel internal/vfs security security/ quota replication
                       membership peer reconcile server/internal/ sharecoordinator sharepartition
-                      protocol/report tracing doctor/host internal/clock faults internal/prose
+                      protocol/report tracing doctor/host faults internal/prose
+server/internal/dataapi  -> server/internal/handler server/internal/txnapi network partition budget
+                      cluster quota security/access protocol protocol/report internal/fetch
+                      internal/vfs
+server/internal/txnapi   -> server/internal/handler network txncoordinator coordinator partition
+                      cluster security config controlmarkers protocol protocol/report internal/clock
+server/internal/adminapi -> server/internal/handler network cluster membership reconcile activity
+                      budget telemetry doctor/host security config protocol protocol/report
+                      internal/loglevel
 server/internal/groupapi -> server/internal/handler network groupcoordinator coordinator cluster
                       groupcoordinator/streamstopology sharecoordinator protocol/report security
+                      config
 server/internal/shareapi -> server/internal/handler network sharecoordinator sharepartition
                       partition cluster quota security config protocol internal/flex
-server/internal/handler  -> network coordinator replication cluster quota security security/access
-                      config protocol internal/clock
+server/internal/handler  -> network coordinator txncoordinator groupcoordinator sharecoordinator
+                      partition cluster peer quota security security/access config protocol
+                      internal/clock
 server/internal/watchdog -> server/internal/handler cluster cluster/quorum peer internal/diskwatch
                       internal/vfs
 inspect            -> cluster partition logdir log idempotence controlmarkers config protocol

@@ -22,8 +22,7 @@ import (
 //   - With RequireStable, a partition with a pending transactional offset gets
 //     UNSTABLE_OFFSET_COMMIT.
 //   - The response reflects all earlier offset commits and waits until their records are committed.
-//     In a cluster it also waits for a read barrier, so that a deposed coordinator returns no
-//     outdated offset.
+//     It also waits for a read barrier, so that a deposed coordinator returns no outdated offset.
 //
 // Version notes: v1 reports group errors per partition. v2 adds the null topic list, v5 the leader
 // epoch, v6 flexible encoding, v7 RequireStable, and v8 multiple groups. v9 adds the member ID and
@@ -86,7 +85,7 @@ type offsetFetch struct {
 	first    int                                  // index of the first identical entry
 	rejected []kmsg.OffsetFetchResponseGroupTopic // unknown topics
 	handler.Call[*kmsg.OffsetFetchResponseGroup]
-	// again repeats the read if the image has changed since. It is nil on a single node.
+	// again repeats the read if the image has changed since.
 	again func() (handler.Call[*kmsg.OffsetFetchResponseGroup], bool)
 }
 
@@ -117,15 +116,13 @@ func (h *Handler) fetchOffsets(
 	}
 	stable, im := req.Version >= 7 && req.RequireStable, h.Image()
 	f.Op = groupcoordinator.SubmitOffsetFetch(shard, &g, stable)
-	if h.Barrier != nil {
-		f.Confirm = leadership.Later(cluster.ConsumerOffsets, shard.Partition, shard.Epoch)
-		f.Final = func(_ *kmsg.OffsetFetchResponseGroup, err error) bool { return err == nil }
-		f.again = func() (c handler.Call[*kmsg.OffsetFetchResponseGroup], changed bool) {
-			if changed = h.Image() != im; changed {
-				c.Op = groupcoordinator.SubmitOffsetFetch(shard, &g, stable)
-			}
-			return c, changed
+	f.Confirm = leadership.Later(cluster.ConsumerOffsets, shard.Partition, shard.Epoch)
+	f.Final = func(_ *kmsg.OffsetFetchResponseGroup, err error) bool { return err == nil }
+	f.again = func() (c handler.Call[*kmsg.OffsetFetchResponseGroup], changed bool) {
+		if changed = h.Image() != im; changed {
+			c.Op = groupcoordinator.SubmitOffsetFetch(shard, &g, stable)
 		}
+		return c, changed
 	}
 }
 
@@ -163,7 +160,7 @@ func (h *Handler) finishOffsetFetch(
 	ctx context.Context, req *kmsg.OffsetFetchRequest, f *offsetFetch,
 ) kmsg.OffsetFetchResponseGroup {
 	result, err := f.Await(ctx)
-	if err == nil && f.again != nil { // the barrier may have revealed a recreated topic
+	if err == nil { // the barrier may have revealed a recreated topic
 		if call, changed := f.again(); changed {
 			result, err = call.Await(ctx)
 		}

@@ -74,10 +74,8 @@ func heartbeat[T any](
 		return handler.Call[T]{Err: err}.Respond(finish)
 	}
 	call := handler.Call[T]{Op: submit(shard), Final: final}
-	if h.Barrier != nil {
-		leadership := &handler.Confirmer{Node: h.Node}
-		call.Confirm = leadership.Later(cluster.ConsumerOffsets, shard.Partition, shard.Epoch)
-	}
+	leadership := &handler.Confirmer{Node: h.Node}
+	call.Confirm = leadership.Later(cluster.ConsumerOffsets, shard.Partition, shard.Epoch)
 	return respondAfterWrite(h, call, finish)
 }
 

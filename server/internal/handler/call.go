@@ -58,10 +58,17 @@ func (c Call[T]) Await(ctx context.Context) (result T, err error) {
 	return got, err
 }
 
+// ReplicationWait bounds how long a coordinator in a cluster holds a reply for the high watermark.
+// The client then looks for the coordinator again, which may have moved.
+const ReplicationWait = 5 * time.Second
+
+// CollectWait bounds how long a scrape of the metrics waits for a coordinator.
+const CollectWait = time.Second
+
 // barrierWait bounds a coordinator's wait for the read barrier. It covers a controller election.
 const barrierWait = 2 * time.Second
 
-// CatchUp is the read barrier with a timeout. The node must be in a cluster.
+// CatchUp is the read barrier with a timeout.
 func (n *Node) CatchUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, barrierWait)
 	defer cancel()
@@ -74,7 +81,7 @@ func (n *Node) CatchUp(ctx context.Context) error {
 // ImageWith returns the image, after a read barrier if it is not complete enough for r. Another
 // node may have told the client of a topic that this one has not seen yet.
 func (n *Node) ImageWith(r *network.Request, complete func(*cluster.Image) bool) *cluster.Image {
-	if n.Barrier != nil && !complete(n.Image()) && r.WillBlock() == nil {
+	if !complete(n.Image()) && r.WillBlock() == nil {
 		_ = n.CatchUp(r.Context()) // clients retry the errors for unknown topics
 	}
 	return n.Image()
@@ -121,12 +128,8 @@ type Replica interface {
 // AssumeLeader replaces a LeadershipCheck where no confirmation is needed.
 func AssumeLeader(Replica, int32) bool { return true }
 
-// LeadershipCheck returns a Confirmer's Leads for a handler that blocks r's connection. It always
-// reports true on a single node.
+// LeadershipCheck returns a Confirmer's Leads for a handler that blocks r's connection.
 func (n *Node) LeadershipCheck(r *network.Request) func(p Replica, epoch int32) bool {
-	if n.Barrier == nil {
-		return AssumeLeader
-	}
 	c := &Confirmer{Node: n}
 	return func(p Replica, epoch int32) bool {
 		return r.WillBlock() == nil && c.Leads(r.Context(), p, epoch)

@@ -8,6 +8,15 @@ type TopicKey struct {
 	ID   [16]byte
 }
 
+// A PartitionKey identifies a partition by topic name and index.
+type PartitionKey struct {
+	Topic string
+	Index int32
+}
+
+// KeyOf returns the key of a partition.
+func KeyOf(topic string, index int32) PartitionKey { return PartitionKey{topic, index} }
+
 // A TopicIndex maps topics, by name or by ID, to their positions in a response.
 type TopicIndex struct {
 	ByID bool

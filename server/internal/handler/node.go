@@ -16,8 +16,8 @@ import (
 	"oncelog/config"
 	"oncelog/internal/clock"
 	"oncelog/network"
+	"oncelog/partition"
 	"oncelog/quota"
-	"oncelog/replication"
 	"oncelog/security"
 	"oncelog/security/access"
 )
@@ -30,16 +30,34 @@ type Node struct {
 	Clock     *clock.Clock // the time of records and coordinators; nil unless it can jump
 	Guard     *access.Guard
 	Quotas    *quota.Manager
+	Peers     *Peers
 	Warnings  network.LogLimiter
 	Listeners []*network.Listener // immutable once they are open
-	// Barrier returns once the image holds everything that was committed before the call. It is nil
-	// on a single node, and set before the coordinators open.
+
+	// The node's role sets these fields.
+	//
+	// Barrier returns once the image holds everything that was committed before the call.
 	Barrier func(context.Context) error
-	Leaders *replication.Leaders // nil on a single node
+	// Suspect reports whether the active controller suspects a node.
+	Suspect func(id int32) bool
+	// Voters returns the voters with their controller listeners, for the client of r.
+	Voters func(n *Node, r *network.Request) []kmsg.DescribeQuorumResponseNode
+	// AwaitAcks returns the Pending of a Produce that waits for replication or an fsync.
+	AwaitAcks func(func(context.Context) kmsg.Response) network.Pending
+	Leaders   Leaders
 
 	Settings atomic.Pointer[config.Broker]      // read through Config
 	Metadata atomic.Pointer[cluster.Controller] // read through Image; nil until it is open
 	Synced   atomic.Bool                        // the image is at least as new as this process
+}
+
+// Leaders tracks the followers of the partitions that this node leads; see replication.Leaders.
+type Leaders interface {
+	Fetched(*partition.Partition, partition.Progress) (settled bool, err error)
+	PreferredReplica(p *partition.Partition, rack string, offset int64) int32
+	AwaitLowWatermark(
+		ctx context.Context, p *partition.Partition, offset int64, changed func() <-chan struct{},
+	) (low int64, err error)
 }
 
 // Image returns this node's current view of the cluster metadata.
@@ -51,6 +69,11 @@ func (n *Node) Config() *config.Broker { return n.Settings.Load() }
 // Authorized is for the checks that need a handler's own state. The guard has made all others.
 func (n *Node) Authorized(r *network.Request, op kmsg.ACLOperation, res security.Resource) bool {
 	return n.Guard.Authorized(r, op, res)
+}
+
+// IsBroker reports whether the sender of r has a broker's rights. The check is not logged.
+func (n *Node) IsBroker(r *network.Request) bool {
+	return n.Guard.Allows(r, kmsg.ACLOperationClusterAction, access.Cluster)
 }
 
 // TopicConfig returns the effective configuration of a topic, whether or not it exists.
@@ -112,6 +135,14 @@ func (n *Node) TopicID(topic string) (id [16]byte) {
 		id = t.ID
 	}
 	return id
+}
+
+// TopicName returns the name of a topic, or "" if it is unknown.
+func (n *Node) TopicName(id [16]byte) string {
+	if t := n.Image().TopicByID(id); t != nil {
+		return t.Name
+	}
+	return ""
 }
 
 // Endpoint returns the address of b on the listener that received r. The host is "" if b has no

@@ -11,12 +11,6 @@ import (
 // A suspect node may be unable to receive or apply the controller's decision. So it gives up by
 // itself the partitions that the controller moves, and keeps those that have no other leader.
 
-// Suspect reports whether the active controller suspects a node.
-func (n *Node) Suspect(id int32) bool {
-	member := n.Metadata.Load().Member()
-	return member != nil && member.IsSuspect(id)
-}
-
 // Withdrawn reports whether this node is suspect and must send clients elsewhere for a partition.
 func (n *Node) Withdrawn(topic string, index int32) bool {
 	if !n.Suspect(n.NodeID) {

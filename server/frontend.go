@@ -1,0 +1,140 @@
+package server
+
+import (
+	"context"
+	"net"
+	"os"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"oncelog/activity"
+	"oncelog/config"
+	"oncelog/internal/loglevel"
+	"oncelog/internal/vfs"
+	"oncelog/network"
+	"oncelog/quota"
+	"oncelog/security/login"
+	"oncelog/server/internal/handler"
+	"oncelog/tracing"
+)
+
+// A frontend accepts connections, authenticates them and dispatches their requests.
+type frontend struct {
+	*env
+	apis    apiTable
+	network *network.Service
+	tracer  *tracing.Tracer
+	tracker *activity.Tracker
+	latency []prometheus.Observer // by API key
+	ready   atomic.Bool           // see dispatcher.ready
+
+	// Set by Start.
+	logins *login.Listeners
+	idle   []*network.Listener // open, but not served yet
+}
+
+// init creates the request path. The API table must be complete.
+func (f *frontend) init(acceptVoter func(context.Context, *network.Session, net.Conn)) (err error) {
+	o, n := &f.opts, f.node
+	n.Guard = f.apis.guard(*o, n, f.loggers)
+	n.Quotas = quota.New(quota.Options{
+		Image: n.Image, Config: n.Config, IsBroker: n.IsBroker, Registerer: o.Registry,
+	})
+	f.tracer, err = tracing.New(tracing.Options{
+		Config: o.Config, Getenv: os.Getenv, TopicName: n.TopicName,
+		Logger: n.Log, Registerer: o.Registry,
+	})
+	if err != nil {
+		return err
+	}
+	f.tracker = activity.New(func(name string, id [16]byte) string {
+		if name == "" {
+			return n.TopicName(id)
+		} else if t := n.Image().Topic(name); t != nil {
+			return t.Name
+		}
+		return ""
+	})
+	f.latency = newLatencyObservers(o.Registry, f.apis)
+	d := &dispatcher{f.apis, f.latency, f.loggers, n.Quotas, f.tracer, &f.ready}
+	f.network = network.New(network.Options{
+		Handler:         observed(o.Faults.Wrap(d), o.Observe),
+		Stream:          acceptVoter,
+		Watch:           f.tracker.Watch,
+		ConnectionRate:  n.Quotas,
+		MaxRequestBytes: o.Config.Int("socket.request.max.bytes"),
+		MaxQueuedBytes:  o.Config.Int("queued.max.request.bytes"),
+		Login:           loginOptions(n),
+		Logger:          f.loggers.Logger(loglevel.Network),
+		Registerer:      o.Registry,
+	})
+	return nil
+}
+
+func loginOptions(n *handler.Node) network.LoginOptions {
+	files := vfs.OpenFilesMax() / 4 // the rest is for the logs and for clients that have logged in
+	return network.LoginOptions{
+		Timeout:       n.Duration("connections.max.login.ms"),
+		FailureDelay:  n.Duration("connection.failed.authentication.delay.ms"),
+		MaxPending:    min(int(n.Config().Int("max.unauthenticated.connections")), files),
+		ErrorResponse: handler.ErrorResponse,
+	}
+}
+
+// secure needs the metadata, which holds the users and may name other TLS stores.
+func (f *frontend) secure(seed []byte) (err error) {
+	n := f.node
+	f.logins, err = login.Secure(n.Listeners, login.Options{
+		Config:     n.Image().BrokerConfig(f.opts.Config, n.NodeID),
+		Image:      n.Image,
+		Clock:      n.Clock,
+		Seed:       seed,
+		Logger:     f.loggers.Logger(loglevel.Network),
+		Registerer: f.opts.Registry,
+	})
+	return err
+}
+
+func (f *frontend) closeLogins() { f.logins.Close() }
+
+// serveControllers serves the controller listeners ahead of the others.
+func (f *frontend) serveControllers() {
+	f.idle = slices.DeleteFunc(f.idle, func(l *network.Listener) bool {
+		if l.Controller {
+			l.Uncounted = true // clients must not crowd out the quorum
+			f.network.Serve([]*network.Listener{l})
+		}
+		return l.Controller
+	})
+}
+
+// serveAll serves the remaining listeners. All handlers must be wired.
+func (f *frontend) serveAll() {
+	f.ready.Store(true)
+	f.network.SetLimits(connectionLimits(f.node.Config()))
+	f.network.Serve(f.idle)
+}
+
+func connectionLimits(cfg *config.Broker) network.Limits {
+	idleMillis := max(cfg.Int("connections.max.idle.ms"), 0)
+	limits := network.Limits{
+		PerListener:    map[string]int{},
+		MaxConnections: int(cfg.Int("max.connections")),
+		MaxPerIP:       int(cfg.Int("max.connections.per.ip")),
+		IPOverrides:    network.ResolveIPOverrides(cfg.String("max.connections.per.ip.overrides")),
+		MaxIdle:        time.Duration(idleMillis) * time.Millisecond,
+	}
+	const key = "max.connections"
+	for _, l := range slices.Concat(cfg.Listeners(), cfg.ControllerListeners()) {
+		if view := cfg.ForListener(l.Name); view.Key(key) != key {
+			limits.PerListener[l.Name] = int(view.Int(key))
+		}
+	}
+	if len(cfg.Listeners()) > 1 {
+		limits.Protected = cfg.InterBrokerListener()
+	}
+	return limits
+}

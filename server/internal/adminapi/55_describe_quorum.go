@@ -1,0 +1,130 @@
+package adminapi
+
+import (
+	"context"
+	"net"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/network"
+	"oncelog/server/internal/handler"
+)
+
+// DescribeQuorum (55), versions 0 to 2.
+//
+// Behavior
+//   - Describes the metadata quorum as partition 0 of __cluster_metadata: the leader, its epoch,
+//     the high watermark and the voters' progress. Offsets are Raft indexes.
+//   - The active controller answers. Without one, the partition gets NOT_LEADER_OR_FOLLOWER.
+//   - If the request lists anything else, every partition gets UNKNOWN_TOPIC_OR_PARTITION.
+//
+// Version notes: v1 adds the last fetch and caught-up times (KIP-836). v2 adds the controllers'
+// listeners (KIP-853) and error messages, which are "" on success.
+
+const metadataTopic = "__cluster_metadata"
+
+// describeQuorumTimeout is short, because operators ask when there may be no active controller.
+const describeQuorumTimeout = 5 * time.Second
+
+func (h *Handler) DescribeQuorum(
+	r *network.Request, req *kmsg.DescribeQuorumRequest,
+) network.Pending {
+	describe := func(context.Context, *kmsg.DescribeQuorumRequest) *kmsg.DescribeQuorumResponse {
+		return h.quorumResponse(r, req)
+	}
+	never := func(*kmsg.DescribeQuorumResponse) bool { return false }
+	resp := changeMetadata(h.Controller, r, describeQuorumTimeout, describe, req, never)
+	return network.Respond(resp)
+}
+
+func (h *Handler) quorumResponse(
+	r *network.Request, req *kmsg.DescribeQuorumRequest,
+) *kmsg.DescribeQuorumResponse {
+	resp := req.ResponseKind().(*kmsg.DescribeQuorumResponse)
+	resp.ErrorMessage = new("")
+	valid := len(req.Topics) == 1 && req.Topics[0].Topic == metadataTopic &&
+		len(req.Topics[0].Partitions) == 1 && req.Topics[0].Partitions[0].Partition == 0
+	for _, t := range req.Topics {
+		rt := kmsg.NewDescribeQuorumResponseTopic()
+		rt.Topic = t.Topic
+		for _, p := range t.Partitions {
+			if valid {
+				rt.Partitions = append(rt.Partitions, h.describeQuorum())
+				continue
+			}
+			rp := kmsg.NewDescribeQuorumResponseTopicPartition()
+			rp.Partition = p.Partition
+			rp.ErrorCode = kerr.UnknownTopicOrPartition.Code
+			rp.ErrorMessage = new(kerr.UnknownTopicOrPartition.Description)
+			rt.Partitions = append(rt.Partitions, rp)
+		}
+		resp.Topics = append(resp.Topics, rt)
+	}
+	if valid {
+		resp.Nodes = h.Voters(h.Node, r)
+	}
+	return resp
+}
+
+// ConfiguredVoters implements handler.Node.Voters with controller.quorum.voters.
+func ConfiguredVoters(
+	n *handler.Node, _ *network.Request,
+) (nodes []kmsg.DescribeQuorumResponseNode) {
+	for _, v := range n.Config().Voters() {
+		nodes = append(nodes, kmsg.DescribeQuorumResponseNode{
+			NodeID: v.ID,
+			Listeners: []kmsg.DescribeQuorumResponseNodeListener{
+				{Name: v.Listener.Name, Host: v.Listener.Host, Port: uint16(v.Listener.Port)},
+			},
+		})
+	}
+	return nodes
+}
+
+func (h *Handler) describeQuorum() kmsg.DescribeQuorumResponseTopicPartition {
+	q := h.Controller.Quorum()
+	p := kmsg.NewDescribeQuorumResponseTopicPartition()
+	p.ErrorMessage = new("")
+	p.LeaderID, p.LeaderEpoch, p.HighWatermark = q.LeaderID, q.LeaderEpoch, q.HighWatermark
+	if !h.Controller.Active() {
+		p.ErrorCode = kerr.NotLeaderForPartition.Code
+		p.ErrorMessage = new("This node is not the active controller, and has not reached one.")
+		return p
+	}
+	millis := func(t time.Time) int64 { return max(t.UnixMilli(), -1) }
+	for _, id := range q.Voters {
+		v := kmsg.NewDescribeQuorumResponseTopicPartitionReplicaState()
+		v.ReplicaID, v.LogEndOffset = id, q.End
+		v.LastFetchTimestamp = time.Now().UnixMilli()
+		v.LastCaughtUpTimestamp = v.LastFetchTimestamp
+		if id != h.NodeID {
+			progress := h.Controller.Member().Progress(id)
+			v.LogEndOffset = int64(progress.LastIndex) + 1
+			v.LastFetchTimestamp = millis(progress.LastContact)
+			v.LastCaughtUpTimestamp = millis(progress.CaughtUp)
+		}
+		p.CurrentVoters = append(p.CurrentVoters, v)
+	}
+	return p
+}
+
+// OnlyVoter implements handler.Node.Voters with this node's controller listeners, of which it may
+// have none. A wildcard host is replaced with the address that the client connected to.
+func OnlyVoter(n *handler.Node, r *network.Request) []kmsg.DescribeQuorumResponseNode {
+	var results []kmsg.DescribeQuorumResponseNodeListener
+	for _, l := range n.Listeners {
+		if !l.Controller {
+			continue
+		}
+		result := kmsg.NewDescribeQuorumResponseNodeListener()
+		host, port := network.SplitAddr(l.Addr())
+		if ip := net.ParseIP(host); ip != nil && ip.IsUnspecified() && r.Session.LocalAddr != nil {
+			host, _ = network.SplitAddr(r.Session.LocalAddr)
+		}
+		result.Name, result.Host, result.Port = l.Name, host, uint16(port)
+		results = append(results, result)
+	}
+	return []kmsg.DescribeQuorumResponseNode{{NodeID: n.NodeID, Listeners: results}}
+}

@@ -1,0 +1,21 @@
+package adminapi
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/network"
+)
+
+// UnregisterBroker (64), version 0.
+//
+// Behavior: removes the registration of a broker. An unknown broker gets BROKER_ID_NOT_REGISTERED.
+// ErrorMessage is "" on success.
+//
+// Where we differ: a broker rejects its own ID with INVALID_REQUEST. Kafka unregisters the broker,
+// which then serves no clients until it restarts.
+
+func (h *Handler) UnregisterBroker(
+	r *network.Request, req *kmsg.UnregisterBrokerRequest,
+) network.Pending {
+	return forward(h, r, h.Controller.Unregister, req)
+}

@@ -1,0 +1,82 @@
+package adminapi
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"strconv"
+	"sync"
+	"time"
+
+	"oncelog/cluster"
+	"oncelog/network"
+	"oncelog/protocol/report"
+)
+
+// linkTimeout limits the check of another node, so that the report arrives before its caller's own
+// timeout.
+const linkTimeout = 2 * time.Second
+
+// Host returns report.KindHost.
+func (h *NodeReports) Host(ctx context.Context, _ *network.Request, _ string) (any, error) {
+	im, links := h.Image(), make(chan []report.HostLink, 1)
+	go func() { links <- h.checkLinks(ctx, im) }()
+	r := h.Prober.Describe(ctx, h.Config(), h.listeners(im))
+	r.ClusterID, r.Version = im.ClusterID, cmp.Or(h.Version, "devel")
+	r.Connections, r.Links = int64(h.Network.Stats().Connections), <-links
+	r.Ended = time.Now()
+	return r, nil
+}
+
+func (h *NodeReports) listeners(im *cluster.Image) (all []report.HostListener) {
+	self := im.Broker(h.NodeID)
+	for _, l := range h.Listeners {
+		for i := 0; self != nil && i < len(self.Endpoints); i++ {
+			if e := self.Endpoints[i]; e.Name == l.Name {
+				bound, port := network.SplitAddr(l.Addr())
+				all = append(all, report.HostListener{
+					Name: l.Name, Protocol: l.Protocol, Bound: bound,
+					Host: e.Host, Port: cmp.Or(e.Port, port),
+				})
+			}
+		}
+	}
+	return all
+}
+
+// checkLinks tries both listeners of every other voter.
+func (h *NodeReports) checkLinks(ctx context.Context, im *cluster.Image) []report.HostLink {
+	ctx, cancel := context.WithTimeout(ctx, linkTimeout)
+	defer cancel()
+	voters := h.Config().Voters()
+	links := make([]report.HostLink, 0, 2*len(voters)) // never reallocated
+	var wg sync.WaitGroup
+	check := func(id int32, e cluster.Endpoint) {
+		links = append(links, report.HostLink{
+			Node: id, Listener: e.Name,
+			Address: net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))),
+		})
+		link := &links[len(links)-1]
+		wg.Go(func() {
+			// An open connection would outlast a lost name or an expired certificate.
+			if conn, _, err := h.Peers.Dialer.ConnectNode(ctx, id, e); err != nil {
+				link.Error = err.Error()
+			} else {
+				conn.Close()
+			}
+		})
+	}
+	for _, v := range voters {
+		if v.ID == h.NodeID {
+			continue
+		}
+		if e, err := h.Peers.Dialer.Broker(im, v.ID); err == nil { // else it never registered
+			check(v.ID, e)
+		}
+		if e, err := h.Peers.Dialer.Voter(v.ID); err == nil {
+			check(v.ID, e)
+		}
+	}
+	wg.Wait()
+	return links
+}

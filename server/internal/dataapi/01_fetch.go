@@ -1,0 +1,480 @@
+package dataapi
+
+import (
+	"context"
+	"errors"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/fetch"
+	"oncelog/network"
+	"oncelog/partition"
+	"oncelog/quota"
+	"oncelog/security/access"
+	"oncelog/server/internal/handler"
+)
+
+// Fetch (1), versions 4 to 18.
+//
+// Behavior
+//   - Reads the partitions in order, limited by MaxBytes (at most fetch.max.bytes), each
+//     partition's own limit, and the isolation level. The first partition with records returns at
+//     least one batch, regardless of the limits (KIP-74).
+//   - Responds immediately if MinBytes are available, no partition is readable, or a read fails.
+//     Otherwise the request long-polls its partitions for up to MaxWaitMs.
+//   - If a partition is listed twice, its last entry wins.
+//   - Unknown and denied partitions come last in the response and do not end a long poll.
+//   - A response beyond the client's quota is sent without partitions.
+//   - A follower's fetch reports its progress. In a session, its long poll also ends for any error,
+//     and a few milliseconds after the high watermark or the log start offset has moved.
+//   - With replica.selector.class, the leader refers a consumer to a follower in its rack.
+//   - OFFSET_OUT_OF_RANGE and a diverging epoch move a consumer, so only a leader that the
+//     controller confirms returns them. Any other replica returns NOT_LEADER_OR_FOLLOWER.
+//
+// Version notes: v4 adds isolation levels and aborted transactions, v5 the log start offset, v7
+// sessions, v9 the current leader epoch, v11 the rack and reads from any replica, v12 flexible
+// encoding and diverging epochs (KIP-595), v13 topic IDs, v15 the replica epoch, and v16 leader
+// hints (KIP-951). v18 adds the fetcher's high watermark (KIP-1166), which data partitions ignore.
+//
+// Package internal/fetch implements sessions (KIP-227) and encodes the response.
+
+// Replica IDs that are not brokers. Kafka uses -2 for debugging, and -3 for a replica that is
+// moving between log directories.
+const (
+	consumerID      = -1
+	debuggingID     = -2
+	movingReplicaID = -3
+)
+
+// A fetchOp is the state of one Fetch request, and also its response.
+type fetchOp struct {
+	fetch.Response
+
+	h       *Handler
+	request *network.Request
+	params  fetchParams
+	access  access.Fetch
+	quota   *quota.Fetch // nil if the client has none
+	moved   bool         // a partition's leader epoch changed during the long poll
+	// unconfirmed lists the entries of the last read whose result moves a consumer.
+	unconfirmed []unconfirmedEntry
+}
+
+type unconfirmedEntry struct {
+	index int   // in Entries
+	epoch int32 // of the leader that has read it
+}
+
+// Release returns f to the pool.
+func (f *fetchOp) Release() {
+	f.Response.Release()
+	f.h, f.request, f.quota, f.access, f.moved = nil, nil, nil, access.Fetch{}, false
+	f.unconfirmed = nil
+	fetchPool.Put(f)
+}
+
+// fetchParams apply to all partitions of a fetch.
+type fetchParams struct {
+	isolation    partition.Isolation
+	replicaID    int32
+	replicaEpoch int64 // the follower's broker epoch, or -1
+	rack         string
+	anyReplica   bool
+	maxBytes     int64
+	minBytes     int64
+	deadline     time.Time
+}
+
+var fetchPool = sync.Pool{New: func() any { return new(fetchOp) }}
+
+func (h *Handler) Fetch(r *network.Request, req *kmsg.FetchRequest) network.Pending {
+	f := fetchPool.Get().(*fetchOp)
+	f.h, f.request, f.Log = h, r, h.Log
+	f.FetchResponse.Default()
+	f.Version, f.Principal, f.access = req.Version, r.Session.Principal, h.Guard.Fetch(r, req)
+	if err := h.Sessions.Begin(&f.Response, req, time.Now()); err != nil {
+		f.ErrorCode = handler.ErrorCode(err)
+		h.Metrics.fetchError(f.ErrorCode)
+		return network.Respond(f)
+	}
+	if !validIsolation(req.IsolationLevel) && f.readable() {
+		h.Sessions.Reject(&f.Response, req, kerr.UnknownServerError)
+		h.Metrics.fetchError(f.ErrorCode)
+		return network.Respond(f)
+	}
+	f.setParams(req)
+	f.read(false)
+	ready := f.ready() || req.MaxWaitMillis <= 0
+	if ready && f.unconfirmed == nil {
+		f.finish()
+		return network.Respond(f)
+	}
+	if !ready {
+		f.ReleaseRecords()
+	}
+	return network.LongPoll(func(ctx context.Context) kmsg.Response {
+		if !ready {
+			f.longPoll(ctx)
+		}
+		f.confirm(ctx)
+		f.finish()
+		return f
+	})
+}
+
+func validIsolation(level int8) bool { return level == 0 || level == 1 }
+
+// readable reports whether any partition has a local replica.
+func (f *fetchOp) readable() bool {
+	for i := range f.Entries {
+		if f.resolve(&f.Entries[i]) == nil {
+			return true
+		}
+	}
+	return false
+}
+
+func (f *fetchOp) setParams(req *kmsg.FetchRequest) {
+	p := &f.params
+	p.replicaID, p.replicaEpoch, p.rack = fetch.ReplicaID(req), -1, req.Rack
+	if req.Version >= 15 {
+		p.replicaEpoch = req.ReplicaState.Epoch
+	}
+	switch {
+	case p.replicaID >= 0 || p.replicaID == movingReplicaID:
+		p.isolation = partition.ReadLogEnd
+	case req.IsolationLevel == 1:
+		p.isolation = partition.ReadCommitted
+	default:
+		p.isolation = partition.ReadUncommitted
+	}
+	p.anyReplica = p.replicaID < 0 && req.Version >= 11
+	p.maxBytes = min(int64(req.MaxBytes), f.h.Config().Int("fetch.max.bytes"))
+	if !f.fromFollower() {
+		f.quota = f.h.Quotas.Fetch(f.request)
+	}
+	if f.quota != nil {
+		p.maxBytes = min(p.maxBytes, f.quota.MaxBytes())
+	}
+	p.minBytes = min(int64(req.MinBytes), p.maxBytes)
+	p.deadline = f.request.Received.Add(time.Duration(req.MaxWaitMillis) * time.Millisecond)
+}
+
+func (f *fetchOp) fromFollower() bool { return f.params.replicaID >= 0 }
+
+// read reads all partitions within the byte limits. A repeated read skips unresolved partitions,
+// because the long poll does not watch them.
+func (f *fetchOp) read(repeated bool) {
+	remaining, minOne := f.params.maxBytes, true
+	f.unconfirmed = nil
+	for i := range f.Entries {
+		e := &f.Entries[i]
+		if repeated && e.Unresolved {
+			continue
+		}
+		watched, epoch := e.Replica, e.Result.LeaderEpoch
+		readAt := f.readEntry(e, min(int64(e.MaxBytes), remaining), minOne)
+		if e.ErrorCode == 0 && e.Result.Diverging == nil {
+			f.replicate(e, repeated)
+		}
+		if f.params.replicaID == consumerID &&
+			(e.ErrorCode == kerr.OffsetOutOfRange.Code || e.Result.Diverging != nil) {
+			f.unconfirmed = append(f.unconfirmed, unconfirmedEntry{i, readAt})
+		}
+		f.moved = f.moved || repeated && watched != nil && e.Result.LeaderEpoch != epoch
+		if repeated && e.Replica == nil {
+			// The partition was deleted during the long poll, which still has to unwatch it.
+			e.Unresolved, e.Replica = false, watched
+		}
+		if n := e.Result.Slice.Len; n > 0 {
+			minOne = false
+			remaining = max(remaining-int64(n), 0)
+		} else if remaining < 0 {
+			remaining = 0 // as in Kafka, only the first read sees a negative limit
+		}
+	}
+}
+
+// confirm replaces the unconfirmed results of the partitions that this node may no longer lead.
+func (f *fetchOp) confirm(ctx context.Context) {
+	if f.unconfirmed == nil {
+		return
+	}
+	leadership := &handler.Confirmer{Node: f.h.Node}
+	for _, u := range f.unconfirmed {
+		e := &f.Entries[u.index]
+		if _, err := e.Replica.Leader().Offsets(u.epoch); err != nil ||
+			!leadership.Leads(ctx, e.Replica, u.epoch) {
+			e.Fail(kerr.NotLeaderForPartition.Code)
+		}
+	}
+}
+
+// readEntry returns the leader epoch of the read, also if the offset is out of range.
+func (f *fetchOp) readEntry(e *fetch.Entry, limit int64, minOne bool) (epoch int32) {
+	e.ErrorCode, e.Unresolved = 0, false
+	e.Leader, e.LeaderEpoch = -1, -1
+	if err := f.resolve(e); err != nil {
+		e.Unresolved = !errors.Is(err, kerr.InconsistentTopicID)
+		e.Fail(handler.ErrorCode(err))
+		return -1
+	}
+	err := f.checkReplica(e)
+	if err == nil {
+		e.Result, err = e.Replica.Read(partition.ReadRequest{
+			Offset:             e.Offset,
+			MaxBytes:           int(limit),
+			MinOne:             minOne,
+			Isolation:          f.params.isolation,
+			CurrentLeaderEpoch: e.CurrentLeaderEpoch,
+			LastFetchedEpoch:   e.LastFetchedEpoch,
+			AnyReplica:         f.params.anyReplica,
+		})
+	}
+	if err == nil && limit < 0 && e.Offset < f.visibleEnd(e.Result) {
+		e.Result.Slice.Release()
+		err = kerr.UnknownServerError // Kafka's response to a negative limit
+	}
+	if epoch = e.Result.LeaderEpoch; err != nil {
+		e.Fail(f.h.CodeOf(err, "topic", e.Topic, "partition", e.Partition))
+	}
+	return epoch
+}
+
+// replicate records a follower's progress, once per request, or chooses a consumer's replica. The
+// read must have shown that the fetcher's log is a prefix of this one.
+func (f *fetchOp) replicate(e *fetch.Entry, repeated bool) {
+	p, leaders := &f.params, f.h.Leaders
+	switch {
+	case p.replicaID == consumerID:
+		if id := leaders.PreferredReplica(e.Replica, p.rack, e.Offset); id >= 0 {
+			e.Redirect(id)
+		}
+	case p.replicaID >= 0 && !repeated:
+		var err error
+		e.Settled, err = leaders.Fetched(e.Replica, partition.Progress{
+			Replica: p.replicaID, BrokerEpoch: p.replicaEpoch, LeaderEpoch: e.Result.LeaderEpoch,
+			Offset: e.Offset, LogStart: e.LogStart, Subscriber: e.Subscriber(),
+			Now: f.request.Received,
+		})
+		if err != nil {
+			e.Result.Slice.Release()
+			e.Fail(handler.ErrorCode(err))
+		}
+	}
+}
+
+// visibleEnd returns the end of the offsets that the isolation level exposes.
+func (f *fetchOp) visibleEnd(r partition.ReadResult) int64 {
+	switch f.params.isolation {
+	case partition.ReadCommitted:
+		return r.LSO
+	case partition.ReadLogEnd:
+		return math.MaxInt64
+	default:
+		return r.HW
+	}
+}
+
+// resolve finds the replica of an entry, and authorizes the topic that it belongs to.
+func (f *fetchOp) resolve(e *fetch.Entry) error {
+	if e.Replica != nil && e.Replica.Err() == nil {
+		return nil // resolved by an earlier read and still valid
+	}
+	err := f.lookup(e)
+	if f.access.Denies(e.Topic) {
+		e.Replica, err = nil, kerr.TopicAuthorizationFailed
+	}
+	return err
+}
+
+// lookup sets the replica and the topic name of an entry. If a topic ID was resolved earlier and
+// the topic has been deleted since, it falls back to the name, as Kafka does.
+func (f *fetchOp) lookup(e *fetch.Entry) error {
+	h := f.h
+	if f.Version >= 13 {
+		if e.Replica = h.Replicas.GetByID(e.TopicID, e.Partition); e.Replica != nil {
+			e.Topic = e.Replica.Topic()
+			return nil
+		}
+		switch t := h.Image().TopicByID(e.TopicID); {
+		case t != nil:
+			e.Topic = t.Name
+		case e.Topic == "":
+			return kerr.UnknownTopicID
+		case h.Replicas.Get(e.Topic, e.Partition) != nil:
+			return kerr.InconsistentTopicID // the topic was recreated
+		}
+		return h.NoReplicaError(e.Topic, e.Partition)
+	}
+	if e.Replica = h.Replicas.Get(e.Topic, e.Partition); e.Replica != nil {
+		return nil
+	}
+	return h.NoReplicaError(e.Topic, e.Partition)
+}
+
+// checkReplica rejects a follower that is not assigned to the partition, and every fetch from a
+// replica that has withdrawn.
+func (f *fetchOp) checkReplica(e *fetch.Entry) error {
+	id := f.params.replicaID
+	if f.h.Withdrawn(e.Topic, e.Partition) {
+		return kerr.NotLeaderForPartition
+	} else if id < 0 {
+		return nil
+	}
+	t := f.h.Image().Topic(e.Topic)
+	if t != nil && int(e.Partition) < len(t.Partitions) && id != f.h.NodeID {
+		for _, replica := range t.Partitions[e.Partition].Replicas {
+			if replica == id {
+				return nil
+			}
+		}
+	}
+	if e.CurrentLeaderEpoch >= 0 {
+		return kerr.UnknownLeaderEpoch
+	}
+	return kerr.NotLeaderForPartition
+}
+
+// ready reports whether the results can be sent without waiting for more records.
+func (f *fetchOp) ready() bool {
+	subscribed := f.Subscription() != nil
+	readable, bytes := subscribed, int64(0)
+	for i := range f.Entries {
+		e := &f.Entries[i]
+		if e.Unresolved && !subscribed {
+			continue
+		}
+		readable = true
+		if e.ErrorCode != 0 || e.Result.Diverging != nil || e.Redirected {
+			return true
+		}
+		bytes += int64(e.Result.Slice.Len)
+	}
+	return !readable || bytes >= f.params.minBytes || f.moved || f.Overdue()
+}
+
+// watch registers w with the partitions, using one of their methods.
+func (f *fetchOp) watch(w partition.Waiter, method func(*partition.Partition, partition.Waiter)) {
+	for i := range f.Entries {
+		if e := &f.Entries[i]; !e.Unresolved {
+			method(e.Replica, w)
+		}
+	}
+}
+
+// longPoll blocks until the fetch is ready, its deadline passes, or a follower's next request in
+// the session supersedes it.
+func (f *fetchOp) longPoll(ctx context.Context) {
+	w := f.Subscription()
+	if w == nil {
+		w = partition.NewWaiter()
+		if f.params.isolation == partition.ReadLogEnd {
+			f.watch(w, (*partition.Partition).Watch)
+		} else {
+			f.watch(w, (*partition.Partition).WatchCommitted)
+		}
+		defer f.watch(w, (*partition.Partition).Unwatch)
+	}
+	timer := f.PollTimer(time.Until(f.params.deadline))
+	defer timer.Stop()
+	for {
+		changed, superseded := f.Refresh()
+		if superseded {
+			return
+		}
+		if changed || f.mayBeReady() {
+			f.read(true)
+			if f.ready() {
+				return
+			}
+			f.ReleaseRecords()
+		}
+		select {
+		case <-w:
+			continue
+		case <-timer.C:
+		case <-ctx.Done():
+		case <-f.request.Draining():
+		}
+		f.read(true)
+		return
+	}
+}
+
+// mayBeReady reports, without reading records, whether another read could make the fetch ready. It
+// relies on the results of the previous read.
+func (f *fetchOp) mayBeReady() bool {
+	bytes := int64(0)
+	for i := range f.Entries {
+		e := &f.Entries[i]
+		if e.Unresolved {
+			continue
+		}
+		o := e.Replica.Offsets()
+		if e.Replica.Err() != nil || o.LeaderEpoch != e.Result.LeaderEpoch || e.Offset < o.Start ||
+			e.Offset > o.End {
+			return true
+		}
+		if e.Offset == o.End {
+			continue // the common case
+		}
+		bytes += min(e.Replica.Readable(e.Offset, f.params.isolation), int64(e.MaxBytes))
+		if bytes >= f.params.minBytes {
+			return true
+		}
+	}
+	return false
+}
+
+// finish applies the quota, updates the metrics and the session, and adds leader hints.
+func (f *fetchOp) finish() {
+	if f.quota != nil {
+		throttle, send := f.quota.Charge(f.Size(), time.Now())
+		f.ThrottleMillis = int32(throttle.Milliseconds())
+		if !send {
+			f.h.Sessions.Withhold(&f.Response)
+		}
+	}
+	m := f.h.Metrics
+	for i := range f.Entries {
+		e := &f.Entries[i]
+		if e.ErrorCode != 0 {
+			m.fetchError(e.ErrorCode)
+			f.addLeaderHint(e)
+		}
+		if n := e.Result.Slice.Len; n > 0 && !f.fromFollower() {
+			m.CountSent(e.Topic, n)
+		}
+	}
+	f.UpdateSession()
+}
+
+// addLeaderHint adds the current leader to an entry that failed because of stale metadata
+// (KIP-951).
+func (f *fetchOp) addLeaderHint(e *fetch.Entry) {
+	if f.Version < 16 || e.ErrorCode != kerr.NotLeaderForPartition.Code &&
+		e.ErrorCode != kerr.FencedLeaderEpoch.Code {
+		return
+	}
+	e.Leader, e.LeaderEpoch = f.h.LeaderOf(e.Topic, e.Partition)
+	if f.params.replicaID >= 0 {
+		return // followers have the endpoints
+	}
+	host, port, rack, ok := f.h.LeaderEndpoint(f.request, e.Leader)
+	if !ok {
+		return
+	}
+	for _, b := range f.Brokers {
+		if b.NodeID == e.Leader {
+			return
+		}
+	}
+	b := kmsg.NewFetchResponseBroker()
+	b.NodeID, b.Host, b.Port, b.Rack = e.Leader, host, port, rack
+	f.Brokers = append(f.Brokers, b)
+}

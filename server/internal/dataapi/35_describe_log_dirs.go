@@ -1,0 +1,118 @@
+package dataapi
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/network"
+	"oncelog/partition"
+)
+
+// DescribeLogDirs (35), versions 1 to 5.
+//
+// Behavior
+//   - Lists each log directory by absolute path. Each replica has its size and its lag behind the
+//     high watermark, which is 0 for a leader.
+//   - An offline directory has KAFKA_STORAGE_ERROR and no replicas.
+//   - A moving replica appears in both directories. The future replica has the size copied so far.
+//   - A null topic list selects all replicas, and an empty list none. Duplicates, partitions
+//     without a local replica, and topics left empty are omitted.
+//   - Topics and partitions are sorted, where Kafka uses hash order.
+//
+// Version notes: v3 adds a top-level error (KIP-784). v4 adds the volume's total and usable bytes,
+// or -1 if unknown (KIP-827). v5 adds IsCordoned (KIP-1066), which is always false.
+
+func (h *LogDirs) DescribeLogDirs(
+	_ *network.Request, req *kmsg.DescribeLogDirsRequest,
+) network.Pending {
+	resp := req.ResponseKind().(*kmsg.DescribeLogDirsResponse)
+	replicas := h.selectReplicas(req.Topics)
+	moving := h.Replicas.Moves()
+	for _, d := range h.Replicas.Directories() {
+		dir := kmsg.NewDescribeLogDirsResponseDir()
+		dir.Dir = d.Path
+		if d.Err != nil {
+			dir.ErrorCode = kerr.KafkaStorageError.Code
+			resp.Dirs = append(resp.Dirs, dir)
+			continue
+		}
+		if req.Version >= 4 {
+			total, usable, err := h.FS.Usage(d.Path)
+			if err != nil {
+				dir.ErrorCode = kerr.KafkaStorageError.Code
+			} else {
+				dir.TotalBytes, dir.UsableBytes = total, usable
+			}
+		}
+		dir.Topics = groupByTopic(h.entriesIn(d.ID, replicas, moving))
+		resp.Dirs = append(resp.Dirs, dir)
+	}
+	return network.Respond(resp)
+}
+
+// selectReplicas returns the requested local replicas, sorted and without duplicates.
+func (h *LogDirs) selectReplicas(topics []kmsg.DescribeLogDirsRequestTopic) []*partition.Partition {
+	found := slices.Collect(h.Replicas.All())
+	if topics != nil {
+		found = nil
+		for _, t := range topics {
+			for _, index := range t.Partitions {
+				if p := h.Replicas.Get(t.Topic, index); p != nil {
+					found = append(found, p)
+				}
+			}
+		}
+	}
+	slices.SortFunc(found, func(a, b *partition.Partition) int {
+		return cmp.Or(cmp.Compare(a.Topic(), b.Topic()), cmp.Compare(a.Index(), b.Index()))
+	})
+	return slices.Compact(found)
+}
+
+// A logDirEntry describes a replica or a future replica.
+type logDirEntry struct {
+	topic  string
+	result kmsg.DescribeLogDirsResponseDirTopicPartition
+}
+
+// entriesIn describes those replicas, and their future replicas, that are in dir.
+func (h *LogDirs) entriesIn(
+	dir [16]byte, replicas []*partition.Partition, moving []partition.Move,
+) (results []logDirEntry) {
+	for _, p := range replicas {
+		if h.Replicas.DirectoryOf(p) == dir {
+			o := p.Offsets()
+			results = append(results, newLogDirEntry(p, p.Size(), max(o.HW-o.End, 0), false))
+		}
+		for _, m := range moving {
+			if m.Partition == p && m.Directory == dir {
+				results = append(results,
+					newLogDirEntry(p, m.Bytes, max(p.Offsets().End-m.End, 0), true))
+			}
+		}
+	}
+	return results
+}
+
+func newLogDirEntry(p *partition.Partition, size, lag int64, future bool) logDirEntry {
+	result := kmsg.NewDescribeLogDirsResponseDirTopicPartition()
+	result.Partition, result.Size, result.OffsetLag, result.IsFuture = p.Index(), size, lag, future
+	return logDirEntry{p.Topic(), result}
+}
+
+// groupByTopic groups entries that are sorted by topic.
+func groupByTopic(replicas []logDirEntry) (topics []kmsg.DescribeLogDirsResponseDirTopic) {
+	for _, r := range replicas {
+		if n := len(topics); n == 0 || topics[n-1].Topic != r.topic {
+			t := kmsg.NewDescribeLogDirsResponseDirTopic()
+			t.Topic = r.topic
+			topics = append(topics, t)
+		}
+		t := &topics[len(topics)-1]
+		t.Partitions = append(t.Partitions, r.result)
+	}
+	return topics
+}

@@ -1,0 +1,67 @@
+package groupapi
+
+import (
+	"iter"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/cluster"
+	"oncelog/config"
+	"oncelog/groupcoordinator"
+	"oncelog/server/internal/handler"
+)
+
+// ViewOf returns the metadata and the settings of n as they are now.
+func ViewOf(n *handler.Node) groupcoordinator.View { return groupView{n.Image(), n.Config()} }
+
+// groupView implements groupcoordinator.View. It is immutable.
+type groupView struct {
+	image  *cluster.Image
+	broker *config.Broker
+}
+
+func (v groupView) Version() int64 { return v.image.Index }
+
+func (v groupView) Topic(name string) (groupcoordinator.Topic, bool) {
+	return viewTopic(v.image.Topic(name))
+}
+
+func (v groupView) TopicByID(id [16]byte) (groupcoordinator.Topic, bool) {
+	return viewTopic(v.image.TopicByID(id))
+}
+
+func (v groupView) Topics() iter.Seq[groupcoordinator.Topic] {
+	return func(yield func(groupcoordinator.Topic) bool) {
+		for t := range v.image.Topics() {
+			if topic, _ := viewTopic(t); !yield(topic) {
+				return
+			}
+		}
+	}
+}
+
+func viewTopic(t *cluster.Topic) (groupcoordinator.Topic, bool) {
+	if t == nil {
+		return groupcoordinator.Topic{}, false
+	}
+	return groupcoordinator.Topic{
+		ID: t.ID, Name: t.Name, Partitions: int32(len(t.Partitions)),
+	}, true
+}
+
+func (v groupView) Racks(id [16]byte, partition int32) (racks []string) {
+	t := v.image.TopicByID(id)
+	if !handler.HasPartition(t, partition) {
+		return nil
+	}
+	for _, replica := range t.Partitions[partition].Replicas {
+		if b := v.image.Broker(replica); b != nil && b.Rack != nil {
+			racks = append(racks, *b.Rack)
+		}
+	}
+	return racks
+}
+
+func (v groupView) Config(group string) *config.Group {
+	return v.broker.Group(v.image.Config(kmsg.ConfigResourceTypeGroupConfig, group))
+}

@@ -1,0 +1,91 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"oncelog/cluster"
+	"oncelog/network"
+	"oncelog/partition"
+	"oncelog/protocol"
+	"oncelog/server/internal/adminapi"
+)
+
+// singleRole returns the role of a node that is the only voter and the only broker. Its controller
+// is always the active one, so its image never lags and its requests are plain calls.
+func (s *Server) singleRole() role {
+	n, c := s.node, s.controller
+	n.Barrier = func(context.Context) error { return nil }
+	n.Suspect = func(int32) bool { return false }
+	n.Leaders, n.AwaitAcks, n.Voters = noFollowers{}, network.Await, adminapi.OnlyVoter
+	return role{
+		steps: []step{
+			{"listeners", s.openListeners, s.closeListeners},
+			{"log directories", s.dirs.check, nil},
+			{"replicas", s.openReplicas, s.closeReplicas},
+			{"metadata", s.openMetadata, s.closeMetadata},
+			{"responses", nil, s.awaitResponses},
+			{"coordinators", always(s.openCoordinators), always(s.coordinators.close)},
+			{"registration", s.register, nil},
+			{"security", s.secureListeners, always(s.closeLogins)},
+			{"partitions", s.startReconciler, always(s.stopReconciler)},
+			{"create.topics", s.createInitialTopics, nil},
+			{"disk budget", always(s.budget.Start), always(s.budget.Stop)},
+			{"connections", always(s.serve), s.stopServing},
+		},
+		replicaOptions: func(o *partition.Options) (err error) {
+			o.ClusterID, err = s.dirs.lostClusterID(o.Logger)
+			return err
+		},
+		loginSeed: func() []byte {
+			return fmt.Append(nil, s.replicas.ClusterID(), s.replicas.IDs())
+		},
+		acceptVoter: func(ctx context.Context, from *network.Session, conn net.Conn) {
+			n.Log.Log(ctx, n.Warnings.Level(from.IP.String()), "refused a node",
+				slog.String("from", conn.RemoteAddr().String()),
+				slog.String("reason", "it lists this single node in its controller.quorum.voters"))
+		},
+		register: func(ctx context.Context, r cluster.Registration) error {
+			r.Incarnation = protocol.NewUUID()
+			epoch, err := c.Register(ctx, r)
+			s.brokerEpoch.Store(epoch)
+			return err
+		},
+		allocateProducerIDs: func(ctx context.Context) (int64, int32, error) {
+			return c.AllocateProducerIDs(ctx, n.NodeID, s.brokerEpoch.Load())
+		},
+		assignDirectories: func(ctx context.Context, placements []cluster.Placement) error {
+			return c.AssignDirectories(ctx, n.NodeID, placements)
+		},
+		reportLogDirs: func(remaining [][16]byte) {
+			epoch := s.brokerEpoch.Load()
+			if epoch < 0 {
+				return // the registration will list them
+			}
+			ctx, cancel := context.WithTimeout(s.ctx, n.RequestTimeout())
+			defer cancel()
+			if err := c.SetLogDirs(ctx, n.NodeID, epoch, remaining); err != nil {
+				n.Log.Error("cannot record failed log directory in the metadata", "error", err)
+			}
+		},
+	}
+}
+
+// noFollowers implements handler.Leaders for partitions that have one replica.
+type noFollowers struct{}
+
+func (noFollowers) PreferredReplica(*partition.Partition, string, int64) int32 { return -1 }
+
+func (noFollowers) Fetched(*partition.Partition, partition.Progress) (bool, error) {
+	return false, kerr.NotLeaderForPartition
+}
+
+func (noFollowers) AwaitLowWatermark(
+	_ context.Context, p *partition.Partition, _ int64, _ func() <-chan struct{},
+) (int64, error) {
+	return p.Offsets().Start, nil
+}

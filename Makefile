@@ -26,7 +26,7 @@ check: ## formatting, vet, staticcheck, layer rules and all tests: run it before
 	$(GO) test ./...
 
 race: ## all tests with the race detector, and a broker built with it
-	$(GO) test -race ./...
+	.ci/run race
 
 fuzz: ## every fuzz target for FUZZTIME
 	.ci/fuzz $(FUZZTIME)
@@ -43,7 +43,10 @@ image: ## build the container image oncelog:dev
 bench-compare: ## benchmarks of REF and of the working tree (needs benchstat)
 	.ci/bench-compare $(or $(REF),main)
 
-ci: ## the full CI run
-	.ci/run
+ci: ## every kind of check in its short form, or only STEPS
+	.ci/run $(STEPS)
 
-.PHONY: help build dist install uninstall check race fuzz crash docs image bench-compare ci
+ci-long: ## the long forms of the checks, or only STEPS; takes hours
+	.ci/long $(STEPS)
+
+.PHONY: help build dist install uninstall check race fuzz crash docs image bench-compare ci ci-long

@@ -30,7 +30,8 @@ func buildRelease(t *testing.T, commit string) string {
 	for _, args := range [][]string{
 		{"git", "-C", "../..", "archive", "-o", filepath.Join(dir, "tree.tar"), commit},
 		{"tar", "-C", dir, "-xf", filepath.Join(dir, "tree.tar")},
-		{"go", "-C", dir, "build", "-trimpath", "-o", "broker", "./cmd/broker"},
+		// These are the flags of packaging/build, so both share the compiled dependencies.
+		{"env", "CGO_ENABLED=0", "go", "-C", dir, "build", "-trimpath", "./cmd/broker"},
 	} {
 		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %v\n%s", args, err, out)

@@ -1,0 +1,206 @@
+# The steps of .ci/run and .ci/long. Step NAME is the function step_NAME, with _ for -. It installs
+# what it needs, and passes if it returns 0. Steps that use ../shared are skipped if it is missing;
+# SUITES overrides the directory of the third-party client suites in it.
+. "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
+suites=${SUITES:-../shared/suites}
+binary=$work/broker
+broker_pid=
+
+# size SHORT LONG: prints the argument for the current form.
+size() { if [ -z "$long" ]; then echo "$1"; else echo "$2"; fi; }
+
+# The Go tools spend less time collecting garbage. Only for commands that run no tests.
+roomy=(env GOGC=400 GOMEMLIMIT=3GiB)
+
+step_lint() { limit 30m "${roomy[@]}" .ci/lint; }
+step_deadcode() { limit 15m .ci/deadcode; }
+
+# The oldest Go to build releases with. The machine's own may lack its fixes.
+step_vuln() { limit 15m env GOVERSION=go1.26.10 .ci/vuln; }
+
+shells() { install zsh zsh && install fish fish; } # for the commands that are printed to be pasted
+
+step_test() { shells && limit 15m go test ./...; }
+step_exhaustive() { shells && limit 30m env ONCELOG_EXHAUSTIVE=1 go test -tags interop ./...; }
+step_compat() { limit 15m go test -C tests/compat -count=1 ./...; }
+
+# Debug information takes time to compile, and the reports do not need it. By default, every process
+# would wait a second at its exit.
+race=(env GOFLAGS="$(go env GOFLAGS) -gcflags=all=-dwarf=false" GORACE=atexit_sleep_ms=0)
+
+step_race_build() { # compiles what step_race links
+  limit 30m "${roomy[@]}" "${race[@]}" go list -race -tags interop -test -export ./... >/dev/null
+}
+
+step_race() {
+  shells && limit "$(size 25m 90m)" "${race[@]}" ONCELOG_EXHAUSTIVE="$long" \
+    go test -race -vet=off -tags interop -timeout "$(size 10m 60m)" ./...
+}
+
+step_crash() {
+  limit 30m env ONCELOG_EXHAUSTIVE=1 CRASH_KILLS="$(size 10 200)" \
+    go test -count=1 -timeout 30m -v ./tests/crash
+}
+
+step_torture() {
+  limit "$(size 10m 20m)" go test -tags torture -timeout 20m ./tests/torture \
+    -duration "$(size 45s 10m)"
+}
+
+step_chaos() {
+  install strace strace && { [ -z "$long" ] || jdk; } &&
+    limit "$(size 10m 20m)" go test -tags chaos -timeout 20m ./tests/chaos \
+      -java="$(size false true)" -duration "$(size 25s 10m)"
+}
+
+step_sim() { limit "$(size 20m 60m)" tests/sim/run 1 "$(size 10 500)"; }
+step_scenarios() { limit 20m tests/sim/run --scenarios; }
+step_mutants() { limit 3h tests/sim/run --mutants; }
+
+# Coverage guidance needs another compilation of the whole tree, which a short run does not repay.
+step_fuzz() { limit "$(size 20m 3h)" .ci/fuzz $(size "--unguided 5000x" 500000x); }
+
+step_bit_flips() {
+  limit 30m env ONCELOG_FLIPS="$(size 40 1000)" \
+    go test -count=1 -timeout 30m -run TestBitFlips ./tests/upgrade
+}
+
+step_rolling_upgrade() {
+  limit 15m go test -count=1 ./tests/upgrade -run TestRollingUpgrade -roll-from 97e4776
+}
+
+step_startup_cases() {
+  # These two expect a node with three voters to run alone. tests/operations checks that it waits.
+  present "$suites/../startup-cases" && install python3 python3 && build &&
+    limit 5m "$suites/../startup-cases/run-cases" "$binary" \
+      '^(?!cluster-node-(variables|broker-only)$)'
+}
+
+step_faults() {
+  present "$suites/../faults" && install python3 python3 && build &&
+    limit 5m "$suites/../faults/run" "$binary"
+}
+
+# Every test must pass that passes against Kafka.
+step_kgo() {
+  present "$suites" && start_broker || return
+  limit 10m "$suites/kgo" "$bootstrap" >"$work/kgo.out" 2>"$work/kgo.err"
+  local missed
+  missed=$(awk '
+    FNR == NR { if ($1 == "PASS") want[$2] = 1; next }
+    $1 ~ /^(PASS|FAIL|SKIP)$/ { got[$2] = $1; if ($1 == "FAIL") print "FAIL " $2 }
+    END {
+      for (t in want) if (got[t] != "PASS" && got[t] != "FAIL")
+        print (t in got ? got[t] : "MISSING") " " t
+    }
+  ' "$suites/baseline/kgo.txt" "$work/kgo.out")
+  tail -1 "$work/kgo.out"
+  [ -z "$missed" ] && [ -s "$work/kgo.out" ] || { cat "$work/kgo.err"; echo "$missed"; return 1; }
+}
+
+step_kcat() { present "$suites" && start_broker && limit 5m "$suites/kcat" "$bootstrap"; }
+
+step_java_clients() {
+  local some=(4.4.0 --only '^(produce_|topic_codec_|consume_|classic_|commit_|offsets_|txn_)')
+  [ -z "$long" ] || some=(4.4.0 3.9.1 2.8.2 "${some[@]:1}")
+  present "$suites" && jdk && start_broker &&
+    limit "$(size 10m 30m)" "$suites/java-clients" "$bootstrap" "${some[@]}"
+}
+
+# After the client suites, the broker must use no CPU, keep no goroutines or sockets of past
+# clients, have logged no error, and stop cleanly.
+step_quiet() {
+  start_broker || return
+  local goroutines sockets t1 t2 ms
+  sleep 5
+  goroutines=$(curl -fsS "$http/metrics" | awk '$1=="go_goroutines"{print $2}')
+  sockets=$(find "/proc/$broker_pid/fd" -lname 'socket:*' | wc -l)
+  t1=$(awk '{print $14+$15}' "/proc/$broker_pid/stat")
+  sleep 10
+  t2=$(awk '{print $14+$15}' "/proc/$broker_pid/stat")
+  ms=$(( (t2 - t1) * 1000 / $(getconf CLK_TCK) ))
+  echo "goroutines $goroutines, sockets $sockets, CPU in 10 s: $ms ms"
+  grep -E 'level=(WARN|ERROR)' "$work/broker.log" | head -50
+  stop_broker && ! grep -q 'level=ERROR' "$work/broker.log" &&
+    [ "$goroutines" -lt 100 ] && [ "$sockets" -lt 20 ] && [ "$ms" -lt 100 ]
+}
+
+step_client_examples() {
+  jdk && install npm nodejs npm && install python3 python3 python3-venv &&
+    stop_broker && start_broker &&
+    limit 10m env ONCELOG="$binary" examples/clients/run "$bootstrap" && stop_broker &&
+    limit 5m env ONCELOG="$binary" examples/faults/run java python
+}
+
+step_browser() {
+  install chromium chromium && install npm nodejs npm && build &&
+    limit 10m env ONCELOG_BROKER="$binary" tests/console/run
+}
+
+step_alerts() { # unpacks promtool, because installing its package would start a Prometheus
+  (cd "$work" && { apt-get download -qq prometheus ||
+    { apt-get update -qq && apt-get download -qq prometheus; }; } &&
+    dpkg -x prometheus_*.deb prometheus) || return
+  "$work/prometheus/usr/bin/promtool" check rules packaging/alerts.yaml &&
+    "$work/prometheus/usr/bin/promtool" test rules packaging/alerts_test.yaml
+}
+
+suite() { build && limit "$1" env INSTALL=1 tests/suites/run --binary "$binary" "${@:2}"; }
+
+step_kfake() { suite 7m kfake; }
+step_locked() { suite 7m locked:kgo,sarama,java-4.4.0,python-confluent; }
+step_suites() { suite 12h; }
+
+step_image() { as_root && limit 15m tests/image/run; }
+
+step_dist() {
+  as_root || return
+  if [ -z "$long" ]; then
+    limit 20m env ARCHS="$(go env GOARCH)" tests/dist/run
+  else
+    limit 60m tests/dist/run --cold
+  fi
+}
+
+jdk() { install javac openjdk-17-jdk-headless && install mvn maven; }
+
+build() { [ -e "$binary" ] || limit 10m go build -o "$binary" ./cmd/broker; }
+
+# start_broker starts a broker on free ports unless one runs. Sets broker_pid, bootstrap and http.
+start_broker() {
+  [ -z "$broker_pid" ] || return 0
+  build || return
+  rm -rf "$work/data"
+  : >"$work/broker.log"
+  "$binary" --set listeners=PLAINTEXT://127.0.0.1:0 --set log.dirs="$work/data" \
+    --set http.listener=127.0.0.1:0 \
+    --config /dev/null --set node.id=1 --set num.partitions=4 2>"$work/broker.log" &
+  broker_pid=$!
+  local ready= i
+  for i in $(seq 200); do
+    ready=$(grep -m1 'msg=ready ' "$work/broker.log") && break
+    kill -0 "$broker_pid" 2>/dev/null || break
+    sleep 0.1
+  done
+  bootstrap=$(sed -nE 's/.*listeners=[A-Z_]+:\/\/([^, ]+).*/\1/p' <<<"$ready")
+  http=$(sed -nE 's/.* http=([^ ]+).*/\1/p' <<<"$ready")
+  [ -n "$bootstrap" ] || { cat "$work/broker.log"; stop_broker; return 1; }
+  "$binary" health "$http" >/dev/null
+}
+
+stop_broker() {
+  [ -n "$broker_pid" ] || return 0
+  local pid=$broker_pid rc; broker_pid=
+  kill -TERM "$pid" 2>/dev/null
+  wait "$pid"; rc=$?
+  [ $rc = 0 ] || echo "the broker ended with $rc"
+  return $rc
+}
+
+trap 'stop_broker; clean_up' EXIT
+
+# With arguments, the script runs only those steps.
+if [ $# -gt 0 ]; then
+  steps "$@"
+  finish
+fi

@@ -1,20 +1,23 @@
 package main
 
 import (
-	"cmp"
 	"flag"
 	"fmt"
 	"runtime"
 	"runtime/debug"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"oncelog/tools"
 )
 
-// version and commit are set by -ldflags "-X main.version=..."; other builds use the build
-// information.
-var version, commit string
+// version is the release that this source is, or with -dev the one that it leads to. It matches the
+// first entry of CHANGELOG.md. packaging/lib.sh reads this line.
+var version = "v0.5.0-dev"
+
+// commit is set by packaging/build. Other builds take it from the build information.
+var commit string
 
 // dataFormat is the newest data directory format; see docs/compatibility.md.
 const dataFormat = 4
@@ -40,25 +43,24 @@ func versionLine() string {
 	return fmt.Sprintf("oncelog %s %s %s/%s", v, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }
 
-// buildVersion returns the version and the source revision. The revision is "" if unknown.
+// buildVersion returns the version and the source revision. The revision is "" if unknown. A
+// development version ends with the revision, so that doctor can tell two such builds apart.
 func buildVersion() (v, revision string) {
 	v, revision = version, commit[:min(len(commit), 12)]
-	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		return cmp.Or(v, "devel"), revision
-	}
-	if v == "" && info.Main.Version != "(devel)" {
-		v = info.Main.Version
-	}
-	for _, s := range info.Settings {
-		switch {
-		case s.Key == "vcs.revision":
-			revision = s.Value[:min(len(s.Value), 12)]
-		case s.Key == "vcs.modified" && s.Value == "true":
-			revision += " with changes"
+	if info, ok := debug.ReadBuildInfo(); ok {
+		for _, s := range info.Settings {
+			switch {
+			case s.Key == "vcs.revision":
+				revision = s.Value[:min(len(s.Value), 12)]
+			case s.Key == "vcs.modified" && s.Value == "true":
+				revision += " with changes"
+			}
 		}
 	}
-	return cmp.Or(v, "devel"), revision
+	if strings.HasSuffix(v, "-dev") && len(revision) >= 7 {
+		v += "+" + revision[:7]
+	}
+	return v, revision
 }
 
 // buildInfo returns a metric whose labels identify the build.

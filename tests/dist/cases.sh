@@ -62,7 +62,7 @@ case_deb() {
   echo log.retention.hours=24 >>$config
   rm $enabled
   install_deb "$work"/next/*.deb
-  expect 0 '^oncelog 999\.0\.0[[:space:]]' inside oncelog version
+  expect 0 '^oncelog v999\.0\.0[[:space:]]' inside oncelog version
   produce $broker two
   stop_service
   grep -qx log.retention.hours=24 $config

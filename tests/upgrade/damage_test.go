@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	stopped = "testdata/7bb71c0-stopped.zip"
-	killed  = "testdata/7bb71c0-killed.zip"
+	stopped = "testdata/v0.1.0-stopped.zip"
+	killed  = "testdata/v0.1.0-killed.zip"
 	store   = "data/raft/metadata.db"
 	advice  = ` repair" with` // follows the name of the binary
 )

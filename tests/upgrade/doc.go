@@ -1,16 +1,19 @@
 // Package upgrade tests that the broker serves the data directories of earlier releases, also after
 // their metadata has been damaged and repaired.
 //
-// testdata holds two directories of each release, one stopped cleanly and one killed. They are
-// never rewritten. To add those of a release:
+// The file releases maps each version to its commit, from which the tests build that release.
 //
-//	ONCELOG_BROKER=/path/to/its/binary go test ./tests/upgrade -run TestRecord -record NAME
+// testdata holds pairs of directories, one stopped cleanly and one killed. A pair is named after
+// the release that wrote it, or after its data format if a development build did. They are never
+// rewritten. To add those of a release:
+//
+//	go test ./tests/upgrade -run TestRecord -record v0.4.0
 //
 // testdata/users holds directories with users, of an earlier release and of Apache Kafka.
 //
-// TestRollingUpgrade builds a release from git, and upgrades a cluster of it under load:
+// TestRollingUpgrade upgrades a cluster of an earlier release under load:
 //
-//	go test ./tests/upgrade -run TestRollingUpgrade -roll-from 31603f7
+//	go test ./tests/upgrade -run TestRollingUpgrade -roll-from v0.4.0
 //
 // ONCELOG_FLIPS sets the number of bit flips that TestBitFlips tries.
 package upgrade

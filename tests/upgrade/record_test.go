@@ -18,12 +18,16 @@ import (
 )
 
 var record = flag.String("record", "",
-	"write the directories of the release with this name to testdata")
+	"write the directories of this release to testdata")
 
 // TestRecord writes the fixtures. Each includes the data and settings that its release served.
 func TestRecord(t *testing.T) {
 	if *record == "" {
 		t.Skip("needs -record")
+	}
+	release := buildRelease(t, *record)
+	if t.Setenv("ONCELOG_BROKER", release); brokertest.Binary(t) != release {
+		t.Fatal("another test has chosen the broker; run TestRecord alone")
 	}
 	for name, end := range map[string]func(*brokertest.Broker){
 		"stopped": (*brokertest.Broker).Stop, "killed": (*brokertest.Broker).Kill,

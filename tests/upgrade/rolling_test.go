@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -22,10 +23,18 @@ import (
 	"oncelog/tests/workload"
 )
 
-var rollFrom = flag.String("roll-from", "", "commit of the release that TestRollingUpgrade starts")
+var rollFrom = flag.String("roll-from", "", "the release that TestRollingUpgrade starts from")
 
-// buildRelease builds the broker of a commit.
-func buildRelease(t *testing.T, commit string) string {
+// buildRelease builds the broker of a version in the file releases, or else of a git revision.
+func buildRelease(t *testing.T, version string) string {
+	releases, err := os.ReadFile("releases")
+	noError(t, err)
+	commit := version
+	for line := range strings.Lines(string(releases)) {
+		if rest, ok := strings.CutPrefix(line, version+" "); ok {
+			commit = strings.TrimSpace(rest)
+		}
+	}
 	dir := t.TempDir()
 	for _, args := range [][]string{
 		{"git", "-C", "../..", "archive", "-o", filepath.Join(dir, "tree.tar"), commit},

@@ -1,5 +1,5 @@
-# Compression: each codec and level, written by five clients and by the broker, read by all five
-#   (2 min; builds 2 min once)
+# Compression: every codec and level, written by five clients and by the broker, and read by all
+#   five (2 min; builds 2 min once)
 # Its parts are java, librdkafka, go, python, rust, broker and forms. Each client reads the output
 # of all selected parts.
 #

@@ -1,5 +1,5 @@
-# Kafka Connect 4.4, two distributed workers with an exactly-once source: killed in turn,
-#   reconfigured in flight; all is written once and in order (3 min)
+# Kafka Connect 4.4: an exactly-once source on two workers, which are killed and reconfigured (3
+#   min)
 kafka_jars
 compile "$KAFKA_JARS" "$DIR"/*.java
 broker main num.partitions=4

@@ -1,5 +1,5 @@
-# Flink 2.2.1 with KafkaSink EXACTLY_ONCE: a job that fails every 8 s and is killed or cancelled in
-#   turn copies a topic exactly once (3 min a part)
+# Flink 2.2.1: an EXACTLY_ONCE KafkaSink copies a topic while its job fails, is killed and is
+#   cancelled (3 min a part)
 # Its parts are the naming strategies for transactional ids: incrementing, and pooling, which lists
 # the broker's open transactions.
 need java javac mvn

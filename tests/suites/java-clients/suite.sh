@@ -1,5 +1,5 @@
-# A program over Kafka's Java clients 4.4.0, 3.9.1 and 2.8.2: producer, consumer, groups,
-#   transactions, admin (3 min a version)
+# Java, kafka-clients 4.4.0, 3.9.1 and 2.8.2: producer, consumer, groups, transactions, admin (3 min
+#   a version)
 # Its parts are the versions.
 need java javac mvn
 broker main num.partitions=4

@@ -1,4 +1,4 @@
-# Kafka 4.4's own command-line tools, each with a check of what it prints (5 min)
+# Kafka 4.4's own command-line tools, with checks of their output (5 min)
 kafka_jars
 broker main num.partitions=4
 T=jt-$RUN

@@ -1,5 +1,4 @@
-# Go, the tests that franz-go's kfake derived from Apache Kafka's own client tests, against a real
-#   broker (2 min)
+# Go, the tests that franz-go's kfake derived from Apache Kafka's client tests (2 min)
 # kfake.go.txt replaces the kfake package and connects the tests to this broker.
 need go perl
 timers=(group.consumer.min.heartbeat.interval.ms=100 group.consumer.heartbeat.interval.ms=100

@@ -1,5 +1,4 @@
-# C, librdkafka 2.15.1: its own test suite, a process for each number
-#   (16 min; the part full an hour; builds 3 min once)
+# C, librdkafka 2.15.1: its own test suite (16 min; the part full an hour; builds 3 min once)
 # Its parts:
 #   quick   librdkafka's quick mode, at most 240 s a test (the default)
 #   brief   quick without the slow tests, about 4 min

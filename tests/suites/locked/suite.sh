@@ -1,5 +1,5 @@
-# Clients and tools against a broker with TLS, SASL and ACLs: each mechanism, client certificates,
-#   delegation tokens, re-authentication during transactions (7 min)
+# Clients and tools with TLS, every SASL mechanism, client certificates, delegation tokens,
+#   re-authentication and ACLs (7 min)
 # Its parts are tools, librdkafka and the libraries in clients.sh. APACHE=1 runs it against Apache
 # Kafka with the same settings.
 need go openssl

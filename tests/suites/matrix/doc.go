@@ -4,5 +4,5 @@
 //	go run ./tests/suites/matrix [RESULTS]
 //
 // RESULTS is the directory of result files, by default the one that tests/suites/run writes. A
-// suite without results keeps its existing rows and revision.
+// suite without results keeps its existing rows.
 package main

@@ -7,16 +7,13 @@ import (
 	"strings"
 )
 
-// Values of program.part that name no part.
-const (
-	wholeSuite = "*"
-	notTested  = "-"
-)
+// wholeSuite is the part of a program that all steps of its suite test.
+const wholeSuite = "*"
 
 // program is one line of a suite's programs.txt.
 type program struct {
 	part, name, version string
-	about               string // what it does in the suite, or why it is not tested
+	about               string // what it does in the suite
 }
 
 // prefix returns the common prefix of the program's step names.

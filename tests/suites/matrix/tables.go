@@ -7,10 +7,11 @@ import (
 	"strings"
 )
 
-const introduction = "## Programs, clients and frameworks\n\n" +
-	"Written by `tests/suites/run` and `go run ./tests/suites/matrix`." + ` Each step ran against the given revision of Oncelog
-and is compared with Apache Kafka 4.4, on one node. Counted are the steps that pass on Apache Kafka; where fewer pass
-here, "18 of 20" says so and the exceptions below name them all.
+const introduction = `## Tested software
+
+[tests/suites](../tests/suites/README.md) runs each of these against one node of Oncelog and of Apache Kafka 4.4. A
+number counts the steps that pass on Kafka. If fewer pass on Oncelog, it reads "18 of 20", and the exceptions below name
+the missing steps.
 `
 
 // table is one table of the section. Each of its rows belongs to one suite.
@@ -18,8 +19,7 @@ type table struct {
 	caption string
 	columns []string // also identify the table in the previous page
 	rows    func(suite) []string
-	// owns reports whether a row of the previous page belongs to the suite. It is nil for a table
-	// that does not depend on results.
+	// owns reports whether a row of the previous page belongs to the suite.
 	owns func(s suite, cells []string) bool
 }
 
@@ -35,16 +35,15 @@ func tables() []table {
 		byArea = append(byArea, a.name)
 	}
 	return []table{
-		{"Programs that run beside a broker", []string{"Program", "Version", "What is tested",
-			"Suite", "Steps", "Revision"}, programRows, inColumn(3)},
-		{"Not tested", []string{"Program", "Why not"}, untestedRows, nil},
-		{"All suites", []string{"Suite", "What it is", "Steps", "Revision"},
+		{"Client libraries", byArea, clientRows, hasClient},
+		{"Programs and frameworks",
+			[]string{"Program", "Version", "What is tested", "Suite", "Steps"},
+			programRows, inColumn(3)},
+		{"Test suites and workloads", []string{"Suite", "What it runs", "Steps"},
 			suiteRows, inColumn(0)},
-		{"The programs that do the same with each client, by client and area",
-			byArea, clientRows, hasClient},
-		{"Exceptions, which pass on Apache Kafka 4.4",
-			[]string{"Suite", "Steps", "Why not here"}, exceptionRows, inColumn(0)},
-		{"Steps of programs that fail on Apache Kafka 4.4",
+		{"Exceptions", []string{"Suite", "Steps", "Why they fail on Oncelog"},
+			exceptionRows, inColumn(0)},
+		{"Steps that fail on Apache Kafka",
 			[]string{"Suite", "Step", "Why", "On Oncelog"}, kafkaFailureRows, inColumn(0)},
 	}
 }
@@ -57,7 +56,7 @@ func section(all []suite, previous string) string {
 		_, old, _ := strings.Cut(previous, head)
 		var rows []string
 		for _, s := range all {
-			if s.revision != "" || t.owns == nil {
+			if s.revision != "" {
 				rows = append(rows, t.rows(s)...)
 				continue
 			}
@@ -71,7 +70,7 @@ func section(all []suite, previous string) string {
 			}
 		}
 		if len(rows) > 0 {
-			text += "\n" + t.caption + ":\n\n" + head + strings.Join(rows, "")
+			text += "\n### " + t.caption + "\n\n" + head + strings.Join(rows, "")
 		}
 	}
 	return text
@@ -90,25 +89,21 @@ func cells(line string) []string {
 
 func programRows(s suite) (rows []string) {
 	for _, p := range s.programs {
-		if p.part != notTested {
-			rows = append(rows,
-				row(p.name, p.version, p.about, s.name, s.count(p.prefix()).String(), s.revision))
-		}
+		rows = append(rows, row(p.name, p.version, p.about, s.name, s.count(p.prefix()).String()))
 	}
 	return rows
 }
 
-func untestedRows(s suite) (rows []string) {
-	for _, p := range s.programs {
-		if p.part == notTested {
-			rows = append(rows, row(p.name, p.about))
-		}
-	}
-	return rows
-}
-
+// suiteRows omits a suite that has rows in the table of programs, and the duration of any other.
 func suiteRows(s suite) []string {
-	return []string{row(s.name, s.about, s.count("").String(), s.revision)}
+	if len(s.programs) > 0 {
+		return nil
+	}
+	about := s.about
+	if i := strings.LastIndex(about, " ("); i >= 0 {
+		about = about[:i]
+	}
+	return []string{row(s.name, about, s.count("").String())}
 }
 
 func clientRows(s suite) (rows []string) {

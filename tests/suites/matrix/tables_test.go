@@ -8,12 +8,12 @@ import (
 	"testing"
 )
 
-// putPrograms writes a suite that has rows in every table.
+// putPrograms writes a suite that tests programs.
 func putPrograms(put func(name, text string)) {
 	put("suites/exceptions", "")
 	put("suites/python/suite.sh", "# Programs (1 min)\n")
 	put("suites/python/programs.txt", "# comment\naio | A | 1.0 | reads\n"+
-		"b | B | 2.0 | writes\n* | C | 3.0 | both\n- | D | - | no package\n")
+		"b | B | 2.0 | writes\n* | C | 3.0 | both\n")
 	put("suites/python/expected.txt",
 		"PASS aio/txn\nFAIL aio/old  # needs ZooKeeper\nPASS b/write\n")
 	put("results/python.txt",
@@ -25,10 +25,9 @@ func TestProgramsAreListedWhateverTheirOutcome(t *testing.T) {
 	putPrograms(put)
 	page := generate()
 	for _, want := range []string{
-		"| A | 1.0 | reads | python | 1 | abc1234 |",
-		"| B | 2.0 | writes | python | 0 of 1 | abc1234 |",
-		"| C | 3.0 | both | python | 1 of 3 | abc1234 |",
-		"| D | no package |",
+		"| A | 1.0 | reads | python | 1 |\n",
+		"| B | 2.0 | writes | python | 0 of 1 |\n",
+		"| C | 3.0 | both | python | 1 of 3 |\n",
 		"| python | `b/write` | not explained yet |",
 		"| python | `broker_main` | not explained yet |",
 		"| python | `aio/old` | needs ZooKeeper | fails |",
@@ -53,8 +52,8 @@ func TestOnlyCompleteRunReplacesRows(t *testing.T) {
 	}
 	put("results/python.txt", "# revision def5678\n# parts aio b\nPASS aio/txn\nPASS b/write\n")
 	got := generate()
-	if !strings.Contains(got, "def5678") || strings.Contains(got, "abc1234") ||
-		strings.Contains(got, "not explained") {
+	if !strings.Contains(got, "| B | 2.0 | writes | python | 1 |") ||
+		strings.Contains(got, "0 of 1") || strings.Contains(got, "not explained") {
 		t.Errorf("the rows were not replaced:\n%s", got)
 	}
 }
@@ -73,8 +72,7 @@ func TestCommittedRowsSurviveWithoutResults(t *testing.T) {
 	_, previous, _ = strings.Cut(previous, sectionBegin)
 	got := section(all, previous)
 	for line := range strings.Lines(previous) {
-		// Rows with two cells hold no results.
-		if len(cells(line)) > 2 && !strings.Contains(got, line) {
+		if !strings.Contains(got, line) {
 			t.Errorf("lost: %s", line)
 		}
 	}
@@ -89,9 +87,6 @@ func TestProgramsArePinnedAndHaveSteps(t *testing.T) {
 		files, _ := filepath.Glob(filepath.Join("..", s.name, "*"))
 		nested, _ := filepath.Glob(filepath.Join("..", s.name, "*", "*"))
 		for _, p := range s.programs {
-			if p.part == notTested {
-				continue
-			}
 			if !slices.ContainsFunc(slices.Concat(files, nested), func(file string) bool {
 				text, _ := os.ReadFile(file)
 				return filepath.Base(file) != "programs.txt" &&

@@ -1,4 +1,4 @@
-# Rust: rdkafka 0.39 (librdkafka 2.12.1), steps of our own and the crate's own integration tests
+# Rust, rdkafka 0.39 on librdkafka 2.12.1: the common client steps and the crate's integration tests
 #   (4 min; builds 3 min once)
 # Its parts are own and crate.
 need cargo c++ make pkg-config zlib.h openssl/ssl.h

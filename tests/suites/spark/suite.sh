@@ -1,5 +1,5 @@
-# Spark 4.2.0 structured streaming: a query copies a topic, read_committed, is killed twice and goes
-#   on from its checkpoint; batch reads (4 min)
+# Spark 4.2.0: batch reads, and a read_committed streaming query that is killed twice and resumes
+#   from its checkpoint (4 min)
 # Spark's sink is at-least-once, so duplicates are only counted. Missing or aborted records fail the
 # suite.
 need java javac mvn

@@ -1,5 +1,5 @@
-# Storm 2.8.2, Trident: transactional topologies count words with batches in parallel and strictly
-#   ordered commits, fail and are killed; exact (2 min)
+# Storm 2.8.2, Trident: transactional word counts stay exact while topologies fail and are killed (2
+#   min)
 # Its parts are the spouts, transactional and opaque. 60,000 records for each.
 need java javac mvn
 java_classes

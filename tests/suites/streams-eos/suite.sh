@@ -1,5 +1,5 @@
-# Kafka Streams 4.4 with exactly_once_v2: three instances count a stream while they or the broker
-#   are killed; exact to the last record (2 min a part)
+# Kafka Streams 4.4 with exactly_once_v2: counts stay exact while three instances or the broker are
+#   killed (2 min a part)
 # Its parts:
 #   classic   the classic group protocol; an instance is killed every 10 s
 #   broker    the broker is killed and restarted every 15 s

@@ -34,8 +34,9 @@ fuzz: ## every fuzz target for FUZZTIME
 crash: ## kill the broker KILLS times under load and check everything
 	ONCELOG_EXHAUSTIVE=1 CRASH_KILLS=$(KILLS) $(GO) test -count=1 -timeout 20m -v ./tests/crash
 
-docs: ## regenerate docs/compatibility.md from the API table
-	$(GO) test ./server -run TestCompatibilityPage -update-docs
+docs: ## regenerate the references for APIs, commands, metrics and settings in docs/
+	$(GO) test ./server ./cmd/broker ./tests/docs -update-docs \
+	  -run '^Test(Compatibility|Commands|Metrics|Configuration)Page$$'
 
 image: ## build the container image oncelog:dev
 	bash -c '. packaging/lib.sh && docker build --build-arg VERSION --build-arg COMMIT -t oncelog:dev .'

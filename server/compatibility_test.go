@@ -1,7 +1,6 @@
 package server
 
 import (
-	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,16 +8,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-)
 
-var updateDocs = flag.Bool("update-docs", false, "regenerate the API table in the docs")
-
-const compatibilityPage = "../docs/compatibility.md"
-
-// These markers delimit the section that is generated from the API table.
-const (
-	apisBegin = "<!-- apis: written by make docs -->\n"
-	apisEnd   = "<!-- end of apis -->\n"
+	"oncelog/internal/docstest"
 )
 
 // kafkaAPIs lists the key and version range of each API on a broker listener of Apache Kafka 4.4.
@@ -40,26 +31,7 @@ var kafkaAPIs = [][3]int16{
 
 // docs/compatibility.md matches the API table.
 func TestCompatibilityPage(t *testing.T) {
-	page, err := os.ReadFile(compatibilityPage)
-	if err != nil {
-		t.Fatal(err)
-	}
-	before, rest, ok := strings.Cut(string(page), apisBegin)
-	got, after, ok2 := strings.Cut(rest, apisEnd)
-	if !ok || !ok2 {
-		t.Fatalf("%s has no section for the APIs", compatibilityPage)
-	}
-	want := compatibility()
-	if got == want {
-		return
-	}
-	if !*updateDocs {
-		t.Fatalf("%s is out of date; run make docs", compatibilityPage)
-	}
-	err = os.WriteFile(compatibilityPage, []byte(before+apisBegin+want+apisEnd+after), 0o644)
-	if err != nil {
-		t.Fatal(err)
-	}
+	docstest.Section(t, "../docs/compatibility.md", "apis", compatibility())
 }
 
 // The table has no API or version that Kafka lacks.
@@ -105,32 +77,29 @@ func TestDifferencesPage(t *testing.T) {
 }
 
 func compatibility() string {
-	var b strings.Builder
-	served := 0
+	var rows string
+	var missing []string
 	for _, k := range kafkaAPIs {
-		if table.lookup(k[0]) != nil {
-			served++
+		name, row := kmsg.NameForKey(k[0]), table.lookup(k[0])
+		if row == nil {
+			missing = append(missing, name)
+			continue
 		}
-	}
-	fmt.Fprintf(&b, `## APIs
-
-Generated from the API table by `+"`make docs`"+`.
-Apache Kafka 4.4 serves %d APIs on its broker listeners, and Oncelog serves %d of them.
-ApiVersions omits unsupported APIs and versions. As in Kafka, using one closes the connection.
-[differences.md](differences.md) lists the differences in behavior.
-
-| key | API | versions | Apache Kafka 4.4 |
-|---|---|---|---|
-`, len(kafkaAPIs), served)
-	for _, k := range kafkaAPIs {
-		ours := "–"
-		if row := table.lookup(k[0]); row != nil {
-			ours = span(row.min, row.max)
+		versions := span(row.min, row.max)
+		if kafka := span(k[1], k[2]); kafka != versions {
+			versions += " (Kafka: " + kafka + ")"
 		}
-		fmt.Fprintf(&b, "| %d | %s | %s | %s |\n",
-			k[0], kmsg.NameForKey(k[0]), ours, span(k[1], k[2]))
+		rows += docstest.Row(fmt.Sprint(k[0]), name, versions)
 	}
-	return b.String()
+	return fmt.Sprintf(`## APIs
+
+Oncelog serves %d of the %d APIs that Apache Kafka 4.4 has on its broker listeners.
+It lacks %s.
+The version ranges equal Kafka's unless the table shows both. ApiVersions omits what is not supported. As in Kafka, a
+request for it closes the connection.
+
+`, len(kafkaAPIs)-len(missing), len(kafkaAPIs), strings.Join(missing, ", ")) +
+		docstest.Header("Key", "API", "Versions") + rows
 }
 
 func span(low, high int16) string {

@@ -108,6 +108,7 @@ protocol           ->
 protocol/report    ->
 internal/clock     ->
 internal/diskwatch -> internal/vfs
+internal/docstest  ->
 internal/fetch     -> network partition protocol
 internal/flex      ->
 internal/cgroup    ->
@@ -139,7 +140,7 @@ var outside = map[string]string{
 
 // testImports may be imported by any test file.
 const testImports = "protocol config controlmarkers internal/vfs internal/testenv " +
-	"internal/testenv/memraft tests/brokertest"
+	"internal/testenv/memraft internal/docstest tests/brokertest"
 
 var layers = func() map[string][]string {
 	parsed := map[string][]string{}

@@ -100,8 +100,9 @@ func TestAlertsAndDashboardUseExportedMetrics(t *testing.T) {
 		"", 0) // for an error
 	o.run("kafka-console-consumer --topic orders --from-beginning --max-messages 1", 0)
 	optional := scrapeOptional(t)
+	var metrics string
 	testenv.Eventually(t, timeout, func() error {
-		metrics := optional
+		metrics = optional
 		for _, n := range c.Nodes {
 			metrics += get(t, n.URL()+"/metrics")
 		}
@@ -114,4 +115,23 @@ func TestAlertsAndDashboardUseExportedMetrics(t *testing.T) {
 		}
 		return nil
 	})
+	checkMetricsPage(t, metrics)
+}
+
+// checkMetricsPage checks that docs/metrics.md, which is generated from the source, has each
+// exported metric with its type and labels.
+func checkMetricsPage(t *testing.T, metrics string) {
+	page := readFile(t, "../../docs/metrics.md")
+	family := regexp.MustCompile(`# TYPE ((?:oncelog|kafka)_\w+) (\w+)\n(.*)`)
+	label := regexp.MustCompile(`[{,](\w+)="`)
+	for _, m := range family.FindAllStringSubmatch(metrics, -1) {
+		_, row, listed := strings.Cut(page, "| `"+m[1]+"` | "+m[2]+" |")
+		labels, _, _ := strings.Cut(row, "|")
+		for _, l := range label.FindAllStringSubmatch(m[3], -1) {
+			listed = listed && (l[1] == "le" || strings.Contains(labels, "`"+l[1]+"`"))
+		}
+		if !listed {
+			t.Errorf("docs/metrics.md lacks the %s %s", m[2], m[3])
+		}
+	}
 }

@@ -66,7 +66,7 @@ step_bit_flips() {
 }
 
 step_rolling_upgrade() {
-  limit 15m go test -count=1 ./tests/upgrade -run TestRollingUpgrade -roll-from 97e4776
+  limit 15m go test -count=1 ./tests/upgrade -run TestRollingUpgrade -roll-from v0.4.0
 }
 
 step_startup_cases() {

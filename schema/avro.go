@@ -32,8 +32,8 @@ type avroField struct {
 var avroPrimitives = strings.Fields("null boolean int long float double bytes string")
 
 // An avroParser parses schemas that may use each other's names, in any order. Like a registry, it
-// checks only what reading needs: neither names nor defaults, and it ignores an invalid logical
-// type, as the specification requires.
+// checks only what decoding needs, so it validates neither names nor defaults. It ignores an
+// invalid logical type, as the specification requires.
 type avroParser struct {
 	named     map[string]*avroType // the first definition of each name
 	undefined map[string]*avroType // placeholders, filled in by resolve
@@ -180,7 +180,8 @@ func (p *avroParser) defineFields(t *avroType, fields []any) (err error) {
 	return nil
 }
 
-// attribute returns a member that is a whole number, with or without quotes, and -1 for another.
+// attribute returns a member that is a whole number, quoted or not. For any other member it returns
+// -1.
 func attribute(node object, name string, absent int) int {
 	if _, given := node.lookup(name); !given {
 		return absent

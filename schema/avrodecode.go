@@ -12,8 +12,8 @@ const maxAvroDepth = 1000
 
 var errShort = errors.New("the data ends too early")
 
-// decodeAvro returns a tree from which encodeAvro makes the same bytes, if they are as Java writes
-// them.
+// decodeAvro decodes data into a tree. If data is encoded as Java does it, encodeAvro reproduces
+// the same bytes from that tree.
 func decodeAvro(t *avroType, data []byte) (any, error) {
 	d := avroDecoder{data: data, budget: budgetFor(len(data))}
 	d.trial.budget = d.budget
@@ -28,7 +28,7 @@ type avroDecoder struct {
 	data   []byte
 	err    error // the first; values are meaningless after it
 	budget budget
-	trial  avroEncoder // finds out which branch of a union would take a value
+	trial  avroEncoder // determines which union branch accepts a value
 }
 
 func (d *avroDecoder) fail(err error) {

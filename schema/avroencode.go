@@ -126,7 +126,7 @@ func (t *avroType) namedBranch(v any) int {
 	})
 }
 
-// union writes the branch that v names, or else the first that takes it.
+// union writes the branch that v names, or else the first that accepts it.
 func (e *avroEncoder) union(dst []byte, t *avroType, v any, depth int) ([]byte, error) {
 	var reason error // from the likeliest branch
 	if i := t.namedBranch(v); i >= 0 && !e.inDefault {

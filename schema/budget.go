@@ -12,8 +12,8 @@ var (
 	errTooDeep = errors.New("the data is nested too deeply")
 )
 
-// A budget is the memory that a decoder may still use, roughly in bytes. It rejects an expansion
-// long before the process's limits would, and keeps the process and its compiled schemas.
+// A budget is the memory that a decoder may still use, roughly in bytes. It rejects oversized
+// output long before the process limits would, so the process and its compiled schemas survive.
 type budget int
 
 func budgetFor(size int) budget { return budget(min(256<<10+256*size, maxBudget)) }

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// The kinds of a document, as a registry names them. That of a file is "", because its content
-// decides.
+// The kinds of a document, as a registry names them. The kind of a file is "", because it is
+// detected from the content.
 const (
 	avroKind  = "AVRO"
 	protoKind = "PROTOBUF"
@@ -18,7 +18,7 @@ const (
 
 type digest [sha256.Size]byte
 
-// A document is a schema as it was received. Only a decoder looks inside.
+// A document is a schema as it was received. Only a decoder process parses it.
 type document struct {
 	Name, Kind string
 	Data       []byte
@@ -35,7 +35,7 @@ type bundle struct {
 	documents []document
 	digest    digest
 
-	// exceeded is set if compiling has ended a decoder, so that each page does not try it again.
+	// exceeded is set if compiling has killed a decoder, so that each page does not try it again.
 	exceeded atomic.Pointer[limitError]
 	local    func() *compiled // for a library without decoder processes
 }

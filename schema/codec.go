@@ -78,7 +78,7 @@ func ShowAll(ctx context.Context, parts []Part) []Shown {
 	shown := make([]Shown, len(parts))
 	finish := func(i int, s Shown, err error) {
 		if err != nil {
-			s = parts[i].instead(err)
+			s = parts[i].fallback(err)
 		}
 		s.Size, s.Null = len(parts[i].Data), parts[i].Data == nil
 		shown[i] = s
@@ -127,8 +127,8 @@ func ShowAll(ctx context.Context, parts []Part) []Shown {
 	return shown
 }
 
-// Small values of Protobuf without a schema need no decoder process, until a page has spent some
-// time on them. No library sees them, and their budget is small.
+// Small Protobuf values without a schema are decoded in this process, until the page has spent some
+// time on them. That is safe because no third-party library sees them and their budget is small.
 const (
 	maxLocalBytes = 4 << 10
 	maxLocalTime  = 50 * time.Millisecond
@@ -245,11 +245,13 @@ func (c *Codec) lookup(ctx context.Context, id schemaID) (*bundle, error) {
 	return b, nil
 }
 
-// maxLikelyID is the highest schema id that a guess misses in the registry.
+// maxLikelyID is the highest schema id for which a guess reports a failed lookup. A higher one is
+// probably not an id at all.
 const maxLikelyID = 1<<24 - 1
 
-// instead shows a part that has failed to decode. A wrong guess is no problem.
-func (p Part) instead(err error) Shown {
+// fallback shows a part that has failed to decode. If the format was only a guess, it may omit the
+// error.
+func (p Part) fallback(err error) Shown {
 	s := showHex(p.Data, p.Limit)
 	id, payload, framed := splitFrame(p.Data)
 	switch unknown := errors.Is(err, errUnknown) || errors.Is(err, errNoRegistry); {

@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// A request is sent to a decoder process. It answers with a reply, and then with an outcome for
-// each job. So the library knows which step has ended a decoder.
+// A request is sent to a decoder process, which responds with a reply and then one outcome per job.
+// So the library can identify the step that killed a decoder.
 type request struct {
 	Bundle      digest
 	Documents   []document // left out if the decoder has the bundle
@@ -26,7 +26,7 @@ type request struct {
 
 type reply struct {
 	Summary summary // only Problem if the decoder had the bundle
-	Forgot  bool    // the decoder has dropped all other bundles
+	Evicted bool    // the decoder has evicted all other bundles
 }
 
 // The exit codes of a decoder at its limits.
@@ -94,7 +94,7 @@ func (d decoder) load(req request) (c *compiled, r reply) {
 	full := func() bool { return readBytes("/gc/heap/live:bytes") > req.MemoryLimit/4 }
 	if full() {
 		runtime.GC() // the last one may have run in the middle of a request
-		if r.Forgot = full(); r.Forgot {
+		if r.Evicted = full(); r.Evicted {
 			clear(d.bundles)
 			clear(d.documents)
 			runtime.GC()
@@ -107,7 +107,7 @@ func (d decoder) load(req request) (c *compiled, r reply) {
 
 // watch exits the process once it has more memory than the limit. The runtime counts an allocation
 // before its pages are touched, so even a huge one is seen in time. The library enforces the time
-// limit; the one here ends a decoder that has outlived its broker.
+// limit; the limit here ends a decoder that has outlived its broker.
 func watch(req request, answers *lockedWriter) (stop func()) {
 	debug.SetMemoryLimit(int64(req.MemoryLimit) * 3 / 4) // so that garbage is not what exceeds it
 	const interval = 5 * time.Millisecond

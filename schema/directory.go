@@ -21,7 +21,7 @@ const (
 
 var extensions = []string{".avsc", ".proto", ".desc", ".pb", ".binpb", ".protoset"}
 
-// A directory has the operator's schema files. It compiles them in the background, because all
+// A directory holds the operator's schema files. It compiles them in the background, because all
 // together may take longer than a page waits.
 type directory struct {
 	path    string
@@ -29,11 +29,11 @@ type directory struct {
 	readers sync.WaitGroup
 
 	mu      sync.Mutex // held while the files are listed
-	current *reading
+	current *dirScan
 }
 
-// A reading is the content of the directory at one time.
-type reading struct {
+// A dirScan is the content of the directory at one time.
+type dirScan struct {
 	stamp    string    // the names, sizes and times of the files
 	deadline time.Time // until which callers wait for it
 	cancel   context.CancelFunc
@@ -69,14 +69,14 @@ func (d *directory) shorten(deadline time.Time) time.Time {
 	return deadline
 }
 
-func (r *reading) snapshot() []*source {
+func (r *dirScan) snapshot() []*source {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Clone(r.files)
 }
 
-// refresh starts a new reading if a file has changed, or deserves another try.
-func (d *directory) refresh() *reading {
+// refresh starts a new scan if a file has changed or is due for a retry.
+func (d *directory) refresh() *dirScan {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	names, stamp, err := listSchemas(os.DirFS(d.path))
@@ -87,7 +87,7 @@ func (d *directory) refresh() *reading {
 		old.cancel()
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	r := &reading{
+	r := &dirScan{
 		stamp: stamp, deadline: d.pool.deadline(), cancel: cancel, done: make(chan struct{}),
 	}
 	for _, name := range names {
@@ -104,20 +104,20 @@ func (d *directory) refresh() *reading {
 	return r
 }
 
-func (r *reading) expired() bool {
+func (r *dirScan) expired() bool {
 	return time.Since(r.deadline) > 10*idleTimeout &&
 		slices.ContainsFunc(r.snapshot(), func(s *source) bool { return s.retry })
 }
 
-// read compiles each file alone, and then those that use others with them. Two versions of a
-// schema define the same names, so a file never gets others that it does not need.
-func (d *directory) read(ctx context.Context, r *reading, names []string) {
+// read compiles each file alone, and then those that use others with them. Two versions of a schema
+// define the same names, so a file is compiled only with the files that it needs.
+func (d *directory) read(ctx context.Context, r *dirScan, names []string) {
 	publish := func(i int, s *source) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.files[i] = s
 	}
-	// Nobody waits for the reading, so it can wait for a decoder.
+	// Callers stop waiting for the scan at its deadline, so it may block until a decoder is free.
 	load := func(s source, needed []document) *source {
 		return d.pool.load(ctx, time.Now().Add(idleTimeout), s, needed)
 	}
@@ -130,7 +130,7 @@ func (d *directory) read(ctx context.Context, r *reading, names []string) {
 			s.document = newDocument(s.Name, "", data)
 			s = load(*s, nil)
 		}
-		if all = append(all, s); len(s.alone.Needs) == 0 {
+		if all = append(all, s); len(s.standalone.Needs) == 0 {
 			publish(i, s)
 		}
 	}

@@ -1,5 +1,5 @@
 // Package schema shows the bytes of keys, values and headers as text, and encodes what a person
-// types. It knows text, JSON, hex, big-endian numbers, Avro and Protobuf.
+// types. It supports text, JSON, hex, big-endian numbers, Avro and Protobuf.
 //
 // A [Library] has schemas from three sources: the operator's directory, the operator's registry
 // (Confluent's API and wire format), and the uploads of users. A [Codec] is one choice of a format
@@ -17,4 +17,15 @@
 //   - Shown text is valid UTF-8 without control characters other than tab and line ends.
 //   - An upload is visible only to its owner. Uploads and cached schemas are bounded.
 //   - Nothing is read or fetched until a caller needs it.
+//
+// # Concurrency
+//
+// Decoders are child processes of the same executable, because a schema can make a parser use any
+// amount of memory, and Go cannot limit or stop a goroutine. One goroutine compiles the directory
+// after each change of its files. directory.mu is held while they are listed.
+//
+// # Files
+//
+// Start with codec.go. library.go, directory.go and registry.go are the sources of schemas. The
+// decoder processes run compile.go, convert.go, avro*.go and proto*.go.
 package schema

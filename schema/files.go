@@ -20,11 +20,11 @@ type File struct {
 // source is a schema file. It is immutable once the library has it.
 type source struct {
 	File
-	owner    string
-	document document
-	alone    summary // of the document without others
-	bundle   *bundle
-	retry    bool // Problem is that of a limit, which a busy machine can cause
+	owner      string
+	document   document
+	standalone summary // of the document without others
+	bundle     *bundle
+	retry      bool // Problem is that of a limit, which a busy machine can cause
 }
 
 // load compiles s with the documents that it needs, and returns the result.
@@ -35,7 +35,7 @@ func (p *pool) load(ctx context.Context, deadline time.Time, s source, needed []
 		sum.Problem = problem(err)
 	}
 	if len(needed) == 0 {
-		s.alone = sum
+		s.standalone = sum
 	}
 	s.Problem, s.Types = sum.Problem, nil
 	if sum.Avro && sum.Problem == "" {
@@ -50,7 +50,7 @@ func (p *pool) load(ctx context.Context, deadline time.Time, s source, needed []
 // maxLookups bounds the names that one schema looks for, with those of the files that it uses.
 const maxLookups = 4000
 
-// A catalog finds the source that provides a name. Of two, it takes the earlier.
+// A catalog finds the source that provides a name. If two do, the earlier wins.
 type catalog struct {
 	sources []*source
 	exact   map[provided]int
@@ -65,16 +65,16 @@ type provided struct {
 func newCatalog(sources []*source) catalog {
 	c := catalog{sources, map[provided]int{}, map[string][]string{}}
 	for i, s := range sources {
-		names := s.alone.Provides
-		if names == nil && !s.alone.Avro && strings.HasSuffix(s.Name, ".proto") {
+		names := s.standalone.Provides
+		if names == nil && !s.standalone.Avro && strings.HasSuffix(s.Name, ".proto") {
 			names = []string{s.Name} // so that its error is reported, not a missing import
 		}
 		for _, name := range names {
-			if _, taken := c.exact[provided{s.alone.Avro, name}]; taken {
+			if _, taken := c.exact[provided{s.standalone.Avro, name}]; taken {
 				continue
 			}
-			c.exact[provided{s.alone.Avro, name}] = i
-			if base := path.Base(name); !s.alone.Avro && len(c.byBase[base]) < maxLookups/10 {
+			c.exact[provided{s.standalone.Avro, name}] = i
+			if base := path.Base(name); !s.standalone.Avro && len(c.byBase[base]) < maxLookups/10 {
 				c.byBase[base] = append(c.byBase[base], name)
 			}
 		}
@@ -85,12 +85,12 @@ func newCatalog(sources []*source) catalog {
 // needed returns the documents that s uses, directly or not, in the catalog's order.
 func (c catalog) needed(s *source) (documents []document) {
 	used, seen := map[int]bool{}, map[string]bool{}
-	for _, name := range s.alone.Provides {
+	for _, name := range s.standalone.Provides {
 		seen[name] = true
 	}
 	limit := len(seen) + maxLookups
 	for queue := []*source{s}; len(queue) > 0; queue = queue[1:] {
-		for _, name := range queue[0].alone.Needs {
+		for _, name := range queue[0].standalone.Needs {
 			if seen[name] || len(seen) > limit {
 				continue
 			}
@@ -107,7 +107,7 @@ func (c catalog) needed(s *source) (documents []document) {
 }
 
 func (c catalog) find(user *source, name string) (i int, ok bool) {
-	if i, ok = c.exact[provided{user.alone.Avro, name}]; ok || user.alone.Avro {
+	if i, ok = c.exact[provided{user.standalone.Avro, name}]; ok || user.standalone.Avro {
 		return i, ok
 	}
 	for _, file := range c.byBase[path.Base(name)] {

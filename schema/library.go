@@ -107,7 +107,7 @@ func (l *Library) Codec(owner, choice string) (*Codec, error) {
 }
 
 // Upload adds a schema for its owner, or replaces the one of that name. It may use the owner's
-// other files. The oldest uploads of all owners make room for it.
+// other files. The oldest uploads of any owner are evicted to make room.
 func (l *Library) Upload(owner, name string, data []byte) (File, error) {
 	switch {
 	case len(data) > MaxFileBytes:
@@ -122,11 +122,11 @@ func (l *Library) Upload(owner, name string, data []byte) (File, error) {
 		File: File{Name: name, Uploaded: true}, owner: owner,
 		document: newDocument(name, "", slices.Clone(data)),
 	}, nil)
-	if s.alone.Avro && path.Ext(name) == "" { // so that it is not the name of a format
+	if s.standalone.Avro && path.Ext(name) == "" { // so that it is not the name of a format
 		s.Name += ".avsc"
 		s.Types = []string{s.Name}
 	}
-	if len(s.alone.Needs) > 0 {
+	if len(s.standalone.Needs) > 0 {
 		others := slices.DeleteFunc(l.visible(owner), func(other *source) bool {
 			return s.replaces(other) || other.bundle == nil || other.retry
 		})

@@ -54,7 +54,7 @@ func newPool(arg string) *pool {
 		}),
 		ended: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "oncelog_console_decoders_ended_total",
-			Help: "Decoder processes that a schema or record has ended: memory, time or crash.",
+			Help: "Decoder processes killed by a schema or record: memory, time or crash.",
 		}, []string{"reason"}),
 	}
 }
@@ -76,7 +76,7 @@ func (p *pool) summarize(ctx context.Context, deadline time.Time, b *bundle) (su
 	return s, err
 }
 
-// run calls done for each job in turn. Its error is one of the schema or of a limit.
+// run calls done for each job in turn. Its error reports an invalid schema or an exceeded limit.
 func (p *pool) run(
 	ctx context.Context, deadline time.Time, b *bundle, jobs []job, done func(int, outcome, error),
 ) {
@@ -133,7 +133,7 @@ func (p *pool) attempt(
 		}
 		return summary{}, nil, err
 	}
-	if r.Forgot {
+	if r.Evicted {
 		clear(c.bundles)
 	}
 	c.bundles[b.digest] = true
@@ -258,7 +258,8 @@ func start(arg string) (_ *process, err error) {
 	}
 	c := &process{bundles: map[digest]bool{}, cmd: &exec.Cmd{
 		Path: self, Args: []string{"oncelog", arg},
-		// It gets none of the broker's variables, which may be secret. The watchdog needs a thread.
+		// The process gets none of the broker's environment variables, which may be secret. The
+		// watchdog needs a thread.
 		Env: []string{fmt.Sprint("GOMAXPROCS=", min(max(runtime.GOMAXPROCS(0), 2), 4))},
 	}}
 	stdin, in, inErr := os.Pipe()

@@ -125,7 +125,7 @@ func (d *protoDecoder) message(
 	}
 	d.unknown++
 	numbered, err := d.numbered(unknown, depth)
-	return append(members, exactly(numbered, unknown)...), err
+	return append(members, losslessMembers(numbered, unknown)...), err
 }
 
 // wellKnown returns the name of a type that has its own form in JSON, and "" for another.
@@ -182,7 +182,7 @@ func (d *protoDecoder) packed(
 		if err != nil && d.budget < 0 {
 			return nil, err
 		}
-		return append(head, exactly(members, data)...), nil
+		return append(head, losslessMembers(members, data)...), nil
 	}
 	content, err := d.message(inner.Descriptor(), data, depth+1)
 	if members, ok := content.(object); ok && wellKnown(inner.Descriptor()) == "" {

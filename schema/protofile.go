@@ -17,8 +17,8 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 )
 
-// known has the imports that neither a user nor a registry supplies. They are parsed on demand, so
-// that they cost nothing at startup.
+// known holds the imports that neither a user nor a registry supplies. They are parsed on demand,
+// so that they cost nothing at startup.
 //
 //go:embed known
 var known embed.FS
@@ -46,7 +46,7 @@ func parseProto(name, text string) (file *descriptorpb.FileDescriptorProto, err 
 	return file, nil
 }
 
-// catch turns a library's panic over a strange schema into an error.
+// catch turns a library's panic on a malformed schema into an error.
 func catch(err *error) {
 	if r := recover(); r != nil {
 		*err = fmt.Errorf("invalid schema: %v", r)
@@ -84,7 +84,7 @@ func interpretOptions(m protoreflect.Message) {
 	})
 }
 
-// isMap is like f.IsMap, but also knows the entries that a schema writes out.
+// isMap is like f.IsMap, but also recognizes map entries that a schema declares explicitly.
 func isMap(f protoreflect.FieldDescriptor) bool {
 	if !f.IsList() || f.Message() == nil {
 		return f.IsMap()

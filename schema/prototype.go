@@ -66,7 +66,8 @@ func (f *protoFile) byShortName(name string) (found []protoreflect.MessageDescri
 }
 
 // byIndexes returns the types that a path of message indexes may mean. Confluent's serializer for
-// Java counts the messages in the schema's text, and that for Python also the entries of maps.
+// Java counts the messages in the schema's text, while its serializer for Python also counts map
+// entries.
 func (f *protoFile) byIndexes(path []int64) (found []protoreflect.MessageDescriptor, err error) {
 	for _, withEntries := range []bool{false, true} {
 		var m protoreflect.MessageDescriptor

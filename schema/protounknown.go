@@ -10,12 +10,13 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// unknownBytes is the member that has the fields which a schema lacks, in hex. It is shown only if
-// the numbered members are ambiguous, such as four bytes that could be a fixed32.
+// unknownBytes names the member that holds, in hex, the fields missing from the schema. It is shown
+// only if the numbered members are ambiguous, such as four bytes that could be a fixed32.
 const unknownBytes = "@unknown"
 
-// exactly returns the members for data, which may be guesses, so that they encode to data.
-func exactly(members object, data []byte) object {
+// losslessMembers returns the members for data, which may be guesses, in a form that encodes back
+// to data.
+func losslessMembers(members object, data []byte) object {
 	if again, err := encodeUnknown(members); err == nil && bytes.Equal(again, data) {
 		return members
 	}

@@ -19,8 +19,8 @@ import (
 	"oncelog/server"
 )
 
-// patience bounds every wait. Only a hanging test needs that long.
-const patience = 30 * time.Second
+// waitTimeout bounds every wait. Only a hanging test needs that long.
+const waitTimeout = 30 * time.Second
 
 // defaults are the settings that differ from a broker's.
 var defaults = []string{
@@ -144,7 +144,7 @@ func (b *Broker) start() error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	if err = s.Start(ctx); err == nil {
 		b.server = s
@@ -152,7 +152,7 @@ func (b *Broker) start() error {
 	return err
 }
 
-// stop gives the requests in flight until grace has passed.
+// stop stops the server. Requests in flight may finish until grace has passed.
 func (b *Broker) stop(grace time.Duration) error {
 	s := b.server
 	if b.server = nil; s == nil {
@@ -165,7 +165,7 @@ func (b *Broker) stop(grace time.Duration) error {
 
 func (b *Broker) close() {
 	b.port.close()
-	if err := b.stop(patience); err != nil {
+	if err := b.stop(waitTimeout); err != nil {
 		b.t.Errorf("testbroker: %v", err)
 	}
 	if text := b.log.String(); b.t.Failed() && text != "" {
@@ -214,15 +214,15 @@ func (b *Broker) Dir() string { return b.dir }
 // and the clock remain.
 func (b *Broker) Restart() {
 	b.t.Helper()
-	b.check(b.stop(patience))
+	b.check(b.stop(waitTimeout))
 	b.check(b.start())
 }
 
 // Crash is like [Broker.Restart] after a power loss: whatever has not been synced is gone, even if
-// it was acknowledged. With the setting log.flush.interval.messages=1, nothing acknowledged is.
+// it was acknowledged. With log.flush.interval.messages=1, no acknowledged record is lost.
 func (b *Broker) Crash() {
 	b.t.Helper()
-	b.log.mute(true) // the server complains about its disk
+	b.log.mute(true) // the server logs disk errors
 	b.port.cut()
 	b.disk.powerOff()
 	_ = b.stop(0) // and fails for the same reason

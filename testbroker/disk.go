@@ -13,8 +13,8 @@ import (
 	"oncelog/internal/vfs"
 )
 
-// A disk is one server's view of the files. A sync only notes a file's size, which is what a crash
-// cuts the file back to, so tests do not wait for the device. Changes to directories all survive.
+// A disk is one server's view of the files. A sync only records the file's size, so tests do not
+// wait for the device. A crash truncates the file to that size. Directory changes always survive.
 type disk struct {
 	vfs.FS        // fails all changes once off is set
 	files  vfs.FS // does not
@@ -73,7 +73,7 @@ func (d *disk) Rename(from, to string) error {
 func (d *disk) Remove(name string) error    { return d.relink(name, "", d.FS.Remove(name)) }
 func (d *disk) RemoveAll(name string) error { return d.relink(name, "", d.FS.RemoveAll(name)) }
 
-// relink follows an operation that has moved a file or a directory, or removed it if to is "".
+// relink updates synced after a file or directory was renamed, or removed if to is "".
 func (d *disk) relink(from, to string, err error) error {
 	if err != nil {
 		return err
@@ -93,7 +93,7 @@ func (d *disk) relink(from, to string, err error) error {
 	return nil
 }
 
-// loseUnsynced cuts each file back to its size at the last sync. The server must have stopped.
+// loseUnsynced truncates each file to its size at the last sync. The server must have stopped.
 func (d *disk) loseUnsynced() error {
 	for name, synced := range d.synced {
 		info, err := d.files.Stat(name)

@@ -1,4 +1,4 @@
-// Package testbroker runs a whole broker inside a Go test, and makes it fail on purpose.
+// Package testbroker runs a whole broker inside a Go test, and injects faults into it.
 //
 //	b := testbroker.New(t, testbroker.Topic("orders", 3))
 //	client, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()))
@@ -14,4 +14,7 @@
 // Methods report errors with t.Fatal, so call them from the test's goroutine. [Broker.Addr],
 // [Broker.Now], [Rule.Hits] and [Rule.Remove] cannot fail, and any goroutine may call them.
 // docs/testing.md describes the faults in detail.
+//
+// broker.go starts and stops the server, and faults.go injects faults. disk.go simulates crashes,
+// and port.go keeps one address across restarts.
 package testbroker

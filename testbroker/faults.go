@@ -12,8 +12,8 @@ import (
 // Always is the Count of a fault that lasts until its rule is removed.
 const Always = faults.Always
 
-// A Fault selects requests and says what happens to them. A request must match every selector that
-// is set. At least one of Error, Delay and Cut is required.
+// A Fault selects requests and specifies what happens to them. A request must match every selector
+// that is set. At least one of Error, Delay and Cut is required.
 type Fault struct {
 	API             string // Kafka's name, such as "Produce" or "EndTxn"
 	ClientID        string
@@ -26,7 +26,7 @@ type Fault struct {
 	Error *kerr.Error   // respond with this error
 	Delay time.Duration // wait first, or until the rule is removed
 	Cut   bool          // close the connection instead of responding
-	After bool          // the request takes effect, and only its response suffers
+	After bool          // the request takes effect, and the fault applies to its response
 }
 
 // A Rule is a fault that has been injected.
@@ -43,14 +43,14 @@ func (b *Broker) Inject(f Fault) *Rule {
 	return &Rule{b, added}
 }
 
-// Hits returns the number of requests that have got the fault or are being delayed by it.
+// Hits returns the number of requests that have received the fault or are being delayed by it.
 func (r *Rule) Hits() int { return r.fault.Hits() }
 
-// Wait returns when the rule has had Count hits, or one if that is Always. It fails the test after
-// 30 seconds.
+// Wait blocks until the rule has had Count hits, or one hit if Count is Always. It fails the test
+// after 30 seconds.
 func (r *Rule) Wait() {
 	r.b.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	r.b.check(r.fault.Wait(ctx))
 }

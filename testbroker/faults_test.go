@@ -131,7 +131,7 @@ func stall(
 	}
 }
 
-func TestMovedGroupCoordinatorRefusesAndReloads(t *testing.T) {
+func TestMovedGroupCoordinatorRejectsAndReloads(t *testing.T) {
 	t.Parallel()
 	b := testbroker.New(t)
 	joined, heartbeat := stall(t, b, connect(t, b))

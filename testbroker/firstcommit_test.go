@@ -29,8 +29,8 @@ func (s *holdingPartitioner) Partition(*kgo.Record, int) int {
 	return -1 // so the record is never sent
 }
 
-// This is the fault of franz-go that docs/compatibility.md describes, with its remedy. Once the
-// first half fails, the client is fixed, and the remedy can go everywhere.
+// This test reproduces the franz-go bug that docs/compatibility.md describes, and its workaround.
+// If the first half fails, franz-go has been fixed and the workaround can be removed everywhere.
 func TestFirstCommitOfFranzGoNeedsTheMetadataUpdate(t *testing.T) {
 	b := testbroker.New(t, testbroker.Topic("t", 1))
 	for id, want := range map[string]string{

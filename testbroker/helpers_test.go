@@ -93,7 +93,7 @@ func contents(t testing.TB, b *testbroker.Broker) string {
 	return strings.Join(values, " ")
 }
 
-// A recorder is a test whose output and end are in the caller's hands.
+// A recorder is a fake test whose output and cleanup the caller controls.
 type recorder struct {
 	testing.TB
 	output   string

@@ -29,7 +29,7 @@ func TestJumpEndsRebalancesAndSessions(t *testing.T) {
 	equal(t, "members", len(describeGroup(t, c).Members), 0)
 }
 
-// The jump leaves 50 ms of the rebalance timeout, so the timer must have been set anew.
+// The jump leaves 50 ms of the rebalance timeout, so the timer must have been reset.
 func TestTimersRunOnAfterAJump(t *testing.T) {
 	t.Parallel()
 	b := testbroker.New(t)

@@ -13,7 +13,7 @@ type Batch[V any] struct {
 	ID        int64 // 1, 2, 3... in each partition, without gaps
 	Partition int32
 	Attempt   Attempt
-	Records   []Record[V] // empty only if all of them became dead letters
+	Records   []Record[V] // empty only if all of them were dead-lettered
 }
 
 // A Record is one decoded input record.

@@ -88,7 +88,7 @@
 //
 // If process returns an error, panics or times out, the batch is retried. After Options.Attempts
 // failures each record is tried alone. A record that still fails, or that cannot be decoded, stops
-// the topology, or becomes a dead letter if Options.DeadLetters is set.
+// the topology, or goes to the dead-letter topic if Options.DeadLetters is set.
 //
 // If commit fails, its effects are undone and it is retried. After Options.Attempts failures Run
 // returns the error, but an [Outside] stage retries errors until its target is back. A record that
@@ -114,3 +114,9 @@
 // The module's docs/topologies.md covers joins, windows, databases and upgrades, and
 // docs/topologies-reference.md covers metrics, failures and formats.
 package topology
+
+// Implementation. Package internal/lane makes every decision, and this package drives it. run.go
+// joins the group, and laneset.go starts one worker goroutine per assigned lane (worker.go). A
+// worker runs one session after another (pipeline.go), and at most one further goroutine writes
+// its snapshot (store.go). Each Run has a goroutine that reports lag (watch.go), and each View has
+// one per partition (view.go).

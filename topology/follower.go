@@ -52,12 +52,12 @@ func (f *follower) awaitReady(ctx context.Context, client *kgo.Client) {
 			return
 		case <-time.After(f.options.Timeout):
 		}
-		extent := kafka.Extents(ctx, client, map[kafka.Partition]bool{p: true})[p]
-		if extent.Stable < extent.End && extent.Stable == stable {
+		offsets := kafka.OffsetRanges(ctx, client, map[kafka.Partition]bool{p: true})[p]
+		if offsets.Stable < offsets.End && offsets.Stable == stable {
 			f.options.Logger.Warn("view is blocked",
 				"cause", waitsForTransaction("following", p, stable))
 		}
-		stable = extent.Stable
+		stable = offsets.Stable
 	}
 }
 
@@ -117,8 +117,9 @@ func (f *follower) follow(ctx context.Context, memory *table.Memory) error {
 		if err != nil {
 			return err
 		}
-		// A marker is no proof, because compaction may have thinned its transaction. That would
-		// also have removed the progress record. No transaction spans the last stable offset.
+		// A marker does not prove completeness, because compaction may have removed part of its
+		// transaction. In that case it has also removed the progress record. No transaction spans
+		// the last stable offset.
 		if n := len(chunk.Records); n > 0 {
 			complete = string(chunk.Records[n-1].Key) == lane.ProgressKey
 		}

@@ -132,7 +132,7 @@ func (s *site) read(topic string, n int) (records []*kgo.Record) {
 	s.Helper()
 	client := s.newClient(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.FetchMaxWait(50*time.Millisecond))
-	ctx, cancel := context.WithTimeout(s.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.Context(), maxWait)
 	defer cancel()
 	for len(records) < n {
 		records = append(records, client.PollFetches(ctx).Records()...)
@@ -158,7 +158,7 @@ func (s *site) options(o Options) Options {
 }
 
 func follow[S any](s *site, o Options) (*View[S], error) {
-	ctx, cancel := context.WithTimeout(s.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.Context(), maxWait)
 	s.Cleanup(cancel)
 	view, err := Follow[S](ctx, s.options(o), s.table)
 	if err == nil {

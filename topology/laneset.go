@@ -78,7 +78,7 @@ func (s *laneSet) start(partitions map[string][]int32) {
 	clear(s.lost)
 }
 
-// stop returns when the lanes of the partitions have ended their transactions, so that the next
+// stop blocks until the lanes of the partitions have ended their transactions, so that the next
 // owner has nothing to abort.
 func (s *laneSet) stop(partitions map[string][]int32) []*worker {
 	workers := slices.DeleteFunc(s.all(), func(w *worker) bool {

@@ -17,7 +17,7 @@ import (
 )
 
 // patience bounds every wait. Only a failing test uses it up.
-const patience = 30 * time.Second
+const maxWait = 30 * time.Second
 
 type suite struct{ *testing.M }
 
@@ -129,7 +129,7 @@ func wantError(t testing.TB, err error, parts ...string) {
 func eventually[T any](t testing.TB, want T, get func() T) {
 	t.Helper()
 	var got T
-	if !testenv.Poll(patience, func() bool { got = get(); return reflect.DeepEqual(got, want) }) {
+	if !testenv.Poll(maxWait, func() bool { got = get(); return reflect.DeepEqual(got, want) }) {
 		equal(t, got, want)
 	}
 }
@@ -138,7 +138,7 @@ func await(t testing.TB, event <-chan struct{}) {
 	t.Helper()
 	select {
 	case <-event:
-	case <-time.After(patience):
+	case <-time.After(maxWait):
 		t.Fatal("timed out")
 	}
 }

@@ -62,7 +62,7 @@ func (s stats) samples() []sample {
 		{"batches_total", "Batches committed.", float64(s.batches)},
 		{"records_total", "Input records committed.", float64(s.records)},
 		{"failed_attempts_total", "Failed calls of process or commit.", float64(s.failures)},
-		{"dead_letters_total", "Records sent to the dead letter topic.", float64(s.deadLetters)},
+		{"dead_letters_total", "Records sent to the dead-letter topic.", float64(s.deadLetters)},
 		{"process_seconds_total", "Time spent decoding and processing.", s.processTime.Seconds()},
 		{"commit_seconds_total", "Time spent in commit and transactions.", s.commitTime.Seconds()},
 		{"batches_in_flight", "Batches between cut and commit.", float64(s.inFlight)},

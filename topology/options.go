@@ -53,7 +53,7 @@ type Options struct {
 	DeadLetters bool
 
 	// SessionTimeout is how long the lanes of a dead process wait before they move. The default is
-	// 6 seconds, the least that brokers allow by default.
+	// 6 seconds, the minimum that brokers allow by default.
 	SessionTimeout time.Duration
 
 	// Logger defaults to slog.Default().

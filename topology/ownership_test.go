@@ -95,7 +95,7 @@ func TestAbortedTransactionIsReplayed(t *testing.T) {
 func TestPausedProcessLosesItsLaneAndChangesNothing(t *testing.T) {
 	s := newSite(t, 1)
 	f := s.freezeAt(kmsg.EndTxn)
-	paused := s.start(Options{Client: f.options, SessionTimeout: brisk.SessionTimeout}, s.echo)
+	paused := s.start(Options{Client: f.options, SessionTimeout: quick.SessionTimeout}, s.echo)
 	paused.wantLog("lane claimed")
 	f.armed.Store(true)
 	s.send(0, "a")
@@ -159,7 +159,7 @@ func TestRebalanceStopsOnlyLanesThatMove(t *testing.T) {
 func TestStaticRestartTakesItsLanesAtOnce(t *testing.T) {
 	s := newSite(t, 1)
 	f := s.freezeAt(kmsg.EndTxn)
-	o := Options{Instance: "one", SessionTimeout: 4 * patience, Client: f.options}
+	o := Options{Instance: "one", SessionTimeout: 4 * maxWait, Client: f.options}
 	s.start(o, s.echo).wantLog("lane claimed")
 	f.armed.Store(true)
 	s.send(0, "a")
@@ -212,7 +212,7 @@ func TestOutdatedMemberIDDoesNotStopALane(t *testing.T) {
 	join := func() *kafka.Group {
 		o, ignore := s.options(Options{}), func(map[string][]int32) {}
 		group, err := o.clientConfig().Join(kafka.GroupOptions{
-			Name: s.name, Instance: "one", Topics: []string{s.in.Name()}, SessionTimeout: patience,
+			Name: s.name, Instance: "one", Topics: []string{s.in.Name()}, SessionTimeout: maxWait,
 			Assigned: ignore, Revoked: ignore, Lost: ignore,
 		})
 		check(t, err)

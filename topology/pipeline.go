@@ -12,7 +12,7 @@ import (
 )
 
 // A pipeline drives one session. Its loop owns the session and the table. Reads, attempts and
-// commits run in goroutines, each of which returns a function for the loop to call.
+// commits run in up to Depth+2 goroutines, each of which returns a function for the loop to call.
 type pipeline struct {
 	session   *lane.Session
 	transport lane.Transport
@@ -126,7 +126,8 @@ func (p *pipeline) startAttempt(ctx context.Context, a *lane.Attempt) {
 	})
 }
 
-// runWithTimeout runs an attempt. It abandons a process function that outlives its context.
+// runWithTimeout runs an attempt. It abandons a process function that outlives its context; that
+// goroutine ends when the function returns.
 func runWithTimeout(ctx context.Context, a *lane.Attempt, timeout time.Duration) (any, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

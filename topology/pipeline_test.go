@@ -378,8 +378,8 @@ func TestLaneThatKeepsUpDoesNotLinger(t *testing.T) {
 	})
 }
 
-// A stop is no failure of the records, so it causes no dead letter.
-func TestStopEndsTheCommitInHandAndDropsTheRest(t *testing.T) {
+// A stop is not a failure of the records, so none is dead-lettered.
+func TestStopFinishesTheCurrentCommitAndDropsTheRest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		process := func(ctx context.Context, b Batch[string]) (Batch[string], error) {
 			if b.ID == 3 {

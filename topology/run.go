@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// upkeepInterval is how often topics and lanes are checked and offsets are published.
-	upkeepInterval = 5 * time.Second
+	// maintenanceInterval is how often topics and lanes are checked and offsets are published.
+	maintenanceInterval = 5 * time.Second
 
 	// leaveTimeout bounds the last requests to the group coordinator.
 	leaveTimeout = 2 * time.Second
@@ -22,8 +22,8 @@ const (
 // Run creates the topology's topics and works on this process's share of the lanes.
 //
 // It returns nil after ctx has ended and the commits in progress are complete. It returns earlier
-// only with an error that no retry mends. Other failures, such as an unreachable broker, are logged
-// and retried.
+// only with a non-retriable error. Other failures, such as an unreachable broker, are logged and
+// retried.
 func (t *Topology) Run(ctx context.Context) error {
 	if err := t.run(ctx); err != nil {
 		return fmt.Errorf("topology %s: %w", t.name, err)
@@ -51,7 +51,7 @@ func (t *Topology) run(parent context.Context) error {
 	defer stop(nil)
 	r := &runner{
 		name: t.name, options: &options, stop: stop,
-		topics: topicKeeper{plan: plan, client: client},
+		topics: topicManager{plan: plan, client: client},
 		lanes:  newLaneSet(ctx, plan, &options, stop),
 	}
 	if options.Registerer != nil {
@@ -79,7 +79,7 @@ func (t *Topology) run(parent context.Context) error {
 type runner struct {
 	name    string
 	options *Options
-	topics  topicKeeper
+	topics  topicManager
 	lanes   *laneSet
 	stop    context.CancelCauseFunc
 }
@@ -93,7 +93,7 @@ func (r *runner) report(ctx context.Context, message string, err error) {
 	}
 }
 
-// serve is a member of the group until ctx ends.
+// serve takes part in the group until ctx ends.
 func (r *runner) serve(ctx context.Context) {
 	group, err := r.lanes.join(r.name)
 	if err != nil {
@@ -107,13 +107,13 @@ func (r *runner) serve(ctx context.Context) {
 			r.report(ctx, "group membership failed, retrying", group.NextError(ctx))
 		}
 	})
-	for pause(ctx, min(upkeepInterval, r.options.SessionTimeout)) {
+	for pause(ctx, min(maintenanceInterval, r.options.SessionTimeout)) {
 		changed, err := r.topics.sync(ctx)
 		r.report(ctx, "cannot verify topics", err)
 		if changed {
 			group.Refresh()
 		}
-		group.Cover(ctx)
+		group.EnsureAssigned(ctx)
 		group.PublishOffsets(ctx, r.lanes.offsets())
 	}
 	watcher.Wait()

@@ -15,8 +15,8 @@ import (
 	"oncelog/tests/brokertest"
 )
 
-// brisk shortens heartbeats and upkeep, for tests in which an expired session does no harm.
-var brisk = Options{SessionTimeout: 400 * time.Millisecond}
+// brisk shortens heartbeats and maintenance, for tests in which an expired session does no harm.
+var quick = Options{SessionTimeout: 400 * time.Millisecond}
 
 func TestTwoStagesCountCommittedInputOnce(t *testing.T) {
 	s := newSite(t, 2)
@@ -127,9 +127,9 @@ func TestDeadLettersAndMetrics(t *testing.T) {
 			})
 	})
 	s.wantTable(counts{"sum": 3})
-	letters := s.read(s.table+"-dead", 2)
-	equal(t, string(letters[0].Value), "x")
-	equal(t, fmt.Sprintf("%s %s %s", letters[1].Key, letters[1].Value, letters[1].Headers),
+	dead := s.read(s.table+"-dead", 2)
+	equal(t, string(dead[0].Value), "x")
+	equal(t, fmt.Sprintf("%s %s %s", dead[1].Key, dead[1].Value, dead[1].Headers),
 		"13 13 [{error unlucky} {topic "+s.in.Name()+"} {partition 0} {offset 2} {batch 3}]")
 	for name, want := range map[string]float64{
 		"batches_total": 4, "records_total": 2, "failed_attempts_total": 3, "dead_letters_total": 2,
@@ -159,7 +159,7 @@ func TestOffsetsArePublishedButNotTrusted(t *testing.T) {
 	_, err := s.admin.DeleteGroup(t.Context(), s.name)
 	check(t, err)
 	s.send(0, "b")
-	s.start(brisk, s.count)
+	s.start(quick, s.count)
 	eventually(t, 3, s.published)
 	s.wantTable(counts{"a": 2, "b": 1})
 }
@@ -201,7 +201,7 @@ func TestClientPoolsAreRefused(t *testing.T) {
 	wantError(t, err, "remove kgo.WithPools")
 }
 
-func TestBrokerThatIsAwayCostsOnlyTime(t *testing.T) {
+func TestBrokerOutageCostsOnlyTime(t *testing.T) {
 	brokertest.NeedOwn(t)
 	t.Parallel()
 	s := newSiteOn(t, startBroker(t), 1)
@@ -227,7 +227,7 @@ func TestBrokerThatIsAwayCostsOnlyTime(t *testing.T) {
 	})
 }
 
-func TestRunStopsWhileTheBrokerIsAway(t *testing.T) {
+func TestRunStopsDuringABrokerOutage(t *testing.T) {
 	brokertest.NeedOwn(t)
 	slow(t)
 	t.Parallel()

@@ -25,8 +25,8 @@ const (
 	snapshotInterval   = 5 * time.Second
 )
 
-// A busy lane would leave seconds of log to read. It uses a shorter interval once so many records
-// are unsaved that the snapshot adds few bytes to each.
+// A busy lane would leave seconds of log to read at a restart. So it uses a shorter interval once
+// enough records are unsaved that the snapshot adds only a few bytes per record.
 const (
 	busyRecords        = 100_000
 	busyBytesPerRecord = 128
@@ -58,7 +58,8 @@ func newStore(o *Options, log string, partition int32, logger *slog.Logger) *sto
 	return s
 }
 
-// checkDir creates dir and verifies that it is writable. A full disk is no error: it may pass.
+// checkDir creates dir and verifies that it is writable. It tolerates a full disk, which may be
+// temporary.
 func checkDir(dir string) error {
 	if dir == "" {
 		return nil

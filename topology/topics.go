@@ -23,15 +23,15 @@ var (
 	}
 )
 
-// topicKeeper creates a topology's topics and detects changes that its lanes cannot follow.
-type topicKeeper struct {
+// topicManager creates a topology's topics and detects changes that its lanes cannot follow.
+type topicManager struct {
 	plan   *lane.Plan
 	client *kgo.Client
 	known  map[string]kafka.Topic // as of the last successful sync
 }
 
 // sync checks all topics once, and reports whether any changed since the last call.
-func (k *topicKeeper) sync(ctx context.Context) (changed bool, err error) {
+func (k *topicManager) sync(ctx context.Context) (changed bool, err error) {
 	names := slices.Collect(maps.Keys(k.plan.Streams))
 	for _, s := range k.plan.Stages {
 		names = append(names, s.Input, s.Log, cmp.Or(s.DeadLetterTopic, s.Log))
@@ -54,7 +54,7 @@ func (k *topicKeeper) sync(ctx context.Context) (changed bool, err error) {
 	return changed, nil
 }
 
-func (k *topicKeeper) checkIdentity(topics map[string]kafka.Topic, name string) error {
+func (k *topicManager) checkIdentity(topics map[string]kafka.Topic, name string) error {
 	switch was, is := k.known[name], topics[name]; {
 	case was.Partitions > 0 && is.Partitions == 0:
 		// Not fatal, because a broker's metadata may lag.
@@ -70,7 +70,7 @@ func recreated(topic string) error {
 }
 
 // checkCompacted rejects a lane log that another client has created with the broker's defaults.
-func (k *topicKeeper) checkCompacted(ctx context.Context, log string) error {
+func (k *topicManager) checkCompacted(ctx context.Context, log string) error {
 	policy, err := kafka.CleanupPolicy(ctx, k.client, log)
 	if strings.Contains(policy, "delete") {
 		return lane.Fatalf("topic %s has cleanup.policy=%s, so retention would remove the stage's "+
@@ -79,7 +79,7 @@ func (k *topicKeeper) checkCompacted(ctx context.Context, log string) error {
 	return err
 }
 
-func (k *topicKeeper) createAll(ctx context.Context, topics map[string]kafka.Topic) error {
+func (k *topicManager) createAll(ctx context.Context, topics map[string]kafka.Topic) error {
 	create := func(name string, partitions int32, config map[string]string) error {
 		if name == "" || topics[name].Partitions > 0 {
 			return nil

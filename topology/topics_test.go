@@ -25,7 +25,7 @@ func (s *site) trimInput(offset int64) {
 
 func TestGrownInputOfATableIsRefused(t *testing.T) {
 	s := newSite(t, 1)
-	p := s.start(brisk, s.count)
+	p := s.start(quick, s.count)
 	p.wantLog("lane claimed")
 	s.growInput()
 	for _, err := range []error{p.wait(), s.start(Options{}, s.count).wait()} {
@@ -35,7 +35,7 @@ func TestGrownInputOfATableIsRefused(t *testing.T) {
 
 func TestStatelessStageFollowsAGrownInput(t *testing.T) {
 	s := newSite(t, 1)
-	p := s.start(brisk, func(t *Topology) {
+	p := s.start(quick, func(t *Topology) {
 		Stage(t, "copy", s.in, Whole, func(tx *Tx[None], b Batch[string]) error {
 			s.out.Send(tx, "", b.Records[0].Value)
 			return nil
@@ -71,7 +71,7 @@ func TestChangedDefinitionIsRefused(t *testing.T) {
 func TestRecreatedInputIsRefused(t *testing.T) {
 	s := newSite(t, 1)
 	s.send(0, "a")
-	p := s.start(brisk, s.count)
+	p := s.start(quick, s.count)
 	s.wantTable(counts{"a": 1})
 	s.remove(s.in.Name())
 	p.wantLog("no longer exists") // the lane does not make the broker create it
@@ -85,7 +85,7 @@ func TestRecreatedInputIsRefused(t *testing.T) {
 // A running lane must not continue in another log. A new process starts over, without its snapshot.
 func TestRecreatedLogIsNotContinued(t *testing.T) {
 	s := newSite(t, 1)
-	o := Options{SessionTimeout: brisk.SessionTimeout, Dir: t.TempDir()}
+	o := Options{SessionTimeout: quick.SessionTimeout, Dir: t.TempDir()}
 	s.send(0, "a")
 	p := s.start(o, s.count)
 	p.wantMetric("table_keys", 1)
@@ -127,7 +127,7 @@ func TestTruncatedInputIsRefused(t *testing.T) {
 // The input ends with offsets that hold no committed record.
 func TestIdleInputSurvivesRetention(t *testing.T) {
 	s := newSite(t, 1)
-	p := s.start(brisk, s.count)
+	p := s.start(quick, s.count)
 	s.transact("a", kgo.TryCommit)
 	s.wantTable(counts{"a": 1})
 	s.transact("aborted", kgo.TryAbort)

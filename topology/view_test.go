@@ -103,7 +103,7 @@ func TestStandbyStartsFromTheSnapshotsOfItsView(t *testing.T) {
 	s.start(standby, s.count).wantLog("keys=3 restored=1 ")
 }
 
-func TestFollowRefusesWhatIsNoTable(t *testing.T) {
+func TestFollowRejectsATopicThatIsNotATable(t *testing.T) {
 	s := newSite(t, 1)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

@@ -11,7 +11,7 @@ import (
 // watch keeps the lag of all lanes current and reports those that are blocked, until ctx ends. It
 // uses neither their goroutines nor their clients, which may be what hangs.
 func (r *runner) watch(ctx context.Context) {
-	for pause(ctx, min(upkeepInterval, r.options.SessionTimeout)) {
+	for pause(ctx, min(maintenanceInterval, r.options.SessionTimeout)) {
 		workers, partitions := r.lanes.all(), map[kafka.Partition]bool{}
 		if len(workers) == 0 {
 			continue
@@ -20,13 +20,13 @@ func (r *runner) watch(ctx context.Context) {
 			partitions[w.partitionOf(w.stage.Input)] = true
 			partitions[w.partitionOf(w.stage.Log)] = true
 		}
-		bounded, cancel := context.WithTimeout(ctx, upkeepInterval)
-		extents := kafka.Extents(bounded, r.topics.client, partitions)
+		bounded, cancel := context.WithTimeout(ctx, maintenanceInterval)
+		ranges := kafka.OffsetRanges(bounded, r.topics.client, partitions)
 		if cancel(); ctx.Err() != nil {
 			return
 		}
 		for _, w := range workers {
-			w.inspect(extents)
+			w.inspect(ranges)
 		}
 	}
 }
@@ -42,8 +42,8 @@ type stall struct {
 }
 
 // inspect updates the lag, and warns once per Options.Timeout for as long as a stall lasts.
-func (w *worker) inspect(extents map[kafka.Partition]kafka.Extent) {
-	if input, ok := extents[w.partitionOf(w.stage.Input)]; ok {
+func (w *worker) inspect(ranges map[kafka.Partition]kafka.OffsetRange) {
+	if input, ok := ranges[w.partitionOf(w.stage.Input)]; ok {
 		w.stats.update(func(s *stats) { s.start, s.end = input.Start, max(s.end, input.End) })
 	}
 	switch s, now := w.stats.load(), time.Now(); {
@@ -54,17 +54,17 @@ func (w *worker) inspect(extents map[kafka.Partition]kafka.Extent) {
 	case now.Sub(w.stall.logged) >= w.options.Timeout:
 		w.stall.logged = now
 		w.logger.Warn("lane is blocked", "for", now.Sub(w.stall.since).Round(time.Second),
-			"offset", s.next, "lag", s.lag(), "cause", w.diagnose(s, extents))
+			"offset", s.next, "lag", s.lag(), "cause", w.diagnose(s, ranges))
 	}
 }
 
-// diagnose says what a blocked lane waits for, and what to do.
-func (w *worker) diagnose(s stats, extents map[kafka.Partition]kafka.Extent) string {
+// diagnose describes what a blocked lane waits for, and how to fix it.
+func (w *worker) diagnose(s stats, ranges map[kafka.Partition]kafka.OffsetRange) string {
 	reading, topic, next := "reading", w.stage.Input, max(s.next, s.start)
 	if s.phase != running {
 		reading, topic, next = "restoring", w.stage.Log, s.logNext
 	}
-	switch extent, known := extents[w.partitionOf(topic)]; {
+	switch offsets, known := ranges[w.partitionOf(topic)]; {
 	case !known:
 		return fmt.Sprintf("no broker answers for topic %s; check the brokers", topic)
 	case s.phase == claiming:
@@ -72,8 +72,8 @@ func (w *worker) diagnose(s stats, extents map[kafka.Partition]kafka.Extent) str
 	case s.inFlight > 0:
 		return "process, commit or their transaction keeps failing or has not returned; see " +
 			"earlier warnings, and check the services that the stage calls"
-	case extent.Stable < extent.End && extent.Stable <= next:
-		return waitsForTransaction(reading, w.partitionOf(topic), extent.Stable)
+	case offsets.Stable < offsets.End && offsets.Stable <= next:
+		return waitsForTransaction(reading, w.partitionOf(topic), offsets.Stable)
 	}
 	return fmt.Sprintf("%s topic %s gets no records at offset %d; check the partition's leader",
 		reading, topic, next)

@@ -30,7 +30,7 @@ func TestLaneBehindAnOpenTransactionWarnsAndReportsLag(t *testing.T) {
 			check(t, other.BeginTransaction())
 			check(t, other.ProduceSync(t.Context(), open).FirstErr())
 
-			o := brisk
+			o := quick
 			o.Timeout = 300 * time.Millisecond
 			p := s.start(o, s.count)
 			p.wantLog(fmt.Sprintf("%s topic %s waits for the open transaction at offset %d;",
@@ -57,8 +57,8 @@ func TestOnlyABlockedLaneWarnsOncePerTimeout(t *testing.T) {
 		warnings := func(words string, start, end int64) int {
 			for range 20 {
 				f.send(words)
-				r.after(upkeepInterval)
-				r.inspect(map[kafka.Partition]kafka.Extent{
+				r.after(maintenanceInterval)
+				r.inspect(map[kafka.Partition]kafka.OffsetRange{
 					{Topic: "in"}: {Start: start, Stable: end, End: end},
 				})
 			}

@@ -116,7 +116,7 @@ func (w *worker) session(ctx context.Context) error {
 	return p.run(ctx)
 }
 
-// observedRestore is a transport that notes how far the restore of a table has come.
+// observedRestore is a transport that records the progress of a table's restore.
 type observedRestore struct {
 	lane.Transport
 	table table.Table

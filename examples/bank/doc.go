@@ -1,5 +1,5 @@
 // Bank moves money between accounts in different partitions, and rejects transfers that are invalid
-// or not covered.
+// or exceed the balance.
 //
 //	go run ./examples/bank &
 //	echo '{"ID":"1","To":"ada","Amount":100}' | kcat -b localhost:9092 -P -t transfers

@@ -35,7 +35,7 @@ func define() *topology.Topology {
 		})
 	topology.Stage(t, "accounts", legs, topology.Whole,
 		func(tx *topology.Tx[int64], b topology.Batch[transfer]) error {
-			for _, r := range b.Records { // the key is the account whose turn it is
+			for _, r := range b.Records { // the key is the account that this leg changes
 				if balance, amount := tx.Get(r.Key), int64(r.Value.Amount); r.Key == r.Value.To {
 					tx.Put(r.Key, balance+amount)
 				} else if balance >= amount {

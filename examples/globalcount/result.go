@@ -23,7 +23,7 @@ func newCounts() *counts {
 	return &counts{map[string]int64{}, map[int32]int64{}, map[int32]int64{}}
 }
 
-// readCounts returns the current results: an earlier version's, as long as those are ahead.
+// readCounts returns the current results. It uses those of an earlier version while they are ahead.
 func (o options) readCounts(ctx context.Context) (*counts, error) {
 	var best *counts
 	for _, topic := range []string{o.totalsTopic(), o.legacyCountsTopic()} {

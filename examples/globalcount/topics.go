@@ -57,7 +57,8 @@ func (o options) createTopics(ctx context.Context) error {
 	})
 }
 
-// awaitTopics is like createTopics, but outlasts a broker outage. It returns nil if ctx ends.
+// awaitTopics is like createTopics, but retries through a broker outage. It returns nil if ctx
+// ends.
 func (o options) awaitTopics(ctx context.Context) error {
 	for ; ctx.Err() == nil; pause(ctx, time.Second) {
 		err := o.createTopics(ctx)

@@ -6,7 +6,8 @@ import (
 	"oncelog/topology"
 )
 
-// progressKey counts chunks in every partition, to show when a count is complete. It is no word.
+// progressKey counts chunks in every partition, to show when a count is complete. It cannot be a
+// word.
 const progressKey = "#chunks"
 
 func define(name string, partitions int, options topology.Options) *topology.Topology {

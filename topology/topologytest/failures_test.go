@@ -17,9 +17,10 @@ import (
 )
 
 // Which records are poison depends on the session, so owners and zombies disagree. Still each
-// record has either one effect or one dead letter, and a repeated batch has the same records.
+// record has either one effect or one dead-letter record, and a repeated batch has the same
+// records.
 func TestOutsideEffectsAndDeadLettersHappenOnce(t *testing.T) {
-	var repeats, stale, letters int
+	var repeats, stale, deadLetters int
 	for seed := range testenv.Size(20, 600) {
 		var effects [][]string // by batch id, from 1
 		accepted := map[string]bool{}
@@ -57,14 +58,15 @@ func TestOutsideEffectsAndDeadLettersHappenOnce(t *testing.T) {
 			d.Drain()
 			got := slices.Concat(effects...)
 			for _, letter := range d.DeadLetters("count") {
-				got, letters = append(got, letter.Key), letters+1
+				got, deadLetters = append(got, letter.Key), deadLetters+1
 			}
 			slices.Sort(got)
 			equal(t, got, want)
 		})
 	}
-	if repeats == 0 || letters == 0 || stale == 0 && testenv.Exhaustive() {
-		t.Errorf("only %d repeats, %d by late zombies, %d dead letters", repeats, stale, letters)
+	if repeats == 0 || deadLetters == 0 || stale == 0 && testenv.Exhaustive() {
+		t.Errorf("only %d repeats, %d by late zombies, %d dead-letter records",
+			repeats, stale, deadLetters)
 	}
 }
 

@@ -78,7 +78,7 @@ type DeadLetter struct {
 	Headers    map[string]string // error, topic, partition, offset and batch
 }
 
-// DeadLetters returns the committed dead letters of a stage.
+// DeadLetters returns the committed dead-letter records of a stage.
 func (d *Driver) DeadLetters(stage string) []DeadLetter {
 	d.t.Helper()
 	return slices.Clone(d.broker.deadLetters[d.stage(stage).DeadLetterTopic])

@@ -15,7 +15,7 @@ func newBroker(t *testing.T) *testbroker.Broker {
 	return testbroker.New(t, testbroker.Topic("orders", 1), testbroker.Topic("payments", 1))
 }
 
-// The broker writes the record or the commit, and the connection breaks before it can say so.
+// The broker writes the record or the commit, and the connection breaks before the response.
 func TestLostResponseGivesNoDuplicate(t *testing.T) {
 	for _, api := range []string{"Produce", "EndTxn"} {
 		t.Run(api, func(t *testing.T) {

@@ -20,7 +20,7 @@ const (
 // A Budget bounds the records that several clients hold for sending.
 type Budget struct{ records *semaphore.Weighted }
 
-// sharedBudget serves all lanes. Two windows for each processor keep it busy.
+// sharedBudget serves all lanes. Two windows per processor keep all processors busy.
 var sharedBudget = NewBudget(2 * windowRecords * runtime.GOMAXPROCS(0))
 
 // NewBudget returns a budget of n records.

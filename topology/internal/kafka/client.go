@@ -40,7 +40,7 @@ const (
 	adviceTopic = "check the topic's name and settings"
 )
 
-// advice lists the errors that no retry mends.
+// advice lists the non-retriable errors, each with its fix.
 var advice = map[*kerr.Error]string{
 	kerr.TopicAuthorizationFailed:           adviceACL,
 	kerr.GroupAuthorizationFailed:           adviceACL,
@@ -61,7 +61,7 @@ var advice = map[*kerr.Error]string{
 	kerr.InvalidTransactionTimeout:          "raise transaction.max.timeout.ms to 20000",
 }
 
-// Classify returns err, marked as fatal if no retry mends it.
+// Classify returns err, marked as fatal if it is not retriable.
 func Classify(err error) error {
 	if code, ok := errors.AsType[*kerr.Error](err); ok && advice[code] != "" && !lane.IsFatal(err) {
 		return lane.Fatalf("%w (%s)", err, advice[code])

@@ -23,10 +23,10 @@ type GroupOptions struct {
 
 // A Group is a membership in a consumer group that assigns partitions and reads none of them.
 type Group struct {
-	client  *kgo.Client
-	options GroupOptions
-	abort   context.CancelFunc
-	covered bool // Cover has seen all topics assigned
+	client      *kgo.Client
+	options     GroupOptions
+	abort       context.CancelFunc
+	allAssigned bool // EnsureAssigned has seen all topics assigned
 }
 
 // Join starts to join a group.
@@ -82,11 +82,11 @@ func (g *Group) Confirm(ctx context.Context) error {
 	return err
 }
 
-// Cover starts a rebalance if one of the topics is assigned to no member. That happens when a
-// static member restarts with a new topic: the coordinator returns its old assignment (KIP-345).
-// One goroutine calls Cover periodically, so it ignores errors.
-func (g *Group) Cover(ctx context.Context) {
-	if g.covered || g.options.Instance == "" {
+// EnsureAssigned starts a rebalance if one of the topics is assigned to no member. That happens
+// when a static member restarts with a new topic: the coordinator returns its old assignment
+// (KIP-345). One goroutine calls EnsureAssigned periodically, so it ignores errors.
+func (g *Group) EnsureAssigned(ctx context.Context) {
+	if g.allAssigned || g.options.Instance == "" {
 		return
 	}
 	req := kmsg.NewPtrDescribeGroupsRequest()
@@ -103,7 +103,7 @@ func (g *Group) Cover(ctx context.Context) {
 			missing = slices.DeleteFunc(missing, func(name string) bool { return name == t.Topic })
 		}
 	}
-	if g.covered = len(missing) == 0; !g.covered {
+	if g.allAssigned = len(missing) == 0; !g.allAssigned {
 		g.client.ForceRebalance()
 	}
 }

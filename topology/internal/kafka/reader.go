@@ -69,7 +69,7 @@ func ExplainClosed(err error) error {
 		return err
 	}
 	return fmt.Errorf("a commit timed out after %v, and the next claim settles its outcome: a "+
-		"broker is away or slow, or this process was paused; if it recurs, check the brokers or "+
+		"broker is down or slow, or this process was paused; if it recurs, check the brokers or "+
 		"lower Options.Records", transactionTimeout)
 }
 

@@ -16,8 +16,8 @@ const (
 // batch is a batch between cut and commit.
 //
 //	process --ok--> processed
-//	   |  \--undecodable records----------------------------> dead letters, process the rest
-//	   \--Attempts failures--> process each record alone ---> dead letters, process the rest
+//	   |  \--undecodable records----------------------------> dead-letter, process the rest
+//	   \--Attempts failures--> process each record alone ---> dead-letter, process the rest
 type batch struct {
 	id          int64
 	end         int64 // input offset after the batch
@@ -29,9 +29,9 @@ type batch struct {
 	searches int
 	suspects []Record // records that the current search has not tried
 
-	dead    []int       // sorted indexes of the records that are left out
-	letters []BadRecord // dead letters that are not written yet
-	sealed  bool        // see Progress.Sealed
+	dead        []int       // sorted indexes of the records that are left out
+	deadLetters []BadRecord // dead-letter records that are not written yet
+	sealed      bool        // see Progress.Sealed
 
 	processed      *Attempt // the successful attempt, or nil
 	timeMillis     int64    // the latest of the processed records
@@ -40,7 +40,7 @@ type batch struct {
 	fatal          error // stops the lane once all earlier batches are committed
 }
 
-// live returns the records that are not dead letters.
+// live returns the records that were not dead-lettered.
 func (b *batch) live() []Record {
 	if len(b.dead) == 0 {
 		return b.records
@@ -90,7 +90,7 @@ func (b *batch) noteOutcome(stage *Stage, err error) time.Duration {
 	return delay
 }
 
-// reject turns records into dead letters, or stops the lane if that is not allowed.
+// reject sends records to the dead-letter topic, or stops the lane if that is not allowed.
 func (b *batch) reject(stage *Stage, bad BadRecords) {
 	switch {
 	case b.sealed:
@@ -104,7 +104,7 @@ func (b *batch) reject(stage *Stage, bad BadRecords) {
 			at, _ := slices.BinarySearch(b.dead, index)
 			b.dead = slices.Insert(b.dead, at, index)
 		}
-		b.letters = append(b.letters, bad...)
+		b.deadLetters = append(b.deadLetters, bad...)
 	}
 }
 
@@ -113,11 +113,11 @@ func (b *batch) stop(format string, args ...any) {
 		b.id, b.first, b.last, fmt.Errorf(format, args...))
 }
 
-// writeLetters moves the unwritten dead letters to out and returns their number.
-func (b *batch) writeLetters(stage *Stage, partition int32, out *Outbox) int {
-	letters := b.letters
-	b.letters = nil
-	for _, r := range letters {
+// writeDeadLetters moves the pending dead-letter records to out and returns their number.
+func (b *batch) writeDeadLetters(stage *Stage, partition int32, out *Outbox) int {
+	deadLetters := b.deadLetters
+	b.deadLetters = nil
+	for _, r := range deadLetters {
 		headers := []Header{
 			{"error", fmt.Sprintf("%.*s", maxErrorHeaderRunes, r.Err)},
 			{"topic", stage.Input},
@@ -127,5 +127,5 @@ func (b *batch) writeLetters(stage *Stage, partition int32, out *Outbox) int {
 		}
 		out.Add(Route{Topic: stage.DeadLetterTopic, Headers: &headers}, r.Key, r.Value)
 	}
-	return len(letters)
+	return len(deadLetters)
 }

@@ -23,7 +23,7 @@
 //
 // # Invariants
 //
-//  1. Each transaction but a claim ends with one progress record, and their ids never decrease.
+//  1. Each transaction except a claim ends with one progress record, and their ids never decrease.
 //  2. At each progress record, the table is the result of the input up to that record's offset.
 //  3. Batch n+1 commits after batch n, and is never visible before it.
 //  4. A cut in the log binds every later attempt, unless compaction removes all of its records. An

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// fatalError is an error that a new session would meet again.
+// fatalError is an error that would recur in a new session.
 type fatalError struct{ error }
 
 func (e fatalError) Unwrap() error { return e.error }

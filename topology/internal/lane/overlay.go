@@ -79,11 +79,11 @@ func (o *Overlay[S]) decode(key string, encoded []byte) *cell[S] {
 // Get returns the value of key and reports whether there is one.
 func (o *Overlay[S]) Get(key string) (S, bool) {
 	c := o.load(key)
-	return o.lend(c), c.present
+	return o.expose(c), c.present
 }
 
-// lend returns the value of c. During an audit it records the value for check.
-func (o *Overlay[S]) lend(c *cell[S]) S {
+// expose returns the value of c. During an audit it records the value for check.
+func (o *Overlay[S]) expose(c *cell[S]) S {
 	if o.audit && c.present && c.batch != o.batch {
 		encoded, _ := o.codec.Append(nil, c.value)
 		o.audited = append(o.audited, cell[S]{key: c.key, value: c.value, encoded: encoded})
@@ -143,7 +143,7 @@ func (o *Overlay[S]) Ascend(prefix string, yield func(string, S) bool) {
 		if c == nil {
 			c = o.decode(key, encoded) // not cached: the table may be larger than memory
 		}
-		more = more && (!c.present || deleted[key] || yield(key, o.lend(c)))
+		more = more && (!c.present || deleted[key] || yield(key, o.expose(c)))
 	}
 	o.Fail(o.table.Ascend(prefix, func(key string, encoded []byte) bool {
 		for ; len(added) > 0 && added[0] < key; added = added[1:] {

@@ -28,8 +28,8 @@ type Progress struct {
 	Cuts   []int64 `json:"cuts,omitempty"`
 	Counts []int   `json:"counts,omitempty"`
 
-	// Sealed means that batch ID+1 may have had outside effects. Its dead letters, the records at
-	// the indexes in Dead, are then written and final.
+	// Sealed means that batch ID+1 may have had outside effects. Its dead-letter records, at the
+	// indexes in Dead, are then written and final.
 	Sealed bool  `json:"sealed,omitempty"`
 	Dead   []int `json:"dead,omitempty"`
 

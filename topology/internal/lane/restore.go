@@ -63,8 +63,9 @@ func Open(
 var errStale = errors.New("table does not match its log")
 
 // errClaimAborted reports a claim that was aborted although its commit succeeded. franz-go can send
-// a new client's records before it has stored their partitions, and then takes the transaction for
-// an empty one. Later transactions are safe, because they include the lane log, which it knows.
+// a new client's records before it has stored their partitions, and then treats the transaction as
+// empty. Later transactions are safe, because they include the lane log, whose partitions the
+// client has by then.
 var errClaimAborted = errors.New("the client aborted the claim")
 
 // restore folds the log up to the session's claim. Only the lane's owner writes to the partition,

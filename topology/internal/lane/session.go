@@ -59,7 +59,7 @@ func (s *Session) InFlight() int { return s.started }
 // all slots are taken, which is the only back-pressure.
 func (s *Session) NextRead() (from int64, ok bool) { return s.next, s.started < s.stage.Depth }
 
-// Feed takes the result of the read that NextRead asked for.
+// Feed takes the result of the read that NextRead requested.
 func (s *Session) Feed(c Chunk, err error) error {
 	// Later in a session the cause may be that a new owner has moved on, so claim again first.
 	if errors.Is(err, ErrOutOfRange) && !s.fed {
@@ -88,7 +88,7 @@ func (s *Session) Cut() (*Attempt, error) {
 		return nil, nil
 	}
 	n := indexOf(s.buffer, b.end)
-	// Only a sealed batch may have had effects. Any other goes on with what compaction has left.
+	// Only a sealed batch may have had effects. Any other continues with what compaction has left.
 	if n > b.count || n < b.count && b.sealed {
 		return nil, Fatalf("cannot replay batch %d, which ends before offset %d: it had %d "+
 			"records, and has %d after compaction, retention or truncation; %s",

@@ -89,7 +89,7 @@ func (s *Session) commitGroup(ctx context.Context, tx *Transaction) error {
 		tx.progress.ID, tx.progress.Next, tx.progress.TimeMillis = b.id, b.end, step.timeMillis
 		tx.Batches++
 		tx.Records += b.count - len(b.dead)
-		tx.DeadLetters += b.writeLetters(s.stage, s.partition, tx.Out)
+		tx.DeadLetters += b.writeDeadLetters(s.stage, s.partition, tx.Out)
 		// Stop early if another batch of average size would be undone.
 		if b.commitFailures > 0 || size+size/tx.Batches > maxTransactionBytes {
 			break
@@ -126,7 +126,7 @@ func (s *Session) recordFlight(tx *Transaction) {
 	}
 	if s.stage.Outside && len(rest) > 0 && rest[0].processed != nil {
 		p.Sealed, p.Dead = true, rest[0].dead
-		tx.DeadLetters += rest[0].writeLetters(s.stage, s.partition, tx.Out)
+		tx.DeadLetters += rest[0].writeDeadLetters(s.stage, s.partition, tx.Out)
 	}
 }
 

@@ -100,7 +100,7 @@ func (d *Disk) open() error {
 	})
 }
 
-// guard calls f, and reports as damage the panics and memory faults by which bbolt reacts to it.
+// guard calls f. bbolt panics or faults on a damaged file, and guard reports both as ErrDamaged.
 func guard(f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -151,8 +151,8 @@ func get(b *bbolt.Bucket, key []byte) ([]byte, error) {
 	return nil, nil
 }
 
-// checkGap verifies the entries on both sides of the place for key, so that a damaged key does not
-// pass for an absent one. It returns the first key that is not less; stateKey sorts last.
+// checkGap verifies the entries on both sides of the place for key, so that a damaged key is not
+// mistaken for an absent one. It returns the first key that is not less; stateKey sorts last.
 func checkGap(b *bbolt.Bucket, key []byte) (after []byte, _ error) {
 	c := b.Cursor()
 	after, stored := c.Seek(key)

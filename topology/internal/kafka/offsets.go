@@ -19,24 +19,24 @@ type Partition struct {
 	Index int32
 }
 
-// An Extent holds the log start offset, last stable offset and high watermark of a partition.
-type Extent struct{ Start, Stable, End int64 }
+// An OffsetRange holds the log start offset, last stable offset and high watermark of a partition.
+type OffsetRange struct{ Start, Stable, End int64 }
 
-// Extents returns the extents of those partitions whose leaders answer.
-func Extents(
+// OffsetRanges returns the offset ranges of the partitions whose leaders respond.
+func OffsetRanges(
 	ctx context.Context, client *kgo.Client, partitions map[Partition]bool,
-) map[Partition]Extent {
+) map[Partition]OffsetRange {
 	// The end comes first, so that Stable < End proves an open transaction.
 	ends := listOffsets(ctx, client, partitions, latest, uncommitted)
 	stables := listOffsets(ctx, client, partitions, latest, committed)
-	extents := map[Partition]Extent{}
+	ranges := map[Partition]OffsetRange{}
 	for p, start := range listOffsets(ctx, client, partitions, earliest, uncommitted) {
 		end, hasEnd := ends[p]
 		if stable, ok := stables[p]; ok && hasEnd {
-			extents[p] = Extent{start, stable, end}
+			ranges[p] = OffsetRange{start, stable, end}
 		}
 	}
-	return extents
+	return ranges
 }
 
 func listOffsets(

@@ -115,7 +115,9 @@ func TestEverythingIsBounded(t *testing.T) {
 			name := fmt.Sprint(i, j, long[:300])
 			c.send(&kmsg.TxnOffsetCommitRequest{Group: name, TransactionalID: name}, nil)
 			c.send(&kmsg.MetadataRequest{}, &kmsg.MetadataResponse{
-				Topics: []kmsg.MetadataResponseTopic{{Topic: &name, ErrorCode: 3}},
+				Topics: []kmsg.MetadataResponseTopic{
+					{Topic: &name, ErrorCode: kerr.UnknownTopicOrPartition.Code},
+				},
 			})
 			c.send(&kmsg.FetchRequest{ReplicaID: -1}, fetched(fmt.Sprint("t", i, "-", j), 10))
 		}

@@ -20,6 +20,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/goleak"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -220,8 +221,10 @@ func TestSpanNamesWhatTheRequestIsAbout(t *testing.T) {
 			Group: "billing", TransactionalID: "billing-1",
 			Topics: []kmsg.TxnOffsetCommitRequestTopic{{Topic: "orders"}},
 		}, second, 0, &kmsg.TxnOffsetCommitResponse{Topics: []kmsg.TxnOffsetCommitResponseTopic{{
-			Topic:      "orders",
-			Partitions: []kmsg.TxnOffsetCommitResponseTopicPartition{{}, {ErrorCode: 47}},
+			Topic: "orders",
+			Partitions: []kmsg.TxnOffsetCommitResponseTopicPartition{
+				{}, {ErrorCode: kerr.InvalidProducerEpoch.Code},
+			},
 		}}})
 		r.send(&kmsg.ProduceRequest{Version: 13, Topics: []kmsg.ProduceRequestTopic{
 			{TopicID: [16]byte{1}}, {TopicID: [16]byte{2}},

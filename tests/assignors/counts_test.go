@@ -16,7 +16,7 @@ import (
 
 const scoredGroups = 500
 
-// A score says how balanced and how sticky a result is.
+// A score measures how balanced and how sticky a result is.
 type score struct{ total, least, most, kept int }
 
 func (s score) plus(t score) score {

@@ -2,7 +2,7 @@
 //
 // A seed stands for a random group and its history: joins, leaves, static members that return,
 // changed subscriptions, and topics that appear, grow and vanish. Members and replicas have racks.
-// testdata holds what Kafka made of each seed, so a test needs no Java.
+// testdata holds Kafka's results for each seed, so a test needs no Java.
 //
 // Recorder.java runs Kafka's group coordinator without a broker. To record, which takes about two
 // minutes and is needed after a change of the generator or of a result:

@@ -12,7 +12,7 @@ import (
 	"oncelog/groupcoordinator/assignor"
 )
 
-// A group is a random consumer group, with what a coordinator knows of it.
+// A group is a random consumer group, with the coordinator's state for it.
 type group struct {
 	rand     *rand.Rand
 	id       string

@@ -10,14 +10,14 @@ import (
 	"oncelog/tests/brokertest"
 )
 
-// A sickness is a fault that leaves the process of node a running. b is another node.
-type sickness struct {
+// A degradation is a fault that leaves the process of node a running. b is another node.
+type degradation struct {
 	name   string
 	weight int // among the random faults
 	begin  func(r *run, a, b *brokertest.Node) (end func())
 }
 
-var sicknesses = []sickness{
+var degradations = []degradation{
 	{"pause", 3, func(_ *run, a, _ *brokertest.Node) func() {
 		a.Pause()
 		return a.Resume
@@ -40,8 +40,8 @@ var sicknesses = []sickness{
 		r.network.misdirect(a.ID(), b.ID())
 		return r.network.heal
 	}},
-	{"hung-disk", 2, tampering("pwrite64,fsync,fdatasync", "delay_enter=600s")},
-	{"slow-disk", 1, tampering("pwrite64,fsync,fdatasync", "delay_enter=300ms")},
+	{"hung-disk", 2, straceFault("pwrite64,fsync,fdatasync", "delay_enter=600s")},
+	{"slow-disk", 1, straceFault("pwrite64,fsync,fdatasync", "delay_enter=300ms")},
 	{"full-disk", 0, failing("pwrite64", "ENOSPC")},
 	{"writes-fail", 0, failing("pwrite64", "EIO")},
 	{"reads-fail", 0, failing("pread64,sendfile", "EIO")},
@@ -50,7 +50,7 @@ var sicknesses = []sickness{
 func failing(calls, errno string) func(*run, *brokertest.Node, *brokertest.Node) func() {
 	return func(r *run, a, b *brokertest.Node) func() {
 		a.AllowErrors()
-		return tampering(calls, "error="+errno)(r, a, b)
+		return straceFault(calls, "error="+errno)(r, a, b)
 	}
 }
 
@@ -68,8 +68,8 @@ func cutting(
 	}
 }
 
-// tampering makes strace delay or fail a node's system calls.
-func tampering(calls, how string) func(*run, *brokertest.Node, *brokertest.Node) func() {
+// straceFault makes strace delay or fail a node's system calls.
+func straceFault(calls, how string) func(*run, *brokertest.Node, *brokertest.Node) func() {
 	return func(r *run, a, _ *brokertest.Node) func() {
 		cmd := exec.Command("strace", "-f", "-qq", "-o", "/dev/null", "-e", "trace="+calls,
 			"-e", "inject="+calls+":"+how, "-p", fmt.Sprint(a.PID()))
@@ -85,8 +85,8 @@ func tampering(calls, how string) func(*run, *brokertest.Node, *brokertest.Node)
 	}
 }
 
-func sicknessFaults() (all []fault) {
-	for _, s := range sicknesses {
+func degradationFaults() (all []fault) {
+	for _, s := range degradations {
 		apply := func(r *run, nodes []*brokertest.Node, d time.Duration) {
 			defer s.begin(r, nodes[0], nodes[1])()
 			r.wait(d)

@@ -14,7 +14,7 @@
 //	kill             SIGKILL for one node
 //	stop             SIGTERM for one node
 //	pause            SIGSTOP for one node
-//	reset            all connections to one node are closed, again and again
+//	reset            all connections to one node are closed, repeatedly
 //	isolate          no bytes pass between one node and the others; clients still reach it
 //	cut              no bytes pass between two nodes
 //	cut-one-way      no bytes pass on the connections that one node dials to another
@@ -40,7 +40,7 @@
 // # Measurements
 //
 // Both use the default timeouts. The first prints for how long writes and commits stop when a node
-// becomes sick, which includes a full or failing disk. With -broker it measures another program,
+// is degraded, which includes a full or failing disk. With -broker it measures another program,
 // such as a script that starts Kafka. The second fails if load alone makes a node suspect.
 //
 //	go test -tags chaos ./tests/chaos -timeout 0 -v -run RecoveryTimes -measure 3

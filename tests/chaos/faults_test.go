@@ -8,14 +8,14 @@ import (
 	"oncelog/tests/brokertest"
 )
 
-// A fault strikes the first of the shuffled nodes, or more, for d. It ends with all nodes ready.
+// A fault affects the first of the shuffled nodes, or more, for d. It ends with all nodes ready.
 type fault struct {
 	name   string
 	weight int
 	apply  func(r *run, nodes []*brokertest.Node, d time.Duration)
 }
 
-var faults = append(sicknessFaults(), []fault{
+var faults = append(degradationFaults(), []fault{
 	{"kill", 4, func(r *run, nodes []*brokertest.Node, d time.Duration) {
 		r.kill(nodes[0])
 		r.wait(d)

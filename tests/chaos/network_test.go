@@ -207,7 +207,7 @@ func (w *network) copy(l *link, dst, src net.Conn) {
 }
 
 // dialer returns the node that owns the other end of an accepted connection, or client. All nodes
-// dial the same addresses from the same host, so only the socket tells them apart.
+// dial the same addresses from the same host, so only the socket distinguishes them.
 func (w *network) dialer(in net.Conn, accepted time.Time) int32 {
 	w.scanning.Lock()
 	defer w.scanning.Unlock()

@@ -22,9 +22,9 @@ import (
 // A prober writes to the nodes directly. The proxies would look up the dialer of each connection,
 // which takes longer than a recovery.
 type prober struct {
-	guide int32 // the healthy node that names the leaders
-	nodes []*brokertest.Node
-	ids   atomic.Int64 // numbers the transactional ids
+	metadataNode int32 // the healthy node that names the leaders
+	nodes        []*brokertest.Node
+	ids          atomic.Int64 // numbers the transactional ids
 
 	mu   sync.Mutex
 	idle [3][]*protocol.Client
@@ -56,7 +56,7 @@ func (p *prober) commit(ctx context.Context, shard, index int32) error {
 	for id == "" || protocol.CoordinatorPartition(id, probePartitions) != shard {
 		id = fmt.Sprint("probe-", p.ids.Add(1))
 	}
-	resp, err := p.request(ctx, p.guide,
+	resp, err := p.request(ctx, p.metadataNode,
 		&kmsg.FindCoordinatorRequest{Version: 3, CoordinatorType: 1, CoordinatorKey: id})
 	if err != nil {
 		return err
@@ -90,7 +90,7 @@ func (p *prober) commit(ctx context.Context, shard, index int32) error {
 
 // write appends a record with acks=all. It is a new producer's first, unless txn is nil.
 func (p *prober) write(ctx context.Context, index int32, txn *string, producer int64) error {
-	resp, err := p.request(ctx, p.guide, &kmsg.MetadataRequest{
+	resp, err := p.request(ctx, p.metadataNode, &kmsg.MetadataRequest{
 		Version: 9, Topics: []kmsg.MetadataRequestTopic{{Topic: new(probeTopic)}},
 	})
 	if err != nil {

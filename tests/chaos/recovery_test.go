@@ -28,8 +28,8 @@ import (
 )
 
 var (
-	measure  = flag.Int("measure", 0, "measure the recovery from each sickness this many times")
-	observe  = flag.Duration("observe", 6*time.Second, "how long each measured sickness lasts")
+	measure  = flag.Int("measure", 0, "measure the recovery from each fault this many times")
+	observe  = flag.Duration("observe", 6*time.Second, "how long each measured fault lasts")
 	interval = flag.Duration("interval", 50*time.Millisecond, "between two probes of a partition")
 	program  = flag.String("broker", "", "measure this program, which must start like the broker")
 	saturate = flag.Duration("saturate", 0, "how long to saturate the machine without a fault")
@@ -67,7 +67,7 @@ func TestRecoveryTimes(t *testing.T) {
 	if *measure == 0 {
 		t.Skip("pass -measure")
 	}
-	for _, s := range sicknesses {
+	for _, s := range degradations {
 		for distance, role := range []string{"controller", "other"} {
 			if !regexp.MustCompile(*only).MatchString(s.name) {
 				continue
@@ -87,9 +87,9 @@ func TestRecoveryTimes(t *testing.T) {
 	}
 }
 
-// outage makes the node sick that is at a distance from the controller.
-func (r *run) outage(s sickness, distance int32) (writes, commits time.Duration) {
-	p := &prober{guide: 1, nodes: r.cluster.Nodes}
+// outage degrades the node whose index is at the given distance from the controller's.
+func (r *run) outage(s degradation, distance int32) (writes, commits time.Duration) {
+	p := &prober{metadataNode: 1, nodes: r.cluster.Nodes}
 	defer p.close()
 	for i := range int32(probePartitions) {
 		r.eventually(time.Minute, func() error { return p.commit(r.t.Context(), i, i) })
@@ -104,7 +104,7 @@ func (r *run) outage(s sickness, distance int32) (writes, commits time.Duration)
 	}
 	controller := quorum.(*kmsg.DescribeQuorumResponse).Topics[0].Partitions[0].LeaderID
 	node := func(i int32) *brokertest.Node { return r.cluster.Nodes[(controller-1+distance+i)%3] }
-	p.guide = node(2).ID()
+	p.metadataNode = node(2).ID()
 	warmUp := 20 * *interval
 	ctx, cancel := context.WithTimeout(r.t.Context(), warmUp+*observe)
 	defer cancel()

@@ -23,11 +23,11 @@ var quickHeartbeats = slices.Concat(settings, []string{
 	"group.consumer.assignment.interval.ms=0",
 })
 
-const crewPartitions = 6
+const groupPartitions = 6
 
-// A crew is a group of franz-go consumers that commit what they read. It fails the test if a
+// A testGroup is a group of franz-go consumers that commit what they read. It fails the test if a
 // partition has two owners or is lost, or if a record is read twice.
-type crew struct {
+type testGroup struct {
 	t            *testing.T
 	ctx          context.Context
 	broker       *brokertest.Broker
@@ -41,8 +41,8 @@ type crew struct {
 	read   map[string]bool
 }
 
-func newCrew(t *testing.T, b *brokertest.Broker, topic string, options ...kgo.Opt) *crew {
-	return &crew{
+func newTestGroup(t *testing.T, b *brokertest.Broker, topic string, options ...kgo.Opt) *testGroup {
+	return &testGroup{
 		t: t, ctx: within(t, 60*time.Second), broker: b, admin: newClient(t, b, options...),
 		options: options, topic: topic, group: uniqueName(t, "group"),
 		owners: map[int32]string{}, read: map[string]bool{},
@@ -50,7 +50,7 @@ func newCrew(t *testing.T, b *brokertest.Broker, topic string, options ...kgo.Op
 }
 
 // start adds a member, and returns the function that makes it leave.
-func (c *crew) start(name string, options ...kgo.Opt) (stop func()) {
+func (c *testGroup) start(name string, options ...kgo.Opt) (stop func()) {
 	own := func(from, to string) func(context.Context, *kgo.Client, map[string][]int32) {
 		return func(_ context.Context, _ *kgo.Client, moved map[string][]int32) {
 			c.mu.Lock()
@@ -87,7 +87,7 @@ func (c *crew) start(name string, options ...kgo.Opt) (stop func()) {
 	return stop
 }
 
-func (c *crew) consume(cl *kgo.Client, records []*kgo.Record) {
+func (c *testGroup) consume(cl *kgo.Client, records []*kgo.Record) {
 	if err := cl.CommitRecords(c.ctx, records...); err != nil {
 		c.t.Errorf("commit: %v", err)
 	}
@@ -103,11 +103,11 @@ func (c *crew) consume(cl *kgo.Client, records []*kgo.Record) {
 
 // await waits until the group is stable with this type, and the named members own equal shares. It
 // then has them read one new record of each partition.
-func (c *crew) await(groupType string, members ...string) {
+func (c *testGroup) await(groupType string, members ...string) {
 	c.t.Helper()
 	var want []string
 	for _, name := range members {
-		want = append(want, slices.Repeat([]string{name}, crewPartitions/len(members))...)
+		want = append(want, slices.Repeat([]string{name}, groupPartitions/len(members))...)
 	}
 	c.until(fmt.Sprint(groupType, " Stable ", want), func() string {
 		listed, _ := kadm.NewClient(c.admin).ListGroupsByType(c.ctx, []string{groupType})
@@ -120,7 +120,7 @@ func (c *crew) await(groupType string, members ...string) {
 		slices.Sort(got)
 		return fmt.Sprint(groupType, " ", listed[c.group].State, " ", got)
 	})
-	for p := range int32(crewPartitions) {
+	for p := range int32(groupPartitions) {
 		c.produced++
 		mustProduce(c.t, c.ctx, c.admin, record(c.topic, p, strconv.Itoa(c.produced)))
 	}
@@ -131,7 +131,7 @@ func (c *crew) await(groupType string, members ...string) {
 	})
 }
 
-func (c *crew) until(want string, observe func() string) {
+func (c *testGroup) until(want string, observe func() string) {
 	c.t.Helper()
 	deadline, _ := c.ctx.Deadline()
 	var got string
@@ -143,7 +143,7 @@ func (c *crew) until(want string, observe func() string) {
 func TestConsumerGroupSharesPartitions(t *testing.T) {
 	t.Parallel()
 	b := brokertest.Start(t, quickHeartbeats...)
-	c := newCrew(t, b, newTopic(t, b, crewPartitions, nil))
+	c := newTestGroup(t, b, newTopic(t, b, groupPartitions, nil))
 	stop := c.start("a", kgo.ServerSideBalancer())
 	c.await("consumer", "a")
 	c.start("b", kgo.ServerSideBalancer())
@@ -162,7 +162,7 @@ func TestLiveGroupChangesItsProtocol(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := brokertest.Start(t, quickHeartbeats...)
-			c := newCrew(t, b, newTopic(t, b, crewPartitions, nil))
+			c := newTestGroup(t, b, newTopic(t, b, groupPartitions, nil))
 			names, stops := []string{"a", "b", "c"}, map[string]func(){}
 			for _, name := range names {
 				stops[name] = c.start(name, kgo.Balancers(balancer))
@@ -187,8 +187,8 @@ func TestConsumerGroupOutlivesItsCoordinator(t *testing.T) {
 	t.Parallel()
 	brokertest.NeedOwn(t)
 	nodes := brokertest.StartCluster(t, 3, quickHeartbeats...)
-	c := newCrew(t, &nodes.Node(1).Broker, "t", kgo.SeedBrokers(nodes.Addrs()...))
-	_, err := kadm.NewClient(c.admin).CreateTopic(c.ctx, crewPartitions, 3, nil, c.topic)
+	c := newTestGroup(t, &nodes.Node(1).Broker, "t", kgo.SeedBrokers(nodes.Addrs()...))
+	_, err := kadm.NewClient(c.admin).CreateTopic(c.ctx, groupPartitions, 3, nil, c.topic)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -185,7 +185,7 @@ func TestOnlyMatchingEntriesGetTheError(t *testing.T) {
 		"AddPartitionsToTxn": {flat, "/a/a. /a/b! /b/a. /b/b!"},
 		"DescribeLogDirs":    {"!"}, "ListPartitionReassignments": {"!"},
 		"ConsumerGroupHeartbeat": {"!"}, "ShareGroupHeartbeat": {"!"},
-		// The handler fails these as a whole, because the request is nonsense.
+		// The handler fails these as a whole, because the request is invalid.
 		"ShareAcknowledge": {"/b!"}, "OffsetDelete": {"/b!"}, "ShareFetch": {"/b!"},
 		"AlterShareGroupOffsets": {"/b!", flat}, "DeleteShareGroupOffsets": {"/b!", flat},
 	}
@@ -230,7 +230,7 @@ func TestOnlyMatchingEntriesGetTheError(t *testing.T) {
 	})
 }
 
-func TestRulesMatchInOrderUntilSpent(t *testing.T) {
+func TestRulesMatchInOrderUntilExhausted(t *testing.T) {
 	f := newFixture(t)
 	other := dial(t, f.Addr(), "other")
 	f.Inject(testbroker.Fault{ClientID: "other", Error: kerr.NotController, Count: 2})

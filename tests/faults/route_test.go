@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -44,7 +45,7 @@ func TestRouteIsOffByDefault(t *testing.T) {
 	expect(t, "POST", b.URL()+"/faults", `{"cut":true}`, 403, "test.faults.enable=true")
 }
 
-func TestRulesSpareTheProcess(t *testing.T) {
+func TestRulesIgnoreInProcessRequests(t *testing.T) {
 	t.Parallel()
 	brokertest.NeedOwn(t)
 	b := brokertest.Start(t, "test.faults.enable=true")
@@ -53,7 +54,8 @@ func TestRulesSpareTheProcess(t *testing.T) {
 	expect(t, "GET", b.URL()+"/faults", "", 200, `"hits":0`)
 	c := dial(t, b.Addr(), "broker-2") // a single node has no peers
 	resp := ask[*kmsg.DescribeClusterResponse](t, c, &kmsg.DescribeClusterRequest{})
-	if resp.ErrorCode != 41 || !strings.Contains(b.Log(), "test.faults.enable is set") {
+	if resp.ErrorCode != kerr.NotController.Code ||
+		!strings.Contains(b.Log(), "test.faults.enable is set") {
 		t.Errorf("error %d, log:\n%s", resp.ErrorCode, b.Log())
 	}
 	expect(t, "GET", b.URL()+"/faults/1?wait=1m", "", 200, `"hits":1`)

@@ -92,7 +92,7 @@ func TestLostMajority(t *testing.T) {
 	o.await("cluster", 1, "Node 3 is fenced", `Under-replicated: 3 partitions\n.*\n.*fenced\n$`)
 	o.wantAll()
 
-	// Two disks are gone for good: the records of the last one go into a single node.
+	// Two disks are lost permanently: the records of the last one go into a single node.
 	c.Kill()
 	dir := t.TempDir()
 	(&operator{t: t}).run(fmt.Sprintf("import --copy --set log.dirs=%s %s",
@@ -102,7 +102,7 @@ func TestLostMajority(t *testing.T) {
 	single.wantAll()
 }
 
-func TestStrangersAreRefusedInOneLine(t *testing.T) {
+func TestForeignNodesAreRejectedInOneLine(t *testing.T) {
 	c, o := startCluster(t)
 	refused := func(n *brokertest.Node, pattern string) {
 		t.Helper()
@@ -140,7 +140,7 @@ func TestOfflineCommandsLeaveAMemberAlone(t *testing.T) {
 	local.run("user add alice", 1, "--bootstrap-server")
 	local.run("import "+c.Node(1).Dir(), 1, "^broker: import: .*single node.*\n$")
 	local.run("repair", 1, "^broker: repair: .*cluster replace 2.*\n$")
-	// The same without the settings, which are all that says "cluster" outside the metadata.
+	// The same without the settings, which are the only sign of a cluster outside the metadata.
 	bare := &operator{t: t, args: []string{"--set", "node.id=2", "--set", "log.dirs=" + n.Dir()}}
 	bare.run("secure", 1, "Secure a cluster")
 	bare.run("import "+c.Node(1).Dir(), 1, "single.node")

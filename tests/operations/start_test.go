@@ -172,7 +172,7 @@ func TestWaitingVoterIsAliveButNotReady(t *testing.T) {
 	await(url+"/metrics", "200 # HELP")
 }
 
-// The README's advice for running one node of such a file, also after it has waited in vain.
+// The README's advice for running one node of such a file, also after it has waited for the others.
 func TestOneVoterMakesASingleNode(t *testing.T) {
 	r := placeholders(t)
 	env := append(strings.Fields(r.Replace(firstOfThree)), "KAFKA_LOG_DIRS="+t.TempDir())

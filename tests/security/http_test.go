@@ -80,7 +80,7 @@ func TestHTTPPortHasTheSameUsers(t *testing.T) {
 
 func TestHTTPProbesNeedNoCertificate(t *testing.T) {
 	settings, ca, leaf := httpsSettings("SSL", "required")
-	_, _, stranger := httpsSettings("SSL", "required")
+	_, _, untrusted := httpsSettings("SSL", "required")
 	b := startSASLBroker(t, "file:"+newTokenIssuer(t).file, settings...)
 	for _, c := range []struct {
 		certificates   []tls.Certificate
@@ -88,7 +88,7 @@ func TestHTTPProbesNeedNoCertificate(t *testing.T) {
 	}{
 		{nil, 200, 403},
 		{[]tls.Certificate{leaf.Certificate}, 200, 200},
-		{[]tls.Certificate{stranger.Certificate}, 0, 0},
+		{[]tls.Certificate{untrusted.Certificate}, 0, 0},
 	} {
 		config := &tls.Config{
 			RootCAs: ca.Pool(), Certificates: c.certificates,

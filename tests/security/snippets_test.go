@@ -11,9 +11,9 @@ import (
 	"testing"
 )
 
-// addAwkwardUser starts a locked broker, and returns the printed settings of a user whose password
-// is the longest possible, has every allowed character, and was saved on Windows.
-func (s *site) addAwkwardUser(format string) string {
+// addOddUser starts a secured broker, and returns the printed settings of a user whose
+// password is the longest possible, has every allowed character, and was saved on Windows.
+func (s *site) addOddUser(format string) string {
 	password := []byte("$(x)")
 	for i := range 252 {
 		password = append(password, byte(' '+i%95))
@@ -53,7 +53,7 @@ func main() {
 func TestPrintedGoCodeConnects(t *testing.T) {
 	s := newSite(t)
 	file := filepath.Join(s.dir, "main.go")
-	s.check(os.WriteFile(file, fmt.Appendf(nil, franzProgram, s.addAwkwardUser("franz-go")), 0o600))
+	s.check(os.WriteFile(file, fmt.Appendf(nil, franzProgram, s.addOddUser("franz-go")), 0o600))
 	build := exec.CommandContext(t.Context(), "go", "build", "-o", s.dir, file) // in this module
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -68,7 +68,7 @@ func TestPrintedCommandsConnect(t *testing.T) {
 		t.Skip(err)
 	}
 	s := newSite(t)
-	s.run(s.addAwkwardUser("kcat"), "1 brokers")
+	s.run(s.addOddUser("kcat"), "1 brokers")
 	_, commands, _ := strings.Cut(s.run("broker secure", ""), "complete files\n")
 	commands, _, _ = strings.Cut(commands, "\n\n")
 	s.run(commands, "1 brokers")

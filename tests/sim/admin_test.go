@@ -70,7 +70,7 @@ func (a admin) deleteRecords(node int) (err error) {
 	for index := range int32(partitions) {
 		tp := topicPartition{trimmedTopic, index}
 		end, err := a.latest(node, tp, 0)
-		if err != nil || a.sparing.Load() {
+		if err != nil || a.noDeletions.Load() {
 			continue
 		}
 		offset := max(0, end-a.rng.Int64N(pick[int64](a.rng, 3, 20)))

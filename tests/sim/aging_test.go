@@ -22,7 +22,7 @@ func (s *sim) age(d time.Duration) {
 	}
 }
 
-// expireAll moves the clocks of a whole cluster beyond expiry, and runs what is then due.
+// expireAll moves the clocks of a healthy cluster beyond expiry, and runs what is then due.
 func (s *sim) expireAll() {
 	s.aged.Add(int64(expiry + day))
 	if err := s.nodes[0].process.Load().faults.AdvanceTime(s.ctx, expiry+day); err != nil {
@@ -37,8 +37,8 @@ func (p *process) setClock() {
 	}
 }
 
-// endure blocks for d. With the option "days", half a day passes in each second.
-func (m *nemesis) endure(d time.Duration) {
+// passTime blocks for d. With the option "days", half a day passes in each second.
+func (m *nemesis) passTime(d time.Duration) {
 	for end := time.Now().Add(d); !passed(end) && sleep(m.ctx, min(time.Second, time.Until(end))); {
 		if m.on["days"] && time.Duration(m.aged.Load()) < expiry-2*day {
 			m.age(day / 2)

@@ -40,7 +40,7 @@ func (m *nemesis) failDisk(n *node, errors *period, d time.Duration) {
 func (m *nemesis) shortenLogs(n *node, d time.Duration)    { m.damage(n, d, m.shortenLog) }
 func (m *nemesis) removeReplicas(n *node, d time.Duration) { m.damage(n, d, m.removeReplica) }
 
-// shortenLog cuts a segment below its checkpointed high watermark, so the node can know it.
+// shortenLog cuts a segment below its checkpointed high watermark, so the node can detect it.
 func (m *nemesis) shortenLog(disk *vfs.Mem, dir string, highWatermark int64) {
 	segments := segmentFiles(disk, dir)
 	if len(segments) == 0 {
@@ -97,11 +97,11 @@ func (m *nemesis) damageDerivedFiles(n *node, d time.Duration) {
 	}
 }
 
-// damage kills a node of a whole cluster, and changes some of its replicas without a reboot. Often
-// the others are killed too, which leaves it a candidate in the elections.
+// damage kills a node of a healthy cluster, and changes some of its replicas without a reboot.
+// Often the others are killed too, which leaves it a candidate in the elections.
 func (m *nemesis) damage(n *node, d time.Duration, change func(*vfs.Mem, string, int64)) {
-	m.awaitCalm()
-	if m.size == 1 || !m.eventually("the ISRs are whole before a replica is damaged", m.whole) {
+	m.awaitHealthy()
+	if m.size == 1 || !m.eventually("the ISRs are full before the damage", m.checkHealthy) {
 		return
 	}
 	m.endDamaged(n, d, func(disk *vfs.Mem, dir string, highWatermark int64) {

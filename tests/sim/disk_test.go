@@ -35,7 +35,7 @@ func (p *process) beforeDiskOp(op vfs.Op) error {
 	if p.ended.Load() {
 		return nil
 	}
-	if how := p.armed.Load(); how != nil && op.Kind.Changes() && p.fuse.Add(-1) < 0 {
+	if how := p.armed.Load(); how != nil && op.Kind.Changes() && p.opsUntilCrash.Add(-1) < 0 {
 		p.end(*how)
 	}
 	if op.Kind == vfs.OpWrite && p.node.diesRegistering.Load() && path.Base(op.Name) == bootFile {

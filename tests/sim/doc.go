@@ -28,7 +28,7 @@
 //     again on a new connection. As in TCP, a connection keeps its order, and data that a partition
 //     holds back arrives when it heals.
 //   - Process: pauses, clean restarts and kills. After a kill, written data stays and dials are
-//     refused. Many faults strike during a critical request, or between two disk operations.
+//     refused. Many faults occur during a critical request, or between two disk operations.
 //   - Machine: power loss, which loses unsynced writes and leaves connections silent; replacement
 //     by an empty node after UnregisterBroker.
 //   - Disk: hung, slow, full, failing and unreadable; segments, indexes, snapshots and whole
@@ -36,14 +36,15 @@
 //   - Time: clocks that differ by up to an hour, and days that pass while a node is away. Both
 //     move only the clock by which records, transactions and sessions age.
 //
-// The operator also has replicas copied again, as "cluster verify --repair" does, during any fault.
+// The operator also makes replicas copy their logs again, as "cluster verify --repair" does, during
+// any fault.
 //
-// An ambush (ambush_test.go) is a sequence of faults for a state that chance rarely reaches: a
-// failed or damaged replica on a node that is not restarted, a leader that is alone in its ISR or
-// has an old image, a deposed coordinator, a log start or a compacted gap within a dead leader's
-// tail. It can hold back one kind of request, so that no node becomes suspect.
+// A fault script (faultscripts_test.go) leads the cluster into a state that random faults rarely
+// reach: a failed or damaged replica on a node that is not restarted, a leader that is alone in its
+// ISR or has an old image, a deposed coordinator, a log start or a compacted gap within a dead
+// leader's tail. It can hold back one kind of request, so that no node becomes suspect.
 //
-// Without flush.messages=1, only one node loses data until the ISRs are whole again. With it, any
+// Without flush.messages=1, only one node loses data until the ISRs are full again. With it, any
 // node may lose power at any time. Raft uses its real store, in a temporary directory. The nodes
 // use neither TLS nor SASL.
 //
@@ -60,13 +61,13 @@
 //   - An acknowledged group offset is never answered with an older one, or for a later topic of
 //     the same name.
 //   - No node reports that a log ends before an acknowledged record.
-//   - In an ambush, the replicas in the ISR and the ELR have every acknowledged record, a kill
+//   - In a fault script, the replicas in the ISR and the ELR have every acknowledged record, a kill
 //     costs no eligibility, and an ended transaction is not verified.
 //   - "cluster verify" finds no difference between equal replicas, and repairs a damaged one.
 //   - The checks of workload.Groups hold for a consumer, a streams and a share group.
 //   - Clients get only retriable and abortable errors.
 //   - While a single fault lasts, writes and commits resume within the goal of lastingFaults.
-//   - After the last fault, every client makes progress, the ISRs become whole, and the last stable
+//   - After the last fault, every client makes progress, the ISRs become full, and the last stable
 //     offsets reach the high watermarks.
 //   - No server panics, fails without a disk fault, floods the network, or leaves a goroutine.
 //
@@ -76,7 +77,7 @@
 // # Scenarios
 //
 // A scenario is a directed test on three nodes with the default timeouts. Most give the controller
-// or another node one of lastingFaults for ever, and measure when every partition takes writes and
+// or another node one of lastingFaults forever, and measure when every partition takes writes and
 // every coordinator commits again. --scenarios takes a regular expression, and --trace a name.
 //
 // # Replay

@@ -306,13 +306,13 @@ const maxLateness = 3 * time.Second
 // duplicateLocked delivers a request again on a new connection, soon or seconds later.
 func (f *fabric) duplicateLocked(r route, greeting, request []byte) {
 	after := upTo(f.rng, pick(f.rng, 10*time.Millisecond, 300*time.Millisecond, maxLateness))
-	ghost := &stack{net: f, host: r.from}
+	replayer := &stack{net: f, host: r.from}
 	f.late.Go(func() {
 		pauseWith(nil)
 		ctx, cancel := context.WithTimeout(f.ctx, after+time.Second)
 		defer cancel()
 		sleep(ctx, after)
-		c, err := ghost.dial(ctx, "tcp", hostAddr(r.to, r.port).String())
+		c, err := replayer.dial(ctx, "tcp", hostAddr(r.to, r.port).String())
 		if err != nil {
 			return
 		}

@@ -15,7 +15,7 @@ type nemesis struct {
 	*sim
 	rng     *rand.Rand
 	faults  period // until the last fault ends
-	lossy   bool   // a replica has lost data, and the ISRs have not been whole since
+	lossy   bool   // a replica has lost data, and the ISRs have not been full since
 	damaged bool   // likewise, and the data had been synced
 }
 
@@ -36,7 +36,7 @@ func (m *nemesis) run(d time.Duration) {
 		p := m.newProbe(coordinators, 300*time.Millisecond)
 		once = append(once, func(n *node) { m.checkLasting(p, n) })
 	}
-	for _, a := range ambushes() {
+	for _, a := range faultScripts() {
 		if m.on[a.name] {
 			once = append(once, func(n *node) { a.inject(m, n, 0) })
 		}
@@ -57,22 +57,22 @@ func (m *nemesis) run(d time.Duration) {
 			m.faults.extend(lasts)
 		}
 	}
-	m.awaitCalm()
+	m.awaitHealthy()
 }
 
 // absence keeps a node away for long enough that the others compact and delete what it lacks.
 func (m *nemesis) absence(n *node, d time.Duration) {
 	d += 5 * time.Second
 	pick(m.rng, (*nemesis).kill, (*nemesis).restart, (*nemesis).pause, (*nemesis).isolate)(m, n, d)
-	m.endure(d)
+	m.passTime(d)
 }
 
-func (m *nemesis) awaitCalm() { sleep(m.ctx, time.Duration(m.faults.remaining())) }
+func (m *nemesis) awaitHealthy() { sleep(m.ctx, time.Duration(m.faults.remaining())) }
 
 // A trap reports the next node that receives a request with the key.
 type trap struct {
-	key    kmsg.Key
-	sprung chan *node // capacity 1; later reports are dropped
+	key   kmsg.Key
+	fired chan *node // capacity 1; later reports are dropped
 }
 
 // victim returns a random node, or one that is in the middle of a critical request.
@@ -81,13 +81,13 @@ func (m *nemesis) victim() *node {
 	if oneIn(m.rng, 2) {
 		return n
 	}
-	t := &trap{sprung: make(chan *node, 1), key: pick(m.rng,
+	t := &trap{fired: make(chan *node, 1), key: pick(m.rng,
 		kmsg.Produce, kmsg.EndTxn, kmsg.EndTxn, kmsg.WriteTxnMarkers, kmsg.AddPartitionsToTxn,
 		kmsg.OffsetCommit, kmsg.TxnOffsetCommit, kmsg.AlterPartition, kmsg.CreateTopics,
 		kmsg.ShareAcknowledge, kmsg.WriteShareGroupState, kmsg.ConsumerGroupHeartbeat)}
 	m.trap.Store(t)
 	select {
-	case n = <-t.sprung:
+	case n = <-t.fired:
 		sleep(m.ctx, within)
 	case <-time.After(500 * time.Millisecond):
 	}
@@ -181,7 +181,7 @@ func (m *nemesis) cutPower(n *node, d time.Duration) {
 
 // mayLoseData reports whether the fault model allows a node to lose its unsynced data now.
 func (m *nemesis) mayLoseData() bool {
-	if m.lossy && m.whole() == nil {
+	if m.lossy && m.checkHealthy() == nil {
 		m.lossy, m.damaged = false, false
 	}
 	allowed := m.on["flush"] && !m.damaged || !m.lossy
@@ -193,7 +193,7 @@ func (m *nemesis) mayLoseData() bool {
 func (m *nemesis) crash(n *node, how ending) {
 	p := n.process.Load()
 	if oneIn(m.rng, 2) {
-		p.fuse.Store(m.rng.Int64N(8))
+		p.opsUntilCrash.Store(m.rng.Int64N(8))
 		p.armed.Store(&how)
 		sleep(p.ctx, 300*time.Millisecond)
 	}
@@ -210,8 +210,8 @@ func (m *nemesis) crashAll(_ *node, d time.Duration) {
 
 // replace gives a node of a healthy cluster an empty disk, as the manual describes it.
 func (m *nemesis) replace(n *node) {
-	m.awaitCalm()
-	if !m.eventually("the ISRs are whole before a replacement", m.whole) {
+	m.awaitHealthy()
+	if !m.eventually("the ISRs are full before a replacement", m.checkHealthy) {
 		return
 	}
 	m.trace.notef("fault: node %d is replaced", n.id)

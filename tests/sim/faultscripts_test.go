@@ -16,47 +16,48 @@ import (
 	"oncelog/protocol"
 )
 
-// An ambush is a sequence of faults that leads a whole cluster into a state that random faults
-// rarely reach. If the cluster takes another way, the ambush misses, which is no violation.
-type ambush struct {
+// A faultScript is a sequence of faults that leads a healthy cluster into a state that random
+// faults rarely reach. If the cluster reacts differently, the script has no effect, which is not a
+// violation.
+type faultScript struct {
 	*nemesis
 	probe     *probe
 	tp        topicPartition // has no other writer, unless it is of trimmedTopic
 	leader    *node          // of tp; if possible, not the controller
 	followers []*node
-	witness   int // the controller, which is asked for the state of tp
+	witness   int // the controller, which reports the state of tp
 }
 
-// ambushOption returns an option that runs spring once in a seed.
-func ambushOption(name string, oneIn int, topic string, spring func(*ambush)) option {
+// scriptOption returns an option that runs a script once per seed.
+func scriptOption(name string, oneIn int, topic string, script func(*faultScript)) option {
 	return option{name, oneIn, func(m *nemesis, _ *node, _ time.Duration) {
-		a := &ambush{nemesis: m, probe: &probe{sim: m.sim, stack: m.operator}}
-		if m.awaitCalm(); a.aim(topic) {
-			m.trace.notef("ambush: %s, %v, node %d", name, a.tp, a.leader.id)
-			spring(a)
+		a := &faultScript{nemesis: m, probe: &probe{sim: m.sim, stack: m.operator}}
+		if m.awaitHealthy(); a.selectTarget(topic) {
+			m.trace.notef("script: %s, %v, node %d", name, a.tp, a.leader.id)
+			script(a)
 		}
 	}}
 }
 
-func ambushes() []option {
+func faultScripts() []option {
 	return []option{
-		ambushOption("failed-replica", 6, probeTopic, (*ambush).failReplica),
-		ambushOption("rotten-batch", 6, probeTopic, (*ambush).rotBatch),
-		ambushOption("last-leader-damaged", 10, probeTopic, (*ambush).damageLastLeader),
-		ambushOption("killed-registering", 10, probeTopic, (*ambush).killRegistering),
-		ambushOption("deposed-coordinator", 10, probeTopic, (*ambush).deposeCoordinator),
-		ambushOption("raised-minimum", 10, probeTopic, (*ambush).raiseMinimum),
-		ambushOption("moved-proposal", 10, probeTopic, (*ambush).moveProposal),
-		ambushOption("copied-leader", 10, rolledTopic, (*ambush).leadFromCopy),
-		ambushOption("compacted-tail", 10, rolledTopic, (*ambush).compactOverTail),
-		ambushOption("unsynced-roll", 8, rolledTopic, (*ambush).cutPowerInRoll),
-		ambushOption("trimmed-tail", 8, trimmedTopic, (*ambush).trimInsideTail),
+		scriptOption("failed-replica", 6, probeTopic, (*faultScript).failReplica),
+		scriptOption("rotten-batch", 6, probeTopic, (*faultScript).corruptBatch),
+		scriptOption("last-leader-damaged", 10, probeTopic, (*faultScript).damageLastLeader),
+		scriptOption("killed-registering", 10, probeTopic, (*faultScript).killRegistering),
+		scriptOption("deposed-coordinator", 10, probeTopic, (*faultScript).deposeCoordinator),
+		scriptOption("raised-minimum", 10, probeTopic, (*faultScript).raiseMinimum),
+		scriptOption("moved-proposal", 10, probeTopic, (*faultScript).moveProposal),
+		scriptOption("copied-leader", 10, rolledTopic, (*faultScript).leadFromCopy),
+		scriptOption("compacted-tail", 10, rolledTopic, (*faultScript).compactOverTail),
+		scriptOption("unsynced-roll", 8, rolledTopic, (*faultScript).cutPowerInRoll),
+		scriptOption("trimmed-tail", 8, trimmedTopic, (*faultScript).trimInsideTail),
 	}
 }
 
-func (a *ambush) aim(topic string) bool {
-	return a.eventually("the ISRs are whole before an ambush", func() error {
-		if err := errors.Join(a.createTopic(topic, 1), a.whole()); err != nil {
+func (a *faultScript) selectTarget(topic string) bool {
+	return a.eventually("the ISRs are full before a script", func() error {
+		if err := errors.Join(a.createTopic(topic, 1), a.checkHealthy()); err != nil {
 			return err
 		}
 		a.witness, a.leader, a.followers = a.controller(), nil, nil
@@ -83,10 +84,10 @@ func (a *ambush) aim(topic string) bool {
 	})
 }
 
-func (a *ambush) leads(id int) bool { return int(a.state().LeaderID) == id }
+func (a *faultScript) leads(id int) bool { return int(a.state().LeaderID) == id }
 
 // state returns the zero value if the witness does not answer.
-func (a *ambush) state() (p kmsg.DescribeTopicPartitionsResponseTopicPartition) {
+func (a *faultScript) state() (p kmsg.DescribeTopicPartitionsResponseTopicPartition) {
 	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
 	req.Topics = []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: a.tp.topic}}
 	resp, err := ask[*kmsg.DescribeTopicPartitionsResponse](a.sim, a.witness, req)
@@ -97,14 +98,14 @@ func (a *ambush) state() (p kmsg.DescribeTopicPartitionsResponseTopicPartition) 
 }
 
 // awaitISR waits for an ISR of the given size, for as long as a leader may need to shrink it.
-func (a *ambush) awaitISR(size int) {
+func (a *faultScript) awaitISR(size int) {
 	end := time.Now().Add(2*a.maxLag + time.Second)
 	for len(a.state().ISR) != size && !passed(end) && sleep(a.ctx, 200*time.Millisecond) {
 	}
 }
 
 // write writes a record at the leader. It returns its offset, or -1 unless it is acknowledged in d.
-func (a *ambush) write(acks int16, d time.Duration) int64 {
+func (a *faultScript) write(acks int16, d time.Duration) int64 {
 	key := fmt.Append(nil, a.rng.Uint32())
 	if a.tp.topic == trimmedTopic {
 		key = []byte(fillerKey)
@@ -112,7 +113,7 @@ func (a *ambush) write(acks int16, d time.Duration) int64 {
 	return a.writeRecord(acks, d, protocol.Record{Key: key, Value: key})
 }
 
-func (a *ambush) writeRecord(acks int16, d time.Duration, rs ...protocol.Record) int64 {
+func (a *faultScript) writeRecord(acks int16, d time.Duration, rs ...protocol.Record) int64 {
 	ctx, cancel := context.WithTimeout(a.ctx, d)
 	defer cancel()
 	req := produceRequest(a.tp, nil, a.now(), rs...)
@@ -124,9 +125,9 @@ func (a *ambush) writeRecord(acks int16, d time.Duration, rs ...protocol.Record)
 	return offset
 }
 
-// hold stalls the traffic of n that matches, until release resets its connections. The pulses
-// and probes go on, so no node becomes suspect.
-func (a *ambush) hold(n *node, matches func(route) bool) (release func()) {
+// hold stalls the traffic of n that matches, until release resets its connections. The pulses and
+// probes continue, so no node becomes suspect.
+func (a *faultScript) hold(n *node, matches func(route) bool) (release func()) {
 	var released atomic.Bool
 	a.disturb(time.Minute, rule{stall: true}, func(r route) bool {
 		return r.touches(n.id) && !released.Load() && matches(r)
@@ -137,41 +138,42 @@ func (a *ambush) hold(n *node, matches func(route) bool) (release func()) {
 	}
 }
 
-// starve keeps the leader's records from a follower.
-func (a *ambush) starve(follower *node) (release func()) {
+// stallFollower keeps the leader's records from a follower.
+func (a *faultScript) stallFollower(follower *node) (release func()) {
 	return a.hold(follower, func(r route) bool {
 		return r.dialer == follower.id && r.touches(a.leader.id) && r.key == kmsg.Fetch
 	})
 }
 
-// outdate keeps new metadata from the leader, unless it is the controller.
-func (a *ambush) outdate() (release func()) {
+// stallMetadata keeps new metadata from the leader, unless it is the controller.
+func (a *faultScript) stallMetadata() (release func()) {
 	return a.hold(a.leader, func(r route) bool {
 		return r.key == raftEntries && r.dialer != a.leader.id
 	})
 }
 
-// corner leaves the leader alone in the ISRs of its busy partitions. The followers stay eligible.
-func (a *ambush) corner() (release func()) {
-	first, second := a.starve(a.followers[0]), a.starve(a.followers[1])
+// shrinkToLeader leaves the leader alone in the ISRs of its busy partitions. The followers stay
+// eligible.
+func (a *faultScript) shrinkToLeader() (release func()) {
+	first, second := a.stallFollower(a.followers[0]), a.stallFollower(a.followers[1])
 	a.write(1, time.Second)
 	a.awaitISR(1)
 	return func() { first(); second() }
 }
 
 // expectRepair checks that the partition recovers without an operator.
-func (a *ambush) expectRepair() {
+func (a *faultScript) expectRepair() {
 	a.eventually("a partition with a faulty replica takes writes", func() error {
 		return a.probe.write(a.ctx, a.witness, a.tp, nil)
 	})
-	a.eventually("a faulty replica is copied again", a.whole)
+	a.eventually("a faulty replica is copied again", a.checkHealthy)
 }
 
 // failReplica makes a write to one replica fail. Its node is not restarted.
-func (a *ambush) failReplica() {
+func (a *faultScript) failReplica() {
 	n, release := pick(a.rng, a.leader, a.followers[0]), func() {}
 	if oneIn(a.rng, 2) {
-		n, release = a.leader, a.corner()
+		n, release = a.leader, a.shrinkToLeader()
 	}
 	n.disk.only.Store(new("/" + a.tp.String() + "/"))
 	n.disk.failing.extend(time.Second)
@@ -180,11 +182,11 @@ func (a *ambush) failReplica() {
 	a.expectRepair()
 }
 
-// rotBatch damages the last batch of one replica. The followers find it if they have yet to copy
-// it. Otherwise it takes a verification.
-func (a *ambush) rotBatch() {
+// corruptBatch damages the last batch of one replica. The followers find it if they have yet to
+// copy it. Otherwise it takes a verification.
+func (a *faultScript) corruptBatch() {
 	n := pick(a.rng, a.leader, a.followers[0])
-	first, second := a.starve(a.followers[0]), a.starve(a.followers[1])
+	first, second := a.stallFollower(a.followers[0]), a.stallFollower(a.followers[1])
 	if oneIn(a.rng, 2) {
 		n = a.leader
 		a.write(1, time.Second)
@@ -210,8 +212,8 @@ func (a *ambush) rotBatch() {
 
 // damageLastLeader leaves no replica that is known to be complete, and the last leader with the
 // shortest log. The followers restart as after a reboot, but have lost nothing.
-func (a *ambush) damageLastLeader() {
-	committed, release := a.write(-1, time.Second), a.corner()
+func (a *faultScript) damageLastLeader() {
+	committed, release := a.write(-1, time.Second), a.shrinkToLeader()
 	for _, n := range a.followers {
 		n.process.Load().end(ending{downtime: a.downFor(time.Second), damage: func(disk *vfs.Mem) {
 			for _, dir := range a.logDirs() {
@@ -221,15 +223,15 @@ func (a *ambush) damageLastLeader() {
 	}
 	sleep(a.ctx, 200*time.Millisecond) // they are fenced, or one would be the last leader
 	a.endDamaged(a.leader, time.Second, pick(a.rng, a.shortenLog, a.removeReplica))
-	if release(); a.eventually("the ISRs are whole after a loss", a.whole) {
+	if release(); a.eventually("the ISRs are full after a loss", a.checkHealthy) {
 		a.checkEligible(committed)
 	}
 }
 
 // killRegistering kills an eligible replica twice: the second time when the controller has accepted
 // its registration. It has lost nothing, so it must stay eligible.
-func (a *ambush) killRegistering() {
-	defer a.corner()()
+func (a *faultScript) killRegistering() {
+	defer a.shrinkToLeader()()
 	n, before := a.followers[0], a.state()
 	if n.id == a.witness {
 		n = a.followers[1]
@@ -245,7 +247,7 @@ func (a *ambush) killRegistering() {
 
 // deposeCoordinator asks an isolated coordinator about a transaction that its successor has ended.
 // A leader that believed it would append to that transaction, which nothing would end again.
-func (a *ambush) deposeCoordinator() {
+func (a *faultScript) deposeCoordinator() {
 	const id, d = "ambushed", 4 * time.Second
 	ctx, cancel := context.WithTimeout(a.ctx, d)
 	defer cancel()
@@ -278,7 +280,7 @@ func (a *ambush) deposeCoordinator() {
 }
 
 // raiseMinimum makes a leader shrink its ISR while its image lacks a higher min.insync.replicas.
-func (a *ambush) raiseMinimum() {
+func (a *faultScript) raiseMinimum() {
 	set := func(minimum string) {
 		a.eventually("min.insync.replicas changes", func() error {
 			return a.setConfig(a.witness, kmsg.ConfigResourceTypeTopic, probeTopic,
@@ -286,22 +288,22 @@ func (a *ambush) raiseMinimum() {
 		})
 	}
 	defer set("2")
-	defer a.outdate()()
+	defer a.stallMetadata()()
 	set("3")
-	defer a.starve(a.followers[0])()
+	defer a.stallFollower(a.followers[0])()
 	a.checkEligible(a.write(-1, 2*a.maxLag))
 }
 
 // moveProposal moves a leader whose image lacks the follower that it has added to its ISR.
-func (a *ambush) moveProposal() {
-	feed := a.starve(a.followers[0])
+func (a *faultScript) moveProposal() {
+	feed := a.stallFollower(a.followers[0])
 	a.write(1, time.Second)
 	a.awaitISR(2)
-	defer a.outdate()()
+	defer a.stallMetadata()()
 	defer a.hold(a.leader, func(r route) bool { return r.key == kmsg.AssignReplicasToDirs })()
 	feed()
 	a.awaitISR(3)
-	defer a.starve(a.followers[0])()
+	defer a.stallFollower(a.followers[0])()
 	for _, dir := range a.logDirs() {
 		if segmentFiles(a.leader.process.Load().disk, path.Join(dir, a.tp.String())) == nil {
 			a.alterLogDir(a.leader.id, dir, a.tp)
@@ -312,7 +314,7 @@ func (a *ambush) moveProposal() {
 	a.checkEligible(a.write(-1, time.Second))
 }
 
-func (a *ambush) roll(segments int, interval time.Duration) {
+func (a *faultScript) roll(segments int, interval time.Duration) {
 	for range segments {
 		a.write(1, time.Second)
 		sleep(a.ctx, interval)
@@ -320,17 +322,17 @@ func (a *ambush) roll(segments int, interval time.Duration) {
 }
 
 // leadFromCopy makes a follower that has missed a tombstone return to a leader that never had it.
-func (a *ambush) leadFromCopy() {
+func (a *faultScript) leadFromCopy() {
 	key := []byte("deleted")
 	a.writeRecord(-1, time.Second, protocol.Record{Key: key, Value: key})
-	defer a.starve(a.followers[0])()
+	defer a.stallFollower(a.followers[0])()
 	a.writeRecord(-1, 2*a.maxLag, protocol.Record{Key: key})
 	a.roll(6, 500*time.Millisecond) // the cleaner passes twice
 	a.handToCopy(a.followers[1])
 }
 
 // handToCopy makes a follower copy the partition again, and restarts the leader.
-func (a *ambush) handToCopy(n *node) {
+func (a *faultScript) handToCopy(n *node) {
 	a.lossy, a.damaged = true, true
 	n.process.Load().end(ending{downtime: func() {}, damage: func(disk *vfs.Mem) {
 		for _, dir := range a.logDirs() {
@@ -345,33 +347,33 @@ func (a *ambush) handToCopy(n *node) {
 }
 
 // cutPowerInRoll cuts the power of a follower that may have several unsynced segments.
-func (a *ambush) cutPowerInRoll() {
+func (a *faultScript) cutPowerInRoll() {
 	n := a.followers[0]
 	a.roll(2, 500*time.Millisecond) // recovery accepts gaps once a log has been compacted
 	for range 5 {
 		n.disk.fileSyncsHung.extend(200 * time.Millisecond)
 		a.roll(4, 10*time.Millisecond)
 		n.process.Load().end(ending{powerLoss: a.mayLoseData(), downtime: func() {}})
-		a.eventually("the ISRs are whole after a power loss", a.whole)
+		a.eventually("the ISRs are full after a power loss", a.checkHealthy)
 	}
 }
 
 // trimInsideTail moves the log start into a dead leader's unreplicated tail, and into a batch.
-func (a *ambush) trimInsideTail() {
-	a.sparing.Store(true) // a later deletion would restart the replica
-	defer a.sparing.Store(false)
+func (a *faultScript) trimInsideTail() {
+	a.noDeletions.Store(true) // a later deletion would restart the replica
+	defer a.noDeletions.Store(false)
 	revive := a.dieWithTail(20)
 	batch := slices.Repeat([]protocol.Record{{Key: []byte(fillerKey), Value: []byte{}}}, 40)
 	if base := a.writeRecord(-1, time.Second, batch...); base >= 0 {
 		a.trim(a.leader.id, a.tp, base+2)
 	}
 	revive()
-	a.eventually("a replica that diverges below the log start returns", a.whole)
+	a.eventually("a replica that diverges below the log start returns", a.checkHealthy)
 }
 
 // compactOverTail compacts the offsets of a dead leader's unreplicated tail away. It returns to a
 // leader that has derived its epochs from what is left.
-func (a *ambush) compactOverTail() {
+func (a *faultScript) compactOverTail() {
 	revive, key := a.dieWithTail(3), []byte("overwritten")
 	for range 8 {
 		a.writeRecord(-1, time.Second, protocol.Record{Key: key, Value: key})
@@ -382,12 +384,12 @@ func (a *ambush) compactOverTail() {
 	}
 	a.handToCopy(a.followers[0])
 	revive()
-	a.eventually("a replica that diverges among compacted offsets returns", a.whole)
+	a.eventually("a replica that diverges among compacted offsets returns", a.checkHealthy)
 }
 
-// dieWithTail kills the leader after n records that no follower gets, and aims at its successor.
-func (a *ambush) dieWithTail(n int) (revive func()) {
-	first, second := a.starve(a.followers[0]), a.starve(a.followers[1])
+// dieWithTail kills the leader after n records that no follower gets, and targets its successor.
+func (a *faultScript) dieWithTail(n int) (revive func()) {
+	first, second := a.stallFollower(a.followers[0]), a.stallFollower(a.followers[1])
 	for range n {
 		a.write(1, time.Second)
 	}
@@ -402,7 +404,7 @@ func (a *ambush) dieWithTail(n int) (revive func()) {
 }
 
 // checkEligible checks that every replica that may be elected has an acknowledged offset.
-func (a *ambush) checkEligible(offset int64) {
+func (a *faultScript) checkEligible(offset int64) {
 	if offset < 0 || !sleep(a.ctx, 200*time.Millisecond) {
 		return
 	}

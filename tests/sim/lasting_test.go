@@ -18,8 +18,8 @@ const (
 	silentControllerGoal  = 2 * time.Second
 	diskGoal, networkGoal = 3 * time.Second, 5 * time.Second
 
-	// leniency is what a short silence adds to the node's next suspicion timeouts.
-	leniency = 1200 * time.Millisecond
+	// suspicionSlack is what a short silence adds to the node's next suspicion timeouts.
+	suspicionSlack = 1200 * time.Millisecond
 )
 
 var lastingFaults = []lastingFault{
@@ -76,13 +76,13 @@ var lastingFaults = []lastingFault{
 	{"misdirected", 6, networkGoal, (*nemesis).misdirect},
 }
 
-// checkLasting gives a node of a whole cluster one fault, and checks progress while it lasts.
+// checkLasting gives a node of a healthy cluster one fault, and checks progress while it lasts.
 func (m *nemesis) checkLasting(p *probe, n *node) {
 	candidates := slices.DeleteFunc(slices.Clone(lastingFaults), func(f lastingFault) bool {
 		return *onlyFlag != "" && !slices.Contains(namedOptions(), f.name)
 	})
-	m.awaitCalm()
-	if len(candidates) == 0 || !m.eventually("the ISRs are whole before a fault", m.whole) {
+	m.awaitHealthy()
+	if len(candidates) == 0 || !m.eventually("the ISRs are full before a fault", m.checkHealthy) {
 		return
 	}
 	sleep(m.ctx, 2*time.Second) // for the preferred leaders and the coordinators
@@ -91,7 +91,7 @@ func (m *nemesis) checkLasting(p *probe, n *node) {
 	}
 	f := m.lastingFault(candidates)
 	// A transaction of the probe takes about thirty round trips.
-	goal := f.goalFor(n.id == m.controller()) + p.interval + 100*m.net.latency + leniency
+	goal := f.goalFor(n.id == m.controller()) + p.interval + 100*m.net.latency + suspicionSlack
 	d := goal + 3*time.Second
 	m.trace.notef("fault: %s, node %d, %v, with a check of progress", f.name, n.id, d)
 	f.inject(m, n, d)

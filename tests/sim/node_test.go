@@ -67,9 +67,9 @@ type process struct {
 	paused     period
 	diskFailed atomic.Bool // an operation may have failed
 
-	// If armed is set, the process ends when fuse more changes have reached the disk.
-	armed atomic.Pointer[ending]
-	fuse  atomic.Int64
+	// If armed is set, the process ends when opsUntilCrash more changes have reached the disk.
+	armed         atomic.Pointer[ending]
+	opsUntilCrash atomic.Int64
 
 	ended   atomic.Bool
 	remains chan remains // capacity 1; receives once

@@ -178,9 +178,9 @@ func (s *sim) metadata(node int) (*kmsg.MetadataResponse, error) {
 	return ask[*kmsg.MetadataResponse](s, node, &kmsg.MetadataRequest{Version: 12})
 }
 
-// whole returns an error unless every node serves, and reports all replicas in sync. A node that
-// has restarted knows at least its own registration, so a stale answer cannot hide a crash.
-func (s *sim) whole() error {
+// checkHealthy returns an error unless every node serves, and reports all replicas in sync. A node
+// that has restarted knows at least its own registration, so a stale answer cannot hide a crash.
+func (s *sim) checkHealthy() error {
 	for _, n := range s.nodes {
 		if !n.process.Load().serving.Load() {
 			return fmt.Errorf("node %d does not serve", n.id)

@@ -58,7 +58,7 @@ func options() []option {
 	for _, f := range lastingFaults {
 		all = append(all, option{f.name, f.oneIn, f.inject})
 	}
-	for _, a := range ambushes() {
+	for _, a := range faultScripts() {
 		all = append(all, option{a.name, a.oneIn, nil})
 	}
 	return all
@@ -89,7 +89,7 @@ func (s *sim) chooseOptions() {
 	// A slow disk delays only the acknowledgements that wait for it.
 	slow := s.on["lasting"] && s.lastingFault(lastingFaults).name == "disk-slow"
 	s.on["flush"] = s.on["flush"] || s.size == 1 || slow
-	for _, a := range ambushes() { // they wait for followers to lag, which "lasting" prolongs
+	for _, a := range faultScripts() { // they wait for followers to lag, which "lasting" prolongs
 		s.on[a.name] = s.on[a.name] && !s.on["lasting"] && s.size > 1
 	}
 	s.on["delete-records"] = s.on["delete-records"] || s.on["trimmed-tail"]

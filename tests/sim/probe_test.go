@@ -67,9 +67,10 @@ func (p *probe) newID(coordinator int32) string {
 	}
 }
 
-// watch probes for d, with the metadata of the nodes other than sick. It describes after how long
-// every partition took writes and every coordinator committed for good, which must be within goal.
-func (p *probe) watch(sick *node, d, goal time.Duration) (string, error) {
+// watch probes for d, with the metadata of the nodes other than faulty. It describes after how long
+// every partition took writes and every coordinator committed without further gaps, which must be
+// within goal.
+func (p *probe) watch(faulty *node, d, goal time.Duration) (string, error) {
 	var outages []*outage
 	gap := max(time.Second, goal/2)
 	for i := range p.coordinators {
@@ -85,9 +86,9 @@ func (p *probe) watch(sick *node, d, goal time.Duration) (string, error) {
 	ctx, cancel := context.WithTimeout(p.ctx, d)
 	defer cancel()
 	var attempts sync.WaitGroup
-	began, via := time.Now(), sick
+	began, via := time.Now(), faulty
 	for interval := p.interval; ctx.Err() == nil; sleep(ctx, interval) {
-		if via = p.next(via); via == sick {
+		if via = p.next(via); via == faulty {
 			via = p.next(via)
 		}
 		for i, o := range outages {

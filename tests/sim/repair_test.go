@@ -24,7 +24,7 @@ func (m *nemesis) copyAgain(n *node, _ time.Duration) {
 		}
 	}
 	m.faults.extend(time.Second)
-	sleep(m.ctx, 20*m.net.latency) // the ISRs must not look whole to the next fault
+	sleep(m.ctx, 20*m.net.latency) // the ISRs must not look full to the next fault
 }
 
 // verify runs "oncelog cluster verify --repair", and returns an error if it finds a fault.

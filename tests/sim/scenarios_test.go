@@ -69,7 +69,7 @@ func TestScenario(t *testing.T) {
 		}
 		if s.startNodes() {
 			p := s.newProbe(3, 100*time.Millisecond)
-			if s.eventually("the ISRs are whole", s.whole) {
+			if s.eventually("the ISRs are full", s.checkHealthy) {
 				sleep(s.ctx, 2*time.Second+upTo(s.stream(0), time.Second))
 				all[*scenarioFlag](&nemesis{sim: s, rng: s.stream(2)}, p)
 			}
@@ -81,9 +81,9 @@ func TestScenario(t *testing.T) {
 
 // expectRecovery watches for longer than a session and replica.lag.time.max.ms, whose expiry must
 // not cause another outage.
-func (m *nemesis) expectRecovery(p *probe, sick *node, goal time.Duration) {
-	if result, err := p.watch(sick, 50*time.Second, goal); err != nil {
-		m.failf("node %d is sick: %v", sick.id, err)
+func (m *nemesis) expectRecovery(p *probe, faulty *node, goal time.Duration) {
+	if result, err := p.watch(faulty, 50*time.Second, goal); err != nil {
+		m.failf("node %d is sick: %v", faulty.id, err)
 	} else {
 		fmt.Println("result", result)
 	}
@@ -102,7 +102,7 @@ func failedCreation(m *nemesis, _ *probe) {
 func (m *nemesis) restartAndWait(n *node) {
 	m.restart(n, time.Second)
 	sleep(m.ctx, 3*time.Second)
-	m.eventually("a node returns to the ISRs", m.whole)
+	m.eventually("a node returns to the ISRs", m.checkHealthy)
 }
 
 // The leader is alone in the ISR when its replica fails. The other replicas are eligible.
@@ -136,7 +136,7 @@ func nameCorrected(m *nemesis, p *probe) {
 		if _, err := p.watch(n, 10*time.Second, networkGoal); err != nil {
 			m.failf("after the name of node %d was corrected: %v", n.id, err)
 		}
-		m.eventually("the ISRs are whole", m.whole)
+		m.eventually("the ISRs are full", m.checkHealthy)
 	}
 }
 
@@ -159,7 +159,7 @@ func catchUpBySnapshot(m *nemesis, _ *probe) {
 		}
 		sent := m.net.snapshotsSent(n.id)
 		close(back)
-		m.eventually("the node returns", m.whole)
+		m.eventually("the node returns", m.checkHealthy)
 		if m.net.snapshotsSent(n.id) == sent {
 			m.failf("node %d has needed no snapshot", n.id)
 		}

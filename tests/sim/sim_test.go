@@ -31,7 +31,7 @@ var (
 
 const (
 	faultTime = 20 * time.Second // for which new faults begin
-	patience  = 20 * time.Second // for anything that must happen in a cluster without faults
+	maxWait   = 20 * time.Second // for anything that must happen in a cluster without faults
 )
 
 func TestSeeds(t *testing.T) {
@@ -59,18 +59,18 @@ type sim struct {
 	operator *stack
 	nodes    []*node
 
-	ctx        context.Context // ends the clients; canceled early by a violation
-	cancel     context.CancelFunc
-	machines   sync.WaitGroup
-	unrepeated int         // a host whose requests the network does not duplicate
-	healthy    bool        // every fault has ended
-	over       atomic.Bool // nodes stay down
-	sparing    atomic.Bool // the admin deletes no records
-	trap       atomic.Pointer[trap]
-	groups     atomic.Pointer[workload.Groups]
-	history    history
-	raftDirs   atomic.Int32
-	aged       atomic.Int64 // see now
+	ctx         context.Context // ends the clients; canceled early by a violation
+	cancel      context.CancelFunc
+	machines    sync.WaitGroup
+	unrepeated  int         // a host whose requests the network does not duplicate
+	healthy     bool        // every fault has ended
+	over        atomic.Bool // nodes stay down
+	noDeletions atomic.Bool // the admin deletes no records
+	trap        atomic.Pointer[trap]
+	groups      atomic.Pointer[workload.Groups]
+	history     history
+	raftDirs    atomic.Int32
+	aged        atomic.Int64 // see now
 }
 
 func simulate(t *testing.T, seed uint64, body func(*sim)) {
@@ -148,7 +148,7 @@ func (s *sim) startNodes() bool {
 	for id := 1; id <= s.size; id++ {
 		s.nodes = append(s.nodes, s.newNode(id))
 	}
-	return s.eventually("the cluster forms", s.whole)
+	return s.eventually("the cluster forms", s.checkHealthy)
 }
 
 // shutDown stops all nodes at once, or kills them if a fault may last. It waits for every process
@@ -174,7 +174,7 @@ func (s *sim) shutDown() {
 	case <-stopped:
 		// A goroutine that only waits for a timer is not a leak.
 		time.Sleep(time.Minute)
-	case <-time.After(stopTimeout + patience):
+	case <-time.After(stopTimeout + maxWait):
 		s.failf("a server does not stop")
 	}
 }
@@ -183,7 +183,7 @@ func (s *sim) shutDown() {
 func (s *sim) observe(p *process, r *network.Request) {
 	if t := s.trap.Load(); t != nil && t.key == kmsg.Key(r.Header.Key) {
 		select {
-		case t.sprung <- p.node:
+		case t.fired <- p.node:
 		default:
 		}
 	}
@@ -203,15 +203,15 @@ func (s *sim) failf(format string, args ...any) {
 	s.cancel()
 }
 
-// eventually reports a violation unless check succeeds within patience.
+// eventually reports a violation unless check succeeds within maxWait.
 func (s *sim) eventually(what string, check func() error) bool {
-	for deadline := time.Now().Add(patience); s.ctx.Err() == nil; {
+	for deadline := time.Now().Add(maxWait); s.ctx.Err() == nil; {
 		err := check()
 		if err == nil {
 			return true
 		}
 		if sleep(s.ctx, 250*time.Millisecond) && passed(deadline) {
-			s.failf("not within %v: %s: %v", patience, what, err)
+			s.failf("not within %v: %s: %v", maxWait, what, err)
 		}
 	}
 	return false

@@ -99,7 +99,7 @@ func (x *transactor) transact(finish func(*txn) error) bool {
 		err = finish(t)
 	}
 	if err != nil {
-		x.judge(t, aged, err)
+		x.checkError(t, aged, err)
 		return false
 	}
 	x.trace.notef("%v has ended (committed: %t)", t, t.outcome == committed)
@@ -114,9 +114,10 @@ func (x *transactor) transact(finish func(*txn) error) bool {
 	return true
 }
 
-// judge reports a violation unless err is tolerable. A producer may be fenced by the transaction
-// timeout, which skew can shorten, or by an InitProducerId that was repeated or delivered late.
-func (x *transactor) judge(t *txn, began time.Time, err error) {
+// checkError reports a violation unless err is tolerable. A producer may be fenced by the
+// transaction timeout, which skew can shorten, or by an InitProducerId that was repeated or
+// delivered late.
+func (x *transactor) checkError(t *txn, began time.Time, err error) {
 	excused := x.now().Sub(began) >= transactionTimeout || x.on["skew"] ||
 		x.initsHandled() > x.inits
 	fenced := errors.Is(err, kerr.ProducerFenced) || errors.Is(err, kerr.InvalidProducerEpoch)

@@ -294,7 +294,7 @@ func (w *workloads) settle() {
 		}
 		return nil
 	})
-	w.eventually("the ISRs are whole", w.whole)
+	w.eventually("the ISRs are full", w.checkHealthy)
 	stable := func() (err error) {
 		w.ends, err = w.stableEnds()
 		return err

@@ -88,7 +88,7 @@ func (b *broker) downtime() time.Duration {
 	return b.down + time.Since(b.downSince)
 }
 
-// now reads a clock that stands still while the broker is down.
+// now reads a clock that is stopped while the broker is down.
 func (b *broker) now() time.Time { return time.Now().Add(-b.downtime()) }
 
 func newClient(t *testing.T, addr string, options ...kgo.Opt) *kgo.Client {

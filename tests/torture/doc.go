@@ -18,7 +18,7 @@
 // Each example runs in three processes: static or dynamic members, with or without Options.Dir.
 // Those of globalcount that have a directory use Options.OnDisk.
 //
-// Every input partition receives records each second. Each round strikes one process of each
+// Every input partition receives records each second. Each round signals one process of each
 // example during a burst of input, with SIGKILL, SIGTERM, or SIGSTOP for 7 to 15 seconds or a
 // minute. The last running process of an example is spared. Every tenth round also kills or stops
 // the broker, within the same second. The next round starts 1 to 3 seconds after all lanes have
@@ -28,8 +28,8 @@
 //
 // Exactness. After each transaction, a lane's table equals a model's fold of its input up to the
 // committed offset. Each count seen in a file is that of its batch. The final results equal those
-// computed from the generated input, and each transfer is credited, rejected or, if malformed, a
-// dead letter once. A view that follows each table throughout ends with the same results. No
+// computed from the generated input, and each transfer is credited, rejected or, if malformed,
+// dead-lettered once. A view that follows each table throughout ends with the same results. No
 // process exits by itself.
 //
 // Money. Commit markers reach partitions at different times, so offsets read at one instant are not
@@ -39,7 +39,7 @@
 // it, which is what the test checks. Producer id and epoch identify a transaction (KIP-890).
 //
 // Liveness. A read_committed consumer sees each lane commit a new batch at least every 15 seconds.
-// The clock stands still from the signal to the broker until the broker reports that it is ready;
-// it is not reset. Everything else counts, including reconnects, coordinator loading, rebalances
-// and waiting for an earlier stage. The first start, before any fault, may take 30 seconds.
+// The clock is stopped from the signal to the broker until the broker reports that it is ready; it
+// is not reset. Everything else counts, including reconnects, coordinator loading, rebalances and
+// waiting for an earlier stage. The first start, before any fault, may take 30 seconds.
 package torture

@@ -54,7 +54,7 @@ func TestExamplesSurviveFaults(t *testing.T) {
 	views := followTables(t, dir, r.broker)
 	r.observer.beginLiveness()
 	for round, end := 0, time.Now().Add(*duration); time.Now().Before(end); round++ {
-		r.strike(round)
+		r.injectRound(round)
 		r.awaitLanes()
 		workload.Wait(t.Context(), r.between(time.Second, 3*time.Second))
 	}
@@ -73,8 +73,8 @@ func TestExamplesSurviveFaults(t *testing.T) {
 	checkViews(t, views, check(t, r.observer.history, r.feeder.sent))
 }
 
-// strike injects the faults of one round.
-func (r *run) strike(round int) {
+// injectRound injects the faults of one round.
+func (r *run) injectRound(round int) {
 	for i, processes := range r.processes {
 		f, pick, burst := r.drawFault(), r.random.IntN(6), r.between(0, 80*time.Millisecond)
 		if round == i {

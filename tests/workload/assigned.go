@@ -51,7 +51,7 @@ type assignedMember struct {
 	id      string
 	epoch   int32
 	topicID [16]byte
-	owned   map[int32]int32 // by partition, the epoch at which it got it
+	owned   map[int32]int32 // by partition, the epoch at which it received it
 	standby []kmsg.TaskIDs
 	sent    uint32
 
@@ -172,7 +172,7 @@ func (m *assignedMember) work() {
 	}
 }
 
-// commit also checks that a member cannot commit once another has got its partition.
+// commit also checks that a member cannot commit once another received its partition.
 func (m *assignedMember) commit(partition int32) {
 	var offset int64
 	var superseded bool

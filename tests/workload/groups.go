@@ -181,7 +181,7 @@ func (c *client) live(m member) {
 
 func (c *client) pause() { Wait(c.ctx, time.Duration(c.random.Int64N(int64(c.Pause)))) }
 
-// isEvicted reports whether err says that the sender is not, or no longer, the member it names.
+// isEvicted reports whether err means that the sender is not, or no longer, the member it names.
 func isEvicted(err error) bool {
 	return err == kerr.UnknownMemberID || err == kerr.FencedMemberEpoch ||
 		err == kerr.StaleMemberEpoch || err == kerr.GroupIDNotFound

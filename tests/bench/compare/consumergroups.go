@@ -18,9 +18,9 @@ type consumer struct {
 	client           *client
 	group, id, topic string
 	epoch            int32
-	interval         time.Duration // between heartbeats, as the broker asks
+	interval         time.Duration // between heartbeats, as the broker specifies
 	owned            []kmsg.ConsumerGroupHeartbeatRequestTopic
-	unreported       bool // the broker has not heard of owned yet
+	unreported       bool // owned has not been sent yet
 	failed           bool // a response may be lost, so the next request is a full one
 }
 
@@ -73,8 +73,8 @@ func (c *consumer) partitions() []int32 {
 // rebalanceLoad times the rebalances of one large group on a topic with a partition per member.
 type rebalanceLoad struct{ members int }
 
-// A crowd is the running members of a rebalanceLoad.
-type crowd struct {
+// A memberSet holds the running members of a rebalanceLoad.
+type memberSet struct {
 	owners  []atomic.Int32 // how many members use each partition
 	shares  []atomic.Int32 // how many partitions each member has acknowledged
 	running sync.WaitGroup
@@ -105,7 +105,7 @@ func (l rebalanceLoad) run(ctx context.Context, b *testbed) (result, error) {
 func rebalances(ctx context.Context, b *testbed, topic string, clients []*client) (figures, error) {
 	n := len(clients)
 	ctx, fail := context.WithCancelCause(ctx)
-	c := &crowd{owners: make([]atomic.Int32, n), shares: make([]atomic.Int32, n), fail: fail}
+	c := &memberSet{owners: make([]atomic.Int32, n), shares: make([]atomic.Int32, n), fail: fail}
 	defer c.running.Wait()
 	defer fail(nil)
 	var joined int
@@ -115,7 +115,7 @@ func rebalances(ctx context.Context, b *testbed, topic string, clients []*client
 			joined++
 			m := &consumer{client: clients[i], group: topic, topic: topic,
 				id: fmt.Sprint("member-", joined)}
-			group.Go(func() { c.play(ctx, m, &c.shares[i]) })
+			group.Go(func() { c.runMember(ctx, m, &c.shares[i]) })
 		}
 	}
 	leaving, leave := context.WithCancel(ctx)
@@ -146,9 +146,9 @@ func rebalances(ctx context.Context, b *testbed, topic string, clients []*client
 	return f, nil
 }
 
-// play keeps m in its group until ctx ends. It acknowledges an assignment at once, and fails the
-// load if it gets a partition that is still in use.
-func (c *crowd) play(ctx context.Context, m *consumer, share *atomic.Int32) {
+// runMember keeps m in its group until ctx ends. It acknowledges an assignment at once, and fails
+// the load if it gets a partition that is still in use.
+func (c *memberSet) runMember(ctx context.Context, m *consumer, share *atomic.Int32) {
 	var using []int32
 	use := func(partitions []int32) {
 		for _, p := range using {
@@ -181,7 +181,7 @@ func (c *crowd) play(ctx context.Context, m *consumer, share *atomic.Int32) {
 }
 
 // await blocks until the first members share all partitions evenly.
-func (c *crowd) await(ctx context.Context, members int) error {
+func (c *memberSet) await(ctx context.Context, members int) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	for i := 0; i < members; i++ {

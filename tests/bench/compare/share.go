@@ -150,7 +150,8 @@ func (l shareLoad) consume(
 	return ctx.Err()
 }
 
-// acceptAll returns the acknowledgements for the records of a response, and counts them off.
+// acceptAll returns the acknowledgements for the records of a response, and subtracts them from
+// those left.
 func acceptAll(
 	resp *kmsg.ShareFetchResponse, left *atomic.Int64,
 ) (acks []kmsg.ShareFetchRequestTopicPartition, err error) {

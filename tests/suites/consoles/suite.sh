@@ -29,8 +29,8 @@ topic_config() {
 }
 
 # The fixture: topic $T has the numbers 1 to 47, 15 in partition 0 and 32 in partition 1. Group $T
-# has
-# committed offsets 10 and 20, so it lags by 5 and 12. The unread records are newer than $MIDDLE.
+# has committed offsets 10 and 20, so it lags by 5 and 12. The unread records are newer than
+# $MIDDLE.
 fixture() {
   kcli topic:create "$T" -p 2 &&
     seq 1 10 | kc -P -t "$T" -p 0 && seq 11 30 | kc -P -t "$T" -p 1 &&

@@ -109,10 +109,10 @@ func readSuites(dir, results string) ([]suite, error) {
 	return all, nil
 }
 
-// tally counts the steps that also pass on Apache Kafka, and those of them that pass here.
-type tally struct{ pass, want int }
+// passCount counts the steps that also pass on Apache Kafka, and those of them that pass here.
+type passCount struct{ pass, want int }
 
-func (t tally) String() string {
+func (t passCount) String() string {
 	switch {
 	case t.want == 0:
 		return "–"
@@ -137,7 +137,7 @@ func (s suite) ran(step string) bool {
 }
 
 // count counts the steps under a prefix.
-func (s suite) count(prefix string) (t tally) {
+func (s suite) count(prefix string) (t passCount) {
 	for step, outcome := range s.kafka {
 		if outcome == "PASS" && strings.HasPrefix(step, prefix) && s.ran(step) {
 			t.want++
@@ -158,7 +158,7 @@ func (s suite) count(prefix string) (t tally) {
 	return t
 }
 
-func (s suite) countArea(part, area string) (t tally) {
+func (s suite) countArea(part, area string) (t passCount) {
 	for step, outcome := range s.kafka {
 		rest, ok := strings.CutPrefix(step, part+"/")
 		if ok && outcome == "PASS" && s.ran(step) && areaOf(rest) == area {

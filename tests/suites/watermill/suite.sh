@@ -22,8 +22,7 @@ go_test() {
 }
 go_test "${ONLY:-.}" >tests.log 2>&1
 # Each test runs as a subtest named by a random UUID. One that fails is repeated alone: the tests
-# have
-# deadlines, and they read a new topic at once, which Apache Kafka may not lead yet.
+# have deadlines, and they read a new topic at once, which Apache Kafka may not lead yet.
 go_results tests.log | sed -E 's#/[0-9a-f-]{36}##' | while read -r outcome test; do
   if [ "$outcome" = FAIL ] && tries "${test//\//-}.log" "$test" go_test "^${test//\//\$/^}\$"; then
     say "$test failed among the others, see $OUT/tests.log"

@@ -8,7 +8,7 @@ import (
 )
 
 // disabledTunings lists the scheduler tunings to turn off. It is set by the linker, for benchmarks
-// only; see docs/performance.md.
+// only; see tests/bench/README.md.
 var disabledTunings string
 
 // scheduler adapts the Go scheduler to the request pattern. It affects speed only.

@@ -211,7 +211,7 @@ func (o clusterOptions) runTogether(
 func (r *report) clusterTable() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Measured on %s.\n\n", r.Machine)
-	b.WriteString("| load | figure | Kafka | Oncelog | ratio | to reach |\n")
+	b.WriteString("| load | figure | Kafka | Oncelog | ratio | goal |\n")
 	b.WriteString("|---|---|---|---|---|---|\n")
 	last := ""
 	for _, w := range r.rows {

@@ -1,6 +1,7 @@
 // Command compare runs the same loads against Oncelog and a peer broker on one machine.
 //
-//	compare [-peer NAME] [-load PATTERN] [-rounds 5] [-out DIR] [-page FILE [-keep]]
+//	compare [-peer NAME] [-load PATTERN] [-rounds 5] [-out DIR]
+//		[-page FILE [-keep] [-summary FILE]]
 //	compare growth [-load PATTERN] [-page FILE]   cost per request as broker state grows
 //	compare cluster [-load PATTERN] [-out DIR]    three nodes: replication and failover
 //	compare limit receive|send|answer|flush ...   internal: runs a limit process
@@ -38,6 +39,6 @@
 //	BENCH_KAFKA_LIBS  the directory of Kafka's jars; if unset, only Oncelog is measured
 //
 // The table goes to standard output. -out also writes results.json, table.txt and chart.svg. -page
-// updates the table in a documentation page, and -keep retains the page's results for loads that
-// were not run.
+// updates the full table in a Markdown page, and -keep retains the page's results for loads that
+// were not run. -summary updates the main figures in a second page.
 package main

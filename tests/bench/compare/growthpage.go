@@ -63,7 +63,7 @@ func (g growthReport) writePage(name string) error {
 
 func (g growthReport) markdown(chart string) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "Measured %s on %s.\n", g.Date, g.Machine)
+	fmt.Fprintf(&b, "Measured on %s.\n", g.Machine)
 	fmt.Fprintf(&b, "A point is the median of %d rounds of %d requests, one at a time.\n\n",
 		probeRounds, probes)
 	fmt.Fprintf(&b, "![Cost of a request as a broker grows](%s)\n\n", filepath.Base(chart))

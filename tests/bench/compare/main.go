@@ -47,6 +47,7 @@ func main() {
 	flag.StringVar(&o.dir, "dir", "", "`directory` for broker data (default $TMPDIR)")
 	flag.StringVar(&o.out, "out", "", "`directory` for results.json, table.txt and chart.svg")
 	flag.StringVar(&o.page, "page", "", "Markdown `file` to update with the results")
+	flag.StringVar(&o.summary, "summary", "", "with -page, Markdown `file` for the main figures")
 	flag.BoolVar(&o.keep, "keep", false, "keep the page's results for loads that are not run")
 	flag.Parse()
 	exitOn(o.run(ctx))
@@ -69,6 +70,7 @@ type options struct {
 	port      int
 	dir       string
 	out, page string
+	summary   string
 	keep      bool
 }
 
@@ -85,6 +87,9 @@ func (o options) run(ctx context.Context) (err error) {
 	}
 	if o.page != "" && o.peer != peerKafka {
 		return errors.New("-page requires -peer kafka; use -out for other peers")
+	}
+	if o.summary != "" && o.page == "" {
+		return errors.New("-summary requires -page")
 	}
 	if err := o.checkACLs(loads); err != nil {
 		return err
@@ -110,6 +115,9 @@ func (o options) run(ctx context.Context) (err error) {
 	}
 	if o.keep {
 		err = errors.Join(err, report.mergePrevious(o.page, allLoads()))
+	}
+	if o.summary != "" {
+		err = errors.Join(err, report.writeSummary(o.summary))
 	}
 	return errors.Join(err, report.writePage(o.page))
 }

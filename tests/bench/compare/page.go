@@ -92,33 +92,68 @@ func replaceBetween(name, begin, end, text string) error {
 
 func (r *report) markdown(chart string) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "Measured on %s.\n\n", r.Machine)
+	fmt.Fprintf(&b, "Measured on %s. n is the number of pairs.\n\n", r.Machine)
 	fmt.Fprintf(&b, "![Ratios, Oncelog to Kafka](%s)\n\n", filepath.Base(chart))
 	headings := r.headings()
 	b.WriteString("| " + strings.Join(headings, " | ") + " |\n|" +
 		strings.Repeat("---|", len(headings)) + "\n")
+	pairs := map[string]int{}
+	for _, o := range r.Outcomes {
+		pairs[o.Name] = len(o.Rounds)
+	}
 	last := ""
 	for _, w := range r.rows {
 		cells := w.cells(r.peer)
 		if cells[0] == last {
 			cells[0] = ""
 		} else {
-			last, cells[0] = cells[0], "**"+cells[0]+"** "+w.about
+			last = w.load
+			cells[0] = fmt.Sprintf("**%s** %s (n=%d)", w.load, w.about, pairs[w.load])
 		}
 		b.WriteString("| " + strings.Join(cells, " | ") + " |\n")
 	}
-	b.WriteString("\nRuns, with the number of pairs in parentheses:\n\n")
-	loads := map[string][]string{}
-	var runs []string
-	for _, o := range r.Outcomes {
-		if loads[o.When] == nil {
-			runs = append(runs, o.When)
-		}
-		loads[o.When] = append(loads[o.When], fmt.Sprintf("%s (%d)", o.Name, len(o.Rounds)))
-	}
-	for _, run := range runs {
-		fmt.Fprintf(&b, "- %s: %s\n", run, strings.Join(loads[run], ", "))
-	}
 	b.WriteString("\n")
 	return b.String()
+}
+
+// headlines selects the rows of the summary.
+var headlines = []struct {
+	load, about string
+	figures     []string
+}{
+	{"transactions/1", "one producer, one record each", []string{"commits/s", "CPU µs/commit"}},
+	{"transactions/32", "32 such producers", []string{"commits/s"}},
+	{"produce/1KiB", "bulk produce of 1 KiB records", []string{"MB/s", "CPU s/GB"}},
+	{"consume/1KiB", "bulk consume of 1 KiB records", []string{"MB/s", "CPU s/GB"}},
+	{"single/1", "one record at a time, `acks=all`", []string{"acks/s", "CPU µs/ack"}},
+	{"flush/1", "the same with an fsync for each record", []string{"acks/s"}},
+	{"latency/1000", "end to end, at 1,000 records/s", []string{"p50 ms", "p99 ms"}},
+	{"share/1KiB", "a share group of four, 1 KiB records", []string{"records/s"}},
+	{"start/empty", "from the start to the first ack", []string{"empty s", "killed s"}},
+	{"idle/empty", "no topics, no clients", []string{"memory MiB"}},
+	{"partitions/5000", "one topic of 5,000 partitions", []string{"memory MiB"}},
+}
+
+// writeSummary updates the generated section of a page with the main figures. It fails if r lacks
+// one, so that a partial run cannot shorten the table.
+func (r *report) writeSummary(name string) error {
+	var b strings.Builder
+	fmt.Fprintf(&b, "Measured on %s.\n\n", r.Machine)
+	b.WriteString("| Load | Figure | Kafka | Oncelog | Ratio |\n|---|---|---|---|---|\n")
+	for _, h := range headlines {
+		load := fmt.Sprintf("`%s`: %s", h.load, h.about)
+		for _, figure := range h.figures {
+			i := slices.IndexFunc(r.rows, func(w row) bool {
+				return w.load == h.load && w.figure == figure
+			})
+			if i < 0 {
+				return fmt.Errorf("%s needs %s of %s: run that load, or pass -keep",
+					name, figure, h.load)
+			}
+			cells := r.rows[i].cells(r.peer)[1:5]
+			fmt.Fprintf(&b, "| %s | %s |\n", load, strings.Join(cells, " | "))
+			load = ""
+		}
+	}
+	return replaceBetween(name, pageBegin, pageEnd, b.String()+"\n")
 }

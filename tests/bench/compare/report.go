@@ -235,7 +235,7 @@ func (r *report) headings() []string {
 	if peer == peerKafka {
 		peer = "Kafka"
 	}
-	return []string{"load", "figure", peer, "Oncelog", "ratio", "limit", "ratio to it", "to reach"}
+	return []string{"load", "figure", peer, "Oncelog", "ratio", "limit", "ratio to limit", "goal"}
 }
 
 func (r *report) text() string {

@@ -9,5 +9,5 @@
 // the output and fails nothing. Without KAFKA_JARS only the library runs.
 //
 // The flags -sentences, -sweep, -repeat and -window size the runs, and -profiles saves profiles.
-// The method is in docs/performance.md.
+// The method and the results are in tests/bench/results.md.
 package streams

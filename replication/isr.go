@@ -93,23 +93,19 @@ func (l *Leaders) alter(ctx context.Context, changes []isrChange) (ok bool) {
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
-	type key struct {
-		topic [16]byte
-		index int32
-	}
-	results := make(map[key]*kmsg.AlterPartitionResponseTopicPartition, len(changes))
+	results := make(map[partitionKey]*kmsg.AlterPartitionResponseTopicPartition, len(changes))
 	if err != nil {
 		l.o.Logger.Debug("ISR changes will be retried", "partitions", len(changes), "error", err)
 	} else {
 		for _, t := range resp.Topics {
 			for i := range t.Partitions {
-				results[key{t.TopidID, t.Partitions[i].Partition}] = &t.Partitions[i]
+				results[partitionKey{t.TopidID, t.Partitions[i].Partition}] = &t.Partitions[i]
 			}
 		}
 	}
 	ok = true
 	for _, c := range changes {
-		if !l.applyResult(c, results[key{c.p.TopicID(), c.p.Index()}]) {
+		if !l.applyResult(c, results[partitionKey{c.p.TopicID(), c.p.Index()}]) {
 			l.metrics.failures.Inc()
 			ok = false
 		}

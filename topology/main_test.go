@@ -16,7 +16,7 @@ import (
 	"oncelog/tests/brokertest"
 )
 
-// patience bounds every wait. Only a failing test uses it up.
+// maxWait bounds every wait. Only a failing test uses it up.
 const maxWait = 30 * time.Second
 
 type suite struct{ *testing.M }

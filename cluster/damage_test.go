@@ -115,7 +115,7 @@ func TestBitFlips(t *testing.T) {
 			}
 			bit := rng.IntN(8 * len(fileContent(t, name)))
 			if seed%3 == 1 {
-				// Aim at the page's header and first element, which no entry checksum covers.
+				// Target the page's header and first element, which no entry checksum covers.
 				bit = bit&^(8*os.Getpagesize()-1) + rng.IntN(8*32)
 			}
 			flipBit(t, name, bit)

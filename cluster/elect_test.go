@@ -102,7 +102,7 @@ func (m *model) propose(isr []int32) {
 	m.apply(records, nil)
 }
 
-// step performs one random event on a broker. Only the broker faulty loses records.
+// step performs one random event on a broker. Only the broker named by faulty loses records.
 func (m *model) step(rng *rand.Rand, faulty int32) {
 	m.serial++
 	id, p := 1+rng.Int32N(3), m.partition()

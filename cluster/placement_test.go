@@ -91,7 +91,7 @@ func TestFencedBrokerFollowsOnlyForItsRack(t *testing.T) {
 	}
 }
 
-// Racks that say nothing about which brokers fail together do not change the rotation.
+// The rotation is the same with no racks, with one shared rack, and with one rack per broker.
 func TestPlacementWithoutSharedRacks(t *testing.T) {
 	want := [][]int32{
 		{2, 4, 5, 1, 3}, {4, 5, 1, 2, 3}, {5, 1, 2, 4, 3}, {1, 4, 5, 2, 3},

@@ -49,7 +49,7 @@ func wantProblems(t *testing.T, u User, filter string, want ...string) report.Cl
 	return clients[0]
 }
 
-func TestClientsReportTellsWhatWentWrong(t *testing.T) {
+func TestClientsReportListsProblems(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startInMemory(t)
 		c, u := dial(t, s), s.As("", netip.Addr{})
@@ -85,7 +85,7 @@ func TestClientsReportTellsWhatWentWrong(t *testing.T) {
 	})
 }
 
-func TestClientsReportTellsWhoOnlyAsked(t *testing.T) {
+func TestClientsReportMarksMetadataOnlyClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startInMemory(t, "advertised.listeners=PLAINTEXT://far.example:9")
 		for range 3 {
@@ -100,7 +100,7 @@ func TestClientsReportTellsWhoOnlyAsked(t *testing.T) {
 	})
 }
 
-func TestClientsReportTellsOfLoginsAndRights(t *testing.T) {
+func TestClientsReportListsFailedLoginsAndDenials(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, append(securedCluster(t), "create.topics=t:1:3")...)
 		c.requestAs("alice", 1, 9092, produceRequest(9, "t", 0, -1, batch(t, 1, 1)))

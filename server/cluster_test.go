@@ -276,7 +276,7 @@ func TestEmptiedNodeIsRefusedUntilItIsReplaced(t *testing.T) {
 	})
 }
 
-func TestNodesThatDoNotBelongAreRefused(t *testing.T) {
+func TestForeignNodesAreRejected(t *testing.T) {
 	for line, settings := range map[string][]string{
 		"belongs to cluster 7Hq2vXkTQ1eYb0sLr3mWdg": {
 			"node.id=3", "cluster.id=7Hq2vXkTQ1eYb0sLr3mWdg",
@@ -373,7 +373,7 @@ func TestAnyBrokerForwardsAdminRequests(t *testing.T) {
 	})
 }
 
-func TestInternalTopicsGetAReplicaOnANodeThatIsAway(t *testing.T) {
+func TestInternalTopicsGetAReplicaOnAStoppedNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t)
 		c.stop(3)
@@ -408,7 +408,7 @@ func TestSeededUsersStartTheCluster(t *testing.T) {
 	})
 }
 
-// The leader fails right after it has added a voter, of which only that voter has heard.
+// The leader fails right after it has added a voter, and only that voter has the entry.
 func TestVoterThatIsUnknownToAPeerCanBeElected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t)

@@ -57,17 +57,17 @@ func startLaggingCluster(t *testing.T, n int32) *laggingCluster {
 	return c
 }
 
-// lag freezes a node's image until catchUp is called or the test ends. The guide becomes the
-// controller first.
+// lag freezes a node's image until catchUp is called or the test ends. The bootstrap node becomes
+// the controller first.
 func (c *laggingCluster) lag(id int32) (catchUp func()) {
-	c.await("the guide to be the controller", func() bool {
+	c.await("the bootstrap node to be the controller", func() bool {
 		active := c.nodes[c.controller()]
-		if active.Server == c.guide {
+		if active.Server == c.bootstrap {
 			return true
 		}
 		r := active.controller.Member().Raft()
 		for _, s := range r.GetConfiguration().Configuration().Servers {
-			if string(s.ID) == fmt.Sprint(c.guide.node.NodeID) {
+			if string(s.ID) == fmt.Sprint(c.bootstrap.node.NodeID) {
 				r.LeadershipTransferToServer(s.ID, s.Address).Error() // a failure is repeated
 			}
 		}
@@ -83,7 +83,7 @@ func (c *laggingCluster) lag(id int32) (catchUp func()) {
 
 // recreate replaces the topic t by one with other replicas.
 func (c *laggingCluster) recreate(replicas ...[]int32) {
-	admin := c.client(c.guide.node.NodeID)
+	admin := c.client(c.bootstrap.node.NodeID)
 	deleted := do(admin, &kmsg.DeleteTopicsRequest{
 		Version: 5, TimeoutMillis: 10000, TopicNames: []string{"t"},
 	}).Topics[0]
@@ -167,7 +167,7 @@ func TestTransactionSpansRecreatedTopic(t *testing.T) {
 				if alone {
 					old = old[:1]
 				}
-				c.guide = c.nodes[a].Server
+				c.bootstrap = c.nodes[a].Server
 				c.createTopic("t", [][]int32{old, old, old})
 				p := c.init()
 				c.write(p, 0, implicit)
@@ -184,12 +184,12 @@ func TestTransactionSpansRecreatedTopic(t *testing.T) {
 }
 
 // The coordinator's image names a leader that has been replaced. That leader's own image is older
-// still, and has it lead a deleted topic of the same name at the same epoch.
+// still, and shows it as the leader of a deleted topic of the same name at the same epoch.
 func TestDeletedTopicTakesNoMarkerOfItsSuccessor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startLaggingCluster(t, 5)
 		stale, next := c.rest[0], c.rest[1]
-		c.guide = c.nodes[next].Server
+		c.bootstrap = c.nodes[next].Server
 		c.createTopic("t", [][]int32{{stale}})
 		p := c.init()
 		staleCatchUp := c.lag(stale)
@@ -227,7 +227,7 @@ func TestOffsetOfRecreatedTopicSurvives(t *testing.T) {
 		synctest.Wait()
 		coordinator := c.partition(offsetsTopic, 0).Leader
 		rest := others(coordinator)
-		c.guide = c.nodes[rest[0]].Server
+		c.bootstrap = c.nodes[rest[0]].Server
 		p := c.init()
 		slow.Store(coordinator)
 		func() {
@@ -248,12 +248,12 @@ func TestOffsetBelongsToItsTopicID(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c := startLaggingCluster(t, 3)
 			c.createTopic("t", allReplicas)
-			c.guide = c.nodes[1].Server
+			c.bootstrap = c.nodes[1].Server
 			p := c.init()
 			c.commit(&p, 7, true)
 			equal(t, "before", fmt.Sprint(c.stableOffset()), "7")
 			group := *c.partition(offsetsTopic, 0)
-			c.guide = c.nodes[others(group.Leader)[0]].Server
+			c.bootstrap = c.nodes[others(group.Leader)[0]].Server
 			if lags {
 				time.AfterFunc(time.Second, c.lag(group.Leader))
 				c.recreate(others(group.Leader))

@@ -27,19 +27,19 @@ func dropping(dialer int32, format string, args ...any) func(int32, string) stri
 	}
 }
 
-// awaitWrites waits until each partition of t has taken a write at a node other than sick.
-func (c *testCluster) awaitWrites(sick int32) time.Duration {
+// awaitWrites waits until each partition of t has taken a write at a node other than faulty.
+func (c *testCluster) awaitWrites(faulty int32) time.Duration {
 	c.t.Helper()
 	began := time.Now()
 	for index := range int32(len(allReplicas)) {
 		c.await("a write", func() bool {
-			return c.write("t", index) == nil && c.partition("t", index).Leader != sick
+			return c.write("t", index) == nil && c.partition("t", index).Leader != faulty
 		})
 	}
 	return time.Since(began)
 }
 
-func TestHealthyNodesTakeOverFromASickOne(t *testing.T) {
+func TestHealthyNodesTakeOverFromAFaultyOne(t *testing.T) {
 	var full atomic.Int32
 	for name, f := range map[string]struct {
 		begin    func(c *testCluster, id int32)
@@ -78,32 +78,32 @@ func TestHealthyNodesTakeOverFromASickOne(t *testing.T) {
 					}
 					c.start(1, 2, 3)
 					c.createTopic("t", allReplicas, "min.insync.replicas=2")
-					sick := c.controller()
+					faulty := c.controller()
 					if role == "other" {
-						sick = others(sick)[0]
+						faulty = others(faulty)[0]
 					}
-					c.createTopic("alone", [][]int32{{sick}})
+					c.createTopic("alone", [][]int32{{faulty}})
 					time.Sleep(time.Second)
-					f.begin(c, sick)
-					if took := c.awaitWrites(sick); took > f.goal {
+					f.begin(c, faulty)
+					if took := c.awaitWrites(faulty); took > f.goal {
 						t.Errorf("writes resumed after %v", took)
 					}
-					s := c.nodes[others(sick)[0]].controller.Suspects()
-					if len(s) != 1 || s[0].Node != sick ||
+					s := c.nodes[others(faulty)[0]].controller.Suspects()
+					if len(s) != 1 || s[0].Node != faulty ||
 						!strings.Contains(s[0].Evidence, f.evidence) {
-						t.Errorf("suspects %v, want node %d with %q", s, sick, f.evidence)
+						t.Errorf("suspects %v, want node %d with %q", s, faulty, f.evidence)
 					}
-					if leader := c.partition("alone", 0).Leader; leader != sick {
+					if leader := c.partition("alone", 0).Leader; leader != faulty {
 						t.Errorf("a partition with one replica has the leader %d", leader)
 					}
 					time.Sleep(15 * time.Second)
-					if took := c.awaitWrites(sick); took > 300*time.Millisecond {
+					if took := c.awaitWrites(faulty); took > 300*time.Millisecond {
 						t.Errorf("later writes took %v", took)
 					}
 					full.Store(0)
-					c.heal(sick)
+					c.heal(faulty)
 					c.reroute(nil)
-					c.await("trust", func() bool { return !c.nodes[sick].node.Suspect(sick) })
+					c.await("trust", func() bool { return !c.nodes[faulty].node.Suspect(faulty) })
 					c.awaitFullISR("t")
 				})
 			})
@@ -116,7 +116,7 @@ func TestVoterWithTheLongerLogFollowsAFailedCandidate(t *testing.T) {
 		c := startCluster(t)
 		leader := c.controller()
 		behind, ahead := others(leader)[0], others(leader)[1]
-		// One misses an entry, and the other the end of the leader's process.
+		// One voter misses an entry, and the other does not notice that the leader has died.
 		cut := dropping(leader, "127.0.0.%d:9093", behind)
 		c.reroute(cut)
 		c.createTopic("t", [][]int32{{leader}})
@@ -129,7 +129,7 @@ func TestVoterWithTheLongerLogFollowsAFailedCandidate(t *testing.T) {
 	})
 }
 
-func TestOneEndOfACutLinkStepsAside(t *testing.T) {
+func TestOneEndOfACutLinkGivesUpLeadership(t *testing.T) {
 	for _, link := range [][2]int32{{1, 2}, {2, 1}, {2, 3}} {
 		synctest.Test(t, func(t *testing.T) {
 			c := startCluster(t)
@@ -164,26 +164,26 @@ func TestFaultOfAllNodesHasNoSuspect(t *testing.T) {
 	})
 }
 
-// The node hears no elections, because the leader of the quorum cannot dial it.
+// The node learns of no elections, because the leader of the quorum cannot dial it.
 func TestSuspectWithAnOldImageSendsClientsElsewhere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t)
 		c.createTopic("t", allReplicas, "min.insync.replicas=2")
-		sick := others(c.controller())[0]
-		c.createTopic("alone", [][]int32{{sick}})
-		waiting := c.client(sick)
-		c.reroute(dropping(0, "127.0.0.%d:9093", sick))
+		faulty := others(c.controller())[0]
+		c.createTopic("alone", [][]int32{{faulty}})
+		waiting := c.client(faulty)
+		c.reroute(dropping(0, "127.0.0.%d:9093", faulty))
 		waiting.expectClosed()
-		if err := c.writeAt(sick, "t", sick-1); err != kerr.NotLeaderForPartition {
+		if err := c.writeAt(faulty, "t", faulty-1); err != kerr.NotLeaderForPartition {
 			t.Errorf("a partition that has moved: %v", err)
 		}
-		if err := c.writeAt(sick, "alone", 0); err != nil {
+		if err := c.writeAt(faulty, "alone", 0); err != nil {
 			t.Errorf("a partition that has no other replica: %v", err)
 		}
-		asking := c.client(sick)
+		asking := c.client(faulty)
 		m := do(asking, &kmsg.MetadataRequest{Version: 12})
-		if len(m.Brokers) != 2 || m.Brokers[0].NodeID == sick || m.Brokers[1].NodeID == sick {
-			t.Errorf("node %d lists the brokers %+v", sick, m.Brokers)
+		if len(m.Brokers) != 2 || m.Brokers[0].NodeID == faulty || m.Brokers[1].NodeID == faulty {
+			t.Errorf("node %d lists the brokers %+v", faulty, m.Brokers)
 		}
 		do(asking, &kmsg.MetadataRequest{Version: 12})
 		time.Sleep(time.Second)
@@ -196,18 +196,20 @@ func TestSuspectWithAnOldImageSendsClientsElsewhere(t *testing.T) {
 func TestSuspectKeepsAPartitionThatNobodyCanTake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t)
-		sick, fenced := others(c.controller())[0], others(c.controller())[1]
-		c.createTopic("t", [][]int32{{sick, fenced}}, "min.insync.replicas=2")
+		faulty, fenced := others(c.controller())[0], others(c.controller())[1]
+		c.createTopic("t", [][]int32{{faulty, fenced}}, "min.insync.replicas=2")
 		for _, st := range c.nodes[fenced].started {
 			if st.name == "registration" {
 				st.stop(t.Context()) // ends the heartbeats
 			}
 		}
-		c.await("fencing", func() bool { return c.nodes[sick].node.Image().Broker(fenced).Fenced })
-		c.reroute(dropping(0, "127.0.0.%d:9092", sick))
-		n := c.nodes[sick].node
-		c.await("suspicion", func() bool { return n.Suspect(sick) })
-		if p := c.partition("t", 0); p.Leader != sick || len(p.ELR) != 1 || n.Withdrawn("t", 0) {
+		c.await("fencing", func() bool {
+			return c.nodes[faulty].node.Image().Broker(fenced).Fenced
+		})
+		c.reroute(dropping(0, "127.0.0.%d:9092", faulty))
+		n := c.nodes[faulty].node
+		c.await("suspicion", func() bool { return n.Suspect(faulty) })
+		if p := c.partition("t", 0); p.Leader != faulty || len(p.ELR) != 1 || n.Withdrawn("t", 0) {
 			t.Errorf("withdrawn %t from %+v", n.Withdrawn("t", 0), p)
 		}
 	})

@@ -21,7 +21,7 @@ import (
 // An error that is not retriable fails the test.
 type routingClient struct {
 	*testCluster
-	guide *Server
+	bootstrap *Server
 }
 
 // retry sends req to the leader of a partition until code returns 0 for the response.
@@ -47,7 +47,7 @@ func retry[R kmsg.Response](
 }
 
 func (c routingClient) attempt(topic string, index int32, req kmsg.Request) (kmsg.Response, error) {
-	leader, _ := c.guide.node.LeaderOf(topic, index)
+	leader, _ := c.bootstrap.node.LeaderOf(topic, index)
 	if leader < 0 {
 		return nil, kerr.LeaderNotAvailable
 	}
@@ -143,11 +143,11 @@ func (c *testCluster) history(id, index int32) (text string) {
 	return text
 }
 
-func startTxnCluster(t *testing.T, guide int32) routingClient {
+func startTxnCluster(t *testing.T, bootstrap int32) routingClient {
 	c := startCluster(t, "min.insync.replicas=2")
 	c.createTopic("t", allReplicas)
-	c.client(guide).findCoordinator()
-	return routingClient{c, c.nodes[guide].Server}
+	c.client(bootstrap).findCoordinator()
+	return routingClient{c, c.nodes[bootstrap].Server}
 }
 
 // Every request between nodes or from the client takes one step of time. A node is lost after each
@@ -208,13 +208,14 @@ func loseNodeAtStep(t *testing.T, victim int32, step int, isolate, implicit bool
 	return during
 }
 
-// An isolated coordinator still believes in its role after its successor has served the producer.
-func TestDeposedCoordinatorGivesNoOutdatedAnswer(t *testing.T) {
+// An isolated coordinator still acts as the coordinator after its successor has served the
+// producer.
+func TestDeposedCoordinatorReturnsNoStaleState(t *testing.T) {
 	for _, topic := range []string{transactionsTopic, offsetsTopic} {
 		synctest.Test(t, func(t *testing.T) {
 			c := startTxnCluster(t, 1)
 			deposed := c.partition(topic, 0).Leader
-			c.guide = c.nodes[others(deposed)[0]].Server
+			c.bootstrap = c.nodes[others(deposed)[0]].Server
 			p := c.init()
 			c.commit(&p, 0, true)
 			c.isolate(deposed)
@@ -265,7 +266,7 @@ func TestLateMarkerDoesNotEndNextTransaction(t *testing.T) {
 func TestPeersMarkersAreNotAudited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := routingClient{testCluster: startCluster(t, withAuthorizer, asSuperUser)}
-		c.guide = c.nodes[1].Server
+		c.bootstrap = c.nodes[1].Server
 		c.createTopic("t", allReplicas)
 		c.client(1).findCoordinator()
 		p := c.init()

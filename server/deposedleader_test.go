@@ -138,18 +138,18 @@ func TestOnlyAConfirmedLeaderMovesAConsumer(t *testing.T) {
 	})
 }
 
-// The successor has ended the transaction, so an append that passed would open one for ever.
+// The successor has ended the transaction, so an append that passed would open one forever.
 func TestDeposedCoordinatorVerifiesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startLaggingCluster(t, 3)
-		c.guide = c.nodes[c.rest[0]].Server
+		c.bootstrap = c.nodes[c.rest[0]].Server
 		c.createTopic("t", [][]int32{c.rest})
 		p := c.init()
 		c.write(p, 0, false)
 		synctest.Wait()
 		c.isolate(c.coordinator)
 		c.await("a successor", func() bool {
-			return c.guide.coordinators.Loaded(transactionsTopic, 0) ||
+			return c.bootstrap.coordinators.Loaded(transactionsTopic, 0) ||
 				c.nodes[c.rest[1]].coordinators.Loaded(transactionsTopic, 0)
 		})
 		c.end(p, false)
@@ -175,7 +175,7 @@ func TestDeposedCoordinatorVerifiesNothing(t *testing.T) {
 func TestRaisedMinimumBindsALeaderWithAnOldImage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startLaggingCluster(t, 3)
-		c.guide = c.nodes[3].Server
+		c.bootstrap = c.nodes[3].Server
 		c.createTopic("t", [][]int32{{1, 2}}, "min.insync.replicas=1")
 		c.lag(1)
 		altered := do(c.client(3), &kmsg.IncrementalAlterConfigsRequest{

@@ -39,7 +39,7 @@ func (u unsyncedFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File,
 	return unsyncedFile{f}, nil
 }
 
-// A diskAuditor judges each write and each removal of a segment by the files alone.
+// A diskAuditor checks each write and each removal of a segment by the files alone.
 type diskAuditor struct {
 	t    *testing.T
 	disk *vfs.Mem
@@ -62,7 +62,7 @@ func (a *diskAuditor) observe(op vfs.Op) error {
 		_, free, _ := a.disk.Usage("/")
 		a.leastFree = min(a.leastFree, free-int64(op.Len))
 	case (op.Kind == vfs.OpRename || op.Kind == vfs.OpRemove) && path.Ext(op.Name) == ".log" &&
-		dir != "table-0": // compaction is judged by its result
+		dir != "table-0": // compaction is checked by its result
 		if err := a.checkRemoval(op.Name, dir); err != nil {
 			a.t.Errorf("%s: %v", op.Name, err)
 		}
@@ -123,8 +123,8 @@ const loadKeys = 16
 
 func (l *loadedLog) dir() string { return fmt.Sprintf("%s-%d", l.topic, l.index) }
 
-// offer sends one record, and returns its offset, or -1 if the budget refuses it.
-func (l *loadedLog) offer(c *client, spec protocol.BatchSpec, size int64) int64 {
+// tryProduce sends one record, and returns its offset, or -1 if the budget refuses it.
+func (l *loadedLog) tryProduce(c *client, spec protocol.BatchSpec, size int64) int64 {
 	n := uint64(len(l.offsets))
 	r := protocol.Record{Key: []byte{byte(n % loadKeys)}, Value: make([]byte, size)}
 	binary.BigEndian.PutUint64(r.Value, n)
@@ -241,7 +241,7 @@ func testBudgetUnderAnHourOfLoad(t *testing.T) {
 					Transactional: true,
 				}
 			}
-			offset := l.offer(c, spec, bytes)
+			offset := l.tryProduce(c, spec, bytes)
 			if offset < 0 {
 				continue
 			}

@@ -38,8 +38,8 @@ func (c *client) disk(preview string) report.Disk {
 	return usage.Disks[0]
 }
 
-// offer sends a batch to partition 0, and waits for the work that it causes.
-func (c *client) offer(topic string) (code int16, message string, throttleMillis int32) {
+// tryProduce sends a batch to partition 0, and waits for the work that it causes.
+func (c *client) tryProduce(topic string) (code int16, message string, throttleMillis int32) {
 	c.t.Helper()
 	resp := do(c, produceRequest(11, topic, 0, -1, batch(c.t, 1, budgetBatch)))
 	synctest.Wait()
@@ -51,7 +51,7 @@ func (c *client) offer(topic string) (code int16, message string, throttleMillis
 func (c *client) fill(topic string, bytes int) {
 	c.t.Helper()
 	for range bytes / budgetBatch {
-		if code, message, _ := c.offer(topic); code != 0 {
+		if code, message, _ := c.tryProduce(topic); code != 0 {
 			c.t.Fatalf("produce to %s: error %d: %s", topic, code, message)
 		}
 		time.Sleep(time.Second)
@@ -139,8 +139,8 @@ func TestBudgetSlowsThenRefusesAndRecovers(t *testing.T) {
 		spec := protocol.BatchSpec{ProducerID: p.id, ProducerEpoch: p.epoch, Transactional: true}
 		do(c, txnProduce(12, p.tid, "t", 0, batchOf(t, spec, 1, 1)))
 		began, throttled := time.Now(), int32(0)
-		code, message, millis := c.offer("t")
-		for ; code == 0; code, message, millis = c.offer("t") {
+		code, message, millis := c.tryProduce("t")
+		for ; code == 0; code, message, millis = c.tryProduce("t") {
 			throttled += millis
 		}
 		if code != kerr.KafkaStorageError.Code ||
@@ -175,7 +175,7 @@ func TestBudgetOnADiskThatOthersFill(t *testing.T) {
 		log := n.replicas.Get("t", 0)
 		otherFile(t, n.fs, 11<<20)
 		time.Sleep(10 * time.Second)
-		code, message, _ := c.offer("t")
+		code, message, _ := c.tryProduce("t")
 		if code == 0 || !strings.Contains(message, "Other files") || log.Offsets().Start != 0 {
 			t.Fatalf("error %d: %s; %+v", code, message, log.Offsets())
 		}
@@ -186,14 +186,14 @@ func TestBudgetOnADiskThatOthersFill(t *testing.T) {
 			info, _ := n.fs.Stat("/other")
 			otherFile(t, n.fs, info.Size()+free)
 			time.Sleep(time.Minute)
-			c.offer("t")
+			c.tryProduce("t")
 		}
 		if size := log.Size(); size < budgetDisk*33/100 || size > budgetDisk*37/100 {
 			t.Errorf("%d bytes are left, want 45%% of the budget", size)
 		}
 		otherFile(t, n.fs, 0)
 		time.Sleep(2 * time.Second)
-		c.offer("t") // its refusal starts a pass
+		c.tryProduce("t") // its refusal starts a pass
 		c.fill("t", 1<<20)
 	})
 }
@@ -240,7 +240,7 @@ func TestBudgetDeletionIsCheckedUnderTheLock(t *testing.T) {
 		expect("in an open transaction", 0, 1, true, false)
 		p.end(c, true)
 		space.Roll(1, time.Now())
-		c.offer("t")
+		c.tryProduce("t")
 		expect("not the first", 1, 2, true, false)
 		expect("other offsets", 0, 2, true, false)
 		expect("kept", 0, 1, false, false)
@@ -359,7 +359,7 @@ func TestFollowerPausesBeforeItsDiskIsFull(t *testing.T) {
 			t.Fatal("the follower stopped at its budget")
 		}
 		for range 32 {
-			leader.offer("t") // times out until the follower has left the ISR
+			leader.tryProduce("t") // times out until the follower has left the ISR
 		}
 		_, free, _ := small.fs.Usage("/")
 		if slices.Contains(c.partition("t", 0).ISR, 3) || free < budgetBatch ||

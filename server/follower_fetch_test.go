@@ -156,7 +156,7 @@ func TestLongPollsEndWhenLeadershipMoves(t *testing.T) {
 func TestOnlyAValidFetchAcknowledges(t *testing.T) {
 	withScriptedFollower(t, func(t *testing.T, f *scriptedFollower, producer *client) {
 		producer.produceToLeader(0)
-		for name, spoil := range map[string]func(*kmsg.FetchRequest){
+		for name, invalidate := range map[string]func(*kmsg.FetchRequest){
 			"broker epoch": func(r *kmsg.FetchRequest) { r.ReplicaState.Epoch-- },
 			"leader epoch": func(r *kmsg.FetchRequest) {
 				r.Topics[0].Partitions[0].CurrentLeaderEpoch++
@@ -168,7 +168,7 @@ func TestOnlyAValidFetchAcknowledges(t *testing.T) {
 			},
 		} {
 			req := f.request(0, 1, 0)
-			spoil(req)
+			invalidate(req)
 			do(f.client, req)
 			if hw := f.s.replicas.Get("t", 0).Offsets().HW; hw != 0 {
 				t.Fatalf("%s: high watermark %d", name, hw)

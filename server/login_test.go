@@ -92,7 +92,7 @@ var loginRequests = map[string]kmsg.Request{
 	"first":      saslMessage(2, "n,,n=sam,r=abc"),
 	"token":      saslMessage(2, "n,,n=id,r=abc,tokenauth=true"),
 	"proof":      saslMessage(2, "c=biws,r=abc,p=AAAA"),
-	// The token ends at the second second of a synctest bubble.
+	// The token expires two seconds into a synctest bubble.
 	"bearer": saslMessage(2, "n,,\x01auth=Bearer eyJhbGciOiJub25lIn0."+
 		"eyJzdWIiOiJhIiwiZXhwIjo5NDY2ODQ4MDJ9.\x01\x01"),
 	"forged":  saslMessage(2, "n,,\x01auth=Bearer e30.e30.\x01\x01"),
@@ -363,7 +363,7 @@ func (c *replayConn) Read(b []byte) (int, error)  { return c.input.Read(b) }
 func (c *replayConn) Write(b []byte) (int, error) { return c.output.Write(b) }
 
 // FuzzBeforeLogin sends bytes to a SASL and to a TLS listener. The passwords of the seeds are wrong
-// and their tokens lack the required scope, so nobody may get in.
+// and their tokens lack the required scope, so no login may succeed.
 func FuzzBeforeLogin(f *testing.F) {
 	for _, script := range loginScripts {
 		var input []byte

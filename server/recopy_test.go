@@ -28,7 +28,7 @@ func (c *testCluster) offsetsOn(id int32) (offsets []int64) {
 	return offsets
 }
 
-func TestReplicaThatWasAwayDropsADeletedKey(t *testing.T) {
+func TestRestartedReplicaDropsADeletedKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, "log.cleaner.backoff.ms=200")
 		c.createTopic("t", allReplicas[:1], "cleanup.policy=compact", "segment.ms=500",

@@ -13,19 +13,19 @@ import (
 	"oncelog/protocol/report"
 )
 
-// Every node is entered and every node is asked, by a user without rights and by one who has them
-// from one address only.
+// Requests enter at every node and target every node. One user has no rights, and the other has
+// them from one address only.
 func TestUserHasOnlyItsOwnRightsOnEveryNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, append(securedCluster(t), "create.topics=t:3:1")...)
-		desk, elsewhere := netip.MustParseAddr("192.0.2.7"), netip.MustParseAddr("192.0.2.8")
+		allowedIP, otherIP := netip.MustParseAddr("192.0.2.7"), netip.MustParseAddr("192.0.2.8")
 		grant := &kmsg.CreateACLsRequest{Version: 3}
 		for kind, name := range map[kmsg.ACLResourceType]string{
 			kmsg.ACLResourceTypeTopic: "t", kmsg.ACLResourceTypeCluster: "kafka-cluster",
 		} {
 			grant.Creations = append(grant.Creations, kmsg.CreateACLsRequestCreation{
 				ResourceType: kind, ResourceName: name, Principal: "User:carol",
-				Host:                desk.String(),
+				Host:                allowedIP.String(),
 				ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
 				Operation:           kmsg.ACLOperationAll,
 				PermissionType:      kmsg.ACLPermissionTypeAllow,
@@ -47,15 +47,15 @@ func TestUserHasOnlyItsOwnRightsOnEveryNode(t *testing.T) {
 					kerr.ClusterAuthorizationFailed.Code,
 				}
 				for user, want := range map[User][3]int16{
-					node.As("User:alice", desk): denied, node.As("", desk): denied,
-					node.As("User:carol", elsewhere): denied,
-					node.As("User:carol", desk):      {0, 0, kerr.UnsupportedVersion.Code},
+					node.As("User:alice", allowedIP): denied, node.As("", allowedIP): denied,
+					node.As("User:carol", otherIP):   denied,
+					node.As("User:carol", allowedIP): {0, 0, kerr.UnsupportedVersion.Code},
 				} {
-					if got := readChangeAndAsk(t, user, to, led[to]); got != want {
+					if got := fetchAlterAndReport(t, user, to, led[to]); got != want {
 						t.Errorf("%+v through %d at %d: codes %v", user.client, entry, to, got)
 					}
 				}
-				_, err := node.As("nobody", desk).Request(t.Context(), to, grant)
+				_, err := node.As("nobody", allowedIP).Request(t.Context(), to, grant)
 				if !errors.Is(err, kerr.PrincipalDeserializationFailure) {
 					t.Errorf("a malformed principal through %d at %d: %v", entry, to, err)
 				}
@@ -75,8 +75,8 @@ func TestUserHasOnlyItsOwnRightsOnEveryNode(t *testing.T) {
 	})
 }
 
-// readChangeAndAsk returns the codes of a fetch, a change of the topic and an unknown report.
-func readChangeAndAsk(t *testing.T, u User, node, partition int32) [3]int16 {
+// fetchAlterAndReport returns the codes of a fetch, a change of the topic and an unknown report.
+func fetchAlterAndReport(t *testing.T, u User, node, partition int32) [3]int16 {
 	t.Helper()
 	send := func(req kmsg.Request) kmsg.Response {
 		resp, err := u.Request(t.Context(), node, req)

@@ -21,8 +21,8 @@ type queue struct {
 	id     [16]byte
 }
 
-// queueTest runs test in a bubble, with a topic of two partitions. Unless configs say otherwise,
-// the group starts at the earliest offset.
+// queueTest runs test in a bubble, with a topic of two partitions. Unless configs override it, the
+// group starts at the earliest offset.
 func queueTest(t *testing.T, configs []string, test func(*queue), settings ...string) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startInMemory(t, append(settings, "share.coordinator.state.topic.num.partitions=1")...)
@@ -77,7 +77,7 @@ func (q *queue) after(d time.Duration, call func() string, want string) {
 // counts returns the queue counts of partition 0.
 func (q *queue) counts() string {
 	synctest.Wait()
-	req := (&sharer{id: q.id}).ackRequest("")
+	req := (&shareMember{id: q.id}).ackRequest("")
 	req.MemberID = nil
 	protocol.AskQueueCounts(req)
 	p := do(q.client, req).Topics[0].Partitions[0]
@@ -87,26 +87,27 @@ func (q *queue) counts() string {
 	return fmt.Sprint("error ", p.ErrorCode)
 }
 
-// A sharer is a member with its own connection. It uses partition 0 unless a request is edited.
-type sharer struct {
+// A shareMember is a member with its own connection. It uses partition 0 unless a request is
+// edited.
+type shareMember struct {
 	*client
 	id    [16]byte
 	name  string
 	epoch int32 // of the next request
 }
 
-func (q *queue) member(name string) *sharer {
-	return &sharer{client: dial(q.t, q.server), id: q.id, name: name}
+func (q *queue) member(name string) *shareMember {
+	return &shareMember{client: dial(q.t, q.server), id: q.id, name: name}
 }
 
 // at sets the next session epoch.
-func (m *sharer) at(epoch int32) *sharer {
+func (m *shareMember) at(epoch int32) *shareMember {
 	m.epoch = epoch
 	return m
 }
 
 // ackRequest takes batches such as "0-3:1 4-5:23", with a digit for each type.
-func (m *sharer) ackRequest(acks string) *kmsg.ShareAcknowledgeRequest {
+func (m *shareMember) ackRequest(acks string) *kmsg.ShareAcknowledgeRequest {
 	var p kmsg.ShareAcknowledgeRequestTopicPartition
 	for text := range strings.FieldsSeq(acks) {
 		var b kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch
@@ -127,7 +128,7 @@ func (m *sharer) ackRequest(acks string) *kmsg.ShareAcknowledgeRequest {
 }
 
 // ack returns the top-level error of a ShareAcknowledge, or else that of the partition.
-func (m *sharer) ack(acks string, edits ...func(*kmsg.ShareAcknowledgeRequest)) string {
+func (m *shareMember) ack(acks string, edits ...func(*kmsg.ShareAcknowledgeRequest)) string {
 	req := m.ackRequest(acks)
 	for _, edit := range edits {
 		edit(req)
@@ -149,7 +150,7 @@ type shareEdit = func(*kmsg.ShareFetchRequest)
 func withAcks(acks string) shareEdit {
 	return func(req *kmsg.ShareFetchRequest) {
 		p := &req.Topics[0].Partitions[0]
-		parsed := new(sharer).ackRequest(acks).Topics[0].Partitions[0]
+		parsed := new(shareMember).ackRequest(acks).Topics[0].Partitions[0]
 		for _, b := range parsed.AcknowledgementBatches {
 			p.AcknowledgementBatches = append(p.AcknowledgementBatches,
 				kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch(b))
@@ -169,7 +170,7 @@ func withRecords(n int32) shareEdit { return func(r *kmsg.ShareFetchRequest) { r
 
 func withWait(n int32) shareEdit { return func(r *kmsg.ShareFetchRequest) { r.MaxWaitMillis = n } }
 
-func (m *sharer) fetchRequest(edits ...shareEdit) *kmsg.ShareFetchRequest {
+func (m *shareMember) fetchRequest(edits ...shareEdit) *kmsg.ShareFetchRequest {
 	req := &kmsg.ShareFetchRequest{
 		Version: 2, GroupID: new("g"), MemberID: &m.name, ShareSessionEpoch: m.epoch,
 		MaxWaitMillis: 5000, MinBytes: 1, MaxBytes: 1 << 20, MaxRecords: 500, BatchSize: 500,
@@ -183,7 +184,7 @@ func (m *sharer) fetchRequest(edits ...shareEdit) *kmsg.ShareFetchRequest {
 }
 
 // poll sends a ShareFetch, and returns a function that awaits and formats its response.
-func (m *sharer) poll(edits ...shareEdit) func() string {
+func (m *shareMember) poll(edits ...shareEdit) func() string {
 	req := m.fetchRequest(edits...)
 	correlation := m.send(req)
 	synctest.Wait()
@@ -192,7 +193,7 @@ func (m *sharer) poll(edits ...shareEdit) func() string {
 	}
 }
 
-func (m *sharer) fetch(edits ...shareEdit) string { return m.poll(edits...)() }
+func (m *shareMember) fetch(edits ...shareEdit) string { return m.poll(edits...)() }
 
 // formatShareFetch lists each partition with its errors, its acquired ranges and their delivery
 // counts, and in brackets the offsets of its batches.
@@ -234,8 +235,8 @@ func formatBatchRange(records []byte) (out string) {
 	return out
 }
 
-// letters returns the records of a dead letter topic's partition 0.
-func letters(c *client, topic string) string {
+// deadLetters returns the records of a dead-letter topic's partition 0.
+func deadLetters(c *client, topic string) string {
 	synctest.Wait()
 	var rows []string
 	records := do(c, fetchRequest(12, topic, 0, 0)).Topics[0].Partitions[0].RecordBatches

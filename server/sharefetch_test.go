@@ -146,10 +146,10 @@ func TestShareFetchWaitsForRecords(t *testing.T) {
 		q.after(15*time.Second, b.poll(withWait(30000)), "p0 0-0x2 [0-1]")
 		q.is(a.ack("0-0:1"), "121")
 
-		plenty := func(r *kmsg.ShareFetchRequest) { r.MinBytes = 1000 }
+		withMinBytes := func(r *kmsg.ShareFetchRequest) { r.MinBytes = 1000 }
 		q.fill(1)
-		q.after(5*time.Second, a.poll(plenty), "p0 2-2x1 [2-2]")
-		waiting = a.poll(plenty)
+		q.after(5*time.Second, a.poll(withMinBytes), "p0 2-2x1 [2-2]")
+		waiting = a.poll(withMinBytes)
 		q.fill(1, 50)
 		q.after(0, waiting, "p0 3-53x1 [3-53]")
 
@@ -263,13 +263,14 @@ func TestDeadLetters(t *testing.T) {
 		m.fetch()
 		q.is(m.ack("0-4:32122"), "0")
 		want := "/0 topic=t partition=0 offset=0 group=g delivery.count=1" + rejected
-		q.is(letters(q.client, "dlq.g"), want)
+		q.is(deadLetters(q.client, "dlq.g"), want)
 
-		// Each letter needs a batch of its own, and the last record is too large to copy.
+		// Each dead-letter record needs a batch of its own, and the last record is too large to
+		// copy.
 		q.configure("errors.deadletterqueue.copy.record.enable=true")
 		q.is(m.fetch(), "p0 1-1x2 3-4x2 [0-4]")
 		m.conn.Close()
-		q.is(letters(q.client, "dlq.g"), want+
+		q.is(deadLetters(q.client, "dlq.g"), want+
 			"\nkey-1/10 topic=t partition=0 offset=1 group=g delivery.count=2"+exceeded+
 			"\nkey-3/10 topic=t partition=0 offset=3 group=g delivery.count=2"+exceeded+
 			"\n/0 topic=t partition=0 offset=4 group=g delivery.count=2"+exceeded)
@@ -277,7 +278,7 @@ func TestDeadLetters(t *testing.T) {
 	})
 }
 
-func TestDeadLetterQueueMustConsent(t *testing.T) {
+func TestDeadLetterTopicMustOptIn(t *testing.T) {
 	queueTest(t, nil, func(q *queue) {
 		q.createTopic("dead", 1, optIn)
 		q.createTopic("dlq.plain", 1)
@@ -288,7 +289,7 @@ func TestDeadLetterQueueMustConsent(t *testing.T) {
 			m.fetch()
 			q.is(m.ack(acks), "0")
 			time.Sleep(time.Second)
-			return letters(q.client, name)
+			return deadLetters(q.client, name)
 		}
 		q.is(reject("dead", "0-0:3")+reject("dlq.plain", "1-1:3")+reject("dlq.new", "2-2:3"), "")
 		q.is(q.counts(), "{Start:3 End:3 Waiting:0 Locked:0 Retried:0 Dying:0 Done:0}")
@@ -314,7 +315,7 @@ func TestShareVersionSwitchesDeliveryOff(t *testing.T) {
 		m := q.member("m")
 		m.fetch()
 		level(1, 2)
-		q.is(m.ack("0-0:3")+letters(q.client, "dlq.g"), "0")
+		q.is(m.ack("0-0:3")+deadLetters(q.client, "dlq.g"), "0")
 		level(0, 2)
 		q.is(m.fetch()+", "+m.ack(""), "error 35, error 35")
 		level(2, 1)
@@ -323,7 +324,7 @@ func TestShareVersionSwitchesDeliveryOff(t *testing.T) {
 	})
 }
 
-// The share partition is on node 1 and then on node 2. Its dead letter queue is on node 3.
+// The share partition is on node 1 and then on node 2. Its dead-letter queue is on node 3.
 func TestSharePartitionMovesWithItsLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, "share.coordinator.state.topic.num.partitions=1")
@@ -333,25 +334,26 @@ func TestSharePartitionMovesWithItsLeader(t *testing.T) {
 		q.initialize(0, 1, 0)
 		q.configure("errors.deadletterqueue.topic.name=dlq.g")
 		q.fill(12)
-		a, b := &sharer{client: c.client(1), id: id, name: "a"}, &sharer{c.client(2), id, "b", 0}
+		a := &shareMember{client: c.client(1), id: id, name: "a"}
+		b := &shareMember{c.client(2), id, "b", 0}
 		q.after(0, b.poll(), "p0 errors 6/0 leader 1 at 127.0.0.1")
 		q.is(b.ack("0-0:1"), "6 leader 1 at 127.0.0.1")
 		q.is(a.fetch(), "p0 0-11x1 [0-11]")
 		q.is(a.ack("0-1:1 4-5:2 6-6:3"), "0")
 		time.Sleep(time.Second)
 		letter := "/0 topic=t partition=0 offset=6 group=g delivery.count=1" + rejected
-		q.is(letters(c.client(3), "dlq.g"), letter)
+		q.is(deadLetters(c.client(3), "dlq.g"), letter)
 
 		c.isolate(1)
 		c.await("a new leader", func() bool { return c.partition("t", 0).Leader == 2 })
 		q.is(b.fetch(withWait(30000)), "p0 2-3x1 4-5x2 7-11x1 [0-11]")
 		q.is(a.ack("2-3:1"), "15")
-		q.is(letters(c.client(3), "dlq.g"), letter)
+		q.is(deadLetters(c.client(3), "dlq.g"), letter)
 		c.heal(1)
 	})
 }
 
-// The old leader has records that it never handed out, and does not know that it is deposed.
+// The old leader has records that it never delivered, and does not know that it is deposed.
 func TestDeposedLeaderDeliversNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, "share.coordinator.state.topic.num.partitions=1")
@@ -359,7 +361,7 @@ func TestDeposedLeaderDeliversNothing(t *testing.T) {
 		q := &queue{client: c.client(1), server: c.nodes[1].Server, id: id}
 		q.initialize(0, 1, 0)
 		q.fill(2, 2, 2)
-		a, b := &sharer{c.client(1), id, "a", 0}, &sharer{c.client(2), id, "b", 0}
+		a, b := &shareMember{c.client(1), id, "a", 0}, &shareMember{c.client(2), id, "b", 0}
 		q.is(a.fetch(withRecords(2)), "p0 0-1x1 [0-1]")
 		time.Sleep(shareLease)
 		q.is(a.fetch(withRecords(2), withWait(0)), "p0 2-3x1 [2-3]") // waits for its lease
@@ -391,7 +393,7 @@ func TestShareFetchCountsAgainstTheFetchQuota(t *testing.T) {
 func TestQueueCountsNeedTheRightToDescribe(t *testing.T) {
 	s, _ := startGuarded(t, withAuthorizer)
 	grant(t, s, security.Anonymous, kmsg.ACLOperationCreate, "t")
-	m := &sharer{client: dial(t, s), name: "m"}
+	m := &shareMember{client: dial(t, s), name: "m"}
 	m.id = m.createTopic("t", 1)
 	equal(t, "no right", m.ack("", protocol.AskQueueCounts), "error 30")
 	acl := topicACL(security.Anonymous, kmsg.ACLOperationDescribe, "g")

@@ -23,8 +23,8 @@ var fewShareShards = []string{
 	"share.coordinator.state.topic.num.partitions=3", "group.share.assignment.interval.ms=0",
 }
 
-// shareBeat sends a heartbeat of member a of group g. A join subscribes to t.
-func (c *client) shareBeat(epoch int32) *kmsg.ShareGroupHeartbeatResponse {
+// shareHeartbeat sends a heartbeat of member a of group g. A join subscribes to t.
+func (c *client) shareHeartbeat(epoch int32) *kmsg.ShareGroupHeartbeatResponse {
 	req := &kmsg.ShareGroupHeartbeatRequest{
 		Version: 1, GroupID: "g", MemberID: "a", MemberEpoch: epoch,
 	}
@@ -121,7 +121,7 @@ func TestPersisterOnEveryNode(t *testing.T) {
 	})
 }
 
-// An isolated coordinator still takes itself for the leader, while its successor accepts writes.
+// An isolated coordinator still acts as the leader, while its successor accepts writes.
 func TestDeposedShareCoordinatorReturnsNoState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, fewShareShards...)
@@ -161,12 +161,12 @@ func TestShareGroupSurvivesEveryNode(t *testing.T) {
 		c.client(1).findCoordinator()
 		first := c.shareGroupNode()
 		c.latency.Store(int64(10 * time.Millisecond))
-		epoch := c.client(first).shareBeat(0).MemberEpoch
+		epoch := c.client(first).shareHeartbeat(0).MemberEpoch
 		c.kill(first)
 		c.latency.Store(0)
 		assigned := ""
 		beat := func() bool {
-			resp := c.client(c.shareGroupNode()).shareBeat(epoch)
+			resp := c.client(c.shareGroupNode()).shareHeartbeat(epoch)
 			if resp.ErrorCode != 0 {
 				t.Fatalf("heartbeat: %+v", resp)
 			}
@@ -204,7 +204,7 @@ func TestShareGroupSurvivesEveryNode(t *testing.T) {
 			c.start(node)
 		}
 		client := c.client(c.shareGroupNode())
-		client.shareBeat(-1)
+		client.shareHeartbeat(-1)
 		equal(t, "alter", client.alterShareOffsets(5, 0, 1), "[0 0 0 0]")
 		equal(t, "altered", client.shareOffsets(), "t/0=5+0 t/1=0+5 t/2=1+4")
 		deleted := do(client, &kmsg.DeleteGroupsRequest{Groups: []string{"g"}}).Groups[0]
@@ -276,7 +276,7 @@ func TestShareGroupsNeedTheirFeature(t *testing.T) {
 	setLevel(0)
 	described := do(c, &kmsg.ShareGroupDescribeRequest{Version: 1, GroupIDs: []string{"g"}})
 	deleted := do(c, &kmsg.DeleteShareGroupOffsetsRequest{GroupID: "g"})
-	equal(t, "disabled", fmt.Sprintln(c.shareBeat(0).ErrorCode, described.Groups[0].ErrorCode,
+	equal(t, "disabled", fmt.Sprintln(c.shareHeartbeat(0).ErrorCode, described.Groups[0].ErrorCode,
 		c.shareOffsets(), c.alterShareOffsets(1), deleted.ErrorCode), "35 35 !35 [35] 35\n")
 	setLevel(1)
 	equal(t, "enabled", c.shareOffsets(), "t/0=0+0")

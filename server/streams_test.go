@@ -15,7 +15,7 @@ import (
 
 // streamsJoin returns the first heartbeat of an application that reads t and has the given stores.
 func streamsJoin(member string, changelogs ...kmsg.TopicInfo) *kmsg.StreamsGroupHeartbeatRequest {
-	req := streamsBeat(member, 0)
+	req := streamsHeartbeat(member, 0)
 	req.RebalanceTimeoutMillis, req.ProcessID = 60_000, &member
 	req.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{
 		Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{
@@ -25,8 +25,10 @@ func streamsJoin(member string, changelogs ...kmsg.TopicInfo) *kmsg.StreamsGroup
 	return req
 }
 
-// streamsBeat returns a heartbeat that reports the given active tasks.
-func streamsBeat(member string, epoch int32, active ...int32) *kmsg.StreamsGroupHeartbeatRequest {
+// streamsHeartbeat returns a heartbeat that reports the given active tasks.
+func streamsHeartbeat(
+	member string, epoch int32, active ...int32,
+) *kmsg.StreamsGroupHeartbeatRequest {
 	req := kmsg.NewPtrStreamsGroupHeartbeatRequest()
 	req.Version, req.Group, req.MemberID, req.MemberEpoch = 1, routedID, member, epoch
 	none := []kmsg.TaskIDs{}
@@ -37,7 +39,7 @@ func streamsBeat(member string, epoch int32, active ...int32) *kmsg.StreamsGroup
 	return req
 }
 
-func formatStreamsBeat(resp *kmsg.StreamsGroupHeartbeatResponse) string {
+func formatStreamsHeartbeat(resp *kmsg.StreamsGroupHeartbeatResponse) string {
 	s := fmt.Sprint("epoch ", resp.MemberEpoch)
 	for _, t := range resp.ActiveTasks {
 		s += fmt.Sprint(" ", t.Partitions)
@@ -53,20 +55,21 @@ var streamsAtOnce = []string{
 }
 
 // startStreamsCluster returns a cluster with the topic t whose group coordinator is not the active
-// controller. The client's guide is the node that is neither.
+// controller. The client's bootstrap node is the node that is neither.
 func startStreamsCluster(t *testing.T) (c routingClient, coordinator int32) {
 	c.testCluster = startCluster(t, streamsAtOnce...)
 	c.createTopic("t", allReplicas)
 	active := c.controller()
-	coordinator, guide := active%3+1, (active+1)%3+1
-	c.createTopic(offsetsTopic, [][]int32{{coordinator, guide, active}}, "cleanup.policy=compact")
-	c.guide = c.nodes[guide].Server
+	coordinator, bootstrap := active%3+1, (active+1)%3+1
+	c.createTopic(offsetsTopic, [][]int32{{coordinator, bootstrap, active}},
+		"cleanup.policy=compact")
+	c.bootstrap = c.nodes[bootstrap].Server
 	return c, coordinator
 }
 
 func (c routingClient) streams(req *kmsg.StreamsGroupHeartbeatRequest) string {
 	c.t.Helper()
-	return formatStreamsBeat(retry(c, offsetsTopic, 0, req,
+	return formatStreamsHeartbeat(retry(c, offsetsTopic, 0, req,
 		func(r *kmsg.StreamsGroupHeartbeatResponse) int16 { return r.ErrorCode }))
 }
 
@@ -84,18 +87,18 @@ func TestStreamsGroupSurvivesItsCoordinator(t *testing.T) {
 				c.await("the changelog", func() bool {
 					return c.nodes[coordinator].node.Image().Topic("store") != nil
 				})
-				equal(t, "ready", c.streams(streamsBeat("a", 2)), "epoch 3 [0 1 2]")
+				equal(t, "ready", c.streams(streamsHeartbeat("a", 2)), "epoch 3 [0 1 2]")
 				equal(t, "second", c.streams(streamsJoin("b", store)), "epoch 4")
-				equal(t, "revoke", c.streams(streamsBeat("a", 3, 0, 1, 2)), "epoch 3 [0 1]")
+				equal(t, "revoke", c.streams(streamsHeartbeat("a", 3, 0, 1, 2)), "epoch 3 [0 1]")
 
 				lose(c.testCluster, coordinator)
-				equal(t, "waiting", c.streams(streamsBeat("b", 4)), "epoch 4")
-				equal(t, "revoked", c.streams(streamsBeat("a", 3, 0, 1)), "epoch 4")
-				equal(t, "handed over", c.streams(streamsBeat("b", 4)), "epoch 4 [2]")
+				equal(t, "waiting", c.streams(streamsHeartbeat("b", 4)), "epoch 4")
+				equal(t, "revoked", c.streams(streamsHeartbeat("a", 3, 0, 1)), "epoch 4")
+				equal(t, "handed over", c.streams(streamsHeartbeat("b", 4)), "epoch 4 [2]")
 				time.Sleep(30 * time.Second)
-				equal(t, "alive", c.streams(streamsBeat("b", 4, 2)), "epoch 4")
+				equal(t, "alive", c.streams(streamsHeartbeat("b", 4, 2)), "epoch 4")
 				time.Sleep(30 * time.Second)
-				equal(t, "alone", c.streams(streamsBeat("b", 4, 2)), "epoch 5 [0 1 2]")
+				equal(t, "alone", c.streams(streamsHeartbeat("b", 4, 2)), "epoch 5 [0 1 2]")
 			})
 		})
 	}
@@ -110,13 +113,13 @@ func TestInternalTopicsWaitForTheMutationQuota(t *testing.T) {
 		synctest.Wait()
 		c.streams(streamsJoin("a", kmsg.TopicInfo{Topic: "one"}, kmsg.TopicInfo{Topic: "two"}))
 		time.Sleep(9 * time.Second)
-		equal(t, "throttled", c.streams(streamsBeat("a", 2)), "epoch 3: Internal topics are "+
+		equal(t, "throttled", c.streams(streamsHeartbeat("a", 2)), "epoch 3: Internal topics are "+
 			"missing: two; Creation failed: two ("+kerr.ThrottlingQuotaExceeded.Error()+").")
 		time.Sleep(2 * time.Second)
-		equal(t, "again", c.streams(streamsBeat("a", 3)),
+		equal(t, "again", c.streams(streamsHeartbeat("a", 3)),
 			"epoch 3: Internal topics are missing: two")
 		time.Sleep(time.Second)
-		equal(t, "ready", c.streams(streamsBeat("a", 3)), "epoch 4 [0 1 2]")
+		equal(t, "ready", c.streams(streamsHeartbeat("a", 3)), "epoch 4 [0 1 2]")
 	})
 }
 
@@ -124,16 +127,16 @@ func TestTasksOfAllStreamsGroupsAreLimited(t *testing.T) {
 	_, c, _ := startGroups(t, append(streamsAtOnce, "max.streams.tasks=5")...)
 	send := func(group string, req *kmsg.StreamsGroupHeartbeatRequest) string {
 		req.Group = group
-		return formatStreamsBeat(do(c, req))
+		return formatStreamsHeartbeat(do(c, req))
 	}
 	const full = "epoch 2: The topology has 2 tasks, and the broker has reached max.streams.tasks."
 	equal(t, "first", send("a", streamsJoin("m")), "epoch 2 [0 1]")
 	equal(t, "second", send("b", streamsJoin("m")), "epoch 2 [0 1]")
 	equal(t, "third", send("c", streamsJoin("m")), full)
-	equal(t, "a running one", send("b", streamsBeat("m", 2, 0, 1)), "epoch 2")
-	equal(t, "still", send("c", streamsBeat("m", 2)), full)
-	send("a", streamsBeat("m", -1))
-	equal(t, "with room", send("c", streamsBeat("m", 2)), "epoch 3 [0 1]")
+	equal(t, "a running one", send("b", streamsHeartbeat("m", 2, 0, 1)), "epoch 2")
+	equal(t, "still", send("c", streamsHeartbeat("m", 2)), full)
+	send("a", streamsHeartbeat("m", -1))
+	equal(t, "with room", send("c", streamsHeartbeat("m", 2)), "epoch 3 [0 1]")
 	equal(t, "returning", send("a", streamsJoin("m")), strings.Replace(full, "2", "4", 1))
 }
 
@@ -161,11 +164,11 @@ func TestStreamsGroupsCanBeSwitchedOff(t *testing.T) {
 			},
 		})
 	}
-	equal(t, "join", formatStreamsBeat(do(c, streamsJoin("a"))), "epoch 2 [0 1]")
+	equal(t, "join", formatStreamsHeartbeat(do(c, streamsJoin("a"))), "epoch 2 [0 1]")
 	setLevel(0)
 	check(c)
 	setLevel(1)
-	equal(t, "afterwards", formatStreamsBeat(do(c, streamsBeat("a", 2, 0, 1))), "epoch 2")
+	equal(t, "afterwards", formatStreamsHeartbeat(do(c, streamsHeartbeat("a", 2, 0, 1))), "epoch 2")
 }
 
 // A request repeats a group of 500 kB. Encoding that for each repetition would allocate 2 GB.
@@ -177,7 +180,7 @@ func TestRepeatedStreamsGroupIsMeasuredOnce(t *testing.T) {
 			Key: fmt.Sprint(i), Value: strings.Repeat("x", 32_000),
 		})
 	}
-	equal(t, "join", formatStreamsBeat(do(c, join)), "epoch 2 [0 1]")
+	equal(t, "join", formatStreamsHeartbeat(do(c, join)), "epoch 2 [0 1]")
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	names := slices.Repeat([]string{routedID}, 4000)

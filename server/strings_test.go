@@ -17,9 +17,9 @@ import (
 	"oncelog/protocol"
 )
 
-// plausible maps field names to values that pass a request's first checks. Other strings are "t",
+// validValues maps field names to values that pass a request's first checks. Other strings are "t",
 // the name of a topic.
-var plausible = map[string]any{
+var validValues = map[string]any{
 	"Acks": -1, "TimeoutMillis": 10000, "TransactionTimeoutMillis": 10000,
 	"SessionTimeoutMillis": 10,
 	"NumPartitions":        1, "ReplicationFactor": 1, "MemberID": "", "ReplicaID": -1,
@@ -39,7 +39,7 @@ func (f *stringFiller) fill(name string, v reflect.Value) {
 	if v.Kind() == reflect.String {
 		v.SetString("t")
 	}
-	if p := reflect.ValueOf(plausible[name]); p.Kind() == v.Kind() || p.CanInt() && v.CanInt() {
+	if p := reflect.ValueOf(validValues[name]); p.Kind() == v.Kind() || p.CanInt() && v.CanInt() {
 		v.Set(p.Convert(v.Type()))
 	}
 	if v.Type() == reflect.TypeFor[kmsg.ACLResourceType]() {

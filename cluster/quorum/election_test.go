@@ -48,19 +48,19 @@ func (v *testVoter) StoreLogs(logs []*raft.Log) error {
 type cutConn struct {
 	net.Conn
 	*testVoter
-	to   int32
-	born int32 // the value of resets
+	to         int32
+	generation int32 // the value of resets
 }
 
 func (c cutConn) Write(b []byte) (int, error) {
-	if c.cut.Load() || c.cutTo.Load() == c.to || c.resets.Load() != c.born {
+	if c.cut.Load() || c.cutTo.Load() == c.to || c.resets.Load() != c.generation {
 		return len(b), nil
 	}
 	return c.Conn.Write(b)
 }
 
 func (c cutConn) Read(b []byte) (int, error) {
-	for c.resets.Load() == c.born {
+	for c.resets.Load() == c.generation {
 		if n, err := c.Conn.Read(b); err != nil || !c.cut.Load() {
 			return n, err
 		}
@@ -131,21 +131,21 @@ func TestLateVoteRequestOfTheWinnerStartsNoElection(t *testing.T) {
 	})
 }
 
-// The voter with the first turn misses the end of the leader.
+// The voter with the first turn to campaign does not notice that the leader has died.
 func TestLastEntryOfALostLeaderCancelsNoTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		voters := startVoters(t)
 		id := voters[1].member.Load().Leader()
 		rest := slices.DeleteFunc([]int32{1, 2, 3}, func(other int32) bool { return other == id })
 		first, second := voters[rest[0]], voters[rest[1]]
-		blind := first.member.Load()
+		unaware := first.member.Load()
 		second.fsync.Store(int64(50 * time.Millisecond))
 		voters[id].member.Load().raft.Apply([]byte("x"), 0)
 		synctest.Wait()
 		first.cut.Store(true)
 		voters[id].member.Swap(nil).Disconnect()
-		if time.Sleep(time.Second / 2); blind.Leader() != rest[1] {
-			t.Errorf("the leader is %d, want %d", blind.Leader(), rest[1])
+		if time.Sleep(time.Second / 2); unaware.Leader() != rest[1] {
+			t.Errorf("the leader is %d, want %d", unaware.Leader(), rest[1])
 		}
 	})
 }
@@ -168,7 +168,7 @@ func TestVoterThatRefusesACandidateCampaigns(t *testing.T) {
 	})
 }
 
-// The old leader has the longest log, and can answer but not dial.
+// The old leader has the longest log, and can respond but not dial.
 func TestOneElectionSufficesOnSlowDisks(t *testing.T) {
 	for name, fsync := range map[string]struct{ leader, others time.Duration }{
 		"leader": {300 * time.Millisecond, 0},

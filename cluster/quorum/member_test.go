@@ -18,7 +18,8 @@ import (
 	"oncelog/protocol"
 )
 
-// openAlone returns voter 1 of three in term 1. The test speaks for the others, which are gone.
+// openAlone returns voter 1 of three in term 1. The test sends the messages of the others, which
+// are not running.
 func openAlone(t *testing.T, log raft.LogStore) *Member {
 	t.Helper()
 	return openWith(t, log, func(context.Context, int32) (net.Conn, error) {

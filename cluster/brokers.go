@@ -77,14 +77,14 @@ func (d *decider) register(r Registration) ([]record, error) {
 		Rack: r.Rack, Fenced: d.clustered, LogDirs: r.LogDirs,
 	}
 	records := append(d.format(r.ClusterID), brokerRecord{broker: b})
-	switch {
-	case d.clustered:
-		records = append(records, d.rejoin(&b, r.PreviousEpoch)...)
-	case old != nil:
+	if d.clustered {
+		return append(records, d.rejoin(&b, r.PreviousEpoch)...), nil
+	}
+	if old != nil {
 		records = append(records, restartRecord{b.ID})
 		records = append(records, d.electorWith(b.ID, &b).adapt(b.ID, lostNothing)...)
 	}
-	if !d.clustered && d.im.ClusterID != "" {
+	if d.im.ClusterID != "" {
 		records = append(records, d.enableFeatures(nil)...)
 	}
 	return records, nil
@@ -129,7 +129,7 @@ func (d *decider) allocateProducerIDs(
 func (c *Controller) Unregister(
 	ctx context.Context, req *kmsg.UnregisterBrokerRequest,
 ) *kmsg.UnregisterBrokerResponse {
-	wasVoter, err := c.forgetVoter(ctx, req.BrokerID)
+	wasVoter, err := c.voting.forget(ctx, req.BrokerID)
 	if err == nil {
 		err = c.proposeOrReject(ctx, func(d *decider) ([]record, error) {
 			if wasVoter && d.im.Broker(req.BrokerID) == nil {

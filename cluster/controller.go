@@ -121,8 +121,8 @@ type Controller struct {
 	machine   *fsm
 	stores    Stores
 	raft      *raft.Raft
-	voter     *voter         // nil on a clustered node
-	member    *quorum.Member // nil on a single node
+	voting    voting
+	member    *quorum.Member // nil on a single node, which serves no requests of other nodes
 	metrics   *metrics
 
 	proposals chan *proposal // unbuffered; senders block until it is received or they time out
@@ -132,6 +132,23 @@ type Controller struct {
 	// Owned by the controller's goroutine.
 	tokenLimitLogged time.Time
 	sessions         sessions
+}
+
+// voting is the part of a controller that differs between the only voter and one of several.
+type voting interface {
+	run(ctx context.Context) // is the controller's goroutine
+	close() error            // waits for run, whose context is done
+
+	voters() []int32
+	suspects() []quorum.Suspect
+	collectors() []prometheus.Collector
+	confirm(ctx context.Context) error // see Controller.Confirm
+	// forget frees the id of a dead node for one with another disk. It reports whether the id was
+	// taken.
+	forget(ctx context.Context, id int32) (wasVoter bool, err error)
+
+	prepare(d *decider)           // adds what the controller knows of the other nodes
+	committed(term, index uint64) // follows each entry that this node has committed
 }
 
 // proposal is a request that waits for a decision.
@@ -164,15 +181,14 @@ func Open(o Options) (*Controller, error) {
 	if o.Config.Clustered() {
 		open = c.openMember
 	}
-	run, err := open(ctx)
-	if err != nil {
+	if c.voting, err = open(ctx); err != nil {
 		cancel()
 		return nil, fmt.Errorf("metadata in %s: %w", o.Dir, err)
 	}
 	c.metrics = newMetrics(o.Registerer, c)
 	go func() {
 		defer close(c.stopped)
-		run()
+		c.voting.run(ctx)
 	}()
 	return c, nil
 }
@@ -195,12 +211,8 @@ func (c *Controller) Changed() <-chan struct{} { return c.publisher.nextChange()
 // Close stops the controller. Waiting requests fail with NOT_CONTROLLER.
 func (c *Controller) Close() error {
 	c.stop()
-	if c.member != nil {
-		return c.closeMember()
-	}
-	<-c.stopped
 	c.metrics.close()
-	return c.voter.close()
+	return c.voting.close()
 }
 
 // reportFailure calls Options.Failed if the stores have failed permanently.
@@ -228,10 +240,8 @@ func (c *Controller) publishLeader(id int32) {
 
 // lead processes proposals until ctx is done, a write fails or another node leads. The outcome of a
 // failed write is unknown until the next barrier.
-func (c *Controller) lead(ctx context.Context, term uint64) error {
+func (c *Controller) lead(ctx context.Context, term uint64, duties *duties) error {
 	var sweep <-chan time.Time
-	duties := c.newDuties()
-	defer duties.timer.Stop()
 	for {
 		if sweep == nil {
 			sweep = c.nextSweep()
@@ -251,7 +261,7 @@ func (c *Controller) lead(ctx context.Context, term uint64) error {
 			p = newProposal(duties.decide)
 		case <-duties.imageChanged:
 			p = newProposal(duties.decide)
-		case <-duties.timer.C:
+		case <-duties.due:
 			p = newProposal(duties.decide)
 		}
 		if err := c.commitBatch(term, c.collectBatch(p)); err != nil {
@@ -284,12 +294,9 @@ func (c *Controller) commitBatch(term uint64, ps []*proposal) error {
 	start := time.Now()
 	d := decider{
 		im: c.Image(), static: c.options.Config, nodeID: c.options.NodeID, newID: newTopicID,
-		checkConfig: c.options.CheckConfig,
-		clustered:   c.member != nil, index: int64(c.raft.LastIndex()) + 1,
+		checkConfig: c.options.CheckConfig, index: int64(c.raft.LastIndex()) + 1,
 	}
-	if d.clustered {
-		d.sessions, d.suspects = &c.sessions, c.member.Suspects()
-	}
+	c.voting.prepare(&d)
 	var all []record
 	results := make([]error, len(ps))
 	err := c.machine.Err()
@@ -306,7 +313,7 @@ func (c *Controller) commitBatch(term uint64, ps []*proposal) error {
 	abdicate := false
 	if checkSpace := c.stores.Room; err == nil && len(all) > 0 && checkSpace != nil {
 		err = checkSpace()
-		abdicate = err != nil && c.member != nil // another voter can take over
+		abdicate = err != nil && len(c.voting.voters()) > 1 // another voter can take over
 	}
 	if err == nil && len(all) > 0 {
 		f := c.raft.Apply(encodeEntry(term, all), 0)
@@ -314,8 +321,8 @@ func (c *Controller) commitBatch(term uint64, ps []*proposal) error {
 			abdicate = true
 		} else if applyErr, ok := f.Response().(error); ok {
 			err, abdicate = applyErr, true
-		} else if c.member != nil {
-			c.member.Announce(term, f.Index())
+		} else {
+			c.voting.committed(term, f.Index())
 		}
 		c.metrics.observeWrite(time.Since(start))
 	}

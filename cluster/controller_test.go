@@ -139,10 +139,10 @@ func TestSnapshotReplacesLog(t *testing.T) {
 	for i := range 3 {
 		createCodes(c, t.Context(), fmt.Sprint("before", i))
 	}
-	if err := c.voter.raft.Snapshot().Error(); err != nil {
+	if err := c.raft.Snapshot().Error(); err != nil {
 		t.Fatal(err)
 	}
-	s := c.voter.stores.Stable.(*raftstore.Store)
+	s := c.stores.Stable.(*raftstore.Store)
 	last, _ := s.LastIndex()
 	if err := s.DeleteRange(1, last); err != nil {
 		t.Fatal(err)
@@ -163,7 +163,7 @@ func TestStaleTermIsIgnored(t *testing.T) {
 	defer mustClose(t, c)
 	mustRegister(t, c, 1)
 	before := describe(c.Image())
-	f := c.voter.raft.Apply(encodeEntry(c.voter.raft.CurrentTerm()-1, []record{
+	f := c.raft.Apply(encodeEntry(c.raft.CurrentTerm()-1, []record{
 		topicRecord{"stale", [16]byte{1}, nil},
 	}), 0)
 	if err := f.Error(); err != nil {
@@ -419,11 +419,11 @@ func TestStoreFailureIsReported(t *testing.T) {
 	defer mustClose(t, c)
 	mustRegister(t, c, 1)
 	// bbolt rejects the empty key, so the next transaction fails.
-	noError(t, c.voter.stores.Stable.Set(nil, []byte("x")))
+	noError(t, c.stores.Stable.Set(nil, []byte("x")))
 	if code := createCodes(c, t.Context(), "a")[0]; code == 0 {
 		t.Error("topic was created after the store failed")
 	}
-	if err := <-failed; err == nil || err != c.voter.stores.Err() {
+	if err := <-failed; err == nil || err != c.stores.Err() {
 		t.Errorf("Failed received %v", err)
 	}
 }

@@ -31,9 +31,9 @@ const (
 func populatedDir(t testing.TB) (dir string, im *Image) {
 	dir = t.TempDir()
 	c := mustOpen(t, Options{Dir: dir})
-	conf := c.voter.raft.ReloadableConfig()
+	conf := c.raft.ReloadableConfig()
 	conf.TrailingLogs = 2
-	noError(t, c.voter.raft.ReloadConfig(conf))
+	noError(t, c.raft.ReloadConfig(conf))
 	mustRegister(t, c, 1)
 	for i := range 80 {
 		partitions := 1
@@ -46,7 +46,7 @@ func populatedDir(t testing.TB) (dir string, im *Image) {
 			Partitions: make([]AdoptedPartition, partitions),
 		}}}))
 		if i == 5 || i == 10 || i == 40 {
-			noError(t, c.voter.raft.Snapshot().Error())
+			noError(t, c.raft.Snapshot().Error())
 		}
 	}
 	mustClose(t, c)
@@ -238,7 +238,7 @@ func TestOrdinaryStartLogsNothing(t *testing.T) {
 		})
 		noError(t, err)
 		mustRegister(t, c, 2)
-		noError(t, c.voter.raft.Snapshot().Error())
+		noError(t, c.raft.Snapshot().Error())
 		if mustClose(t, c); log.Len() > 0 {
 			t.Error(log.String())
 		}

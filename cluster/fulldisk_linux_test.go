@@ -22,7 +22,7 @@ func TestFullDiskKeepsLeadership(t *testing.T) {
 	dir := filepath.Join(disk, "raft")
 	c := mustOpen(t, Options{Dir: dir, Failed: func(err error) { t.Error("store failed:", err) }})
 	mustRegister(t, c, 1)
-	term := c.voter.raft.CurrentTerm()
+	term := c.raft.CurrentTerm()
 	free := clustertest.FillDisk(t, disk)
 	created := 0
 	create := func() error {
@@ -44,9 +44,9 @@ func TestFullDiskKeepsLeadership(t *testing.T) {
 			frees = append(frees, clustertest.FillDisk(t, disk)) // use up the ballast's space
 		}
 	}
-	if c.voter.raft.State() != raft.Leader || c.voter.raft.CurrentTerm() != term || created == 0 {
+	if c.raft.State() != raft.Leader || c.raft.CurrentTerm() != term || created == 0 {
 		t.Errorf("%v in term %d, was %d; %d topics",
-			c.voter.raft.State(), c.voter.raft.CurrentTerm(), term, created)
+			c.raft.State(), c.raft.CurrentTerm(), term, created)
 	}
 	if c.Image().NumTopics() != created {
 		t.Errorf("%d topics, want %d", c.Image().NumTopics(), created)

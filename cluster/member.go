@@ -48,9 +48,8 @@ func Seed(o Options, a Access) error {
 	return errors.Join(err, stores.Close())
 }
 
-// openMember starts this node as one of several voters, and returns the body of the controller's
-// goroutine.
-func (c *Controller) openMember(ctx context.Context) (run func(), err error) {
+// openMember starts this node as one of several voters.
+func (c *Controller) openMember(context.Context) (_ voting, err error) {
 	o := &c.options
 	timeout := func(key string) time.Duration {
 		return max(time.Duration(o.Config.Int(key))*time.Millisecond, 2*minQuorumTimeout)
@@ -79,7 +78,7 @@ func (c *Controller) openMember(ctx context.Context) (run func(), err error) {
 		return nil, errors.Join(err, c.stores.Close())
 	}
 	c.raft = c.member.Raft()
-	return func() { c.runMember(ctx) }, nil
+	return memberVoter{c}, nil
 }
 
 func (c *Controller) fail(err error) {
@@ -88,27 +87,63 @@ func (c *Controller) fail(err error) {
 	}
 }
 
-// closeMember stops raft last, because a shutdown can leave a write without a result for ever.
+// memberVoter implements voting for one of several voters.
+type memberVoter struct{ *Controller }
+
+func (c memberVoter) voters() []int32              { return c.member.Voters() }
+func (c memberVoter) committed(term, index uint64) { c.member.Announce(term, index) }
+
+func (c memberVoter) prepare(d *decider) {
+	d.clustered, d.sessions, d.suspects = true, &c.sessions, c.member.Suspects()
+}
+
+func (c memberVoter) confirm(ctx context.Context) error {
+	term, err := proposeResult(ctx, c.Controller, func(*decider) (uint64, []record) {
+		return c.sessions.term, nil
+	})
+	if err == nil && c.member.Confirm(ctx, term) != nil {
+		err = kerr.NotController
+	}
+	return err
+}
+
+func (c memberVoter) forget(ctx context.Context, id int32) (wasVoter bool, err error) {
+	if err := c.confirm(ctx); err != nil {
+		return false, err
+	}
+	if b := c.Image().Broker(id); b != nil && !b.Fenced {
+		// If it were fenced before the next step, the broker would be removed but not the voter.
+		return false, errRunning(id)
+	}
+	wasVoter, err = c.member.Forget(id)
+	if errors.Is(err, quorum.ErrNotRemovable) {
+		return false, reject(kerr.InvalidRequest, "%s", err.Error())
+	}
+	return wasVoter, storageError(err)
+}
+
+// close stops raft last, because a shutdown can leave a write without a result for ever.
 // Without its connections, raft fails the write when its lease ends.
-func (c *Controller) closeMember() error {
+func (c memberVoter) close() error {
 	if c.stores.Interrupt != nil {
 		c.stores.Interrupt()
 	}
 	c.member.Disconnect()
 	<-c.stopped
-	c.metrics.close()
 	return errors.Join(c.member.Close(), c.stores.Close())
 }
 
-// runMember leads whenever raft makes this node the leader, until ctx is done.
-func (c *Controller) runMember(ctx context.Context) {
+// run leads whenever raft makes this node the leader, until ctx is done.
+func (c memberVoter) run(ctx context.Context) {
 	for c.follow(ctx) {
 		term := c.raft.CurrentTerm()
-		err := c.takeOffice(term)
+		err := c.becomeActive(term)
 		if err == nil {
 			c.options.Logger.Info("this node is the active controller", slog.Uint64("epoch", term))
 			c.publishLeader(c.options.NodeID)
-			err = c.lead(ctx, term)
+			duties := c.newDuties()
+			err = c.lead(ctx, term, duties)
+			duties.timer.Stop()
 		}
 		c.publishLeader(-1)
 		if ctx.Err() == nil && c.member.Leads(term) {
@@ -122,7 +157,7 @@ func (c *Controller) runMember(ctx context.Context) {
 
 // follow rejects proposals and tracks the leader. It returns true when this node has been elected,
 // and false when ctx is done.
-func (c *Controller) follow(ctx context.Context) bool {
+func (c memberVoter) follow(ctx context.Context) bool {
 	check := time.NewTicker(checkInterval)
 	defer check.Stop()
 	for ctx.Err() == nil {
@@ -147,8 +182,8 @@ func (c *Controller) follow(ctx context.Context) bool {
 	return false
 }
 
-// takeOffice blocks until the image includes every committed entry, and formats a new cluster.
-func (c *Controller) takeOffice(term uint64) error {
+// becomeActive blocks until the image includes every committed entry, and formats a new cluster.
+func (c memberVoter) becomeActive(term uint64) error {
 	if err := cmp.Or(c.raft.Barrier(0).Error(), c.checkImage()); err != nil {
 		return err
 	}

@@ -16,11 +16,6 @@ type metrics struct {
 }
 
 func newMetrics(r prometheus.Registerer, c *Controller) *metrics {
-	gauge := func(name, help string, value func() float64) prometheus.Collector {
-		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Namespace: "oncelog", Subsystem: "controller", Name: name, Help: help,
-		}, value)
-	}
 	leads := func() float64 {
 		if c.raft.State() == raft.Leader {
 			return 1
@@ -52,24 +47,34 @@ func newMetrics(r prometheus.Registerer, c *Controller) *metrics {
 		gauge("delegation_tokens", "Delegation tokens, including expired ones until the sweep.",
 			func() float64 { return float64(c.Image().tokens.Len()) }),
 	}
-	if c.member != nil {
-		m.collectors = append(m.collectors, suspectCollector{c},
-			gauge("voters_reachable", "Voters that answer this node, including itself.",
-				func() float64 { return float64(c.member.Reachable()) }),
-			gauge("active_brokers", "Registered brokers that are not fenced (ActiveBrokerCount).",
-				c.countBrokers(func(b *Broker) bool { return !b.Fenced })),
-			gauge("fenced_brokers", "Registered brokers that are fenced (FencedBrokerCount).",
-				c.countBrokers(func(b *Broker) bool { return b.Fenced })),
-			gauge("offline_partitions", "Partitions without a leader (OfflinePartitionsCount).",
-				c.countPartitions(func(p *Partition) bool { return p.Leader < 0 })),
-			gauge("preferred_leader_imbalance",
-				"Partitions not led by their first replica (PreferredReplicaImbalanceCount).",
-				c.countPartitions(func(p *Partition) bool { return p.Leader != p.Replicas[0] })))
-	}
+	m.collectors = append(m.collectors, c.voting.collectors()...)
 	if r != nil {
 		r.MustRegister(m.collectors...)
 	}
 	return m
+}
+
+func gauge(name, help string, value func() float64) prometheus.Collector {
+	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Namespace: "oncelog", Subsystem: "controller", Name: name, Help: help,
+	}, value)
+}
+
+func (c memberVoter) collectors() []prometheus.Collector {
+	return []prometheus.Collector{
+		suspectCollector{c.Controller},
+		gauge("voters_reachable", "Voters that answer this node, including itself.",
+			func() float64 { return float64(c.member.Reachable()) }),
+		gauge("active_brokers", "Registered brokers that are not fenced (ActiveBrokerCount).",
+			c.countBrokers(func(b *Broker) bool { return !b.Fenced })),
+		gauge("fenced_brokers", "Registered brokers that are fenced (FencedBrokerCount).",
+			c.countBrokers(func(b *Broker) bool { return b.Fenced })),
+		gauge("offline_partitions", "Partitions without a leader (OfflinePartitionsCount).",
+			c.countPartitions(func(p *Partition) bool { return p.Leader < 0 })),
+		gauge("preferred_leader_imbalance",
+			"Partitions not led by their first replica (PreferredReplicaImbalanceCount).",
+			c.countPartitions(func(p *Partition) bool { return p.Leader != p.Replicas[0] })),
+	}
 }
 
 var suspectDesc = prometheus.NewDesc("oncelog_controller_suspect",

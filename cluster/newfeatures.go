@@ -60,8 +60,8 @@ func (im *Image) neverHad(name string) bool {
 	return im.features[name] == 0 && !inEveryRelease(name) && !slices.Contains(im.disabled, name)
 }
 
-// enableFeatures returns the records that enable the features which the cluster never had. In a
-// cluster, it waits until every voter and every registered broker runs and supports the feature.
+// enableFeatures returns the records that enable the features which the cluster never had. It
+// waits until every voter and every registered broker runs and supports the feature.
 func (d *decider) enableFeatures(voters []int32) (records []record) {
 	for _, f := range features {
 		if d.im.neverHad(f.Name) && d.allRun(voters) && d.lacking(f.Name, f.Max) == nil {
@@ -72,9 +72,8 @@ func (d *decider) enableFeatures(voters []int32) (records []record) {
 }
 
 func (d *decider) allRun(voters []int32) bool {
-	return !d.clustered ||
-		!slices.ContainsFunc(voters, func(id int32) bool { return d.im.Broker(id) == nil }) &&
-			!slices.ContainsFunc(d.im.Brokers(), func(b *Broker) bool { return b.Fenced })
+	return !slices.ContainsFunc(voters, func(id int32) bool { return d.im.Broker(id) == nil }) &&
+		!slices.ContainsFunc(d.im.Brokers(), func(b *Broker) bool { return b.Fenced })
 }
 
 // lacking returns a running broker that does not support the level of a feature, or nil. Until its

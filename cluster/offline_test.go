@@ -31,7 +31,7 @@ func TestReadImage(t *testing.T) {
 			Partitions: []AdoptedPartition{{LeaderEpoch: 3}, {LeaderEpoch: 5}},
 		}}})
 		if name == "a" {
-			if err := c.voter.raft.Snapshot().Error(); err != nil {
+			if err := c.raft.Snapshot().Error(); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -1,13 +1,6 @@
 package cluster
 
-import (
-	"context"
-	"errors"
-
-	"github.com/twmb/franz-go/pkg/kerr"
-
-	"oncelog/cluster/quorum"
-)
+import "context"
 
 // Quorum describes the state of the metadata quorum. Offsets are raft indexes.
 type Quorum struct {
@@ -20,17 +13,13 @@ type Quorum struct {
 
 // Quorum returns this node's view of the quorum.
 func (c *Controller) Quorum() Quorum {
-	q := Quorum{
+	return Quorum{
 		LeaderID:      c.Image().ControllerID,
 		LeaderEpoch:   int32(c.raft.CurrentTerm()),
 		HighWatermark: int64(c.raft.CommitIndex()) + 1,
 		End:           int64(c.raft.LastIndex()) + 1,
-		Voters:        []int32{c.options.NodeID},
+		Voters:        c.voting.voters(),
 	}
-	if c.member != nil {
-		q.Voters = c.member.Voters()
-	}
-	return q
 }
 
 // Active reports whether this node is the active controller, as far as it knows.
@@ -38,32 +27,4 @@ func (c *Controller) Active() bool { return c.Image().ControllerID == c.options.
 
 // Confirm returns nil if this node's image holds every change that was acknowledged before the
 // call. Only the active controller can know that; other nodes return NOT_CONTROLLER.
-func (c *Controller) Confirm(ctx context.Context) error {
-	if c.member == nil {
-		return nil
-	}
-	term, err := proposeResult(ctx, c, func(*decider) (uint64, []record) {
-		return c.sessions.term, nil
-	})
-	if err == nil && c.member.Confirm(ctx, term) != nil {
-		err = kerr.NotController
-	}
-	return err
-}
-
-// forgetVoter frees the id of a dead node for one with another disk. It reports whether the id was
-// taken.
-func (c *Controller) forgetVoter(ctx context.Context, id int32) (wasVoter bool, err error) {
-	if err := c.Confirm(ctx); c.member == nil || err != nil {
-		return false, err
-	}
-	if b := c.Image().Broker(id); b != nil && !b.Fenced {
-		// If it were fenced before the next step, the broker would be removed but not the voter.
-		return false, errRunning(id)
-	}
-	wasVoter, err = c.member.Forget(id)
-	if errors.Is(err, quorum.ErrNotRemovable) {
-		return false, reject(kerr.InvalidRequest, "%s", err.Error())
-	}
-	return wasVoter, storageError(err)
-}
+func (c *Controller) Confirm(ctx context.Context) error { return c.voting.confirm(ctx) }

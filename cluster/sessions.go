@@ -55,11 +55,12 @@ func (c *Controller) seemsGone(b *Broker, now time.Time) bool {
 }
 
 // duties are what the active controller of a cluster does without a request. The controller's
-// goroutine owns them. On a single node no channel ever receives.
+// goroutine owns them. The zero value has none, because its channels are nil.
 type duties struct {
 	c       *Controller
 	changed <-chan struct{} // the quorum's
 	timer   *time.Timer
+	due     <-chan time.Time // the timer's
 
 	nextBalance, nextUnclean time.Time
 
@@ -69,11 +70,7 @@ type duties struct {
 
 func (c *Controller) newDuties() *duties {
 	du := &duties{c: c, timer: time.NewTimer(0)}
-	if c.member == nil {
-		du.timer.Stop()
-		return du
-	}
-	du.changed = c.member.Changed()
+	du.due, du.changed = du.timer.C, c.member.Changed()
 	du.nextBalance = time.Now().Add(c.balanceInterval())
 	du.nextUnclean = time.Now().Add(c.interval("unclean.leader.election.interval.ms", 1))
 	return du

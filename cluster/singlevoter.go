@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"oncelog/cluster/quorum"
 	"oncelog/cluster/raftstore"
@@ -29,34 +30,55 @@ const (
 	maxElectionBackoff = 5 * time.Second
 )
 
-// openSingle makes this node the leader, and returns the body of the controller's goroutine.
-func (c *Controller) openSingle(ctx context.Context) (run func(), err error) {
-	logger := raftLogger(c.options.Logger, slog.LevelError)
-	if c.voter, err = openVoter(c.options.NodeID, c.machine, c.stores, logger); err != nil {
+// openSingle makes this node the leader.
+func (c *Controller) openSingle(ctx context.Context) (voting, error) {
+	v, err := openVoter(c.options.NodeID, c.machine, c.stores,
+		raftLogger(c.options.Logger, slog.LevelError))
+	if err != nil {
 		return nil, err
 	}
-	c.raft = c.voter.raft
+	c.raft = v.raft
+	s := &onlyVoter{c: c, voter: v}
 	if quorum.IsCluster(c.raft.GetConfiguration().Configuration()) {
-		return nil, errors.Join(errClustered, c.voter.close())
-	}
-	term, err := c.elect(ctx)
-	if err == nil {
+		err = errClustered
+	} else if err = s.elect(ctx); err == nil {
 		err = c.checkImage()
 	}
 	if err != nil {
-		return nil, errors.Join(err, c.voter.close())
+		return nil, errors.Join(err, v.close())
 	}
-	return func() { c.runSingle(ctx, term) }, nil
+	return s, nil
 }
 
 var errClustered = errors.New(
 	"it belongs to a node of a cluster: list all voters in controller.quorum.voters")
 
-// runSingle processes proposals until ctx is done. After a failed write it retries the election
-// with backoff.
-func (c *Controller) runSingle(ctx context.Context, term uint64) {
-	for ctx.Err() == nil {
-		err := c.lead(ctx, term)
+// onlyVoter implements voting for a single node.
+type onlyVoter struct {
+	c     *Controller
+	voter *voter
+	term  uint64
+}
+
+func (s *onlyVoter) voters() []int32 { return []int32{s.c.options.NodeID} }
+
+func (*onlyVoter) suspects() []quorum.Suspect                  { return nil }
+func (*onlyVoter) collectors() []prometheus.Collector          { return nil }
+func (*onlyVoter) confirm(context.Context) error               { return nil }
+func (*onlyVoter) forget(context.Context, int32) (bool, error) { return false, nil }
+func (*onlyVoter) prepare(*decider)                            {}
+func (*onlyVoter) committed(_, _ uint64)                       {}
+
+func (s *onlyVoter) close() error {
+	<-s.c.stopped
+	return s.voter.close()
+}
+
+// run processes proposals until ctx is done. After a failed write it retries the election with
+// backoff.
+func (s *onlyVoter) run(ctx context.Context) {
+	for c := s.c; ctx.Err() == nil; {
+		err := c.lead(ctx, s.term, new(duties))
 		if err != nil {
 			c.reportFailure()
 		}
@@ -64,7 +86,7 @@ func (c *Controller) runSingle(ctx context.Context, term uint64) {
 			c.options.Logger.Error("metadata cannot be written",
 				slog.Any("error", err), slog.Duration("retry_in", backoff))
 			c.rejectFor(ctx, backoff, err)
-			term, err = c.elect(ctx)
+			err = s.elect(ctx)
 			backoff = min(2*backoff, maxElectionBackoff)
 		}
 	}
@@ -72,12 +94,11 @@ func (c *Controller) runSingle(ctx context.Context, term uint64) {
 
 // elect makes this node the active controller and blocks until the image includes every committed
 // entry.
-func (c *Controller) elect(ctx context.Context) (term uint64, err error) {
-	if term, err = c.voter.elect(ctx); err != nil {
-		return 0, err
+func (s *onlyVoter) elect(ctx context.Context) (err error) {
+	if s.term, err = s.voter.elect(ctx); err == nil {
+		s.c.publishLeader(s.c.options.NodeID)
 	}
-	c.publishLeader(c.options.NodeID)
-	return term, nil
+	return err
 }
 
 // rejectFor fails all proposals with a retriable error for the duration of backoff.

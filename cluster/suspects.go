@@ -25,10 +25,9 @@ func SuspicionTimeout(cfg *config.Broker) time.Duration {
 }
 
 // Suspects returns the nodes that the active controller suspects, except those that have stopped.
-func (c *Controller) Suspects() (suspects []quorum.Suspect) {
-	if c.member == nil {
-		return nil
-	}
+func (c *Controller) Suspects() []quorum.Suspect { return c.voting.suspects() }
+
+func (c memberVoter) suspects() (suspects []quorum.Suspect) {
 	for _, s := range c.member.Suspects() {
 		if b := c.Image().Broker(s.Node); b != nil && (b.active() || !c.member.Peer(s.Node).Gone) {
 			suspects = append(suspects, s)

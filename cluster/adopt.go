@@ -47,7 +47,7 @@ func (d *decider) adopt(a Adoption) ([]record, error) {
 	}
 	records := d.format(a.ClusterID)
 	if a.Access.Distrust {
-		records = append(records, d.im.distrust()...)
+		records = append(records, d.im.revokeLogins()...)
 	}
 	records = append(records, a.Access.records()...)
 	for i := range a.Topics {

@@ -44,7 +44,7 @@ func (d *decider) alterPartition(
 				result.ErrorCode = err.Code
 			} else {
 				p := e.changeOnce(t, rp.Partition,
-					wish{isr: isr, recovering: rp.LeaderRecoveryState == recovering})
+					changeRequest{isr: isr, recovering: rp.LeaderRecoveryState == recovering})
 				result.LeaderID, result.LeaderEpoch = p.Leader, p.LeaderEpoch
 				result.ISR, result.PartitionEpoch = p.ISR, p.PartitionEpoch
 				result.LeaderRecoveryState = p.recovery()

@@ -69,8 +69,8 @@ func parseRegistration(req *kmsg.BrokerRegistrationRequest) (Registration, error
 	return r, nil
 }
 
-// checkRegistration rejects a broker that is no voter of this cluster, has a running namesake, or
-// fails checkCapabilities.
+// checkRegistration rejects a broker that is not a voter of this cluster, whose id another
+// running process has, or that fails checkCapabilities.
 func (c *Controller) checkRegistration(im *Image, req *kmsg.BrokerRegistrationRequest) error {
 	running := c.member.Peer(req.BrokerID).Incarnation
 	switch {
@@ -84,8 +84,8 @@ func (c *Controller) checkRegistration(im *Image, req *kmsg.BrokerRegistrationRe
 	return im.checkCapabilities(req)
 }
 
-// checkCapabilities rejects a broker that lacks a feature which the cluster uses, or log
-// directories of its own.
+// checkCapabilities rejects a broker that lacks a feature which the cluster uses, has no log
+// directory, or lists one that another broker has.
 func (im *Image) checkCapabilities(req *kmsg.BrokerRegistrationRequest) error {
 	if len(req.LogDirs) == 0 && req.Version >= 2 {
 		return kerr.InvalidRegistration

@@ -310,17 +310,17 @@ func (c *Controller) commitBatch(term uint64, ps []*proposal) error {
 			d.im, err = d.im.replay(d.im.Index+1, records)
 		}
 	}
-	abdicate := false
+	stepDown := false
 	if checkSpace := c.stores.Room; err == nil && len(all) > 0 && checkSpace != nil {
 		err = checkSpace()
-		abdicate = err != nil && len(c.voting.voters()) > 1 // another voter can take over
+		stepDown = err != nil && len(c.voting.voters()) > 1 // another voter can take over
 	}
 	if err == nil && len(all) > 0 {
 		f := c.raft.Apply(encodeEntry(term, all), 0)
 		if err = f.Error(); err != nil {
-			abdicate = true
+			stepDown = true
 		} else if applyErr, ok := f.Response().(error); ok {
-			err, abdicate = applyErr, true
+			err, stepDown = applyErr, true
 		} else {
 			c.voting.committed(term, f.Index())
 		}
@@ -332,7 +332,7 @@ func (c *Controller) commitBatch(term uint64, ps []*proposal) error {
 		}
 		p.done <- results[i]
 	}
-	if abdicate {
+	if stepDown {
 		return err
 	}
 	return nil

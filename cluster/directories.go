@@ -102,7 +102,7 @@ func (d *decider) assignDirectories(brokerID int32, placements []Placement) []re
 		if t == nil || a.Index < 0 || int(a.Index) >= len(t.Partitions) {
 			continue
 		}
-		p, w := &t.Partitions[a.Index], wish{broker: brokerID, directory: &a.Directory}
+		p, w := &t.Partitions[a.Index], changeRequest{broker: brokerID, directory: &a.Directory}
 		if a.Directory == DiscardedDirectory {
 			others := len(without(p.ISR, brokerID))
 			if others == 0 || others == 1 && p.Directory(brokerID) != LostDirectory {

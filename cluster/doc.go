@@ -25,17 +25,16 @@
 // that its image includes every committed entry. It does the same after a failed write, whose
 // outcome is unknown until then.
 //
-// # Single voter
+// # One voter or several
 //
-// A node that is the only voter triggers its own election instead of waiting for a timeout; see
-// singlevoter.go. While the disk is full, changes fail with a retriable error and reads continue.
-// The node recovers by itself once space is available.
+// [Open] chooses an implementation of voting. The only voter triggers its own election, so it leads
+// within a millisecond and raft's timers stay idle (singlevoter.go). While its disk is full,
+// changes fail with a retriable error and reads continue. Each of its starts raises all leader
+// epochs with one record.
 //
-// # Several voters
-//
-// Package quorum forms the quorum and elects. A node rejects proposals with NOT_CONTROLLER unless
-// it is the active controller. That one also tracks the brokers' sessions in memory (sessions.go),
-// and hands over to another voter if it cannot write.
+// With several voters (member.go), package quorum forms the quorum and elects. A node rejects
+// proposals with NOT_CONTROLLER unless it is the active controller. That node also tracks the
+// brokers' sessions in memory (sessions.go), and steps down if it cannot write.
 //
 // # On disk
 //
@@ -62,4 +61,11 @@
 //   - A restarted broker never leads a partition in a leader epoch from before its restart.
 //   - A partition has a leader exactly if its ISR is not empty. Each member of its ISR and ELR
 //     holds all committed records; see elect.go.
+//   - A partition waits for a fenced member of its ELR, even if its last leader is back from an
+//     unclean stop.
+//
+// # Files
+//
+// Start with image.go and controller.go. Each kind of decision has a file, such as createtopics.go.
+// record.go and entry.go define the formats, and edit.go replays them.
 package cluster

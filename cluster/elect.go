@@ -25,7 +25,7 @@ const (
 	preferredLeader                 // the first replica, if it is in sync
 	uncleanLeader                   // as anyLeader, but an incomplete replica is better than none
 	nextLeader                      // another in-sync replica, if there is one
-	longestLog                      // the replica of the wish's broker; see longestlog.go
+	longestLog                      // the replica of changeRequest.broker; see longestlog.go
 )
 
 // loss is what may have happened to the records of a replica.
@@ -38,15 +38,15 @@ const (
 	lostAll          // its disk or its broker has been replaced
 )
 
-// A wish is the input of a change, besides the state of the brokers. The zero wish only adapts the
-// partition to that state.
-type wish struct {
+// A changeRequest is the input of a change, besides the state of the brokers. The zero value only
+// adapts the partition to that state.
+type changeRequest struct {
 	election election
 
 	isr        []int32 // proposed by the leader, together with recovering; nil keeps both
 	recovering bool
 
-	broker    int32 // whose replica loss and directory apply to
+	broker    int32 // the broker whose replica has the loss or the directory
 	loss      loss
 	directory *[16]byte
 }
@@ -92,7 +92,7 @@ func (e *elector) config(t *Topic) *config.Topic {
 }
 
 // change adds the record that fulfills w, if one is needed, and returns the resulting partition.
-func (e *elector) change(t *Topic, index int32, w wish) Partition {
+func (e *elector) change(t *Topic, index int32, w changeRequest) Partition {
 	p := t.Partitions[index]
 	next := e.next(&p, e.config(t), w)
 	// A proposal always raises the partition epoch, which fences the leader's earlier proposals.
@@ -105,7 +105,7 @@ func (e *elector) change(t *Topic, index int32, w wish) Partition {
 
 // changeOnce is like change, for a request that may repeat a partition. Changes are built on the
 // image, so the caller must reject a partition that is in e.changed.
-func (e *elector) changeOnce(t *Topic, index int32, w wish) Partition {
+func (e *elector) changeOnce(t *Topic, index int32, w changeRequest) Partition {
 	if e.changed == nil {
 		e.changed = map[partitionID]bool{}
 	}
@@ -114,7 +114,7 @@ func (e *elector) changeOnce(t *Topic, index int32, w wish) Partition {
 }
 
 // changeAll changes the partitions for which decide returns true, and returns all records.
-func (e *elector) changeAll(decide func(t *Topic, p *Partition) (wish, bool)) []record {
+func (e *elector) changeAll(decide func(t *Topic, p *Partition) (changeRequest, bool)) []record {
 	for t := range e.im.Topics() {
 		for i := range t.Partitions {
 			if w, ok := decide(t, &t.Partitions[i]); ok {
@@ -127,13 +127,13 @@ func (e *elector) changeAll(decide func(t *Topic, p *Partition) (wish, bool)) []
 
 // adapt changes the partitions that have a replica on the broker.
 func (e *elector) adapt(id int32, l loss) []record {
-	return e.changeAll(func(_ *Topic, p *Partition) (wish, bool) {
-		return wish{broker: id, loss: l}, slices.Contains(p.Replicas, id)
+	return e.changeAll(func(_ *Topic, p *Partition) (changeRequest, bool) {
+		return changeRequest{broker: id, loss: l}, slices.Contains(p.Replicas, id)
 	})
 }
 
 // next returns old after the change, except for its epochs.
-func (e *elector) next(old *Partition, cfg *config.Topic, w wish) Partition {
+func (e *elector) next(old *Partition, cfg *config.Topic, w changeRequest) Partition {
 	p := *old
 	if w.directory != nil {
 		p.setDirectory(w.broker, *w.directory)
@@ -149,7 +149,7 @@ func (e *elector) next(old *Partition, cfg *config.Topic, w wish) Partition {
 	minISR := min(int(cfg.MinInsyncReplicas), len(p.Replicas))
 	candidates := e.avoid(&p, minISR)
 	if e.d.clustered {
-		p.LastKnownELR = union(leavers(old, p.ISR), p.LastKnownELR)
+		p.LastKnownELR = union(removedFromISR(old, p.ISR), p.LastKnownELR)
 	}
 	switch {
 	case w.election == longestLog:
@@ -177,8 +177,8 @@ func (e *elector) next(old *Partition, cfg *config.Topic, w wish) Partition {
 	return p
 }
 
-// leavers returns the members of p's ISR that isr lacks, starting with the leader.
-func leavers(p *Partition, isr []int32) []int32 {
+// removedFromISR returns the members of p's ISR that isr lacks, starting with the leader.
+func removedFromISR(p *Partition, isr []int32) []int32 {
 	left := filter(p.ISR, func(id int32) bool { return !slices.Contains(isr, id) })
 	if len(left) > 1 && slices.Contains(left, p.Leader) {
 		return union([]int32{p.Leader}, left)

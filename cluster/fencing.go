@@ -45,11 +45,11 @@ func (d *decider) rejoin(b *Broker, previousEpoch int64) []record {
 	old := d.im.Broker(b.ID)
 	clean := old != nil && old.Epoch == previousEpoch
 	added, kept := d.im.compareDirectories(b)
-	return d.electorWith(b.ID, b).changeAll(func(_ *Topic, p *Partition) (wish, bool) {
+	return d.electorWith(b.ID, b).changeAll(func(_ *Topic, p *Partition) (changeRequest, bool) {
 		if !slices.Contains(p.Replicas, b.ID) {
-			return wish{}, false
+			return changeRequest{}, false
 		}
-		w := wish{broker: b.ID}
+		w := changeRequest{broker: b.ID}
 		switch dir := p.Directory(b.ID); {
 		case added && !b.canUse(dir) && (len(p.Replicas) > 1 || !kept):
 			// The directory has been replaced. A replica that cannot be fetched again waits for

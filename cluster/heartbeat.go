@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// shutdownPatience bounds how long a stopping broker waits for the others to learn that it has
+// handOverTimeout bounds how long a stopping broker waits for the others to learn that it has
 // handed over.
-const shutdownPatience = time.Second
+const handOverTimeout = time.Second
 
 // Heartbeat handles a BrokerHeartbeat request on a clustered node.
 func (c *Controller) Heartbeat(
@@ -35,7 +35,7 @@ func (c *Controller) Heartbeat(
 	return resp
 }
 
-// heartbeat renews the session of b, and takes at most one step towards the state that b wants.
+// heartbeat renews the session of b, and takes at most one step towards the requested state.
 func (c *Controller) heartbeat(
 	d *decider, b *Broker, req *kmsg.BrokerHeartbeatRequest, resp *kmsg.BrokerHeartbeatResponse,
 ) []record {
@@ -43,7 +43,7 @@ func (c *Controller) heartbeat(
 	s.lastHeartbeat, s.offset = now, req.CurrentMetadataOffset
 	s.declaration, s.logEnds = declarationOf(req), logEndsOf(req)
 	resp.IsCaughtUp, resp.IsFenced = s.offset >= b.Epoch, b.Fenced
-	gone := c.doubt(b, s, now)
+	gone := c.staleHeartbeat(b, s, now)
 	usable := slices.DeleteFunc(slices.Clone(b.LogDirs), func(dir [16]byte) bool {
 		return slices.Contains(req.OfflineLogDirs, dir)
 	})
@@ -72,19 +72,19 @@ func (c *Controller) heartbeat(
 	return append(d.enableFeatures(c.member.Voters()), d.electLongestLogs(s)...)
 }
 
-// doubt reports whether a heartbeat may have outlived its sender.
-func (c *Controller) doubt(b *Broker, s *session, now time.Time) bool {
+// staleHeartbeat reports whether a heartbeat may come from a process that has ended since.
+func (c *Controller) staleHeartbeat(b *Broker, s *session, now time.Time) bool {
 	switch {
 	case !c.seemsGone(b, now):
-	case s.doubtedAt.IsZero():
-		s.doubtedAt = now
+	case s.goneSince.IsZero():
+		s.goneSince = now
 		return true
-	case now.Sub(s.doubtedAt) < doubtPeriod:
+	case now.Sub(s.goneSince) < staleHeartbeatPeriod:
 		return true
 	default:
 		s.trustedUntil = now.Add(trustPeriod)
 	}
-	s.doubtedAt = time.Time{}
+	s.goneSince = time.Time{}
 	return false
 }
 
@@ -97,5 +97,5 @@ func (c *Controller) handedOver(d *decider, s *session, now time.Time) bool {
 	lags := func(b *Broker) bool {
 		return !b.Fenced && !b.InControlledShutdown && c.sessions.of(b).offset < s.shutdownIndex
 	}
-	return now.Sub(s.shutdownAt) >= shutdownPatience || !slices.ContainsFunc(d.im.Brokers(), lags)
+	return now.Sub(s.shutdownAt) >= handOverTimeout || !slices.ContainsFunc(d.im.Brokers(), lags)
 }

@@ -98,7 +98,7 @@ func (e *elector) elect(topic string, index int32, kind int8) error {
 		return reject(kerr.UnknownTopicOrPartition, "No such partition as %s-%d", topic, index)
 	}
 	p := &t.Partitions[index]
-	w := wish{election: uncleanLeader}
+	w := changeRequest{election: uncleanLeader}
 	if kind == electPreferred {
 		w.election = preferredLeader
 	}
@@ -118,8 +118,8 @@ func (e *elector) elect(topic string, index int32, kind int8) error {
 
 // balanceLeaders returns each partition to its first replica, if that is in sync.
 func (d *decider) balanceLeaders() []record {
-	return d.elector().changeAll(func(_ *Topic, p *Partition) (wish, bool) {
-		return wish{election: preferredLeader},
+	return d.elector().changeAll(func(_ *Topic, p *Partition) (changeRequest, bool) {
+		return changeRequest{election: preferredLeader},
 			p.Leader != p.Replicas[0] && slices.Contains(p.ISR, p.Replicas[0])
 	})
 }
@@ -127,8 +127,8 @@ func (d *decider) balanceLeaders() []record {
 // electUnclean elects leaders for the partitions that have none and allow unclean elections.
 func (d *decider) electUnclean() []record {
 	e := d.elector()
-	return e.changeAll(func(t *Topic, p *Partition) (wish, bool) {
-		return wish{}, p.Leader == noLeader && e.config(t).UncleanLeaderElection
+	return e.changeAll(func(t *Topic, p *Partition) (changeRequest, bool) {
+		return changeRequest{}, p.Leader == noLeader && e.config(t).UncleanLeaderElection
 	})
 }
 
@@ -155,8 +155,8 @@ func (d *decider) withElections(configs []record) []record {
 			after.records = append(after.records, fenceProposals(t)...)
 		}
 	}
-	return after.changeAll(func(t *Topic, p *Partition) (wish, bool) {
-		return wish{}, p.Leader == noLeader && after.config(t).UncleanLeaderElection
+	return after.changeAll(func(t *Topic, p *Partition) (changeRequest, bool) {
+		return changeRequest{}, p.Leader == noLeader && after.config(t).UncleanLeaderElection
 	})
 }
 

@@ -101,7 +101,7 @@ func (d *decider) electLongestLogs(s *session) []record {
 		for i := range t.Partitions {
 			if p := &t.Partitions[i]; p.comparesLogs() {
 				if id := d.longestLog(partitionID{t.ID, int32(i)}, p); id != noLeader {
-					e.change(t, int32(i), wish{election: longestLog, broker: id})
+					e.change(t, int32(i), changeRequest{election: longestLog, broker: id})
 				}
 			}
 		}

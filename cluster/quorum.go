@@ -22,9 +22,9 @@ func (c *Controller) Quorum() Quorum {
 	}
 }
 
-// Active reports whether this node is the active controller, as far as it knows.
+// Active reports whether this node is the active controller, according to its image.
 func (c *Controller) Active() bool { return c.Image().ControllerID == c.options.NodeID }
 
 // Confirm returns nil if this node's image holds every change that was acknowledged before the
-// call. Only the active controller can know that; other nodes return NOT_CONTROLLER.
+// call. Only the active controller can confirm that; other nodes return NOT_CONTROLLER.
 func (c *Controller) Confirm(ctx context.Context) error { return c.voting.confirm(ctx) }

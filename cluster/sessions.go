@@ -7,10 +7,10 @@ import (
 )
 
 const (
-	// A broker that still sends heartbeats doubtPeriod after its address began to refuse
-	// connections is behind a firewall. For trustPeriod only its silence counts then.
-	doubtPeriod = time.Second
-	trustPeriod = 10 * time.Minute
+	// If a broker still sends heartbeats staleHeartbeatPeriod after its address began to refuse
+	// connections, it is behind a firewall. For trustPeriod, only missing heartbeats then fence it.
+	staleHeartbeatPeriod = time.Second
+	trustPeriod          = 10 * time.Minute
 )
 
 // sessions tracks the brokers' heartbeats during one term of the active controller. It is not
@@ -29,7 +29,7 @@ type session struct {
 	declaration   map[string]int16 // highest supported levels; nil before the first heartbeat
 	logEnds       map[partitionID]logReport
 
-	doubtedAt    time.Time // first heartbeat since the broker seems gone, or zero
+	goneSince    time.Time // first heartbeat since the broker seems gone, or zero
 	trustedUntil time.Time
 
 	// The entry that began its controlled shutdown, and when.
@@ -54,8 +54,9 @@ func (c *Controller) seemsGone(b *Broker, now time.Time) bool {
 		!now.Before(c.sessions.of(b).trustedUntil)
 }
 
-// duties are what the active controller of a cluster does without a request. The controller's
-// goroutine owns them. The zero value has none, because its channels are nil.
+// duties are the background tasks of a cluster's active controller: fencing and elections. The
+// controller's goroutine owns them.
+// The zero value has none, because its channels are nil.
 type duties struct {
 	c       *Controller
 	changed <-chan struct{} // the quorum's

@@ -62,8 +62,8 @@ func (du *duties) avoidSuspects(d *decider) []record {
 		return nil
 	}
 	du.imageChanged = du.c.Changed() // a new partition starts with all active brokers in its ISR
-	return d.elector().changeAll(func(_ *Topic, p *Partition) (wish, bool) {
-		return wish{}, slices.ContainsFunc(p.ISR, d.suspect)
+	return d.elector().changeAll(func(_ *Topic, p *Partition) (changeRequest, bool) {
+		return changeRequest{}, slices.ContainsFunc(p.ISR, d.suspect)
 	})
 }
 

@@ -16,7 +16,7 @@ func (c *Controller) MoveLeader(ctx context.Context, topic string, index int32) 
 			return nil, kerr.UnknownTopicOrPartition
 		}
 		old, e := &t.Partitions[index], d.elector()
-		next := e.next(old, e.config(t), wish{election: nextLeader})
+		next := e.next(old, e.config(t), changeRequest{election: nextLeader})
 		if next.Leader == noLeader {
 			return nil, kerr.LeaderNotAvailable
 		}

@@ -78,7 +78,7 @@ func (c TokenClient) Create(
 	default:
 		lifetime := req.MaxLifetimeMillis
 		err = c.Controller.proposeOrReject(ctx, func(d *decider) ([]record, error) {
-			// A session that has outlived its user must not get a new way in.
+			// A session that has outlived its user must not get a new credential.
 			if _, user := splitPrincipal(c.Principal); c.ByScram && d.im.ScramUser(user) == nil {
 				return nil, kerr.DelegationTokenRequestNotAllowed
 			}

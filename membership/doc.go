@@ -1,8 +1,8 @@
-// Package membership is a clustered broker's side of its dealings with the active controller.
+// Package membership connects a broker to the active controller.
 //
 // A [Link] sends a request to whichever voter is the active controller, which may be this node. It
 // also carries clients' admin requests there, in an Envelope (KIP-590). A [Lifecycle] registers the
-// broker, sends its heartbeats and asks for its controlled shutdown:
+// broker, sends its heartbeats and requests its controlled shutdown:
 //
 //	Register -> fenced -> Serve -> unfenced -> Shutdown -> handing over -> fenced
 //
@@ -15,5 +15,6 @@
 //   - A forwarded request is authorized by the broker that received it. The controller requires
 //     CLUSTER_ACTION of that broker.
 //
-// Both types are safe for concurrent use. Lifecycle.mu is a leaf.
+// Both types are safe for concurrent use. Lifecycle.mu is a leaf. A Lifecycle has one goroutine for
+// its heartbeats, and each request of a Link has one that watches for a change of the controller.
 package membership

@@ -137,7 +137,7 @@ func (lc *Lifecycle) Serve(ctx context.Context) error {
 }
 
 // Shutdown has the controller move the broker's leaderships away, and blocks until the other
-// brokers know. It gives up if no controller can be elected.
+// brokers have applied that. It gives up if no controller can be elected.
 func (lc *Lifecycle) Shutdown(ctx context.Context) error {
 	lc.set(&lc.stopping)
 	ctx, cancel := context.WithTimeout(ctx, shutdownTimeout)

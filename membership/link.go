@@ -27,7 +27,7 @@ type Link struct {
 	Send func(ctx context.Context, voter int32, req kmsg.Request) (kmsg.Response, error)
 }
 
-// atLeader calls try with the id of the active controller, again and again until it returns nil or
+// atLeader calls try with the id of the active controller, repeatedly until it returns nil or
 // ctx is done. A call is canceled when another controller takes over, so try may have taken effect
 // more than once.
 func (l *Link) atLeader(ctx context.Context, try func(context.Context, int32) error) error {
@@ -116,8 +116,8 @@ func call[Req kmsg.Request, Resp kmsg.Response](
 	return resp, err
 }
 
-// AlterPartition sends an AlterPartition request, only once: a leader has to know when an attempt
-// may have taken effect.
+// AlterPartition sends an AlterPartition request, only once: the leader must account for every
+// attempt that may have taken effect.
 func (l *Link) AlterPartition(
 	ctx context.Context, req *kmsg.AlterPartitionRequest,
 ) (resp *kmsg.AlterPartitionResponse, err error) {

@@ -9,5 +9,6 @@
 //     a complete copy. See repair.go.
 //   - Images may be skipped. Only the difference between two of them counts.
 //
-// A [Reconciler] is safe for concurrent use. Reconciler.mu is a leaf.
+// A [Reconciler] is safe for concurrent use. Reconciler.mu is a leaf. It has one goroutine, and up
+// to 4 × GOMAXPROCS workers during a round.
 package reconcile

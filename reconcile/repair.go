@@ -14,7 +14,7 @@ import (
 //  1. cluster.LostDirectory takes the replica out of the ISR, and another one leads. The last
 //     available copy skips this step and serves what it can.
 //  2. After a delay, and only while another node leads, cluster.DiscardedDirectory makes the
-//     controller give up the replica as a complete copy. The delay lets a fault that all replicas
+//     controller stop counting the replica as complete. The delay lets a fault that all replicas
 //     share appear before any is discarded, and it grows if the new copy fails too.
 //  3. The node replaces the replica with an empty one and records its real directory. The replica
 //     then follows the leader and joins the ISR.

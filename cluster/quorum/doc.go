@@ -21,7 +21,8 @@
 //
 // Unless the status is a refusal, raft's own protocol follows if the hello names a directory.
 // Otherwise the stream is a watch: the callee sends its status at each change, and four times a
-// second as its pulse.
+// second as its pulse, or
+// health report.
 //
 // # Failure detection
 //
@@ -33,15 +34,25 @@
 //
 // # Suspicion
 //
-// A pulse carries the faults of the sender's disks and the nodes from which it gets no answer. Each
-// voter explains these complaints by as few nodes as possible, and finds no suspect unless a
-// majority remains without complaints. Silence is measured in time for which the listener has run.
+// Suspicion covers the faults that leave a process running. A pulse reports the faults of the
+// sender's disks and the nodes that do not answer it. Each voter explains these complaints by as
+// few faulty nodes as possible, and finds no suspect unless a majority remains without complaints.
+// Timeouts count only the time for which the observing process has run.
 //
-// The leader's verdict counts. It travels in the pulses, so a suspect learns of it as long as it
-// hears any node. The healthy majority refuses raft's messages from a node that is certainly at
-// fault, and replaces it if it leads. That only drops messages, so raft's safety is unaffected.
+// The leader's verdict is the one that takes effect. It travels in the pulses, so a suspect learns
+// of it as long as it hears any node. The healthy majority isolates a node that is certainly at
+// fault: it drops that node's raft messages, and elects another leader if necessary. Dropping
+// messages does not affect raft's safety.
 //
 // # Concurrency
 //
-// A [Member] is safe for concurrent use. Member.mu and streams.mu are leaves.
+// A [Member] is safe for concurrent use. Member.mu and streams.mu are leaves. Close ends its
+// goroutines: a supervisor, an observer, a message pump and a monitor; a watch, a watch reader and
+// a commit announcer for each voter; and one for each unanswered message of [Member.Confirm].
+//
+// # Files
+//
+// identity.go and handshake.go decide who may talk. watch.go, pulse.go and verdict.go detect
+// failures. supervise.go forms the quorum and starts elections. transport.go and streams.go carry
+// raft's messages, and stores.go handles failed writes.
 package quorum

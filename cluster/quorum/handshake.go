@@ -71,9 +71,9 @@ func readMessage(r io.Reader, message any) error {
 	return json.Unmarshal(data, message)
 }
 
-// judge returns why the voter s refuses h, or "". running reports whether the caller's node id
+// refusalOf returns why the voter s refuses h, or "". running reports whether the caller's node id
 // belongs to a voter that s is watching.
-func (s *status) judge(h *hello, running bool) string {
+func (s *status) refusalOf(h *hello, running bool) string {
 	from := &h.From
 	known, isMember := s.Members[from.NodeID]
 	switch {
@@ -156,7 +156,7 @@ func (m *Member) Accept(ctx context.Context, socket net.Conn, denied error) {
 		return
 	}
 	own := m.status()
-	if own.Refusal = own.judge(&h, m.Peer(h.From.NodeID).Reachable); denied != nil {
+	if own.Refusal = own.refusalOf(&h, m.Peer(h.From.NodeID).Reachable); denied != nil {
 		own = status{identity: identity{NodeID: -1}, Refusal: denied.Error()}
 	}
 	if _, err := conn.Write(appendMessage(nil, own)); err != nil {

@@ -40,7 +40,7 @@ func TestJudge(t *testing.T) {
 	} {
 		own, h := testStatus(1), hello{Version: handshakeVersion, From: testStatus(2), To: 1}
 		c.change(&h)
-		got := own.judge(&h, c.running)
+		got := own.refusalOf(&h, c.running)
 		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%+v: %q, want %q", h, got, c.want)
 		}
@@ -58,7 +58,7 @@ func FuzzHello(f *testing.F) {
 			return
 		}
 		own := testStatus(1)
-		own.Refusal = own.judge(&h, false)
+		own.Refusal = own.refusalOf(&h, false)
 		if _, isVoter := own.Members[h.From.NodeID]; own.Refusal == "" && !isVoter {
 			t.Errorf("accepted %+v", h)
 		}

@@ -63,7 +63,7 @@ type Member struct {
 	started     chan struct{}
 	warnings    loglimit.Limiter
 	disk        diskwatch.Disk // of the stores
-	opinion     atomic.Pointer[opinion]
+	assessment  atomic.Pointer[assessment]
 	ctx         context.Context
 	cancel      context.CancelFunc
 
@@ -71,7 +71,7 @@ type Member struct {
 	running  sync.WaitGroup // added to only until ctx is canceled
 	watches  map[int32]*watch
 	progress map[int32]Progress
-	lostTerm uint64        // its leader has ended or is shunned, and supervise has not seen that
+	lostTerm uint64        // its leader has ended or is isolated, and supervise has not seen that
 	changed  chan struct{} // closed and replaced by notify
 }
 
@@ -93,7 +93,7 @@ func Open(o Options) (*Member, error) {
 		watches: map[int32]*watch{}, progress: map[int32]Progress{}, changed: make(chan struct{}),
 	}
 	m.disk.Name = "its metadata directory"
-	m.opinion.Store(new(opinion))
+	m.assessment.Store(new(assessment))
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	for _, id := range voters {
 		m.watches[id] = &watch{err: errNotDialed, wake: make(chan struct{}, 1)}
@@ -299,7 +299,7 @@ func (m *Member) members() map[int32]protocol.UUID {
 func (m *Member) status() status {
 	return status{
 		identity: m.self, Incarnation: m.incarnation, ClusterID: m.opts.ClusterID(),
-		Leader: m.Leader(), Members: m.members(), Pulse: m.opinion.Load().pulse,
+		Leader: m.Leader(), Members: m.members(), Pulse: m.assessment.Load().pulse,
 		Campaign: m.campaign.Load(),
 	}
 }

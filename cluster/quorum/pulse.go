@@ -13,14 +13,14 @@ const (
 	pulseInterval = 250 * time.Millisecond
 	// sampleInterval is the resolution of all timeouts of suspicion.
 	sampleInterval = 100 * time.Millisecond
-	// After a silence that twice the timeout would have outlasted, that applies for leniency.
-	leniency = 10 * time.Minute
+	// If a voter answers again within twice the timeout, its timeout is doubled for lenientPeriod.
+	lenientPeriod = 10 * time.Minute
 
 	slowFlush     = 50 * time.Millisecond
 	flushSlowdown = 10
 )
 
-// Findings are what a node knows of its own health and of the other nodes' brokers.
+// Findings are a node's observations of its own health and of the other nodes' brokers.
 type Findings struct {
 	Serving     bool    // its broker accepts connections
 	Fault       string  // what is wrong with its disks, or ""
@@ -30,7 +30,7 @@ type Findings struct {
 	FlushLow, FlushHigh time.Duration
 }
 
-// A pulse is the part of a status from which suspects are found. It is immutable.
+// A pulse is a voter's periodic health report, from which suspects are found. It is immutable.
 type pulse struct {
 	Serving bool             `json:"serving,omitempty"`
 	Fault   string           `json:"fault,omitempty"`
@@ -48,25 +48,25 @@ const (
 	slowBroker       = "slow"
 )
 
-// An opinion is the published result of a monitor. It is immutable.
-type opinion struct {
-	pulse    *pulse    // nil if this node takes no part in suspicion
-	suspects []Suspect // the newest verdict of a leader
-	shunned  []int32   // nodes that this one neither follows nor votes for
-	accused  bool      // this node finds fault with itself
+// An assessment is the published result of a monitor. It is immutable.
+type assessment struct {
+	pulse     *pulse    // nil if this node takes no part in suspicion
+	suspects  []Suspect // the newest verdict of a leader
+	isolated  []int32   // nodes that this one neither follows nor votes for
+	selfFault bool      // the evidence points to this node
 }
 
 // Suspects returns the nodes that the active controller suspects, as far as this node has heard.
 // The caller must not modify them.
-func (m *Member) Suspects() []Suspect { return m.opinion.Load().suspects }
+func (m *Member) Suspects() []Suspect { return m.assessment.Load().suspects }
 
 // IsSuspect reports whether a node is among the Suspects.
 func (m *Member) IsSuspect(id int32) bool {
 	return slices.ContainsFunc(m.Suspects(), func(s Suspect) bool { return s.Node == id })
 }
 
-// A monitor measures silences and judges the pulses. It never waits for a disk, raft or the log
-// output. One goroutine owns it.
+// A monitor times the voters' pulses and finds the suspects. It never waits for a disk, raft or the
+// log output. One goroutine owns it.
 type monitor struct {
 	m        *Member
 	timeout  time.Duration
@@ -169,7 +169,7 @@ func (mo *monitor) silent(id int32, w *watch, elapsed time.Duration) bool {
 		mo.verdict.release(id)
 	case w.received != s.received:
 		if s.length >= mo.timeout && s.length < 2*mo.timeout {
-			s.lenientUntil = mo.now + leniency
+			s.lenientUntil = mo.now + lenientPeriod
 		}
 		s.received, s.length = w.received, 0
 	case w.last.Pulse != nil || w.err != nil: // an earlier release sends too few statuses
@@ -179,10 +179,10 @@ func (mo *monitor) silent(id int32, w *watch, elapsed time.Duration) bool {
 }
 
 // judge completes this node's pulse. leaders are the other nodes that claim to lead.
-func (mo *monitor) judge(pulses map[int32]*pulse, leaders []int32) *opinion {
+func (mo *monitor) judge(pulses map[int32]*pulse, leaders []int32) *assessment {
 	m, self := mo.m, mo.m.self.NodeID
-	o, leader := &opinion{pulse: pulses[self]}, m.Leader()
-	found := accuse(m.self.Voters, pulses, leader)
+	o, leader := &assessment{pulse: pulses[self]}, m.Leader()
+	found := findSuspects(m.self.Voters, pulses, leader)
 	mo.verdict.update(found, mo.now, mo.timeout)
 	if leader == self {
 		o.pulse.Term, o.pulse.Suspects = m.raft.CurrentTerm(), mo.verdict.suspects
@@ -200,35 +200,35 @@ func (mo *monitor) judge(pulses map[int32]*pulse, leaders []int32) *opinion {
 	}
 	o.suspects = newest.Suspects
 
-	// A node is shunned only by a majority that will do the same and can elect without it.
+	// This node isolates another only if a majority will do the same and can elect without it.
 	healthy := len(pulses)
 	for _, f := range found {
 		if f.Node == self {
-			return &opinion{pulse: o.pulse, suspects: o.suspects, accused: true}
+			return &assessment{pulse: o.pulse, suspects: o.suspects, selfFault: true}
 		} else if pulses[f.Node] != nil {
 			healthy--
 		}
 		if f.certain {
-			o.shunned = append(o.shunned, f.Node)
+			o.isolated = append(o.isolated, f.Node)
 		}
 	}
-	if n := len(m.self.Voters); o.shunned != nil && (healthy <= n/2 || len(m.members()) < n) {
-		o.shunned = nil
+	if n := len(m.self.Voters); o.isolated != nil && (healthy <= n/2 || len(m.members()) < n) {
+		o.isolated = nil
 	}
 	return o
 }
 
-func (mo *monitor) publish(o *opinion) {
+func (mo *monitor) publish(o *assessment) {
 	m := mo.m
-	old := m.opinion.Load()
+	old := m.assessment.Load()
 	if reflect.DeepEqual(o, old) {
 		return
 	}
-	m.opinion.Store(o)
+	m.assessment.Store(o)
 	term, leader := m.raft.CurrentTerm(), m.Leader()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if slices.Contains(o.shunned, leader) && !slices.Contains(old.shunned, leader) {
+	if slices.Contains(o.isolated, leader) && !slices.Contains(old.isolated, leader) {
 		m.lostTerm = term
 	}
 	m.notifyLocked()

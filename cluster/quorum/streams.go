@@ -44,7 +44,7 @@ func (s *stream) Close() error {
 		s.owner.mu.Unlock()
 		close(s.closed)
 	})
-	s.SetWriteDeadline(time.Unix(1, 0)) // TLS would wait to send its goodbye
+	s.SetWriteDeadline(time.Unix(1, 0)) // TLS would wait to send its close_notify alert
 	return s.Conn.Close()
 }
 

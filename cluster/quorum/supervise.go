@@ -16,7 +16,7 @@ const (
 	// campaignStep separates the turns in which the voters form the quorum or start an election.
 	campaignStep = 100 * time.Millisecond
 
-	// A node without a leader says so after firstReport, and then once per reportInterval.
+	// A node without a leader logs that after firstReport, and then once per reportInterval.
 	firstReport    = 300 * time.Millisecond
 	reportInterval = 30 * time.Second
 
@@ -65,7 +65,7 @@ func (m *Member) supervise() {
 		case <-form:
 			m.bootstrap()
 		case term = <-m.outranked:
-			// The candidate has deposed the leader, perhaps before this node found fault with it.
+			// The candidate has deposed the leader, perhaps before this node suspected it.
 			contact, lostLeader = m.raft.LastContact(), -1
 			campaign = time.After(time.Duration(max(m.rank(-1), 1)) * campaignStep)
 		case <-campaign:
@@ -209,10 +209,10 @@ func (m *Member) rank(lost int32) (n int) {
 	return n
 }
 
-// takeTurn starts an election, unless this node is sick or another voter has started one after
+// takeTurn starts an election, unless this node is faulty or another voter has started one after
 // term. On slow disks its request takes longer than a turn.
 func (m *Member) takeTurn(term uint64) {
-	if m.opinion.Load().accused {
+	if m.assessment.Load().selfFault {
 		return
 	}
 	for _, id := range m.self.Voters {

@@ -19,7 +19,8 @@ const (
 	maxIdle = 4
 )
 
-// transport is raft's network transport with a few repairs.
+// transport wraps raft's network transport. Unwrapped, a returning follower would wait up to 10 s
+// for entries, and a majority with different configurations might never elect a leader.
 type transport struct {
 	*raft.NetworkTransport
 	m        *Member
@@ -41,19 +42,19 @@ func (t *transport) pump(ctx context.Context) {
 	for {
 		select {
 		case rpc := <-t.NetworkTransport.Consumer():
-			if t.shuns(rpc) {
-				rpc.Respond(nil, errShunned)
+			if t.isolates(rpc) {
+				rpc.Respond(nil, errIsolated)
 				continue
 			}
 			switch req := rpc.Command.(type) {
 			case *raft.RequestVoteRequest:
-				t.disguise(&req.RPCHeader)
+				t.substituteID(&req.RPCHeader)
 				if req.LeadershipTransfer && req.Term > t.m.raft.CurrentTerm() {
 					t.vote(ctx, rpc, req.Term)
 					continue
 				}
 			case *raft.RequestPreVoteRequest:
-				t.disguise(&req.RPCHeader)
+				t.substituteID(&req.RPCHeader)
 			}
 			t.deliver(ctx, rpc)
 		case <-ctx.Done():
@@ -80,21 +81,22 @@ func (t *transport) vote(ctx context.Context, rpc raft.RPC, term uint64) {
 	}
 }
 
-var errShunned = errors.New("the sender is suspect")
+var errIsolated = errors.New("the sender is suspect")
 
-// shuns reports whether rpc comes from a suspect. Its heartbeats would keep it in office, although
-// its disk hangs or nobody can reach it. A snapshot passes, because its data follows on the stream.
-func (t *transport) shuns(rpc raft.RPC) bool {
-	shunned := t.m.opinion.Load().shunned
+// isolates reports whether rpc comes from a suspect. Its heartbeats would keep it the leader,
+// although its disk hangs or nobody can reach it. A snapshot passes, because its data follows on
+// the stream.
+func (t *transport) isolates(rpc raft.RPC) bool {
+	isolated := t.m.assessment.Load().isolated
 	req, ok := rpc.Command.(raft.WithRPCHeader)
-	if len(shunned) == 0 || !ok || rpc.Reader != nil {
+	if len(isolated) == 0 || !ok || rpc.Reader != nil {
 		return false
 	}
 	id, _, ok := parseAddress(raft.ServerAddress(req.GetRPCHeader().Addr))
-	return ok && slices.Contains(shunned, id)
+	return ok && slices.Contains(isolated, id)
 }
 
-func (t *transport) disguise(candidate *raft.RPCHeader) {
+func (t *transport) substituteID(candidate *raft.RPCHeader) {
 	if known := t.m.raft.GetConfiguration().Configuration().Servers; len(known) > 0 {
 		candidate.ID = []byte(known[0].ID)
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A Suspect is a node that the healthy majority should do without.
+// A Suspect is a node that the healthy majority considers faulty.
 type Suspect struct {
 	Node     int32  `json:"node"`
 	Evidence string `json:"evidence"`
@@ -17,20 +17,20 @@ type Suspect struct {
 // A finding is a suspect as of one moment.
 type finding struct {
 	Suspect
-	// certain means that the node reports its own fault, or has trouble with a majority. Otherwise
+	// certain means that the node reports its own fault, or cannot talk to a majority. Otherwise
 	// one link may be at fault, or the other complaints may be on their way.
 	certain bool
 }
 
-// accuse explains all complaints in pulses by as few nodes as it can. pulses lacks the voters that
-// are silent or do not take part. The result is empty unless the other nodes are a majority, so a
-// fault that all nodes share has no suspect.
-func accuse(voters []int32, pulses map[int32]*pulse, leader int32) (found []finding) {
+// findSuspects explains all complaints in pulses by as few nodes as it can. pulses lacks the voters
+// that are silent or do not take part. The result is empty unless the other nodes are a majority,
+// so a fault that all nodes share has no suspect.
+func findSuspects(voters []int32, pulses map[int32]*pulse, leader int32) (found []finding) {
 	majority := len(voters)/2 + 1
 	for rest := slices.Clone(voters); len(rest) >= majority; {
-		var worst charges
+		var worst nodeEvidence
 		for _, id := range rest {
-			if c := chargesOf(id, rest, pulses); len(c.evidence) > 0 &&
+			if c := evidenceOf(id, rest, pulses); len(c.evidence) > 0 &&
 				(worst.evidence == nil || c.compare(&worst, leader) > 0) {
 				worst = c
 			}
@@ -47,8 +47,8 @@ func accuse(voters []int32, pulses map[int32]*pulse, leader int32) (found []find
 	return nil
 }
 
-// charges sum up the complaints that involve one node.
-type charges struct {
+// nodeEvidence sums up the complaints that involve one node.
+type nodeEvidence struct {
 	node     int32
 	faulty   bool // it reports a fault of its own
 	links    int  // nodes that it misses or that miss it
@@ -56,8 +56,8 @@ type charges struct {
 	evidence []string
 }
 
-func chargesOf(id int32, among []int32, pulses map[int32]*pulse) charges {
-	c, own := charges{node: id}, cmp.Or(pulses[id], new(pulse))
+func evidenceOf(id int32, among []int32, pulses map[int32]*pulse) nodeEvidence {
+	c, own := nodeEvidence{node: id}, cmp.Or(pulses[id], new(pulse))
 	if c.faulty = own.Fault != ""; c.faulty {
 		c.evidence = append(c.evidence, own.Fault)
 	}
@@ -86,8 +86,9 @@ func describe(complaint, article string) string {
 	return fmt.Sprintf("no answer from %s %.20s port", article, complaint)
 }
 
-// compare orders by guilt. Of the two ends of a link the leader stays, which saves an election.
-func (c *charges) compare(o *charges, leader int32) int {
+// compare orders nodes by how likely they are at fault. Of the two ends of a broken link it blames
+// the follower, which saves an election.
+func (c *nodeEvidence) compare(o *nodeEvidence, leader int32) int {
 	rank := func(b bool) int {
 		if b {
 			return 1
@@ -101,9 +102,9 @@ func (c *charges) compare(o *charges, leader int32) int {
 
 // A verdict smooths findings over time. Times are those for which this process has run.
 type verdict struct {
-	since    map[int32]time.Duration // of the current findings
-	suspects []Suspect
-	upheld   time.Duration // when a finding last supported suspects
+	since       map[int32]time.Duration // of the current findings
+	suspects    []Suspect
+	lastFinding time.Duration // when a finding last supported suspects
 }
 
 // update adopts the findings that are certain or have lasted for timeout. It keeps the suspects for
@@ -120,8 +121,8 @@ func (v *verdict) update(found []finding, now, timeout time.Duration) {
 			suspects = append(suspects, f.Suspect)
 		}
 	}
-	if v.since = since; suspects != nil || now-v.upheld >= 2*timeout {
-		v.suspects, v.upheld = suspects, now
+	if v.since = since; suspects != nil || now-v.lastFinding >= 2*timeout {
+		v.suspects, v.lastFinding = suspects, now
 	}
 }
 

@@ -14,7 +14,7 @@ func misses(ids ...int32) *pulse {
 	return p
 }
 
-func TestAccuse(t *testing.T) {
+func TestFindSuspects(t *testing.T) {
 	well, ill := new(pulse), &pulse{Fault: "disk"}
 	// Node 3 leads. A nil pulse is that of a silent node, and "!" marks a certain finding.
 	for _, c := range []struct {
@@ -40,7 +40,7 @@ func TestAccuse(t *testing.T) {
 		for i, p := range c.pulses {
 			voters, pulses[int32(i+1)] = append(voters, int32(i+1)), p
 		}
-		for _, f := range accuse(voters, pulses, 3) {
+		for _, f := range findSuspects(voters, pulses, 3) {
 			if got += fmt.Sprint(f.Node); f.certain {
 				got += "!"
 			}
@@ -78,7 +78,7 @@ func TestFalseAlarmDoublesTheTimeout(t *testing.T) {
 		return took + sampleInterval
 	}
 	first, second := untilSilent(), untilSilent()
-	mo.now += leniency
+	mo.now += lenientPeriod
 	if third := untilSilent(); first != time.Second || second != 2*first || third != first {
 		t.Errorf("silent after %v, %v and %v", first, second, third)
 	}

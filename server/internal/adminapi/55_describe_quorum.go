@@ -25,7 +25,8 @@ import (
 
 const metadataTopic = "__cluster_metadata"
 
-// describeQuorumTimeout is short, because operators ask when there may be no active controller.
+// describeQuorumTimeout is short, because operators send the request when there may be no active
+// controller.
 const describeQuorumTimeout = 5 * time.Second
 
 func (h *Handler) DescribeQuorum(

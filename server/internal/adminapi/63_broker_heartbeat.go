@@ -9,7 +9,7 @@ import (
 // BrokerHeartbeat (63), versions 0 and 1.
 //
 // Behavior: renews a broker's session, and fences it, unfences it or moves its leaderships away as
-// it asks. v1 reports failed log directories.
+// requested. v1 reports failed log directories.
 
 func (h *Voter) BrokerHeartbeat(
 	r *network.Request, req *kmsg.BrokerHeartbeatRequest,

@@ -8,7 +8,7 @@ import (
 
 // AllocateProducerIds (67), version 0.
 //
-// Behavior: gives a registered broker the next block of 1,000 producer IDs.
+// Behavior: allocates the next block of 1,000 producer IDs to a registered broker.
 
 func (h *Voter) AllocateProducerIDs(
 	r *network.Request, req *kmsg.AllocateProducerIDsRequest,

@@ -25,7 +25,7 @@ type Handler struct {
 	VerifyOffsets func(req *kmsg.TxnOffsetCommitRequest, partition int32) (guard any, err error)
 
 	ShareState *sharecoordinator.Persister
-	// HighWatermark asks the leader of a partition.
+	// HighWatermark returns the high watermark of a partition from its leader.
 	HighWatermark func(ctx context.Context, topic string, partition int32) (int64, error)
 	// CreateTopics starts to create topics for r's sender. It returns those that the sender may not
 	// create, and the failures of the last backoff, during which it does not try again.
@@ -48,7 +48,7 @@ func (h *Handler) namedGroupShard(group string) (*groupcoordinator.Shard, error)
 	return h.groupShard(group)
 }
 
-// respondAfterWrite is like c.respond, but waits for at most offsets.commit.timeout.ms. It is for
+// respondAfterWrite is like c.Respond, but waits for at most offsets.commit.timeout.ms. It is for
 // operations that wait only for the log, not for other members.
 func respondAfterWrite[T any](
 	h *Handler, c handler.Call[T], finish func(T, error) kmsg.Response,

@@ -12,7 +12,7 @@ import (
 	"oncelog/server/internal/handler"
 )
 
-// Report answers report.KindGroup, for a client that may describe the group.
+// Report returns report.KindGroup, for a client that may describe the group.
 func (h *Handler) Report(ctx context.Context, r *network.Request, group string) (any, error) {
 	resource := security.Resource{Type: kmsg.ACLResourceTypeGroup, Name: group}
 	if !h.Guard.Allows(r, kmsg.ACLOperationDescribe, resource) {

@@ -8,8 +8,8 @@ import (
 	"oncelog/network"
 )
 
-// A suspect node may be unable to receive or apply the controller's decision. So it gives up by
-// itself the partitions that the controller moves, and keeps those that have no other leader.
+// A suspect node may be unable to receive or apply the controller's decision. So it stops serving
+// the partitions that the controller would move, and keeps those that have no other leader.
 
 // Withdrawn reports whether this node is suspect and must send clients elsewhere for a partition.
 func (n *Node) Withdrawn(topic string, index int32) bool {
@@ -39,8 +39,8 @@ func (n *Node) Outdated() bool {
 // referralTime lets a new client send its first requests, which may be pipelined.
 const referralTime = 500 * time.Millisecond
 
-// Refers reports whether this node is suspect, so that the client of r should take its metadata
-// from another. A client that keeps asking on the same connection must be disconnected, because
+// Refers reports whether this node is suspect, so that the client of r should get its metadata
+// elsewhere. A client that keeps asking on the same connection must be disconnected, because
 // librdkafka would otherwise never ask elsewhere.
 func (n *Node) Refers(r *network.Request) (refers, disconnect bool) {
 	s := r.Session

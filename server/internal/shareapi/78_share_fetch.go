@@ -175,7 +175,7 @@ func (f *shareFetch) prepare(req *kmsg.ShareFetchRequest, slots []*sharepartitio
 func (f *shareFetch) attempt(minBytes int64) (due bool) {
 	f.renewal = sharepartition.Receipt{}
 	if minBytes > 1 && f.readable() < minBytes {
-		return f.hopeless()
+		return f.failed()
 	}
 	fetch := sharepartition.Fetch{
 		Demand: f.demand, Session: f.session, Settings: &f.settings, Received: f.request.Received,
@@ -192,7 +192,7 @@ func (f *shareFetch) attempt(minBytes int64) (due bool) {
 			f.renewal = cmp.Or(f.renewal, e.records.Renewal)
 		}
 	}
-	return !fetch.MinOne || loaded && !f.renewal.Pending() || f.hopeless()
+	return !fetch.MinOne || loaded && !f.renewal.Pending() || f.failed()
 }
 
 func (f *shareFetch) readable() (bytes int64) {
@@ -206,8 +206,8 @@ func (f *shareFetch) readable() (bytes int64) {
 	return bytes
 }
 
-// hopeless reports whether the client should hear of the fetch's errors without waiting.
-func (f *shareFetch) hopeless() bool {
+// failed reports whether the fetch's errors end the long poll.
+func (f *shareFetch) failed() bool {
 	failed := 0
 	for _, i := range f.turns {
 		if err := f.entries[i].fetchErr; errors.Is(err, kerr.NotLeaderForPartition) {

@@ -75,7 +75,7 @@ func (x *exchange) continueSession(req *kmsg.ShareAcknowledgeRequest) (err error
 	return err
 }
 
-// count answers a query for queue counts.
+// count serves a query for queue counts.
 func (x *exchange) count(ctx context.Context, req *kmsg.ShareAcknowledgeRequest) kmsg.Response {
 	ctx, cancel := context.WithTimeout(ctx, x.d.RequestTimeout()/2)
 	defer cancel()

@@ -1,4 +1,6 @@
-// Package watchdog supplies a clustered node's part of the evidence for suspicion: the state of its
-// log directories, and whether the other brokers answer it. It also frees the node's clients when
-// the node is suspect and cannot follow the controller's decision.
+// Package watchdog observes a clustered node's log directories, and probes the other brokers.
+// Package quorum turns these observations into suspects. If this node is suspect and cannot apply
+// the controller's decision, the watchdog disconnects its clients, so that they go elsewhere.
+//
+// It has one goroutine for each other voter, and one for the disconnection.
 package watchdog

@@ -18,10 +18,10 @@ const (
 
 // A probe checks that the inter-broker listener of another node answers.
 type probe struct {
-	node    int32
-	content atomic.Bool   // it has answered since the last Examine, or need not answer
-	redial  atomic.Bool   // see Watchdog.Redial
-	silence time.Duration // owned by Examine
+	node     int32
+	answered atomic.Bool   // it has answered since the last Examine, or need not answer
+	redial   atomic.Bool   // see Watchdog.Redial
+	silence  time.Duration // owned by Examine
 
 	typical, best atomic.Int64     // nanoseconds: the median of recent, and the shortest ever
 	recent        [5]time.Duration // round trips, owned by the probe's goroutine
@@ -97,7 +97,7 @@ func (w *Watchdog) probe(ctx context.Context, p *probe) {
 			p.typical.Store(0)
 		}
 		if !serving || greet() == nil {
-			p.content.Store(true)
+			p.answered.Store(true)
 		} else {
 			hangUp()
 		}

@@ -81,7 +81,7 @@ func (w *Watchdog) Examine(elapsed time.Duration) quorum.Findings {
 		}
 	}
 	for _, p := range w.probes {
-		if p.silence += elapsed; p.content.Swap(false) || !f.Serving {
+		if p.silence += elapsed; p.answered.Swap(false) || !f.Serving {
 			p.silence = 0
 		}
 		if p.silence >= 2*w.timeout {

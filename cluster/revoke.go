@@ -8,9 +8,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// distrust returns the records that remove all delegation tokens, and the dynamic broker settings
-// that decide who logs in.
-func (im *Image) distrust() (rs []record) {
+// revokeLogins returns the records that remove all delegation tokens, and the dynamic broker
+// settings that decide who logs in.
+func (im *Image) revokeLogins() (rs []record) {
 	const kind = kmsg.ConfigResourceTypeBroker
 	login := regexp.MustCompile(`(^|\.)(ssl|sasl|security|principal|listeners)(\.|$)`)
 	for name := range im.ConfigNames(kind) {

@@ -37,7 +37,31 @@
 //	                 client id nullable string | tags (flexible versions)
 //	response header  correlation id int32 | tags (flexible versions, except ApiVersions)
 //
+// # Extensions
+//
+// Oncelog adds these tagged fields to Kafka's messages. Kafka, and a release that lacks one, skips
+// it. The named file has the encoding.
+//
+//	message                        tag    content                      file
+//	AddPartitionsToTxn, topic      101    topic id                     markerstamp.go
+//	BrokerHeartbeat                10000  supported features           cluster/newfeatures.go
+//	BrokerHeartbeat                10001  log ends                     cluster/longestlog.go
+//	DescribeCluster and response   100    a query and its report       protocol/report/report.go
+//	DescribeCluster and response   120    a fault event and its error  faults/node.go
+//	EndTxn                         100    start of the transaction     abortstart.go
+//	Envelope                       10000  SASL mechanism               membership/envelope.go
+//	Envelope                       10001  a console user's request     membership/relay.go
+//	Envelope response              10000  index of the image           membership/envelope.go
+//	Fetch response, partition      100    removal horizon              removals.go
+//	ShareAcknowledge and response  100    queue counts                 queuecounts.go
+//	WriteTxnMarkers                100    sender and generation        markerstamp.go
+//	WriteTxnMarkers, topic         100    leader epochs                markerstamp.go
+//	WriteTxnMarkers, topic         101    topic id                     markerstamp.go
+//
 // # Untrusted input
+//
+// A string has at most 32,767 bytes, also in flexible versions. kmsg would overflow the length
+// silently, so this package rejects longer strings and shortens error messages.
 //
 // A length from the wire never causes an allocation by itself. Frame buffers grow as data arrives.
 // Before kmsg decodes a request, its arrays are checked against a memory budget, using schemas
@@ -58,4 +82,7 @@
 // Client is safe for concurrent use. All other values are owned by one goroutine. Decoders,
 // encoders and windows are pooled. Reading a zstd batch with a large window may block until another
 // reader is closed (zstd.go), so a goroutine must not read two batches at once.
+//
+// A Client has one reader goroutine until its connection closes. Its locks are acquired in the
+// order slots, sending, mu. sending is held across a write, which it exists to serialize.
 package protocol

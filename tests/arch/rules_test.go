@@ -145,3 +145,23 @@ func dirsOf(files []file) map[string]bool {
 	}
 	return dirs
 }
+
+// One node is a cluster of one. server.New and cluster.Open choose between the two once, so code
+// that serves requests must not test which it is.
+func TestSingleOrClusterIsChosenOnce(t *testing.T) {
+	allowed := strings.Fields(`
+		server/server.go cluster/controller.go
+		config cmd/broker doctor/host inspect security/setup server/check.go server/datadirs.go
+		partition`) // the choice; settings and commands; files that only a cluster needs
+	fset, files := tree(t)
+	for _, f := range files {
+		if f.test || slices.Contains(allowed, f.path) || slices.Contains(allowed, f.dir()) {
+			continue
+		}
+		for n := range ast.Preorder(f.ast) {
+			if sel, ok := n.(*ast.SelectorExpr); ok && sel.Sel.Name == "Clustered" {
+				t.Errorf("%s: put the difference into the node's role", fset.Position(n.Pos()))
+			}
+		}
+	}
+}

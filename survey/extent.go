@@ -109,9 +109,32 @@ func (x extents) lookUp(
 	ctx context.Context, leader kmsg.Requestor, led []TopicPartition,
 	timestamp int64, isolation int8, set func(*extent, int64),
 ) error {
+	offsets, failed, err := ListOffsets(ctx, leader, led, timestamp, isolation)
+	if err != nil {
+		return err
+	}
+	for _, p := range led {
+		offset, found := offsets[p]
+		if !found {
+			offset = -1
+		}
+		e := x.known[p]
+		e.err = cmp.Or(e.err, failed[p])
+		set(e, offset)
+	}
+	return nil
+}
+
+// ListOffsets returns the offsets of one leader's partitions at a timestamp, and the errors of the
+// partitions that failed. A partition without such an offset is in neither map.
+func ListOffsets(
+	ctx context.Context, leader kmsg.Requestor, led []TopicPartition,
+	timestamp int64, isolation int8,
+) (offsets map[TopicPartition]int64, failed map[TopicPartition]error, err error) {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.Version, req.ReplicaID, req.IsolationLevel = 6, -1, isolation
-	for topic, indexes := range topicRuns(led) {
+	req.TimeoutMillis = changeTimeoutMillis
+	for topic, indexes := range topicRuns(sortedSet(slices.Clone(led))) {
 		row := kmsg.ListOffsetsRequestTopic{Topic: topic}
 		for _, index := range indexes {
 			row.Partitions = append(row.Partitions, kmsg.ListOffsetsRequestTopicPartition{
@@ -122,26 +145,23 @@ func (x extents) lookUp(
 	}
 	resp, err := req.RequestWith(ctx, leader)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
-	missing := make(map[TopicPartition]*extent, len(led))
+	offsets, failed = make(map[TopicPartition]int64, len(led)), map[TopicPartition]error{}
 	for _, p := range led {
-		missing[p] = x.known[p]
+		failed[p] = errNoAnswer
 	}
 	for _, t := range resp.Topics {
 		for _, row := range t.Partitions {
 			p := TopicPartition{t.Topic, row.Partition}
-			if e := missing[p]; e != nil {
-				delete(missing, p)
-				e.err = cmp.Or(e.err, CodeError(row.ErrorCode, nil))
-				set(e, row.Offset)
+			if row.ErrorCode != 0 {
+				failed[p] = CodeError(row.ErrorCode, nil)
+			} else if delete(failed, p); row.Offset >= 0 {
+				offsets[p] = row.Offset
 			}
 		}
 	}
-	for _, e := range missing {
-		e.err = errNoAnswer
-	}
-	return nil
+	return offsets, failed, nil
 }
 
 var (

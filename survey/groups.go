@@ -32,6 +32,7 @@ type Group struct {
 	Coordinator  int32     `json:"coordinator"`
 	Assignor     string    `json:"assignor,omitempty"`
 	Epoch        int32     `json:"epoch,omitempty"` // 0 for a classic group
+	TargetEpoch  int32     `json:"-"`               // of the target assignment
 	Members      []Member  `json:"members"`
 	// Partitions are sorted. DescribeGroup includes those that are subscribed but have no offset.
 	Partitions []GroupPartition `json:"partitions"`
@@ -52,6 +53,7 @@ type Member struct {
 	Pattern    string           `json:"pattern,omitempty"`
 	Assigned   []TopicPartition `json:"assigned"`
 	Target     []TopicPartition `json:"target"` // differs from Assigned during a rebalance
+	Protocol   GroupType        `json:"-"`      // only in a consumer group: classic or consumer
 }
 
 // A GroupPartition is a group's position in a partition. An unknown offset is -1.
@@ -65,6 +67,10 @@ type GroupPartition struct {
 	Members    []string `json:"members,omitempty"` // the IDs of those that it is assigned to
 	Error      string   `json:"error,omitempty"`   // why the partition's offsets are unknown
 
+	LeaderEpoch int32    `json:"-"` // that was stored with Offset, or -1
+	TopicID     [16]byte `json:"-"` // only in a share group
+
+	err        error // of the coordinator, for this partition
 	unfinished int64 // the offsets that a share group has not finished, or -1
 }
 
@@ -185,13 +191,33 @@ func findGroup(ctx context.Context, c Cluster, id string) (Group, error) {
 		return Group{}, err
 	}
 	for _, kind := range []GroupType{ConsumerGroup, ClassicGroup, ShareGroup, StreamsGroup} {
-		g := Group{ID: id, Type: kind, Coordinator: node}
-		err := describeMembers(ctx, At(c, node), kind, map[string]*Group{id: &g})
-		if err = cmp.Or(err, g.err); !isOtherType(err) {
+		if g, err := DescribeMembers(ctx, At(c, node), kind, id); !isOtherType(err) {
+			g.Coordinator = node
 			return g, err
 		}
 	}
 	return Group{}, refuse(kerr.GroupIDNotFound, "there is no group %q", id)
+}
+
+// DescribeMembers returns the state and the members of a group of one type, from its coordinator.
+func DescribeMembers(
+	ctx context.Context, coordinator kmsg.Requestor, kind GroupType, id string,
+) (Group, error) {
+	g := Group{ID: id, Type: kind}
+	err := describeMembers(ctx, coordinator, kind, map[string]*Group{id: &g})
+	return g, cmp.Or(err, g.err)
+}
+
+// FetchOffsets returns the offsets of a group from its coordinator, unsorted.
+func FetchOffsets(
+	ctx context.Context, coordinator kmsg.Requestor, kind GroupType, id string,
+) ([]GroupPartition, error) {
+	var g Group
+	err := fetchOffsets(ctx, coordinator, kind, map[string]*Group{id: &g})
+	for _, p := range g.Partitions {
+		err = cmp.Or(err, p.err)
+	}
+	return g.Partitions, cmp.Or(err, g.err)
 }
 
 // refuse returns an error that wraps code, and reads as the message alone.

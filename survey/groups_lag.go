@@ -38,7 +38,8 @@ func fetchOffsets(
 			for _, p := range t.Partitions {
 				g.fail(CodeError(p.ErrorCode, nil))
 				if p.ErrorCode == 0 && p.Offset >= 0 {
-					g.addPartition(TopicPartition{t.Topic, p.Partition}, p.Offset, -1)
+					added := g.addPartition(TopicPartition{t.Topic, p.Partition}, p.Offset, -1)
+					added.LeaderEpoch = p.LeaderEpoch
 				}
 			}
 		}
@@ -63,10 +64,10 @@ func fetchShareOffsets(ctx context.Context, at kmsg.Requestor, groups map[string
 		g.fail(CodeError(row.ErrorCode, row.ErrorMessage))
 		for _, t := range row.Topics {
 			for _, p := range t.Partitions {
-				if err := CodeError(p.ErrorCode, p.ErrorMessage); err != nil {
-					g.addPartition(TopicPartition{t.Topic, p.Partition}, -1, -1).Error = err.Error()
-				} else {
-					g.addPartition(TopicPartition{t.Topic, p.Partition}, p.StartOffset, p.Lag)
+				added := g.addPartition(TopicPartition{t.Topic, p.Partition}, p.StartOffset, p.Lag)
+				added.LeaderEpoch, added.TopicID = p.LeaderEpoch, t.TopicID
+				if added.err = CodeError(p.ErrorCode, p.ErrorMessage); added.err != nil {
+					added.Offset, added.unfinished, added.Error = -1, -1, added.err.Error()
 				}
 			}
 		}
@@ -77,7 +78,7 @@ func fetchShareOffsets(ctx context.Context, at kmsg.Requestor, groups map[string
 func (g *Group) addPartition(p TopicPartition, offset, unfinished int64) *GroupPartition {
 	g.Partitions = append(g.Partitions, GroupPartition{
 		TopicPartition: p, Offset: offset, unfinished: unfinished,
-		Start: -1, LastStable: -1, End: -1,
+		Start: -1, LastStable: -1, End: -1, LeaderEpoch: -1,
 	})
 	return &g.Partitions[len(g.Partitions)-1]
 }

@@ -36,7 +36,7 @@ func describeMembers(
 			return
 		}
 		g.State, g.ProtocolType, g.Assignor, g.Epoch = d.State, d.ProtocolType, d.Assignor, d.Epoch
-		g.Members = tidyMembers(d.Members)
+		g.TargetEpoch, g.Members = d.TargetEpoch, tidyMembers(d.Members)
 	}
 	switch resp := resp.(type) {
 	case *kmsg.DescribeGroupsResponse:
@@ -132,10 +132,15 @@ func consumerGroup(row kmsg.ConsumerGroupDescribeResponseGroup) Group {
 		return list
 	}
 	g := Group{State: row.State, Assignor: row.AssignorName, Epoch: row.Epoch}
+	g.TargetEpoch = row.AssignmentEpoch
 	for _, r := range row.Members {
+		protocol := ConsumerGroup
+		if r.MemberType == 0 {
+			protocol = ClassicGroup
+		}
 		g.Members = append(g.Members, Member{
 			ID: r.MemberID, InstanceID: textOf(r.InstanceID), Epoch: r.MemberEpoch,
-			ClientID: r.ClientID, Host: r.ClientHost,
+			ClientID: r.ClientID, Host: r.ClientHost, Protocol: protocol,
 			Topics: r.SubscribedTopics, Pattern: textOf(r.SubscribedTopicRegex),
 			Assigned: partitions(r.Assignment), Target: partitions(r.TargetAssignment),
 		})
@@ -145,6 +150,7 @@ func consumerGroup(row kmsg.ConsumerGroupDescribeResponseGroup) Group {
 
 func shareGroup(row kmsg.ShareGroupDescribeResponseGroup) Group {
 	g := Group{State: row.GroupState, Assignor: row.Assignor, Epoch: row.GroupEpoch}
+	g.TargetEpoch = row.AssignmentEpoch
 	for _, r := range row.Members {
 		m := Member{
 			ID: r.MemberID, ClientID: r.ClientID, Host: r.ClientHost, Epoch: r.MemberEpoch,

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -193,7 +194,7 @@ func (d Destination) lookUp(ctx context.Context, c Cluster, x extents) (map[*ext
 	answers, silent := Each(ctx, work,
 		func(ctx context.Context, node int32, led []TopicPartition) (map[*extent]int64, error) {
 			found := map[*extent]int64{}
-			return found, x.lookUp(ctx, At(c, node), sortedSet(led), d.value, 0,
+			return found, x.lookUp(ctx, At(c, node), led, d.value, 0,
 				func(e *extent, offset int64) { found[e] = offset })
 		})
 	if len(silent) > 0 {
@@ -279,11 +280,19 @@ func ApplyMove(ctx context.Context, c Cluster, group string, moves []Move) error
 			return fmt.Errorf("%s no longer has offset %d: %w", name, m.To, ErrPlanOutdated)
 		}
 	}
+	return SetOffsets(ctx, At(c, g.Coordinator), g.Type, group, to)
+}
+
+// SetOffsets changes the offsets of a group without members, at its coordinator.
+func SetOffsets(
+	ctx context.Context, coordinator kmsg.Requestor, kind GroupType, id string,
+	to map[TopicPartition]int64,
+) error {
 	set := commitOffsets
-	if g.Type == ShareGroup {
+	if kind == ShareGroup {
 		set = alterShareOffsets
 	}
-	failed, err := set(ctx, At(c, g.Coordinator), group, sortedSet(partitions), to)
+	failed, err := set(ctx, coordinator, id, sortedSet(slices.Collect(maps.Keys(to))), to)
 	return cmp.Or(err, failed.summary(len(to)))
 }
 

@@ -8,7 +8,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/survey"
 )
 
 const allGroupsHelp = `Usage: kafka-groups --bootstrap-server HOST:PORT --list [OPTION]...
@@ -39,32 +40,25 @@ func runAllGroups(ctx context.Context, c *command) error {
 		return err
 	}
 	kind = cmp.Or(kind, strings.Join(c.among("share streams"), ""))
-	groups, err := c.groups(ctx, kmsg.ListGroupsRequest{TypesFilter: strings.Fields(kind)})
+	groups, err := c.groups(ctx, strings.Fields(kind), nil)
 	if err != nil {
 		return err
 	}
 	var rows [][]any
 	for _, g := range groups {
-		if c.has("consumer") && !isConsumer(g.ProtocolType) ||
-			c.has("protocol") && g.ProtocolType != c.value("protocol") {
+		if c.has("consumer") && !isConsumer(g) ||
+			c.has("protocol") && protocolOf(g) != c.value("protocol") {
 			continue
 		}
-		rows = append(rows, []any{g.Group, typeName(g), fmt.Sprintf("%-20s ", g.ProtocolType)})
+		rows = append(rows, []any{g.ID, typeName(g), fmt.Sprintf("%-20s ", protocolOf(g))})
 	}
 	c.printTable(" ", []column{{"GROUP", 20}, {"TYPE", 20}, {"PROTOCOL            ", 0}}, rows)
 	return nil
 }
 
-func typeName(g kmsg.ListGroupsResponseGroup) string {
-	kind := cmp.Or(g.GroupType, "unknown")
+func typeName(g survey.Group) string {
+	kind := string(g.Type)
 	return strings.ToUpper(kind[:1]) + kind[1:]
-}
-
-// groupsOfType returns the groups of one type, in any of the given states or else in all.
-func (c *client) groupsOfType(
-	ctx context.Context, kind string, states ...string,
-) ([]kmsg.ListGroupsResponseGroup, error) {
-	return c.groups(ctx, kmsg.ListGroupsRequest{TypesFilter: []string{kind}, StatesFilter: states})
 }
 
 // listOfType prints the share or streams groups.
@@ -73,14 +67,14 @@ func listOfType(ctx context.Context, c *command, kind string, validStates ...str
 	if err != nil {
 		return err
 	}
-	groups, err := c.groupsOfType(ctx, kind, states...)
+	groups, err := c.groups(ctx, []string{kind}, states)
 	if err != nil {
 		return err
 	}
 	var rows [][]any
 	for _, g := range groups {
-		if rows = append(rows, []any{g.Group, g.GroupState}); !c.has("state") {
-			c.printf("%s\n", g.Group)
+		if rows = append(rows, []any{g.ID, g.State}); !c.has("state") {
+			c.printf("%s\n", g.ID)
 		}
 	}
 	if c.has("state") {
@@ -97,13 +91,13 @@ func deleteOfType(
 	if err != nil {
 		return err
 	}
-	groups, err := c.groupsOfType(ctx, kind)
+	groups, err := c.groups(ctx, []string{kind}, nil)
 	if err != nil {
 		return err
 	}
 	return deleteEach(ctx, c, kind, ids, remove, func(id string) error {
-		i := slices.IndexFunc(groups, func(g kmsg.ListGroupsResponseGroup) bool {
-			return g.Group == id
+		i := slices.IndexFunc(groups, func(g survey.Group) bool {
+			return g.ID == id
 		})
 		switch {
 		case i < 0 && kind == "share":
@@ -111,7 +105,7 @@ func deleteOfType(
 		case i < 0:
 			return failf("java.lang.IllegalArgumentException: "+
 				"Group '%s' does not exist or is not a streams group.", id)
-		case groups[i].GroupState != "Empty":
+		case groups[i].State != "Empty":
 			return failure{
 				typeName(groups[i]) + " group '" + id + "' is not EMPTY.", kerr.NonEmptyGroup,
 			}

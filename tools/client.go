@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/protocol"
+	"oncelog/survey"
 )
 
 // How long a tool waits for a broker that cannot be reached.
@@ -65,7 +66,7 @@ func (c *command) connectWith(p *properties, clientID string, wait time.Duration
 	p.values["bootstrap.servers"] = cmp.Or(c.value("bootstrap-server"),
 		p.values["bootstrap.servers"])
 	c.client = newClient(p, clientID, wait)
-	c.onSlow = func(err error) { c.notef("Still trying: %v", err) }
+	c.onSlow = func(err error) { c.warnf("Still trying: %v", err) }
 	return c.finish(p)
 }
 
@@ -135,36 +136,32 @@ func (c *client) dial(ctx context.Context, address string) (*conn, error) {
 	return conn, err
 }
 
-// maxVersion returns the last version of an API whose fields this package fills. Later ones
-// identify topics by id or take several groups.
-func maxVersion(req kmsg.Request) int16 {
-	if produce, ok := req.(*kmsg.ProduceRequest); ok && produce.TransactionID != nil {
-		return 11 // like EndTxn 4, the last before the second transaction protocol (KIP-890)
-	}
+// versions returns the range of versions of an API whose fields this package and survey fill.
+// Earlier ones take a single group, and later ones identify topics by id.
+func versions(req kmsg.Request) (first, last int16) {
 	switch kmsg.Key(req.Key()) {
-	case kmsg.EndTxn:
-		return 4
-	case kmsg.Produce, kmsg.Fetch:
-		return 12
+	case kmsg.Fetch:
+		return 0, 12
 	case kmsg.OffsetCommit:
-		return 9
+		return 0, 9
 	case kmsg.OffsetFetch:
-		return 7
+		return 8, 9
 	case kmsg.DeleteTopics:
-		return 5
-	case kmsg.FindCoordinator, kmsg.AddPartitionsToTxn:
-		return 3
+		return 0, 5
+	case kmsg.FindCoordinator:
+		return 4, math.MaxInt16
 	case kmsg.OffsetDelete:
-		return 0
+		return 0, 0
 	}
-	return math.MaxInt16
+	return 0, math.MaxInt16
 }
 
 // negotiate sets the highest version of req that both sides support.
 func (c *conn) negotiate(req kmsg.Request) error {
+	first, last := versions(req)
 	for _, api := range c.apis {
-		version := min(api.MaxVersion, req.MaxVersion(), maxVersion(req))
-		if api.ApiKey == req.Key() && version >= api.MinVersion {
+		version := min(api.MaxVersion, req.MaxVersion(), last)
+		if api.ApiKey == req.Key() && version >= max(api.MinVersion, first) {
 			req.SetVersion(version)
 			return nil
 		}
@@ -195,16 +192,7 @@ func (e endpoint) Request(ctx context.Context, req kmsg.Request) (kmsg.Response,
 	if err := settle(req); err != nil {
 		return nil, err
 	}
-	timeout := e.client.timeout
-	switch req := req.(type) {
-	case *kmsg.JoinGroupRequest:
-		timeout += time.Duration(req.RebalanceTimeoutMillis) * time.Millisecond
-	case *kmsg.ShareFetchRequest:
-		timeout += time.Duration(req.MaxWaitMillis) * time.Millisecond
-	case *kmsg.FetchRequest:
-		timeout += time.Duration(req.MaxWaitMillis) * time.Millisecond
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, e.client.timeout)
 	defer cancel()
 	resp, err := conn.Request(ctx, req)
 	if err != nil {
@@ -231,10 +219,20 @@ func (c *client) Request(ctx context.Context, req kmsg.Request) (resp kmsg.Respo
 	return resp, err
 }
 
+// nodes returns c for package survey, with the brokers of the latest metadata. It is not safe for
+// concurrent use, so it suits only functions that send one request at a time.
+func (c *client) nodes() survey.ClusterFunc {
+	return func(ctx context.Context, node int32, req kmsg.Request) (kmsg.Response, error) {
+		if node == survey.AnyNode {
+			return c.Request(ctx, req)
+		}
+		return c.at(c.brokers[node]).Request(ctx, req)
+	}
+}
+
 // isTransient reports whether an operation that failed with err may succeed when it is repeated.
 func isTransient(err error) bool {
-	return errors.As(err, new(networkError)) || isAny(err, kerr.ConcurrentTransactions,
-		kerr.ShareSessionNotFound, kerr.InvalidShareSessionEpoch) ||
+	return errors.As(err, new(networkError)) || errors.Is(err, kerr.ConcurrentTransactions) ||
 		kerr.IsRetriable(err) && !errors.Is(err, kerr.UnknownTopicOrPartition)
 }
 
@@ -249,10 +247,8 @@ func (c *client) retry(ctx context.Context, op func() error) error {
 			return ctx.Err()
 		case !isTransient(err):
 			return err
-		case elapsed >= c.retryTimeout && errors.As(err, new(networkError)):
-			return failf("Timed out waiting for a node assignment: %v", err)
 		case elapsed >= c.retryTimeout:
-			return failf("Timed out after %v: %v", c.retryTimeout, err)
+			return timeoutError(c.retryTimeout, err)
 		case elapsed >= queryTimeout && onSlow != nil:
 			onSlow(err)
 			onSlow = nil
@@ -261,6 +257,14 @@ func (c *client) retry(ctx context.Context, op func() error) error {
 			return err
 		}
 	}
+}
+
+// timeoutError reports the last error of an operation that was retried until its timeout.
+func timeoutError(timeout time.Duration, last error) error {
+	if errors.As(last, new(networkError)) {
+		return failf("Timed out waiting for a node assignment: %v", last)
+	}
+	return failf("Timed out after %v: %v", timeout, last)
 }
 
 // pause sleeps for d or until ctx ends.

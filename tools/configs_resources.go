@@ -65,7 +65,7 @@ func (c *client) resourceNames(
 		return nil, err
 	}
 	if kind == kmsg.ConfigResourceTypeGroupConfig {
-		groups, err := c.groups(ctx, kmsg.ListGroupsRequest{})
+		groups, err := c.groups(ctx, nil, nil)
 		if err != nil {
 			return nil, err
 		}

@@ -3,15 +3,17 @@ package tools
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"maps"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/config"
@@ -55,63 +57,59 @@ const (
 	readCommitted   = 1
 )
 
-const forever = time.Duration(math.MaxInt64)
+// maxDecompressedBytes bounds how much is decompressed between two polls, plus one batch.
+const maxDecompressedBytes = 64 << 20
 
-var errIdle = failure{"no record arrived within --timeout-ms", kerr.RequestTimedOut}
+// errDecompressedEnough makes franz-go drop the rest of a response and fetch it again.
+var errDecompressedEnough = errors.New("too many decompressed records are waiting")
 
 type consumer struct {
-	*command
-	formatter       *formatter
+	*printer
 	pattern         *config.Pattern // from --include, or nil
-	member          *member         // nil without a group
-	membership      membership      // the protocol of member
+	group           string          // "" for none
 	reset           string          // auto.offset.reset
+	start           *kgo.Offset     // from --offset, or nil
+	isolation       int8
 	autoCreate      bool
 	excludeInternal bool
 	autoCommit      bool
 	commitInterval  time.Duration
 	metadataAge     time.Duration
-	request         kmsg.FetchRequest // without topics
-	partitionBytes  int32
-	limit           int64 // maximum for count; negative for no limit
-	idleTimeout     time.Duration
+	opts            []kgo.Opt
 
-	assigned  []partition
-	positions map[partition]position // just past what was printed or skipped
-	count     int64
-	round     int // number of completed fetch rounds
-	idle      *time.Timer
-	printing  bool // idle is stopped, because slow output is not idleness
-	refreshed time.Time
-	committed time.Time
-	warned    bool // the missing topic has been reported
-	line      []byte
+	records      *recordClient
+	decompressor kgo.Decompressor
+	decompressed atomic.Int64        // bytes since the last poll
+	topicIDs     map[string][16]byte // of the topics being read; owned by watchTopics
 }
 
-func newConsumer(c *command) (*consumer, error) {
+func runConsumer(ctx context.Context, c *command) error {
+	if len(c.among("topic include")) != 1 {
+		return usagef("Exactly one of the following arguments is required: [topic], [include]")
+	}
+	out, formatErr := c.printer()
+	r, err := newConsumer(out)
+	if err := cmp.Or(c.exclusive("partition include"), err, formatErr); err != nil {
+		return err
+	}
+	return r.run(ctx, r.consume)
+}
+
+func newConsumer(c *printer) (*consumer, error) {
 	p := c.properties("command-config", "command-property")
 	c.override(p, "isolation.level", "isolation-level")
 	r := &consumer{
-		command:         c,
+		printer:         c,
 		autoCreate:      p.flag("allow.auto.create.topics", true),
 		excludeInternal: p.flag("exclude.internal.topics", true),
 		autoCommit:      p.flag("enable.auto.commit", true),
 		commitInterval:  p.duration("auto.commit.interval.ms", 5*time.Second),
-		metadataAge:     p.duration("metadata.max.age.ms", 5*time.Second),
-		request:         kmsg.NewFetchRequest(),
-		partitionBytes:  p.number("max.partition.fetch.bytes", 1<<20),
-		limit:           c.number("max-messages", -1),
-		idleTimeout:     forever,
-		positions:       map[partition]position{},
+		metadataAge:     p.metadataAge(5 * time.Second),
+		decompressor:    kgo.DefaultDecompressor(),
+		topicIDs:        map[string][16]byte{},
 	}
-	if ms := c.number("timeout-ms", -1); ms >= 0 && ms < forever.Milliseconds() {
-		r.idleTimeout = time.Duration(ms) * time.Millisecond
-	}
-	r.request.MinBytes = p.number("fetch.min.bytes", 1)
-	r.request.MaxBytes = p.number("fetch.max.bytes", 50<<20)
-	r.request.MaxWaitMillis = p.number("fetch.max.wait.ms", 500)
 	if p.choice("isolation.level", "read_uncommitted", "read_committed") == "read_committed" {
-		r.request.IsolationLevel = readCommitted
+		r.isolation = readCommitted
 	}
 	if c.has("include") {
 		var err error
@@ -120,20 +118,35 @@ func newConsumer(c *command) (*consumer, error) {
 		}
 	}
 	r.configureStart(p)
-	id := p.text("group.id", c.value("group"))
-	switch {
-	case c.has("group") && id != c.value("group"):
-		p.failf("The group ids of --group and of the property group.id do not match.")
-	case id != "" && c.has("partition"):
+	r.opts = append(fetchOptions(p),
+		kgo.FetchMaxPartitionBytes(p.number("max.partition.fetch.bytes", 1<<20)),
+		kgo.FetchIsolationLevel(isolationLevel(r.isolation)), kgo.MetadataMaxAge(r.metadataAge),
+		kgo.ConsumeResetOffset(offsetFor(r.reset)), kgo.WithDecompressor(r),
+		kgo.KeepControlRecords()) // to commit past them
+	if r.group = c.groupID(p, ""); r.group != "" && c.has("partition") {
 		p.failf("Options group and partition cannot be specified together.")
-	case id != "":
-		r.member, r.membership = newMember(p)
+	} else if r.group != "" {
+		r.opts = append(r.opts, r.groupOptions(p)...)
 	}
-	err := c.connectWith(p, "console-consumer", changeTimeout)
-	if r.member != nil {
-		r.member.group = c.group(id)
+	return r, c.connectWith(p, "console-consumer", changeTimeout)
+}
+
+func isolationLevel(isolation int8) kgo.IsolationLevel {
+	if isolation == readCommitted {
+		return kgo.ReadCommitted()
 	}
-	return r, err
+	return kgo.ReadUncommitted()
+}
+
+// offsetFor translates a value of auto.offset.reset.
+func offsetFor(reset string) kgo.Offset {
+	switch reset {
+	case "earliest":
+		return kgo.NewOffset().AtStart()
+	case "latest":
+		return kgo.NewOffset().AtEnd()
+	}
+	return kgo.NoResetOffset()
 }
 
 // configureStart sets where reading begins.
@@ -158,187 +171,147 @@ func (r *consumer) configureStart(p *properties) {
 		p.failf("The provided offset value '%s' is incorrect. Valid values are 'earliest', "+
 			"'latest', or a non-negative long.", where)
 	default:
-		selected := partition{r.value("topic"), int32(r.number("partition", 0))}
-		r.positions[selected] = position{int64(offset), -1}
+		r.start = new(kgo.NewOffset().At(int64(offset)))
 	}
 }
 
-func runConsumer(ctx context.Context, c *command) error {
-	if len(c.among("topic include")) != 1 {
-		return usagef("Exactly one of the following arguments is required: [topic], [include]")
+func (r *consumer) consume(ctx context.Context) error {
+	topics, err := r.awaitTopics(ctx)
+	if err != nil {
+		return err
+	} else if r.reset == "none" && r.group == "" && r.start == nil {
+		return errNoOffset(partitionsOf(topics...)...)
 	}
-	r, err := newConsumer(c)
-	var formatErr error
-	r.formatter, formatErr = c.formatter()
-	if err := cmp.Or(c.exclusive("partition include"), err, formatErr); err != nil {
+	if r.records, err = r.openRecords(r.opts...); err != nil {
 		return err
 	}
-
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	r.idle = time.AfterFunc(r.idleTimeout, func() { cancel(errIdle) })
-	defer r.idle.Stop()
+	r.subscribe(topics)
+	var watcher sync.WaitGroup
+	watcher.Go(r.watchTopics)
+	defer watcher.Wait()
+	defer r.records.close()
 	for err == nil && r.count != r.limit {
 		err = r.poll(ctx)
 	}
-	if err != nil && ctx.Err() != nil {
-		err = context.Cause(ctx)
+	if r.group != "" && r.autoCommit {
+		err = cmp.Or(r.commit(), err)
 	}
-	if err == errIdle && c.brokers == nil {
-		err = failf("No broker responded at %s within --timeout-ms.",
-			strings.Join(c.bootstrap, ","))
-	} else if err == errIdle {
-		c.notef("%s", withException(err))
-		err = nil
-	}
-	if r.member != nil {
-		c.retryTimeout = queryTimeout
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*queryTimeout)
-		defer cancel()
-		err = cmp.Or(r.commit(ctx), err)
-		r.membership.leave(ctx)
-	}
-	c.notef("Processed a total of %d messages", r.count)
 	return err
 }
 
-// poll brings the assignment up to date and prints what one round of fetches returns.
-func (r *consumer) poll(ctx context.Context) error {
-	return r.retry(ctx, func() error {
-		steps := []func(context.Context) error{
-			r.refresh, r.maintainGroup, r.resetPositions, r.fetch,
+// poll prints the next records. It marks them for a commit only once they have been written.
+func (r *consumer) poll(ctx context.Context) (err error) {
+	fetches := r.records.PollFetches(ctx)
+	defer r.records.AllowRebalance()
+	r.decompressed.Store(0)
+	records, done := fetches.Records(), 0
+	if slices.ContainsFunc(records, func(rec *kgo.Record) bool { return !rec.Attrs.IsControl() }) {
+		r.idle.Stop()
+		defer r.idle.Reset(r.idleTimeout)
+	}
+	for ; done < len(records) && r.count != r.limit; done++ {
+		rec := records[done]
+		if rec.Attrs.IsControl() {
+			continue
 		}
-		for _, step := range steps {
-			if err := step(ctx); err != nil {
-				r.refreshed = time.Time{}
-				return err
+		if err = r.print(rec); err != nil {
+			err = fmt.Errorf("%s-%d at offset %d: %v", rec.Topic, rec.Partition, rec.Offset, err)
+			if !r.has("skip-message-on-error") {
+				break
 			}
+			r.notef("Error processing message, skipping this message: %v", err)
+			err = nil
 		}
-		return nil
+		r.count++
+	}
+	if err := r.stdout.Flush(); err != nil {
+		return err
+	}
+	r.records.MarkCommitRecords(records[:done]...)
+	if err != nil || r.count == r.limit {
+		return err
+	}
+	for _, e := range fetches.Errors() {
+		if errors.Is(e.Err, kerr.OffsetOutOfRange) { // only with auto.offset.reset=none
+			return errNoOffset(partitionOf(e.Topic, e.Partition))
+		}
+	}
+	return r.records.pollError(ctx, fetches)
+}
+
+// Decompress implements kgo.Decompressor. franz-go alone would decompress a whole response, which
+// can be a thousand times as large as the fetch.
+func (r *consumer) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
+	if r.decompressed.Load() > maxDecompressedBytes {
+		return nil, errDecompressedEnough
+	}
+	data, err := r.decompressor.Decompress(src, codec)
+	r.decompressed.Add(int64(len(data)))
+	return data, err
+}
+
+func (r *consumer) topicsRequest() *kmsg.MetadataRequest {
+	if r.pattern != nil {
+		return allTopics()
+	}
+	req := namedTopics(r.value("topic"))
+	req.AllowAutoTopicCreation = r.autoCreate
+	return req
+}
+
+// selectTopics returns the topics that the command line selects and that can be read.
+func (r *consumer) selectTopics(all []kmsg.MetadataResponseTopic) []kmsg.MetadataResponseTopic {
+	return slices.DeleteFunc(all, func(t kmsg.MetadataResponseTopic) bool {
+		return t.Topic == nil || int64(len(t.Partitions)) <= r.number("partition", 0) ||
+			r.pattern != nil && (!r.pattern.Match(*t.Topic) || t.IsInternal && r.excludeInternal)
 	})
 }
 
-// refresh updates the partitions to read if the metadata is stale.
-func (r *consumer) refresh(ctx context.Context) error {
-	if time.Since(r.refreshed) < r.metadataAge {
-		return nil
-	}
-	req := allTopics()
-	if r.pattern == nil {
-		req = namedTopics(r.value("topic"))
-		req.AllowAutoTopicCreation = r.autoCreate
-	}
-	meta, err := r.metadata(ctx, req)
-	if err != nil {
-		return err
-	}
-	r.retryTimeout = forever // the address works, so wait out broker restarts
-	topics := slices.DeleteFunc(meta.Topics, func(t kmsg.MetadataResponseTopic) bool {
-		return r.pattern != nil && (!r.pattern.Match(*t.Topic) || t.IsInternal && r.excludeInternal)
-	})
-	if err := checkTopics(topics); err != nil {
-		return err
-	}
-	partitions := partitionsOf(topics...)
-	if r.has("partition") {
-		partitions = slices.DeleteFunc(partitions, func(p partition) bool {
-			return int64(p.index) != r.number("partition", 0)
-		})
-	}
-	if len(partitions) > 0 {
-		r.refreshed = time.Now()
-	} else if !r.warned {
-		r.warned = true
-		r.notef("Waiting for the topic or partition to be created.")
-	}
-	if r.member != nil {
-		return r.membership.subscribe(ctx, mapSlice(topics, topicName))
-	}
-	for _, p := range r.assigned {
-		if _, exists := slices.BinarySearchFunc(partitions, p, partition.compare); !exists {
-			delete(r.positions, p) // a recreated topic has different offsets
+// awaitTopics blocks until there is something to read.
+func (r *consumer) awaitTopics(ctx context.Context) ([]kmsg.MetadataResponseTopic, error) {
+	for first := true; ; first = false {
+		meta, err := r.metadata(ctx, r.topicsRequest())
+		if err != nil {
+			return nil, err
+		} else if err := checkTopics(meta.Topics); err != nil && r.pattern == nil {
+			return nil, err
+		} else if topics := r.selectTopics(meta.Topics); len(topics) > 0 {
+			return topics, nil
+		} else if first {
+			r.notef("Waiting for the topic or partition to be created.")
+		}
+		r.retryTimeout = forever // the address works, so wait out broker restarts
+		if err := pause(ctx, r.backoff); err != nil {
+			return nil, err
 		}
 	}
-	r.assigned = partitions
-	return nil
 }
 
-// checkTopics returns an error if waiting cannot make one of the topics readable.
-func checkTopics(topics []kmsg.MetadataResponseTopic) error {
+// watchTopics subscribes to new topics until the client is closed. franz-go's own patterns cannot
+// select internal topics, and it does not read a topic that was deleted and created again.
+func (r *consumer) watchTopics() {
+	for ctx := r.records.ctx; pause(ctx, r.metadataAge) == nil; {
+		if meta, err := r.topicsRequest().RequestWith(ctx, r.records); err == nil {
+			r.subscribe(r.selectTopics(meta.Topics))
+		}
+	}
+}
+
+func (r *consumer) subscribe(topics []kmsg.MetadataResponseTopic) {
 	for _, t := range topics {
-		if err := codeError(t.ErrorCode, nil); err != nil && !kerr.IsRetriable(err) {
-			return fmt.Errorf("topic '%s': %w", *t.Topic, err)
+		name := *t.Topic
+		if id, known := r.topicIDs[name]; known && id == t.TopicID {
+			continue
+		} else if known {
+			r.records.PurgeTopicsFromConsuming(name)
 		}
-	}
-	return nil
-}
-
-// maintainGroup commits periodically, and rejoins the group after a rebalance.
-func (r *consumer) maintainGroup(ctx context.Context) (err error) {
-	if r.member == nil || r.member.current.Load() && time.Since(r.committed) < r.commitInterval {
-		return nil
-	}
-	if err := r.commit(ctx); err != nil || r.member.current.Load() {
-		return err
-	}
-	if r.assigned, err = r.membership.join(ctx, r.positions); err != nil {
-		return err
-	}
-	added := r.withoutPosition()
-	if added == nil {
-		return nil
-	}
-	req := kmsg.OffsetFetchRequest{RequireStable: true}
-	for topic, indexes := range byTopic(added) {
-		req.Topics = append(req.Topics, kmsg.OffsetFetchRequestTopic{
-			Topic: topic, Partitions: indexes,
+		if r.topicIDs[name] = t.TopicID; !r.has("partition") {
+			r.records.AddConsumeTopics(name)
+			continue
+		}
+		r.records.AddConsumePartitions(map[string]map[int32]kgo.Offset{
+			name: {int32(r.number("partition", 0)): *cmp.Or(r.start, new(offsetFor(r.reset)))},
 		})
+		r.start = nil
 	}
-	committed, err := r.member.committed(ctx, req)
-	maps.Copy(r.positions, committed)
-	return err
-}
-
-// commit commits the positions, but only once everything before them has been written out.
-func (r *consumer) commit(ctx context.Context) error {
-	if err := r.stdout.Flush(); err != nil || !r.autoCommit {
-		return err
-	}
-	r.committed = time.Now()
-	err := r.membership.save(ctx, r.positions)
-	if mustRejoin(err) || isFenced(err) ||
-		isAny(err, kerr.StaleMemberEpoch, kerr.UnknownTopicOrPartition) {
-		r.notef("Warning: offsets were not committed, so records may be read again: %v", err)
-		r.member.current.Store(false)
-		return nil
-	}
-	return err
-}
-
-func (r *consumer) withoutPosition() (missing []partition) {
-	for _, p := range r.assigned {
-		if _, ok := r.positions[p]; !ok {
-			missing = append(missing, p)
-		}
-	}
-	return missing
-}
-
-// resetPositions applies auto.offset.reset to the partitions that have no position.
-func (r *consumer) resetPositions(ctx context.Context) error {
-	missing := r.withoutPosition()
-	timestamp := int64(latest)
-	switch {
-	case missing == nil:
-		return nil
-	case r.reset == "none":
-		return failf("Undefined offset with no reset policy for partitions: %v", missing)
-	case r.reset == "earliest":
-		timestamp = earliest
-	}
-	offsets, err := r.listOffsets(ctx, missing, timestamp, r.request.IsolationLevel)
-	for p, offset := range offsets {
-		r.positions[p] = position{offset, -1}
-	}
-	return err
 }

@@ -8,14 +8,12 @@ import (
 	"strconv"
 	"strings"
 
-	"oncelog/protocol"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // formatter turns records into lines, as Kafka's DefaultMessageFormatter does.
 type formatter struct {
 	timestamp, partition, offset, delivery, epoch, headers, key, value bool
-
-	deliveries int64 // of the record to format; 0 outside a share group
 
 	separator, lineSeparator, headersSeparator, null string
 
@@ -87,10 +85,8 @@ func (d deserializer) append(dst, data []byte) ([]byte, error) {
 	return dst, fmt.Errorf("%sDeserializer cannot read %d bytes", d, len(data))
 }
 
-// format returns the line for a record of batch h. It reuses the memory of buf.
-func (f *formatter) format(
-	buf []byte, index int32, h *protocol.BatchHeader, r protocol.Record,
-) (line []byte, err error) {
+// format returns the line for a record. It reuses the memory of buf.
+func (f *formatter) format(buf []byte, r *kgo.Record) (line []byte, err error) {
 	line = buf[:0]
 	number := func(wanted bool, label string, n int64) {
 		if wanted {
@@ -105,15 +101,16 @@ func (f *formatter) format(
 		}
 		line = append(line, separator...)
 	}
-	number(f.timestamp && !h.LogAppendTime(), "CreateTime:", h.Timestamp(r.TimestampDelta))
-	number(f.timestamp && h.LogAppendTime(), "LogAppendTime:", h.MaxTimestamp)
-	number(f.partition, "Partition:", int64(index))
-	number(f.offset, "Offset:", h.BaseOffset+int64(r.OffsetDelta))
-	number(f.delivery && f.deliveries > 0, "Delivery:", f.deliveries)
-	if f.delivery && f.deliveries == 0 {
+	number(f.timestamp && r.Attrs.TimestampType() != 1, "CreateTime:", r.Timestamp.UnixMilli())
+	number(f.timestamp && r.Attrs.TimestampType() == 1, "LogAppendTime:", r.Timestamp.UnixMilli())
+	number(f.partition, "Partition:", int64(r.Partition))
+	number(f.offset, "Offset:", r.Offset)
+	if f.delivery && r.DeliveryCount() == 0 { // outside a share group
 		line = append(line, "Delivery:NOT_PRESENT"+f.separator...)
+	} else if f.delivery {
+		number(true, "Delivery:", int64(r.DeliveryCount()))
 	}
-	number(f.epoch, "Epoch:", int64(h.LeaderEpoch))
+	number(f.epoch, "Epoch:", int64(r.LeaderEpoch))
 	if f.headers {
 		if len(r.Headers) == 0 {
 			line = append(line, "NO_HEADERS"...)

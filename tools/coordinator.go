@@ -1,21 +1,17 @@
 package tools
 
 import (
-	"cmp"
 	"context"
-	"fmt"
-	"slices"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"oncelog/survey"
 )
 
-const transactionCoordinator = 1
-
-// group sends the requests about one group or transactional id to its coordinator.
+// group sends the requests about one group to its coordinator.
 type group struct {
 	client  *client
 	id      string
-	kind    int8   // of the coordinator
 	address string // of the coordinator; "" until it is found
 	node    int32
 }
@@ -24,103 +20,73 @@ func (c *client) group(id string) *group { return &group{client: c, id: id} }
 
 // do runs op against the coordinator, which it looks up again after each transient error.
 func (g *group) do(ctx context.Context, op func(coordinator endpoint) error) error {
-	return g.client.retry(ctx, func() error {
+	return g.client.retry(ctx, func() (err error) {
 		if g.address == "" {
-			req := kmsg.FindCoordinatorRequest{CoordinatorKey: g.id, CoordinatorType: g.kind}
-			resp, err := req.RequestWith(ctx, g.client)
-			if err != nil {
-				return err
-			}
-			if err := codeError(resp.ErrorCode, resp.ErrorMessage); err != nil {
-				return err
-			}
-			g.address, g.node = hostPort(resp.Host, resp.Port), resp.NodeID
+			err = g.find(ctx)
 		}
-		err := op(g.client.at(g.address))
+		if err == nil {
+			err = op(g.client.at(g.address))
+		}
 		if isTransient(err) {
-			g.address = ""
+			g.address, g.client.brokers = "", nil
+		}
+		return plainError(err)
+	})
+}
+
+func (g *group) find(ctx context.Context) (err error) {
+	c := g.client
+	g.node, err = survey.CoordinatorOf(ctx, c.nodes(), survey.GroupCoordinator, g.id)
+	if err == nil && c.brokers[g.node] == "" {
+		_, err = c.metadata(ctx, namedTopics())
+	}
+	if err != nil {
+		return err
+	} else if g.address = c.brokers[g.node]; g.address == "" {
+		return kerr.CoordinatorNotAvailable
+	}
+	return nil
+}
+
+// describe returns the state and the members of a group of one type.
+func (g *group) describe(ctx context.Context, kind survey.GroupType) (d survey.Group, err error) {
+	err = g.do(ctx, func(to endpoint) (err error) {
+		d, err = survey.DescribeMembers(ctx, to, kind, g.id)
+		return err
+	})
+	return d, err
+}
+
+// offsets returns the committed offsets, or the start offsets of a share group.
+func (g *group) offsets(
+	ctx context.Context, kind survey.GroupType,
+) (map[partition]survey.GroupPartition, error) {
+	offsets := map[partition]survey.GroupPartition{}
+	return offsets, g.do(ctx, func(to endpoint) error {
+		list, err := survey.FetchOffsets(ctx, to, kind, g.id)
+		for _, p := range list {
+			offsets[p.TopicPartition] = p
 		}
 		return err
 	})
 }
 
-// position is the next offset to consume, and the leader epoch of the record before it or -1.
-type position struct {
-	offset int64
-	epoch  int32
+// currentPlan returns the plan of a reset that changes nothing.
+func (g *group) currentPlan(ctx context.Context, kind survey.GroupType) (resetPlan, error) {
+	offsets, err := g.offsets(ctx, kind)
+	plan := resetPlan{}
+	for p, at := range offsets {
+		plan[p] = at.Offset
+	}
+	return plan, err
 }
 
-// committed returns the committed offsets that req selects.
-func (g *group) committed(
-	ctx context.Context, req kmsg.OffsetFetchRequest,
-) (map[partition]position, error) {
-	req.Group = g.id
-	positions := map[partition]position{}
-	return positions, g.do(ctx, func(to endpoint) error {
-		resp, err := req.RequestWith(ctx, to)
-		if err != nil {
-			return err
-		}
-		code := resp.ErrorCode
-		for _, t := range resp.Topics {
-			for _, p := range t.Partitions {
-				code = cmp.Or(code, p.ErrorCode)
-				if p.Offset >= 0 {
-					positions[partition{t.Topic, p.Partition}] = position{p.Offset, p.LeaderEpoch}
-				}
-			}
-		}
-		return codeError(code, nil)
-	})
-}
-
-// commit commits offsets as a member, or from outside the group with "" and generation -1.
-func (g *group) commit(
-	ctx context.Context, memberID string, generation int32, positions map[partition]position,
-) error {
-	if len(positions) == 0 {
+// setOffsets changes the offsets of a group without members.
+func (g *group) setOffsets(ctx context.Context, kind survey.GroupType, plan resetPlan) error {
+	if len(plan) == 0 {
 		return nil
 	}
-	req := kmsg.OffsetCommitRequest{Group: g.id, MemberID: memberID, Generation: generation}
-	for topic, indexes := range byTopic(sortedPartitions(positions)) {
-		t := kmsg.OffsetCommitRequestTopic{Topic: topic}
-		for _, i := range indexes {
-			at := positions[partition{topic, i}]
-			t.Partitions = append(t.Partitions,
-				kmsg.OffsetCommitRequestTopicPartition{
-					Partition: i, Offset: at.offset, LeaderEpoch: at.epoch,
-				})
-		}
-		req.Topics = append(req.Topics, t)
-	}
 	return g.do(ctx, func(to endpoint) error {
-		resp, err := req.RequestWith(ctx, to)
-		if err != nil {
-			return err
-		}
-		for _, t := range resp.Topics {
-			for _, p := range t.Partitions {
-				err = cmp.Or(err, codeError(p.ErrorCode, nil))
-			}
-		}
-		return err
+		return survey.SetOffsets(ctx, to, kind, g.id, plan)
 	})
-}
-
-// parseAssignment decodes a member's assignment in the consumer protocol, and sorts it.
-func parseAssignment(data []byte) (partitions []partition, err error) {
-	if len(data) == 0 {
-		return nil, nil
-	}
-	var a kmsg.ConsumerMemberAssignment
-	if err := a.ReadFrom(data); err != nil {
-		return nil, fmt.Errorf("malformed assignment: %w", err)
-	}
-	for _, t := range a.Topics {
-		for _, i := range t.Partitions {
-			partitions = append(partitions, partition{t.Topic, i})
-		}
-	}
-	slices.SortFunc(partitions, partition.compare)
-	return partitions, nil
 }

@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/prose"
@@ -36,7 +38,7 @@ type progress struct {
 // A letter is a record of a dead letter topic. It names the record that could not be delivered.
 type letter struct {
 	at        int64 // offset in the dead letter partition
-	timestamp int64
+	timestamp time.Time
 	origin
 }
 
@@ -101,7 +103,7 @@ func (c *client) settings(
 }
 
 func (d *deadLetters) progressPartition() partition {
-	return partition{d.topic + progressSuffix, 0}
+	return partitionOf(d.topic+progressSuffix, 0)
 }
 
 // load reads the letters that have not been put back. With readUncommitted, it waits for the open
@@ -117,17 +119,17 @@ func (d *deadLetters) load(ctx context.Context, isolation int8) error {
 	byKey, id := map[string]*mailbox{}, protocol.UUID(meta.Topics[0].TopicID)
 	d.boxes = nil
 	for _, p := range partitionsOf(meta.Topics...) {
-		box := &mailbox{partition: p, key: fmt.Sprintf("%s:%v:%d", d.group, id, p.index)}
+		box := &mailbox{partition: p, key: fmt.Sprintf("%s:%v:%d", d.group, id, p.Partition)}
 		d.boxes, byKey[box.key] = append(d.boxes, box), box
 	}
-	err = d.client.scanAll(ctx, d.progressPartition(), isolation, func(r *storedRecord) error {
+	err = d.client.scanAll(ctx, d.progressPartition(), isolation, func(r *kgo.Record) error {
 		box := byKey[string(r.Key)]
 		if box == nil {
 			return nil
 		}
 		if box.progress = (progress{}); json.Unmarshal(r.Value, &box.progress) != nil {
 			return fmt.Errorf("offset %d of %s is not a progress record",
-				r.offset, d.progressPartition())
+				r.Offset, d.progressPartition())
 		}
 		return nil
 	})
@@ -142,7 +144,7 @@ func (d *deadLetters) load(ctx context.Context, isolation int8) error {
 func (d *deadLetters) readLetters(ctx context.Context) error {
 	seen, done := map[origin]bool{}, map[origin]bool{}
 	for _, box := range d.boxes {
-		err := d.client.scanAll(ctx, box.partition, readCommitted, func(r *storedRecord) error {
+		err := d.client.scanAll(ctx, box.partition, readCommitted, func(r *kgo.Record) error {
 			if l, ok := d.parse(r); ok && l.at < box.progress.Next {
 				done[l.origin] = true
 			} else if ok && !seen[l.origin] {
@@ -161,12 +163,12 @@ func (d *deadLetters) readLetters(ctx context.Context) error {
 }
 
 // parse reports whether r is a letter of the group.
-func (d *deadLetters) parse(r *storedRecord) (letter, bool) {
-	topic := r.header(letterHeader + "topic")
-	index, indexErr := strconv.ParseUint(r.header(letterHeader+"partition"), 10, 31)
-	offset, offsetErr := strconv.ParseUint(r.header(letterHeader+"offset"), 10, 62)
-	return letter{r.offset, r.timestamp, origin{partition{topic, int32(index)}, int64(offset)}},
-		r.header(letterHeader+"group") == d.group && indexErr == nil && offsetErr == nil &&
+func (d *deadLetters) parse(r *kgo.Record) (letter, bool) {
+	topic := header(r, letterHeader+"topic")
+	index, indexErr := strconv.ParseUint(header(r, letterHeader+"partition"), 10, 31)
+	offset, offsetErr := strconv.ParseUint(header(r, letterHeader+"offset"), 10, 62)
+	return letter{r.Offset, r.Timestamp, origin{partitionOf(topic, int32(index)), int64(offset)}},
+		header(r, letterHeader+"group") == d.group && indexErr == nil && offsetErr == nil &&
 			protocol.CheckTopicName(topic) == nil
 }
 
@@ -188,7 +190,7 @@ func (c *client) logEnd(ctx context.Context, p partition, isolation int8) (end i
 
 // scanAll visits the committed records of p, up to its latest offset at an isolation level.
 func (c *client) scanAll(
-	ctx context.Context, p partition, isolation int8, visit func(*storedRecord) error,
+	ctx context.Context, p partition, isolation int8, visit func(*kgo.Record) error,
 ) error {
 	end, err := c.logEnd(ctx, p, isolation)
 	if err != nil {

@@ -6,10 +6,15 @@
 //
 // [Admin] is the client behind the broker's own commands: users, rights, the cluster and queues.
 //
-// The package builds a small client on protocol.Client, because a complete client library would add
-// megabytes to the binary. It does no work at init time.
+// The package parses options and prints. Package survey finds coordinators, describes groups and
+// reads offsets. Single requests use protocol.Client (client.go), and records go through franz-go
+// (recordclient.go). Nothing is done at init time.
 //
-// A tool runs on its caller's goroutine. The console consumer starts another for heartbeats, and
-// the console producer and kafka-acls one to read their input. Admin.Status probes each broker on
-// a goroutine of its own.
+// tools.go has the table of tools, and most other files are named after one. queue.go,
+// deadletters.go and redrive.go implement the command "queue".
+//
+// A tool runs on its caller's goroutine. The console tools also have franz-go's goroutines, which
+// end before the tool does: the share consumer prints on them, and the console consumer adds one
+// that looks for new topics. The console producer and kafka-acls start one for each read of their
+// input. Admin.Status probes each broker on a goroutine of its own.
 package tools

@@ -70,7 +70,7 @@ func electionPartitions(c *command) ([]partition, error) {
 		return nil, usagef("One and only one of the following options is required: " +
 			"topic, all-topic-partitions, path-to-json-file")
 	case c.has("topic"):
-		return []partition{{c.value("topic"), int32(c.number("partition", 0))}},
+		return []partition{partitionOf(c.value("topic"), int32(c.number("partition", 0)))},
 			c.require("partition")
 	case c.has("partition"):
 		return nil, usagef("Option partition is only allowed if topic is used")
@@ -95,7 +95,7 @@ func electionPartitions(c *command) ([]partition, error) {
 		if p.Topic == "" || p.Partition == nil {
 			return nil, failf(`Replica election data has an entry without "topic" or "partition"`)
 		}
-		selected[partition{p.Topic, *p.Partition}] = true
+		selected[partitionOf(p.Topic, *p.Partition)] = true
 	}
 	if len(selected) == 0 {
 		return nil, failf("Replica election data is empty")
@@ -107,7 +107,7 @@ func printElection(c *command, kind string, resp *kmsg.ElectLeadersResponse) err
 	results := map[partition]error{}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			results[partition{t.Topic, p.Partition}] = codeError(p.ErrorCode, p.ErrorMessage)
+			results[partitionOf(t.Topic, p.Partition)] = codeError(p.ErrorCode, p.ErrorMessage)
 		}
 	}
 	var elected, unchanged []string

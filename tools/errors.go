@@ -49,6 +49,16 @@ func codeError(code int16, message *string) error {
 	return failure{e.Description, e}
 }
 
+// plainError removes the name of the code from a broker's error as survey and franz-go word it.
+func plainError(err error) error {
+	if code, ok := errors.AsType[*kerr.Error](err); ok {
+		if _, text, ok := strings.Cut(err.Error(), code.Message+": "); ok {
+			return failure{strings.TrimPrefix(text, code.Description+": "), code}
+		}
+	}
+	return err
+}
+
 // withException prefixes a broker's error with the Java exception that scripts search for, or with
 // the name of the code if the error is an unusual one.
 func withException(err error) string {

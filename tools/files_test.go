@@ -39,7 +39,7 @@ func TestOffsetsFileAsPeopleSaveIt(t *testing.T) {
 		positions, err := readResetFile(name, "g")
 		offsets := map[string]int64{}
 		for p, at := range positions {
-			offsets[fmt.Sprint(p)] = at.offset
+			offsets[fmt.Sprint(p)] = at
 		}
 		if got := fmt.Sprint(offsets, err); !strings.Contains(got, want) {
 			t.Errorf("%q: %s", text, got)

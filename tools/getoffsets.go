@@ -97,7 +97,8 @@ func runGetOffsets(ctx context.Context, c *command) error {
 	}
 	partitions := slices.DeleteFunc(partitionsOf(meta.Topics...), func(p partition) bool {
 		return !slices.ContainsFunc(ranges, func(r partitionRange) bool {
-			return r.from <= uint64(p.index) && uint64(p.index) < r.to && r.topics.Match(p.topic)
+			index := uint64(p.Partition)
+			return r.from <= index && index < r.to && r.topics.Match(p.Topic)
 		})
 	})
 	if len(partitions) == 0 {
@@ -114,7 +115,7 @@ func runGetOffsets(ctx context.Context, c *command) error {
 	})
 	for _, p := range partitions {
 		if offset, ok := offsets[p]; ok {
-			c.printf("%s:%d:%d\n", p.topic, p.index, offset)
+			c.printf("%s:%d:%d\n", p.Topic, p.Partition, offset)
 		} else if c.leader(p) == "" {
 			c.notef("Skip getting offsets for topic-partition %s, which has no leader", p)
 		}

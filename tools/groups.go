@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/survey"
 )
 
 const groupsHelp = `Usage: kafka-consumer-groups --bootstrap-server HOST:PORT ACTION [OPTION]...
@@ -52,50 +54,56 @@ func runGroups(ctx context.Context, c *command) error {
 // isBrokerError reports whether err carries an error code from a broker's response.
 func isBrokerError(err error) bool { return errors.As(err, new(*kerr.Error)) }
 
-// groups returns the groups that req selects on all brokers, sorted.
+// groups returns the groups that have one of the types and one of the states, sorted.
+// An empty list selects all.
 func (c *client) groups(
-	ctx context.Context, req kmsg.ListGroupsRequest,
-) (groups []kmsg.ListGroupsResponseGroup, err error) {
+	ctx context.Context, types, states []string,
+) (groups []survey.Group, err error) {
 	err = c.retry(ctx, func() error {
 		groups = nil
 		if _, err := c.metadata(ctx, namedTopics()); err != nil {
 			return err
 		}
-		for _, address := range c.brokers {
-			resp, err := req.RequestWith(ctx, c.at(address))
+		for node := range c.brokers {
+			listed, err := survey.GroupsAt(ctx, c.nodes(), node)
 			if err != nil {
-				return err
+				return plainError(err)
 			}
-			if err := codeError(resp.ErrorCode, nil); err != nil {
-				return err
-			}
-			groups = append(groups, resp.Groups...)
+			groups = append(groups, listed...)
 		}
 		return nil
 	})
-	slices.SortFunc(groups, func(a, b kmsg.ListGroupsResponseGroup) int {
-		return cmp.Compare(a.Group, b.Group)
+	groups = slices.DeleteFunc(groups, func(g survey.Group) bool {
+		return len(types) > 0 && !containsFold(types, string(g.Type)) ||
+			len(states) > 0 && !containsFold(states, g.State)
 	})
+	slices.SortFunc(groups, func(a, b survey.Group) int { return cmp.Compare(a.ID, b.ID) })
 	// While a group moves, both its old and its new coordinator may list it.
-	return slices.CompactFunc(groups, func(a, b kmsg.ListGroupsResponseGroup) bool {
-		return a.Group == b.Group
-	}), err
+	return slices.CompactFunc(groups, func(a, b survey.Group) bool { return a.ID == b.ID }), err
+}
+
+func containsFold(list []string, s string) bool {
+	return slices.ContainsFunc(list, func(item string) bool { return strings.EqualFold(item, s) })
 }
 
 func (c *client) consumerGroups(
-	ctx context.Context, req kmsg.ListGroupsRequest,
-) ([]kmsg.ListGroupsResponseGroup, error) {
-	groups, err := c.groups(ctx, req)
-	return slices.DeleteFunc(groups, func(g kmsg.ListGroupsResponseGroup) bool {
-		return !isConsumer(g.ProtocolType)
-	}), err
+	ctx context.Context, types, states []string,
+) ([]survey.Group, error) {
+	groups, err := c.groups(ctx, types, states)
+	return slices.DeleteFunc(groups, func(g survey.Group) bool { return !isConsumer(g) }), err
 }
 
-func isConsumer(protocolType string) bool {
-	return protocolType == "" || protocolType == "consumer"
+// protocolOf returns a group's protocol type. Only in a classic group do the members choose it.
+func protocolOf(g survey.Group) string {
+	if g.Type == survey.ClassicGroup {
+		return g.ProtocolType
+	}
+	return string(g.Type)
 }
 
-func groupID(g kmsg.ListGroupsResponseGroup) string { return g.Group }
+func isConsumer(g survey.Group) bool { return protocolOf(g) == "" || protocolOf(g) == "consumer" }
+
+func groupID(g survey.Group) string { return g.ID }
 
 // selectGroups returns the groups named by --group, or else all of a type, sorted. The type
 // "consumer" includes classic groups of consumers.
@@ -104,10 +112,10 @@ func selectGroups(ctx context.Context, c *command, kind string) ([]string, error
 		return slices.Compact(slices.Sorted(slices.Values(c.values("group")))), nil
 	}
 	if kind != "consumer" {
-		groups, err := c.groupsOfType(ctx, kind)
+		groups, err := c.groups(ctx, []string{kind}, nil)
 		return mapSlice(groups, groupID), err
 	}
-	groups, err := c.consumerGroups(ctx, kmsg.ListGroupsRequest{})
+	groups, err := c.consumerGroups(ctx, nil, nil)
 	return mapSlice(groups, groupID), err
 }
 
@@ -115,7 +123,7 @@ func selectGroups(ctx context.Context, c *command, kind string) ([]string, error
 func listFilter(c *command, option string, valid ...string) ([]string, error) {
 	items := strings.Fields(strings.ReplaceAll(c.value(option), ",", " "))
 	for _, item := range items {
-		if !slices.ContainsFunc(valid, func(v string) bool { return strings.EqualFold(v, item) }) {
+		if !containsFold(valid, item) {
 			return nil, usagef("Invalid %s list '%s'. Valid %[1]ss are: %[3]s",
 				option, c.value(option), strings.Join(valid, ", "))
 		}
@@ -131,23 +139,21 @@ func listGroups(ctx context.Context, c *command) error {
 	if err := cmp.Or(stateErr, typeErr); err != nil {
 		return err
 	}
-	groups, err := c.consumerGroups(ctx, kmsg.ListGroupsRequest{
-		StatesFilter: states, TypesFilter: types,
-	})
+	groups, err := c.consumerGroups(ctx, types, states)
 	if err != nil {
 		return err
 	}
 	if len(c.among("state type")) == 0 {
 		for _, g := range groups {
-			c.printf("%s\n", g.Group)
+			c.printf("%s\n", g.ID)
 		}
 		return nil
 	}
 	width := 15
 	var rows [][]any
 	for _, g := range groups {
-		width = max(width, len(g.Group))
-		rows = append(rows, []any{g.Group, typeName(g), g.GroupState})
+		width = max(width, len(g.ID))
+		rows = append(rows, []any{g.ID, typeName(g), g.State})
 	}
 	c.printTable(" ", []column{
 		{"GROUP", width + 10},
@@ -245,7 +251,7 @@ func deleteOffsets(ctx context.Context, c *command, partitions []partition) erro
 	for _, arg := range topicArguments(c) {
 		named, err := topicArgument(ctx, c, arg)
 		if isBrokerError(err) {
-			results[partition{arg, -1}] = err
+			results[partitionOf(arg, -1)] = err
 		} else if err != nil {
 			return err
 		}
@@ -267,7 +273,7 @@ func deleteOffsets(ctx context.Context, c *command, partitions []partition) erro
 		}
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
-				results[partition{t.Topic, p.Partition}] = codeError(p.ErrorCode, nil)
+				results[partitionOf(t.Topic, p.Partition)] = codeError(p.ErrorCode, nil)
 				partial = partial || p.ErrorCode != 0
 			}
 		}
@@ -292,7 +298,7 @@ func deleteOffsets(ctx context.Context, c *command, partitions []partition) erro
 		if err := results[p]; err != nil {
 			status = "Error: " + withException(err)
 		}
-		rows = append(rows, []any{p.topic, orDash(p.index, p.index >= 0), status})
+		rows = append(rows, []any{p.Topic, orDash(p.Partition, p.Partition >= 0), status})
 	}
 	c.printf("\n")
 	c.printTable(" ", []column{{"TOPIC", 15}, {"PARTITION", 10}, {"STATUS         ", 0}}, rows)

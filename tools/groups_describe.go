@@ -5,94 +5,35 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/survey"
 )
 
-// describedGroup is a consumer group of either protocol. A classic one has no epochs.
-type describedGroup struct {
-	state, assignor    string
-	epoch, targetEpoch any
-	members            []describedMember
+// describeConsumers returns a consumer group (KIP-848), or else a classic group of consumers.
+func (g *group) describeConsumers(ctx context.Context) (survey.Group, error) {
+	d, err := g.describe(ctx, survey.ConsumerGroup)
+	if !isAny(err, kerr.GroupIDNotFound, kerr.UnsupportedVersion) {
+		return d, err
+	}
+	switch d, classicErr := g.describe(ctx, survey.ClassicGroup); {
+	case errors.Is(classicErr, kerr.GroupIDNotFound) && errors.Is(err, kerr.GroupIDNotFound):
+		return d, err
+	case classicErr == nil && !isConsumer(d):
+		return d, failf("GroupId %s is not a consumer group (%s).", g.id, d.ProtocolType)
+	default:
+		return d, classicErr
+	}
 }
 
-type describedMember struct {
-	id, host, clientID string
-	instanceID         *string
-	epoch              any
-	assigned, target   []partition
-	upgraded           any // whether it uses the protocol of KIP-848
-}
+// javaHost returns a member's host as Java prints an address.
+func javaHost(m survey.Member) string { return "/" + m.Host }
 
-// describe returns a consumer group (KIP-848), or else a classic group of consumers.
-func (g *group) describe(ctx context.Context) (*describedGroup, error) {
-	var d kmsg.ConsumerGroupDescribeResponseGroup
-	err := g.do(ctx, func(to endpoint) error {
-		req := kmsg.ConsumerGroupDescribeRequest{Groups: []string{g.id}}
-		resp, err := req.RequestWith(ctx, to)
-		if err != nil || len(resp.Groups) == 0 {
-			return cmp.Or(err, errIncomplete)
-		}
-		d = resp.Groups[0]
-		return codeError(d.ErrorCode, d.ErrorMessage)
-	})
-	if isAny(err, kerr.GroupIDNotFound, kerr.UnsupportedVersion) {
-		classic, classicErr := g.describeClassic(ctx)
-		if errors.Is(classicErr, kerr.GroupIDNotFound) && errors.Is(err, kerr.GroupIDNotFound) {
-			return nil, err
-		}
-		return classic, classicErr
-	}
-	described := &describedGroup{d.State, d.AssignorName, d.Epoch, d.AssignmentEpoch, nil}
-	flatten := func(a kmsg.Assignment) (partitions []partition) {
-		for _, t := range a.TopicPartitions {
-			partitions = append(partitions, partitionsIn(t.Topic, t.Partitions)...)
-		}
-		return partitions
-	}
-	for _, m := range d.Members {
-		described.members = append(described.members, describedMember{
-			m.MemberID, m.ClientHost, m.ClientID, m.InstanceID, m.MemberEpoch,
-			flatten(m.Assignment), flatten(m.TargetAssignment),
-			orDash(m.MemberType == 1, m.MemberType >= 0),
-		})
-	}
-	return described, err
-}
-
-func (g *group) describeClassic(ctx context.Context) (*describedGroup, error) {
-	var d kmsg.DescribeGroupsResponseGroup
-	err := g.do(ctx, func(to endpoint) error {
-		resp, err := (&kmsg.DescribeGroupsRequest{Groups: []string{g.id}}).RequestWith(ctx, to)
-		if err != nil || len(resp.Groups) == 0 {
-			return cmp.Or(err, errIncomplete)
-		}
-		d = resp.Groups[0]
-		return codeError(d.ErrorCode, d.ErrorMessage)
-	})
-	if err != nil {
-		return nil, err
-	} else if !isConsumer(d.ProtocolType) {
-		return nil, failf("GroupId %s is not a consumer group (%s).", g.id, d.ProtocolType)
-	}
-	described := &describedGroup{d.State, d.Protocol, "-", "-", nil}
-	for _, m := range d.Members {
-		assigned, err := parseAssignment(m.MemberAssignment)
-		if err != nil {
-			return nil, err
-		}
-		described.members = append(described.members, describedMember{
-			m.MemberID, m.ClientHost, m.ClientID, m.InstanceID, "-", assigned, nil, "-",
-		})
-	}
-	return described, nil
-}
-
+// formatAssignment formats sorted partitions.
 func formatAssignment(partitions []partition) string {
-	topics := byTopic(slices.SortedFunc(slices.Values(partitions), partition.compare))
+	topics := byTopic(partitions)
 	return strings.Join(mapSlice(sortedKeys(topics), func(t string) string {
 		return t + ":" + joinIDs(topics[t])
 	}), ";")
@@ -106,13 +47,13 @@ func orDash(value any, known bool) any {
 }
 
 func describeGroup(ctx context.Context, c *command, g *group) error {
-	d, err := g.describe(ctx)
+	d, err := g.describeConsumers(ctx)
 	switch {
 	case err != nil:
 		return err
-	case d.state == "Empty":
+	case d.State == "Empty":
 		c.notef("\nConsumer group '%s' has no active members.", g.id)
-	case d.state != "Stable":
+	case d.State != "Stable":
 		c.notef("\nWarning: Consumer group '%s' is rebalancing.", g.id)
 	}
 	switch verbose := c.has("verbose"); {
@@ -127,30 +68,35 @@ func describeGroup(ctx context.Context, c *command, g *group) error {
 			{"TARGET-ASSIGNMENT-EPOCH", widthIf(verbose, 25)},
 			{"#MEMBERS", 0},
 		}, [][]any{
-			{g.id, fmt.Sprintf("%s  (%d)", g.address, g.node), cmp.Or(d.assignor, "-"), d.state,
-				d.epoch, d.targetEpoch, len(d.members)},
+			{g.id, fmt.Sprintf("%s  (%d)", g.address, g.node), cmp.Or(d.Assignor, "-"), d.State,
+				epochOf(d, d.Epoch), epochOf(d, d.TargetEpoch), len(d.Members)},
 		})
 	case c.has("members"):
-		printMembers(c, g.id, d)
+		printMembers(c, d)
 	default:
-		return printLag(ctx, c, g, d.members)
+		return printLag(ctx, c, g, d.Members)
 	}
 	return nil
 }
 
-func printMembers(c *command, id string, d *describedGroup) {
+// epochOf returns an epoch, or a dash in a classic group, which has none.
+func epochOf(d survey.Group, epoch int32) any {
+	return orDash(epoch, d.Type != survey.ClassicGroup)
+}
+
+func printMembers(c *command, d survey.Group) {
 	var rows [][]any
-	static, verbose, upgraded := false, c.has("verbose"), map[any]bool{}
-	for _, m := range d.members {
-		instance := ""
-		if m.instanceID != nil {
-			instance, static = *m.instanceID, true
+	static, verbose, protocols := false, c.has("verbose"), map[survey.GroupType]bool{}
+	for _, m := range d.Members {
+		static, protocols[m.Protocol] = static || m.InstanceID != "", true
+		if d.Type == survey.ClassicGroup {
+			m.Target = nil
 		}
-		upgraded[m.upgraded] = true
 		rows = append(rows, []any{
-			id, m.id, instance, m.host, m.clientID, len(m.assigned),
-			m.epoch, cmp.Or(formatAssignment(m.assigned), "-"),
-			d.targetEpoch, cmp.Or(formatAssignment(m.target), "-"), m.upgraded,
+			d.ID, m.ID, m.InstanceID, javaHost(m), m.ClientID, len(m.Assigned),
+			epochOf(d, m.Epoch), cmp.Or(formatAssignment(m.Assigned), "-"),
+			epochOf(d, d.TargetEpoch), cmp.Or(formatAssignment(m.Target), "-"),
+			m.Protocol == survey.ConsumerGroup,
 		})
 	}
 	c.printf("\n")
@@ -165,14 +111,14 @@ func printMembers(c *command, id string, d *describedGroup) {
 		{"CURRENT-ASSIGNMENT", widthIf(verbose, 20)},
 		{"TARGET-EPOCH", widthIf(verbose, 15)},
 		{"TARGET-ASSIGNMENT", widthIf(verbose, 20)},
-		{"UPGRADED", widthIf(verbose && upgraded[true] && upgraded[false], 0)},
+		{"UPGRADED", widthIf(verbose && len(protocols) > 1, 0)},
 		{"", widthIf(!verbose, 0)},
 	}, rows)
 }
 
 // printLag prints every partition that is assigned or has a committed offset.
-func printLag(ctx context.Context, c *command, g *group, members []describedMember) error {
-	committed, err := g.committed(ctx, kmsg.OffsetFetchRequest{})
+func printLag(ctx context.Context, c *command, g *group, members []survey.Member) error {
+	committed, err := g.offsets(ctx, survey.ConsumerGroup)
 	if err != nil {
 		return err
 	}
@@ -181,8 +127,8 @@ func printLag(ctx context.Context, c *command, g *group, members []describedMemb
 		owners[p] = []any{"-", "-", "-"}
 	}
 	for _, m := range members {
-		for _, p := range m.assigned {
-			owners[p] = []any{m.id, m.host, m.clientID}
+		for _, p := range m.Assigned {
+			owners[p] = []any{m.ID, javaHost(m), m.ClientID}
 		}
 	}
 	partitions := sortedPartitions(owners)
@@ -195,9 +141,9 @@ func printLag(ctx context.Context, c *command, g *group, members []describedMemb
 		at, hasOffset := committed[p]
 		end, hasEnd := ends[p]
 		row := []any{
-			g.id, p.topic, p.index, orDash(at.epoch, hasOffset && at.epoch >= 0),
-			orDash(at.offset, hasOffset), orDash(end, hasEnd),
-			orDash(end-at.offset, hasOffset && hasEnd),
+			g.id, p.Topic, p.Partition, orDash(at.LeaderEpoch, hasOffset && at.LeaderEpoch >= 0),
+			orDash(at.Offset, hasOffset), orDash(end, hasEnd),
+			orDash(end-at.Offset, hasOffset && hasEnd),
 		}
 		rows = append(rows, append(row, owners[p]...))
 	}

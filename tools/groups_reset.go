@@ -12,7 +12,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/survey"
 )
 
 const (
@@ -33,22 +34,22 @@ const resetHelp = `  --execute                      commit the new offsets
   --from-file FILE               to the offsets in a CSV file
 `
 
-type resetPlan = map[partition]position
+type resetPlan = map[partition]int64
 
 func resetOffsets(ctx context.Context, c *command) error {
 	return resetGroups(ctx, c, "consumer", func(g *group, timestamp int64) (resetPlan, error) {
-		switch d, err := g.describe(ctx); {
+		switch d, err := g.describeConsumers(ctx); {
 		case errors.Is(err, kerr.GroupIDNotFound):
 		case err != nil:
 			return nil, err
-		case !checkInactive(c, g.id, d.state):
+		case !checkInactive(c, g.id, d.State):
 			return nil, nil
 		}
 		plan, err := planReset(ctx, c, g.id, timestamp, func() (resetPlan, error) {
-			return g.committed(ctx, kmsg.OffsetFetchRequest{})
+			return g.currentPlan(ctx, survey.ConsumerGroup)
 		})
 		if err == nil && c.has("execute") {
-			err = g.commit(ctx, "", -1, plan)
+			err = g.setOffsets(ctx, survey.ConsumerGroup, plan)
 		}
 		return plan, err
 	})
@@ -106,7 +107,7 @@ func resetGroups(
 			return err
 		}
 		for _, p := range sortedPartitions(plan) {
-			rows = append(rows, []any{id, p.topic, p.index, plan[p].offset})
+			rows = append(rows, []any{id, p.Topic, p.Partition, plan[p]})
 		}
 	}
 	if !c.has("export") {
@@ -171,7 +172,7 @@ func planReset(
 			return nil, err
 		}
 	}
-	plan := map[partition]position{}
+	plan := resetPlan{}
 	for _, p := range partitions {
 		if _, exists := c.leaders[p]; !exists {
 			return nil, failure{
@@ -185,30 +186,30 @@ func planReset(
 		}
 		offset, found := offsets[timestamp][p]
 		switch at, hasCurrent := current[p]; {
-		case c.has("to-current") && hasCurrent && at.offset >= 0:
-			plan[p] = position{at.offset, -1}
+		case c.has("to-current") && hasCurrent && at >= 0:
+			plan[p] = at
 			continue
 		case c.has("to-offset"):
 			offset = c.number("to-offset", 0)
 		case c.has("from-file"):
-			offset = at.offset
+			offset = at
 		case c.has("shift-by") && !hasCurrent:
 			return nil, usagef(
 				"Cannot shift offset for partition %s since there is no current committed offset",
 				p)
 		case c.has("shift-by"):
-			offset = at.offset + min(c.number("shift-by", 0), math.MaxInt64-at.offset)
+			offset = at + min(c.number("shift-by", 0), math.MaxInt64-at)
 		case !found:
 			if !c.has("export") { // the line would make the CSV unreadable
 				c.printf("\nWarn: Partition %d from topic %s is empty. Falling back to latest "+
-					"known offset.\n", p.index, p.topic)
+					"known offset.\n", p.Partition, p.Topic)
 			}
 			offset = end
 		}
-		plan[p] = position{max(start, min(offset, end)), -1}
-		if plan[p].offset != offset {
+		plan[p] = max(start, min(offset, end))
+		if plan[p] != offset {
 			c.notef("New offset (%d) is outside the log of topic partition %s. Value will be "+
-				"set to %d.", offset, p, plan[p].offset)
+				"set to %d.", offset, p, plan[p])
 		}
 	}
 	return plan, nil
@@ -218,7 +219,7 @@ func planReset(
 // reset.
 func resetScope(
 	ctx context.Context, c *command, id string, stored func() (resetPlan, error),
-) (current map[partition]position, partitions []partition, err error) {
+) (current resetPlan, partitions []partition, err error) {
 	if c.has("from-file") {
 		if current, err = readResetFile(c.value("from-file"), id); err != nil {
 			return nil, nil, usagef("--from-file: %v", err)

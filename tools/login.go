@@ -20,6 +20,8 @@ import (
 	"oncelog/security/tlsconfig"
 )
 
+const softwareName = "oncelog-tools"
+
 // login is the immutable way in which a client secures its connections.
 type login struct {
 	protocol string
@@ -60,13 +62,33 @@ func (p *properties) family(prefix string) map[string]string {
 	return values
 }
 
-// open takes ownership of a socket and logs in on it. As in Kafka's clients, a refused certificate
-// or password is not a transient error.
-func (c *client) open(ctx context.Context, socket net.Conn, address string) (*conn, error) {
-	if c.login.tls != nil {
-		host, _, _ := net.SplitHostPort(address)
-		socket = tls.Client(socket, tlsconfig.ForHost(c.login.tls, host))
+// secure adds TLS to a socket, if the protocol has it.
+func (l login) secure(socket net.Conn, address string) net.Conn {
+	if l.tls == nil {
+		return socket
 	}
+	host, _, _ := net.SplitHostPort(address)
+	return tls.Client(socket, tlsconfig.ForHost(l.tls, host))
+}
+
+// loginError returns an error if err is a rejected certificate or password, and otherwise nil. As
+// in Kafka's clients, those are not retried.
+func loginError(address string, err error) error {
+	op, _ := errors.AsType[*net.OpError](err)
+	switch {
+	case errors.As(err, new(*tls.CertificateVerificationError)),
+		op != nil && op.Op == "remote error":
+		return failf("SSL handshake failed with %s: %v", address, err)
+	case isAny(err, kerr.SaslAuthenticationFailed, kerr.UnsupportedSaslMechanism,
+		kerr.IllegalSaslState):
+		return err
+	}
+	return nil
+}
+
+// open takes ownership of a socket and logs in on it.
+func (c *client) open(ctx context.Context, socket net.Conn, address string) (*conn, error) {
+	socket = c.login.secure(socket, address)
 	opened := &conn{Client: protocol.NewClient(socket, c.clientID)}
 	defer context.AfterFunc(ctx, func() { socket.Close() })() // ends a stalled TLS handshake
 	err := opened.greet(ctx, c.login.sasl)
@@ -74,14 +96,9 @@ func (c *client) open(ctx context.Context, socket net.Conn, address string) (*co
 		return opened, nil
 	}
 	opened.Close()
-	op, _ := errors.AsType[*net.OpError](err)
-	switch {
-	case errors.As(err, new(*tls.CertificateVerificationError)),
-		op != nil && op.Op == "remote error":
-		return nil, failf("SSL handshake failed with %s: %v", address, err)
-	case isAny(err, kerr.SaslAuthenticationFailed, kerr.UnsupportedSaslMechanism,
-		kerr.IllegalSaslState):
-		return nil, err
+	switch rejected := loginError(address, err); {
+	case rejected != nil:
+		return nil, rejected
 	case opened.apis != nil:
 		return nil, networkError{fmt.Errorf("login at %s: %w", address, err)}
 	case ctx.Err() != nil:
@@ -95,7 +112,7 @@ func (c *client) open(ctx context.Context, socket net.Conn, address string) (*co
 
 func (c *conn) greet(ctx context.Context, user *sasl.Client) error {
 	req := kmsg.ApiVersionsRequest{
-		Version: 3, ClientSoftwareName: "oncelog-tools", ClientSoftwareVersion: KafkaVersion,
+		Version: 3, ClientSoftwareName: softwareName, ClientSoftwareVersion: KafkaVersion,
 	}
 	resp, err := req.RequestWith(ctx, c)
 	if err != nil {

@@ -1,28 +1,20 @@
 package tools
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"oncelog/protocol"
 )
 
 const readerFetchBytes = 1 << 20
 
-// storedRecord is a record of a partition. It owns its bytes.
-type storedRecord struct {
-	protocol.Record
-	offset, timestamp int64
-}
-
-// header returns the value of the last header with the key, or "".
-func (r *storedRecord) header(key string) string {
+// header returns the value of the last header of r with the key, or "".
+func header(r *kgo.Record, key string) string {
 	for _, h := range slices.Backward(r.Headers) {
 		if h.Key == key {
 			return string(h.Value)
@@ -31,26 +23,27 @@ func (r *storedRecord) header(key string) string {
 	return ""
 }
 
-// logReader reads one partition for an administrative command. It keeps the latest fetch.
+// logReader reads records at given offsets of one partition, which a consumer cannot do: it could
+// not tell a missing record from a late one. It keeps the latest fetch.
 type logReader struct {
 	client    *client
 	partition partition
 	isolation int8
 
 	from, to int64 // the offsets that records covers
-	records  []storedRecord
+	records  []*kgo.Record
 }
 
 // scan visits the records from the first retained offset at or after from, up to end.
 func (r *logReader) scan(
-	ctx context.Context, from, end int64, visit func(*storedRecord) error,
+	ctx context.Context, from, end int64, visit func(*kgo.Record) error,
 ) error {
 	for ; from < end; from = r.to {
 		if err := r.load(ctx, from); err != nil {
 			return err
 		}
-		for i := range r.records {
-			if rec := &r.records[i]; rec.offset >= from && rec.offset < end {
+		for _, rec := range r.records {
+			if rec.Offset >= from && rec.Offset < end {
 				if err := visit(rec); err != nil {
 					return err
 				}
@@ -61,16 +54,16 @@ func (r *logReader) scan(
 }
 
 // at returns the record at an offset, or nil if the log no longer has it.
-func (r *logReader) at(ctx context.Context, offset int64) (*storedRecord, error) {
+func (r *logReader) at(ctx context.Context, offset int64) (*kgo.Record, error) {
 	if err := r.load(ctx, offset); err != nil {
 		return nil, err
 	}
 	i, found := slices.BinarySearchFunc(r.records, offset,
-		func(rec storedRecord, offset int64) int { return cmp.Compare(rec.offset, offset) })
+		func(rec *kgo.Record, offset int64) int { return cmp.Compare(rec.Offset, offset) })
 	if !found {
 		return nil, nil
 	}
-	return &r.records[i], nil
+	return r.records[i], nil
 }
 
 // load makes records cover offset. It waits while an open transaction hides that offset.
@@ -91,11 +84,11 @@ func (r *logReader) load(ctx context.Context, offset int64) error {
 
 func (r *logReader) fetch(ctx context.Context, leader endpoint) error {
 	req, part := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
-	part.Partition, part.FetchOffset = r.partition.index, r.from
+	part.Partition, part.FetchOffset = r.partition.Partition, r.from
 	req.IsolationLevel, req.MaxBytes, part.PartitionMaxBytes =
 		r.isolation, readerFetchBytes, readerFetchBytes
 	req.Topics = []kmsg.FetchRequestTopic{
-		{Topic: r.partition.topic, Partitions: []kmsg.FetchRequestTopicPartition{part}},
+		{Topic: r.partition.Topic, Partitions: []kmsg.FetchRequestTopicPartition{part}},
 	}
 	resp, err := req.RequestWith(ctx, leader)
 	if err != nil || len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
@@ -110,15 +103,11 @@ func (r *logReader) fetch(ctx context.Context, leader endpoint) error {
 	if err := codeError(data.ErrorCode, nil); err != nil {
 		return err
 	}
-	err = eachBatch(data.RecordBatches, data.AbortedTransactions,
-		func(batch protocol.Batch, visible bool) (err error) {
-			if r.to = max(r.to, batch.Header().LastOffset()+1); visible {
-				r.records, err = appendRecords(r.records, batch)
-			}
-			return err
-		})
-	if err != nil || r.to > r.from {
-		return err
+	decoded, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{
+		Offset: r.from, IsolationLevel: isolationLevel(r.isolation),
+	}, &data, kgo.DefaultDecompressor(), nil)
+	if r.records, r.to = decoded.Records, next; decoded.Err != nil || r.to > r.from {
+		return decoded.Err
 	}
 	// An open transaction, or a new leader's high watermark, may hide an offset for a while.
 	if r.from >= data.LastStableOffset {
@@ -132,33 +121,17 @@ func (r *logReader) fetch(ctx context.Context, leader endpoint) error {
 	return nil
 }
 
-func appendRecords(dst []storedRecord, batch protocol.Batch) ([]storedRecord, error) {
-	h, records := batch.Header(), batch.Records(maxRecordBytes)
-	defer records.Close()
-	for records.Next() {
-		rec := records.Record()
-		rec.Key, rec.Value = bytes.Clone(rec.Key), bytes.Clone(rec.Value)
-		rec.Headers = mapSlice(rec.Headers, func(h protocol.Header) protocol.Header {
-			return protocol.Header{Key: h.Key, Value: bytes.Clone(h.Value)}
-		})
-		dst = append(dst, storedRecord{
-			rec, h.BaseOffset + int64(rec.OffsetDelta), h.Timestamp(rec.TimestampDelta),
-		})
-	}
-	return dst, records.Err()
-}
-
 // atLeader runs op against the leader of p, which it looks up again after each transient error.
 func (c *client) atLeader(ctx context.Context, p partition, op func(leader endpoint) error) error {
 	return c.retry(ctx, func() error {
 		if c.leader(p) == "" {
-			meta, err := c.metadata(ctx, namedTopics(p.topic))
+			meta, err := c.metadata(ctx, namedTopics(p.Topic))
 			if err != nil {
 				return err
 			}
 			if t := meta.Topics[0]; t.ErrorCode != 0 {
 				return codeError(t.ErrorCode, nil)
-			} else if int(p.index) >= len(t.Partitions) {
+			} else if int(p.Partition) >= len(t.Partitions) {
 				return codeError(kerr.UnknownTopicOrPartition.Code, nil)
 			} else if c.leader(p) == "" {
 				return kerr.LeaderNotAvailable

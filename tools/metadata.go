@@ -1,7 +1,6 @@
 package tools
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/config"
+	"oncelog/survey"
 )
 
 // allTopics returns a request for the metadata of every topic.
@@ -52,7 +52,7 @@ func (c *client) metadata(
 	})
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			c.leaders[partition{*t.Topic, p.Partition}] = p.Leader
+			c.leaders[partitionOf(*t.Topic, p.Partition)] = p.Leader
 		}
 	}
 	return resp, nil
@@ -72,52 +72,38 @@ func topicPattern(expr string) (*config.Pattern, error) {
 	return pattern, nil
 }
 
-type partition struct {
-	topic string
-	index int32
-}
+type partition = survey.TopicPartition
 
-func (p partition) String() string { return fmt.Sprint(p.topic, "-", p.index) }
-
-func (p partition) compare(q partition) int {
-	return cmp.Or(cmp.Compare(p.topic, q.topic), cmp.Compare(p.index, q.index))
+func partitionOf(topic string, index int32) partition {
+	return partition{Topic: topic, Partition: index}
 }
 
 func sortedPartitions[V any](m map[partition]V) []partition {
-	return slices.SortedFunc(maps.Keys(m), partition.compare)
+	return slices.SortedFunc(maps.Keys(m), partition.Compare)
 }
 
 // byTopic returns the indexes of the partitions of each topic.
 func byTopic(partitions []partition) map[string][]int32 {
 	topics := map[string][]int32{}
 	for _, p := range partitions {
-		topics[p.topic] = append(topics[p.topic], p.index)
+		topics[p.Topic] = append(topics[p.Topic], p.Partition)
 	}
 	return topics
 }
 
 func partitionsIn(topic string, indexes []int32) []partition {
-	return mapSlice(indexes, func(i int32) partition { return partition{topic, i} })
+	return mapSlice(indexes, func(i int32) partition { return partitionOf(topic, i) })
 }
 
 // partitionsOf returns the partitions of the topics, sorted.
 func partitionsOf(topics ...kmsg.MetadataResponseTopic) (partitions []partition) {
 	for _, t := range topics {
 		for _, p := range t.Partitions {
-			partitions = append(partitions, partition{*t.Topic, p.Partition})
+			partitions = append(partitions, partitionOf(*t.Topic, p.Partition))
 		}
 	}
-	slices.SortFunc(partitions, partition.compare)
+	slices.SortFunc(partitions, partition.Compare)
 	return partitions
-}
-
-// byLeader groups partitions by their leader's address in the latest metadata, "" if there is none.
-func (c *client) byLeader(partitions []partition) map[string][]partition {
-	groups := map[string][]partition{}
-	for _, p := range partitions {
-		groups[c.leader(p)] = append(groups[c.leader(p)], p)
-	}
-	return groups
 }
 
 // leader returns the address of p's leader in the latest metadata, or "".
@@ -144,42 +130,22 @@ func (c *client) listOffsets(
 		if _, err := c.metadata(ctx, namedTopics(sortedKeys(byTopic(partitions))...)); err != nil {
 			return err
 		}
-		leaders := c.byLeader(partitions)
+		leaders := map[string][]partition{}
+		for _, p := range partitions {
+			leaders[c.leader(p)] = append(leaders[c.leader(p)], p)
+		}
 		delete(leaders, "")
 		for address, led := range leaders {
-			req := offsetsRequest(led, timestamp)
-			req.IsolationLevel, req.TimeoutMillis = isolation, millis(c.timeout)
-			resp, err := req.RequestWith(ctx, c.at(address))
-			if err != nil {
-				return err
-			}
-			for _, t := range resp.Topics {
-				for _, p := range t.Partitions {
-					switch err := codeError(p.ErrorCode, nil); {
-					case err == nil && p.Offset >= 0:
-						offsets[partition{t.Topic, p.Partition}] = p.Offset
-					case err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition):
-						return err
-					}
+			found, failed, err := survey.ListOffsets(ctx, c.at(address), led, timestamp, isolation)
+			for _, reason := range failed {
+				if !errors.Is(reason, kerr.UnknownTopicOrPartition) {
+					err = reason
 				}
+			}
+			if maps.Copy(offsets, found); err != nil {
+				return plainError(err)
 			}
 		}
 		return nil
 	})
-}
-
-// offsetsRequest returns a consumer's request for the offsets of partitions at a timestamp.
-func offsetsRequest(partitions []partition, timestamp int64) *kmsg.ListOffsetsRequest {
-	req := kmsg.NewPtrListOffsetsRequest()
-	req.ReplicaID = -1
-	for topic, indexes := range byTopic(partitions) {
-		t := kmsg.ListOffsetsRequestTopic{Topic: topic}
-		for _, i := range indexes {
-			t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{
-				Partition: i, CurrentLeaderEpoch: -1, Timestamp: timestamp,
-			})
-		}
-		req.Topics = append(req.Topics, t)
-	}
-	return req
 }

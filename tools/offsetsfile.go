@@ -17,7 +17,7 @@ import (
 var offsetColumns = []string{"group", "topic", "partition", "offset"}
 
 // readResetFile returns a group's offsets from a table, also as a spreadsheet saves it.
-func readResetFile(name, group string) (map[partition]position, error) {
+func readResetFile(name, group string) (resetPlan, error) {
 	raw, err := os.ReadFile(config.ExpandHome(name))
 	if err != nil {
 		return nil, err
@@ -41,10 +41,10 @@ type lineError struct {
 	cells int // the most that a line has had so far
 }
 
-func parseOffsets(text string, separator rune, group string) (map[partition]position, *lineError) {
+func parseOffsets(text string, separator rune, group string) (resetPlan, *lineError) {
 	r := csv.NewReader(strings.NewReader(text))
 	r.Comma, r.FieldsPerRecord, r.TrimLeadingSpace = separator, -1, separator != '\t'
-	t := offsetTable{group: group, positions: map[partition]position{}}
+	t := offsetTable{group: group, positions: resetPlan{}}
 	var title error // a line before any other, which a header excuses
 	for cells := 0; ; {
 		row, err := r.Read()
@@ -86,7 +86,7 @@ type offsetTable struct {
 	header    []string // nil without one
 	rows      int      // that were valid
 	width     int      // of the last valid row
-	positions map[partition]position
+	positions resetPlan
 }
 
 // readHeader reports whether a row names the columns. They may be in any order, and among others.
@@ -131,10 +131,10 @@ func (t *offsetTable) readRow(row []string) error {
 	}
 	index, indexOK := number("partition", 32)
 	offset, offsetOK := number("offset", 64)
-	p := partition{strings.TrimSpace(cell("topic")), int32(index)}
+	p := partitionOf(strings.TrimSpace(cell("topic")), int32(index))
 	// In "t,0,1,000" the offset has been split, and the partition is not a topic.
 	if t.rows > 0 && t.header == nil && len(row) != t.width || len(row) > len(header) ||
-		!indexOK || !offsetOK || p.topic == "" || strings.HasPrefix(p.topic, "#") {
+		!indexOK || !offsetOK || p.Topic == "" || strings.HasPrefix(p.Topic, "#") {
 		return errors.New("is not [GROUP,]TOPIC,PARTITION,OFFSET with whole numbers")
 	}
 	if slices.Contains(header, "group") && cell("group") == "" && t.group != "" {
@@ -148,9 +148,9 @@ func (t *offsetTable) readRow(row []string) error {
 		strings.TrimSpace(id) != t.group {
 		return nil
 	}
-	if old, ok := t.positions[p]; ok && old.offset != offset {
-		return fmt.Errorf("contradicts the earlier offset %d of %s", old.offset, p)
+	if old, ok := t.positions[p]; ok && old != offset {
+		return fmt.Errorf("contradicts the earlier offset %d of %s", old, p)
 	}
-	t.positions[p] = position{offset, -1}
+	t.positions[p] = offset
 	return nil
 }

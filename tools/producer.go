@@ -3,16 +3,12 @@ package tools
 import (
 	"cmp"
 	"context"
-	"fmt"
+	"errors"
 	"math"
-	"math/rand/v2"
-	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"oncelog/protocol"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 const producerHelp = `Usage: kafka-console-producer --bootstrap-server HOST:PORT --topic TOPIC
@@ -44,24 +40,16 @@ Options:
   --metadata-expiry-ms MS        how often to look for new partitions
 ` + commonHelp
 
-// producer writes to one topic with one request in flight, so retries cannot reorder records.
+// producer writes to one topic. It waits for the response to each request before the next.
 type producer struct {
 	*command
 	topic        string
-	acks         int16
-	idempotent   bool
 	batchBytes   int
 	maxLineBytes int
-	retries      int32
-	metadataAge  time.Duration
+	opts         []kgo.Opt
 
-	spec          protocol.BatchSpec // codec and producer id
-	sequences     map[int32]int32    // next sequence number by partition
-	numPartitions int32
-	refreshed     time.Time
-	sticky        uint32 // selects the partition of records without a key
-	buf           []byte
-	rejected      int // number of rejected records
+	records  *recordClient // nil before the first record
+	rejected int           // number of rejected records
 }
 
 func newProducer(c *command) (*producer, error) {
@@ -79,24 +67,29 @@ func newProducer(c *command) (*producer, error) {
 	w := &producer{
 		command:      c,
 		topic:        c.value("topic"),
-		acks:         -1,
 		batchBytes:   int(p.number("batch.size", 16384)),
 		maxLineBytes: int(p.number("max.request.size", 1<<20)),
-		retries:      p.number("retries", math.MaxInt32),
-		metadataAge:  p.duration("metadata.max.age.ms", 5*time.Minute),
-		spec: protocol.BatchSpec{
-			LeaderEpoch: -1, ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1,
-		},
-		sequences: map[int32]int32{},
-		sticky:    rand.Uint32(),
 	}
-	codec := p.choice("compression.type", "none", "gzip", "snappy", "lz4", "zstd")
-	w.spec.Codec, _ = protocol.ParseCodec(codec)
-	if acks, err := strconv.Atoi(p.choice("acks", "all", "-1", "0", "1")); err == nil {
-		w.acks = int16(acks)
-	}
-	if w.idempotent = p.flag("enable.idempotence", w.acks == -1); w.idempotent && w.acks != -1 {
+	codec := map[string]kgo.CompressionCodec{
+		"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "lz4": kgo.Lz4Compression(),
+		"snappy": kgo.SnappyCompression(), "zstd": kgo.ZstdCompression(),
+	}[p.choice("compression.type", "none", "gzip", "snappy", "lz4", "zstd")]
+	// Like Kafka's: murmur2 of the key, or else a new partition after each batch.size bytes.
+	partitioner := kgo.UniformBytesPartitioner(w.batchBytes, false, true, nil)
+	w.opts = append(producerOptions(partitioner, codec), kgo.AllowAutoTopicCreation(),
+		kgo.MetadataMaxAge(p.metadataAge(5*time.Minute)),
+		kgo.RecordRetries(int(p.number("retries", math.MaxInt32))))
+	weakAcks := map[string]kgo.Acks{"0": kgo.NoAck(), "1": kgo.LeaderAck()}
+	acks, weak := weakAcks[p.choice("acks", "all", "-1", "0", "1")]
+	switch idempotent := p.flag("enable.idempotence", !weak); {
+	case idempotent && weak:
 		p.failf("Must set acks to all in order to use the idempotent producer.")
+	case idempotent: // without this option, a lost response is retried beyond the limit
+		w.opts = append(w.opts, kgo.AllowIdempotentProduceCancellation())
+	case weak:
+		w.opts = append(w.opts, kgo.DisableIdempotentWrite(), kgo.RequiredAcks(acks))
+	default:
+		w.opts = append(w.opts, kgo.DisableIdempotentWrite())
 	}
 	p.duration("linger.ms", 0) // an upper bound, like --timeout; records are never delayed
 	p.reject("transactional.id", "partitioner.class")
@@ -110,7 +103,8 @@ func runProducer(ctx context.Context, c *command) error {
 	if err := cmp.Or(c.require("topic"), err, c.finish(p)); err != nil {
 		return err
 	}
-	var records []protocol.Record
+	defer w.disconnect()
+	var records []kgo.Record
 	flush := func() error {
 		err := w.write(ctx, records)
 		records = records[:0]
@@ -136,166 +130,77 @@ func runProducer(ctx context.Context, c *command) error {
 	return err
 }
 
-// prepare waits for the topic, which the broker may create, and for a producer id.
-func (w *producer) prepare(ctx context.Context) error {
-	if time.Since(w.refreshed) < w.metadataAge {
-		return nil
-	}
+// open waits for the topic, which the broker may create, and opens the client.
+func (w *producer) open(ctx context.Context) error {
 	req := namedTopics(w.topic)
 	req.AllowAutoTopicCreation = true
 	return w.retry(ctx, func() error {
 		meta, err := w.metadata(ctx, req)
 		if err != nil {
 			return err
-		}
-		t := meta.Topics[0]
-		if err := codeError(t.ErrorCode, nil); err != nil && !kerr.IsRetriable(err) {
-			return fmt.Errorf("topic '%s': %w", w.topic, err)
-		}
-		if len(t.Partitions) == 0 {
+		} else if err := checkTopics(meta.Topics); err != nil {
+			return err
+		} else if len(meta.Topics[0].Partitions) == 0 {
 			return failure{
 				"Topic " + w.topic + " not present in metadata.", kerr.LeaderNotAvailable,
 			}
 		}
-		if w.idempotent && w.spec.ProducerID < 0 {
-			resp, err := kmsg.NewPtrInitProducerIDRequest().RequestWith(ctx, w)
-			if err != nil {
-				return err
-			}
-			if err := codeError(resp.ErrorCode, nil); err != nil {
-				return err
-			}
-			w.spec.ProducerID, w.spec.ProducerEpoch = resp.ProducerID, resp.ProducerEpoch
-		}
-		w.numPartitions, w.refreshed = int32(len(t.Partitions)), time.Now()
-		return nil
+		w.records, err = w.openRecords(w.opts...)
+		return err
 	})
 }
 
-// write partitions the records as Kafka's producer does, and sends them.
-func (w *producer) write(ctx context.Context, records []protocol.Record) error {
-	if len(records) == 0 {
-		return nil
+func (w *producer) disconnect() {
+	if w.records != nil {
+		w.records.close()
+		w.records = nil
 	}
-	if err := w.prepare(ctx); err != nil {
-		return err
-	}
-	batches := make([][]protocol.Record, w.numPartitions)
-	sizes := make([]int, w.numPartitions)
-	oneByOne := w.has("sync")
-	for _, r := range records {
-		i := int32(w.sticky&math.MaxInt32) % int32(len(batches))
-		if r.Key != nil {
-			i = protocol.KeyPartition(r.Key, int32(len(batches)))
-		}
-		batches[i] = append(batches[i], r)
-		if sizes[i] += recordSize(r); sizes[i] < w.batchBytes && !oneByOne {
-			continue
-		}
-		if err := w.sendOrSplit(ctx, i, batches[i]); err != nil {
-			return err
-		}
-		if sizes[i] >= w.batchBytes {
-			sizes[i] = 0
-			w.sticky++
-		}
-		batches[i] = batches[i][:0]
-	}
-	for i, batch := range batches {
-		if len(batch) > 0 {
-			if err := w.sendOrSplit(ctx, int32(i), batch); err != nil {
+}
+
+// write sends the records in requests of batch.size bytes. That is not franz-go's batch limit,
+// which would reject a larger record.
+func (w *producer) write(ctx context.Context, records []kgo.Record) error {
+	oneByOne, first, size := w.has("sync"), 0, 0
+	for i := range records {
+		size += recordSize(&records[i])
+		if size >= w.batchBytes || oneByOne || i == len(records)-1 {
+			if err := w.send(ctx, records[first:i+1]); err != nil {
 				return err
 			}
+			first, size = i+1, 0
 		}
 	}
 	return nil
 }
 
-// recordSize estimates the encoded size of r.
-func recordSize(r protocol.Record) int {
-	size := 8 + len(r.Key) + len(r.Value)
-	for _, h := range r.Headers {
-		size += 2 + len(h.Key) + len(h.Value)
-	}
-	return size
-}
-
-// sendOrSplit halves a rejected batch until only the records at fault remain, and reports those.
-func (w *producer) sendOrSplit(ctx context.Context, index int32, records []protocol.Record) error {
-	err := w.send(ctx, index, records)
-	if !isAny(err, kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.InvalidRecord) ||
-		w.has("sync") {
-		return err
-	}
-	if len(records) == 1 {
-		w.rejected++
-		w.notef("Error when sending message to topic %s with value: %d bytes: %s",
-			w.topic, len(records[0].Value), withException(err))
-		return nil
-	}
-	if err := w.sendOrSplit(ctx, index, records[:len(records)/2]); err != nil {
-		return err
-	}
-	return w.sendOrSplit(ctx, index, records[len(records)/2:])
-}
-
-// send writes one batch. A retry has the same sequence number, so the broker stores it once.
-func (w *producer) send(ctx context.Context, index int32, records []protocol.Record) (err error) {
-	w.spec.BaseTimestamp = time.Now().UnixMilli()
-	if w.idempotent {
-		w.spec.BaseSequence = w.sequences[index]
-	}
-	if w.buf, err = protocol.AppendBatch(w.buf[:0], w.spec, records); err != nil {
-		return err
-	}
-	retries := w.retries
-	return w.retry(ctx, func() error {
-		if err := w.prepare(ctx); err != nil {
+// send halves rejected batches until only the records at fault remain, and reports those.
+func (w *producer) send(ctx context.Context, records []kgo.Record) error {
+	if w.records == nil {
+		if err := w.open(ctx); err != nil {
 			return err
 		}
-		err := w.produce(ctx, index)
-		switch {
-		case err == nil:
-			w.sequences[index] = protocol.AddSequence(w.sequences[index], int32(len(records)))
-		case isTransient(err) && retries == 0:
-			return failf("No retries left: %v", err)
-		case isTransient(err):
-			retries--
-			w.refreshed = time.Time{}
+	}
+	failed, err := w.records.produce(ctx, w.topic, records)
+	switch {
+	case errors.Is(err, kerr.UnknownTopicID): // franz-go does not follow a recreated topic
+		w.disconnect()
+		return w.send(ctx, failed)
+	case kerr.IsRetriable(err) || errors.Is(err, kgo.ErrRecordRetries):
+		return failf("No retries left: %v", err)
+	case !isAny(err, kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.InvalidRecord) ||
+		w.has("sync"):
+		return err
+	case len(failed) == 1:
+		if w.rejected++; errors.Is(err, kerr.InvalidRecord) && failed[0].Key == nil {
+			// franz-go drops the broker's message.
+			err = failure{err.Error() + " A compacted topic accepts only records with a key.", err}
 		}
-		return err
-	})
-}
-
-// produce makes one attempt to write the batch in w.buf.
-func (w *producer) produce(ctx context.Context, index int32) error {
-	leader := w.leader(partition{w.topic, index})
-	if leader == "" {
-		return kerr.LeaderNotAvailable
+		w.notef("Error when sending message to topic %s with value: %d bytes: %s",
+			w.topic, len(failed[0].Value), withException(err))
+		return nil
 	}
-	return produce(ctx, w.at(leader), partition{w.topic, index}, w.buf,
-		kmsg.ProduceRequest{Acks: w.acks})
-}
-
-// produce sends req with one batch.
-func produce(
-	ctx context.Context, leader endpoint, to partition, batch []byte, req kmsg.ProduceRequest,
-) error {
-	req.TimeoutMillis = millis(leader.client.timeout)
-	req.Topics = []kmsg.ProduceRequestTopic{{
-		Topic:      to.topic,
-		Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: to.index, Records: batch}},
-	}}
-	resp, err := req.RequestWith(ctx, leader)
-	if err != nil || req.Acks == 0 {
+	if err := w.send(ctx, failed[:len(failed)/2]); err != nil {
 		return err
 	}
-	if len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
-		return errIncomplete
-	}
-	p := resp.Topics[0].Partitions[0]
-	if p.ErrorCode == kerr.UnknownTopicOrPartition.Code {
-		return kerr.LeaderNotAvailable // the leader has not learned of a new topic yet
-	}
-	return codeError(p.ErrorCode, p.ErrorMessage)
+	return w.send(ctx, failed[len(failed)/2:])
 }

@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"slices"
 
-	"oncelog/protocol"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // lineParser turns lines into records, as Kafka's LineMessageReader does.
@@ -60,7 +60,7 @@ func (l *lineParser) cut(line, separator []byte, name string) (field, rest []byt
 }
 
 // parse returns the record of the next line. The record shares the line's bytes.
-func (l *lineParser) parse(line []byte) (r protocol.Record, err error) {
+func (l *lineParser) parse(line []byte) (r kgo.Record, err error) {
 	l.line++
 	var headers []byte
 	if l.headers {
@@ -79,7 +79,8 @@ func (l *lineParser) parse(line []byte) (r protocol.Record, err error) {
 			return r, failf("No header key separator found in pair '%s' on line number %d",
 				pair, l.line)
 		}
-		r.Headers = append(r.Headers, protocol.Header{Key: string(key), Value: l.nullable(value)})
+		r.Headers = append(r.Headers,
+			kgo.RecordHeader{Key: string(key), Value: l.nullable(value)})
 	}
 	return r, nil
 }

@@ -14,6 +14,7 @@ import (
 	"oncelog/internal/prose"
 	"oncelog/internal/spelling"
 	"oncelog/protocol"
+	"oncelog/survey"
 )
 
 // Queue is the state of a share group's records.
@@ -44,21 +45,21 @@ func (a Admin) Queue(ctx context.Context, name string) (*Queue, error) {
 	if err != nil {
 		return nil, err
 	}
-	offsets, err := g.shareOffsets(ctx)
+	offsets, err := g.offsets(ctx, survey.ShareGroup)
 	if err != nil {
 		return nil, err
 	}
-	q := &Queue{Group: name, State: d.GroupState, Members: len(d.Members)}
+	q := &Queue{Group: name, State: d.State, Members: len(d.Members)}
 	dead, err := q.countDead(ctx, a.client)
 	if err != nil {
 		q.Problems = append(q.Problems, "dead letters are not counted: "+err.Error())
 	}
 	rows := map[partition]QueuePartition{}
 	for p := range dead {
-		rows[p] = QueuePartition{p.topic, p.index, -1, -1, -1, -1, 0}
+		rows[p] = QueuePartition{p.Topic, p.Partition, -1, -1, -1, -1, 0}
 	}
 	for _, p := range sortedPartitions(offsets) {
-		rows[p] = q.count(ctx, g, p, offsets[p])
+		rows[p] = q.count(ctx, g, offsets[p])
 	}
 	q.Partitions = mapSlice(sortedPartitions(rows), func(p partition) QueuePartition {
 		row := rows[p]
@@ -70,9 +71,9 @@ func (a Admin) Queue(ctx context.Context, name string) (*Queue, error) {
 	return q, ctx.Err()
 }
 
-// describeQueue is like describeShare, but explains why a name is not that of a share group.
-func (g *group) describeQueue(ctx context.Context) (kmsg.ShareGroupDescribeResponseGroup, error) {
-	d, err := g.describeShare(ctx)
+// describeQueue describes a share group, or explains why the name is not that of one.
+func (g *group) describeQueue(ctx context.Context) (survey.Group, error) {
+	d, err := g.describe(ctx, survey.ShareGroup)
 	switch {
 	case errors.Is(err, kerr.UnsupportedVersion):
 		return d, errors.New("the cluster has no share groups: its share.version is 0")
@@ -81,27 +82,28 @@ func (g *group) describeQueue(ctx context.Context) (kmsg.ShareGroupDescribeRespo
 	case !errors.Is(err, kerr.GroupIDNotFound):
 		return d, err
 	}
-	groups, _ := g.client.groups(ctx, kmsg.ListGroupsRequest{})
+	groups, _ := g.client.groups(ctx, nil, nil)
 	var names []string
 	for _, other := range groups {
-		if other.GroupType == "share" {
-			names = append(names, prose.Visible(other.Group))
-		} else if other.Group == g.id {
+		if other.Type == survey.ShareGroup {
+			names = append(names, prose.Visible(other.ID))
+		} else if other.ID == g.id {
 			return d, fmt.Errorf("%s is a %s group, and only a share group is a queue",
-				prose.Visible(g.id), prose.Visible(other.GroupType))
+				prose.Visible(g.id), prose.Visible(string(other.Type)))
 		}
 	}
 	return d, fmt.Errorf("there is no share group %q%s", g.id, spelling.Hint(g.id, names))
 }
 
 // count asks the leader of p. Apache Kafka cannot answer, so its lag counts as waiting.
-func (q *Queue) count(ctx context.Context, g *group, p partition, at shareOffset) QueuePartition {
-	row := QueuePartition{p.topic, p.index, at.StartOffset, at.Lag, -1, -1, 0}
+func (q *Queue) count(ctx context.Context, g *group, at survey.GroupPartition) QueuePartition {
+	p := at.TopicPartition
+	row := QueuePartition{p.Topic, p.Partition, at.Offset, at.Unfinished(), -1, -1, 0}
 	req := &kmsg.ShareAcknowledgeRequest{
 		GroupID: &g.id,
 		Topics: []kmsg.ShareAcknowledgeRequestTopic{{
-			TopicID:    at.topicID,
-			Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{{Partition: p.index}},
+			TopicID:    at.TopicID,
+			Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{{Partition: p.Partition}},
 		}},
 	}
 	protocol.AskQueueCounts(req)
@@ -115,7 +117,7 @@ func (q *Queue) count(ctx context.Context, g *group, p partition, at shareOffset
 		}
 		answer := &resp.Topics[0].Partitions[0]
 		if n, ok := protocol.QueueCountsOf(answer); ok {
-			row = QueuePartition{p.topic, p.index, n.Start, n.Waiting, n.Locked, n.Retried, 0}
+			row = QueuePartition{p.Topic, p.Partition, n.Start, n.Waiting, n.Locked, n.Retried, 0}
 		}
 		return codeError(answer.ErrorCode, answer.ErrorMessage)
 	})

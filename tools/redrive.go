@@ -14,10 +14,11 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/prose"
-	"oncelog/protocol"
+	"oncelog/survey"
 )
 
 // Putting dead letters back
@@ -78,7 +79,9 @@ func (a Admin) Redrive(ctx context.Context, name string, o RedriveOptions, out i
 		deadLetters: d, RedriveOptions: o, out: out,
 		sent: map[partition]int64{}, lost: map[string][]string{},
 	}
-	err = r.run(ctx)
+	if err = r.run(ctx); r.txn != nil {
+		r.txn.close()
+	}
 	r.report(err)
 	switch {
 	case isAny(err, kerr.ProducerFenced, kerr.InvalidProducerEpoch):
@@ -105,7 +108,6 @@ func (r *redrive) run(ctx context.Context) error {
 		if err := r.takeOver(ctx); err != nil {
 			return err
 		}
-		defer r.txn.abort(context.WithoutCancel(ctx))
 	}
 	for _, box := range r.boxes {
 		err := r.skipDelivered(ctx, box)
@@ -126,7 +128,7 @@ func (r *redrive) sources() []string {
 	topics := map[string]bool{}
 	for _, box := range r.boxes {
 		for _, l := range box.letters {
-			topics[l.source.topic] = true
+			topics[l.source.Topic] = true
 		}
 	}
 	return sortedKeys(topics)
@@ -135,7 +137,7 @@ func (r *redrive) sources() []string {
 // checkSources refuses topics that the group does not read, since anyone who may write to the dead
 // letter topic could name them, and compacted ones.
 func (r *redrive) checkSources(ctx context.Context) error {
-	offsets, err := r.client.group(r.group).shareOffsets(ctx)
+	offsets, err := r.client.group(r.group).offsets(ctx, survey.ShareGroup)
 	if err != nil || r.Force {
 		return err
 	}
@@ -159,7 +161,7 @@ func (r *redrive) checkSources(ctx context.Context) error {
 // takeOver fences other runs, and then reads the progress that they have made.
 func (r *redrive) takeOver(ctx context.Context) (err error) {
 	if err := r.createProgressTopic(ctx); err != nil {
-		return fmt.Errorf("creating %s: %w", r.progressPartition().topic, err)
+		return fmt.Errorf("creating %s: %w", r.progressPartition().Topic, err)
 	}
 	id := r.group + "-redrive"
 	if r.txn, err = r.client.transactor(ctx, id); err != nil {
@@ -172,28 +174,17 @@ func (r *redrive) takeOver(ctx context.Context) (err error) {
 }
 
 func (r *redrive) createProgressTopic(ctx context.Context) error {
-	name := r.progressPartition().topic
-	req := kmsg.CreateTopicsRequest{
-		TimeoutMillis: millis(r.client.timeout),
-		Topics: []kmsg.CreateTopicsRequestTopic{{
-			Topic: name, NumPartitions: 1, ReplicationFactor: -1,
-			Configs: []kmsg.CreateTopicsRequestTopicConfig{
-				{Name: "cleanup.policy", Value: new("compact")},
-			},
-		}},
-	}
+	name := r.progressPartition().Topic
 	return r.client.retry(ctx, func() error {
 		meta, err := r.client.metadata(ctx, namedTopics(name, r.topic))
 		if err != nil || meta.Topics[1].ErrorCode == 0 || len(meta.Topics[0].Partitions) == 0 {
 			return err
 		}
-		req.Topics[0].ReplicationFactor = int16(len(meta.Topics[0].Partitions[0].Replicas))
-		resp, err := req.RequestWith(ctx, r.client)
-		if err != nil || len(resp.Topics) == 0 {
-			return cmp.Or(err, errIncomplete)
-		}
-		if t := resp.Topics[0]; t.ErrorCode != 0 && t.ErrorCode != kerr.TopicAlreadyExists.Code {
-			return codeError(t.ErrorCode, t.ErrorMessage)
+		replicas := int16(len(meta.Topics[0].Partitions[0].Replicas))
+		err = survey.CreateTopic(ctx, r.client.nodes(), name, 1, replicas,
+			map[string]string{"cleanup.policy": "compact"})
+		if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
+			return plainError(err)
 		}
 		return kerr.LeaderNotAvailable // until the metadata has the topic
 	})
@@ -207,11 +198,11 @@ func (r *redrive) skipDelivered(ctx context.Context, box *mailbox) error {
 	next := box.progress.Next
 	for topic, ends := range box.progress.Sending {
 		for index, from := range ends {
-			reader := logReader{client: r.client, partition: partition{topic, index}}
+			reader := logReader{client: r.client, partition: partitionOf(topic, index)}
 			end, err := r.client.logEnd(ctx, reader.partition, readUncommitted)
 			if err == nil {
-				err = reader.scan(ctx, from, end, func(rec *storedRecord) error {
-					text, ok := strings.CutPrefix(rec.header(redrivenHeader), box.String()+"@")
+				err = reader.scan(ctx, from, end, func(rec *kgo.Record) error {
+					text, ok := strings.CutPrefix(header(rec, redrivenHeader), box.String()+"@")
 					if at, err := strconv.ParseInt(text, 10, 64); ok && err == nil &&
 						box.holds(at, reader.partition) {
 						next = max(next, at+1)
@@ -250,7 +241,7 @@ func (r *redrive) save(ctx context.Context, box *mailbox, p progress) error {
 	value, err := json.Marshal(p)
 	if err == nil {
 		err = r.txn.send(ctx, r.progressPartition(),
-			protocol.Record{Key: []byte(box.key), Value: value})
+			kgo.Record{Key: []byte(box.key), Value: value})
 	}
 	if err != nil {
 		return err
@@ -261,7 +252,7 @@ func (r *redrive) save(ctx context.Context, box *mailbox, p progress) error {
 // A parcel holds the records of consecutive letters with the same source.
 type parcel struct {
 	to      partition
-	records []protocol.Record
+	records []kgo.Record
 	bytes   int
 }
 
@@ -297,7 +288,7 @@ func (r *redrive) pack(ctx context.Context, box *mailbox) (parcels []parcel, n i
 		} else if rec == nil {
 			continue
 		}
-		size := recordSize(*rec)
+		size := recordSize(rec)
 		if k := len(parcels); k == 0 || parcels[k-1].to != l.source ||
 			parcels[k-1].bytes+size > batchBytes {
 			parcels = append(parcels, parcel{to: l.source})
@@ -311,11 +302,11 @@ func (r *redrive) pack(ctx context.Context, box *mailbox) (parcels []parcel, n i
 func (r *redrive) send(ctx context.Context, box *mailbox, parcels []parcel) (err error) {
 	ends := map[string]map[int32]int64{}
 	for _, p := range parcels {
-		if ends[p.to.topic] == nil {
-			ends[p.to.topic] = map[int32]int64{}
+		if ends[p.to.Topic] == nil {
+			ends[p.to.Topic] = map[int32]int64{}
 		}
-		if _, known := ends[p.to.topic][p.to.index]; !known && err == nil {
-			ends[p.to.topic][p.to.index], err = r.client.logEnd(ctx, p.to, readUncommitted)
+		if _, known := ends[p.to.Topic][p.to.Partition]; !known && err == nil {
+			ends[p.to.Topic][p.to.Partition], err = r.client.logEnd(ctx, p.to, readUncommitted)
 		}
 	}
 	if err == nil {
@@ -327,7 +318,7 @@ func (r *redrive) send(ctx context.Context, box *mailbox, parcels []parcel) (err
 	return err
 }
 
-func (r *redrive) read(ctx context.Context, p partition, offset int64) (*storedRecord, error) {
+func (r *redrive) read(ctx context.Context, p partition, offset int64) (*kgo.Record, error) {
 	if r.readers[p] == nil {
 		r.readers[p] = &logReader{client: r.client, partition: p}
 	}
@@ -336,8 +327,8 @@ func (r *redrive) read(ctx context.Context, p partition, offset int64) (*storedR
 
 // restore returns the record to append for a letter, or nil if it is lost. It prefers the original,
 // because the letter's copy has no headers.
-func (r *redrive) restore(ctx context.Context, box *mailbox, l letter) (*protocol.Record, error) {
-	lose := func(why string) (*protocol.Record, error) {
+func (r *redrive) restore(ctx context.Context, box *mailbox, l letter) (*kgo.Record, error) {
+	lose := func(why string) (*kgo.Record, error) {
 		sentence := fmt.Sprintf("%s, because %s", l.source, why)
 		r.lost[sentence] = append(r.lost[sentence], fmt.Sprint(l.offset))
 		return nil, nil
@@ -357,15 +348,15 @@ func (r *redrive) restore(ctx context.Context, box *mailbox, l letter) (*protoco
 	switch {
 	case hasCopy && (original == nil || !bytes.Equal(original.Key, copied.Key) ||
 		!bytes.Equal(original.Value, copied.Value)):
-		original = &storedRecord{Record: protocol.Record{Key: copied.Key, Value: copied.Value}}
-	case original == nil || !hasCopy && original.timestamp > l.timestamp+clockSkew.Milliseconds():
+		original = &kgo.Record{Key: copied.Key, Value: copied.Value}
+	case original == nil || !hasCopy && original.Timestamp.After(l.timestamp.Add(clockSkew)):
 		return lose("the log no longer has the record and the letter has no copy")
 	}
 	headers := slices.DeleteFunc(slices.Clone(original.Headers),
-		func(h protocol.Header) bool { return h.Key == redrivenHeader })
-	return &protocol.Record{
+		func(h kgo.RecordHeader) bool { return h.Key == redrivenHeader })
+	return &kgo.Record{
 		Key: original.Key, Value: original.Value,
-		Headers: append(headers, protocol.Header{
+		Headers: append(headers, kgo.RecordHeader{
 			Key: redrivenHeader, Value: fmt.Appendf(nil, "%s@%d", box.partition, l.at),
 		}),
 	}, nil

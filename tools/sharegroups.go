@@ -1,7 +1,6 @@
 package tools
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/survey"
 )
 
 const shareGroupsHelp = `Usage: kafka-share-groups --bootstrap-server HOST:PORT ACTION [OPTION]...
@@ -61,54 +62,12 @@ func deleteShareGroups(ctx context.Context, c *command) error {
 	return deleteOfType(ctx, c, "share", (*group).delete)
 }
 
-func (g *group) describeShare(
-	ctx context.Context,
-) (d kmsg.ShareGroupDescribeResponseGroup, err error) {
-	err = g.do(ctx, func(to endpoint) error {
-		req := kmsg.ShareGroupDescribeRequest{GroupIDs: []string{g.id}}
-		resp, err := req.RequestWith(ctx, to)
-		if err != nil || len(resp.Groups) == 0 {
-			return cmp.Or(err, errIncomplete)
-		}
-		d = resp.Groups[0]
-		return codeError(d.ErrorCode, d.ErrorMessage)
-	})
-	return d, err
-}
-
-type shareOffset struct {
-	kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition
-	topicID [16]byte
-}
-
-// shareOffsets returns the stored state of every partition that the group has been assigned.
-func (g *group) shareOffsets(ctx context.Context) (map[partition]shareOffset, error) {
-	req := kmsg.DescribeShareGroupOffsetsRequest{
-		Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: g.id}},
-	}
-	offsets := map[partition]shareOffset{}
-	return offsets, g.do(ctx, func(to endpoint) error {
-		resp, err := req.RequestWith(ctx, to)
-		if err != nil || len(resp.Groups) == 0 {
-			return cmp.Or(err, errIncomplete)
-		}
-		err = codeError(resp.Groups[0].ErrorCode, resp.Groups[0].ErrorMessage)
-		for _, t := range resp.Groups[0].Topics {
-			for _, p := range t.Partitions {
-				err = cmp.Or(err, codeError(p.ErrorCode, p.ErrorMessage))
-				offsets[partition{t.Topic, p.Partition}] = shareOffset{p, t.TopicID}
-			}
-		}
-		return err
-	})
-}
-
 func describeShareGroup(ctx context.Context, c *command, g *group) error {
-	d, err := g.describeShare(ctx)
+	d, err := g.describe(ctx, survey.ShareGroup)
 	if err != nil {
 		return err
 	}
-	if d.GroupState == "Empty" && len(c.among("state members")) > 0 {
+	if d.State == "Empty" && len(c.among("state members")) > 0 {
 		c.notef("\nShare group '%s' has no active members.", g.id)
 	}
 	switch verbose := c.has("verbose"); {
@@ -122,21 +81,17 @@ func describeShareGroup(ctx context.Context, c *command, g *group) error {
 			{"ASSIGNMENT-EPOCH", widthIf(verbose, 17)},
 			{"#MEMBERS", 0},
 		}, [][]any{{
-			g.id, fmt.Sprintf("%s  (%d)", g.address, g.node), d.GroupState, d.GroupEpoch,
-			d.AssignmentEpoch, len(d.Members),
+			g.id, fmt.Sprintf("%s  (%d)", g.address, g.node), d.State, d.Epoch,
+			d.TargetEpoch, len(d.Members),
 		}})
 	case !c.has("members"):
 		return printShareLag(ctx, c, g)
 	case len(d.Members) > 0:
 		var rows [][]any
 		for _, m := range d.Members {
-			var assigned []partition
-			for _, t := range m.Assignment.TopicPartitions {
-				assigned = append(assigned, partitionsIn(t.Topic, t.Partitions)...)
-			}
 			rows = append(rows, []any{
-				g.id, m.MemberID, m.ClientHost, m.ClientID, len(assigned), m.MemberEpoch,
-				formatAssignment(assigned),
+				g.id, m.ID, javaHost(m), m.ClientID, len(m.Assigned), m.Epoch,
+				formatAssignment(m.Assigned),
 			})
 		}
 		c.printf("\n")
@@ -154,7 +109,7 @@ func describeShareGroup(ctx context.Context, c *command, g *group) error {
 }
 
 func printShareLag(ctx context.Context, c *command, g *group) error {
-	offsets, err := g.shareOffsets(ctx)
+	offsets, err := g.offsets(ctx, survey.ShareGroup)
 	if err != nil {
 		return err
 	}
@@ -173,8 +128,8 @@ func printShareLag(ctx context.Context, c *command, g *group) error {
 	}, mapSlice(sortedPartitions(offsets), func(p partition) []any {
 		at := offsets[p]
 		return []any{
-			g.id, p.topic, p.index, orDash(at.LeaderEpoch, at.LeaderEpoch >= 0),
-			orDash(at.StartOffset, at.StartOffset >= 0), orDash(at.Lag, at.Lag >= 0),
+			g.id, p.Topic, p.Partition, orDash(at.LeaderEpoch, at.LeaderEpoch >= 0),
+			orDash(at.Offset, at.Offset >= 0), orDash(at.Unfinished(), at.Unfinished() >= 0),
 		}
 	}))
 	return nil
@@ -182,50 +137,19 @@ func printShareLag(ctx context.Context, c *command, g *group) error {
 
 func resetShareOffsets(ctx context.Context, c *command) error {
 	return resetGroups(ctx, c, "share", func(g *group, timestamp int64) (resetPlan, error) {
-		switch d, err := g.describeShare(ctx); {
+		switch d, err := g.describe(ctx, survey.ShareGroup); {
 		case err != nil && !errors.Is(err, kerr.GroupIDNotFound):
 			return nil, err
 		case len(d.Members) > 0:
 			return nil, usagef("Share group '%s' is not empty.", g.id)
 		}
 		plan, err := planReset(ctx, c, g.id, timestamp, func() (resetPlan, error) {
-			offsets, err := g.shareOffsets(ctx)
-			current := resetPlan{}
-			for p, at := range offsets {
-				current[p] = position{at.StartOffset, -1}
-			}
-			return current, err
+			return g.currentPlan(ctx, survey.ShareGroup)
 		})
-		if err == nil && c.has("execute") && len(plan) > 0 {
-			err = g.alterShareOffsets(ctx, plan)
+		if err == nil && c.has("execute") {
+			err = g.setOffsets(ctx, survey.ShareGroup, plan)
 		}
 		return plan, err
-	})
-}
-
-func (g *group) alterShareOffsets(ctx context.Context, plan resetPlan) error {
-	req := kmsg.AlterShareGroupOffsetsRequest{GroupID: g.id}
-	for topic, indexes := range byTopic(sortedPartitions(plan)) {
-		t := kmsg.AlterShareGroupOffsetsRequestTopic{Topic: topic}
-		for _, i := range indexes {
-			t.Partitions = append(t.Partitions, kmsg.AlterShareGroupOffsetsRequestTopicPartition{
-				Partition: i, StartOffset: plan[partition{topic, i}].offset,
-			})
-		}
-		req.Topics = append(req.Topics, t)
-	}
-	return g.do(ctx, func(to endpoint) error {
-		resp, err := req.RequestWith(ctx, to)
-		if err != nil {
-			return err
-		}
-		err = codeError(resp.ErrorCode, resp.ErrorMessage)
-		for _, t := range resp.Topics {
-			for _, p := range t.Partitions {
-				err = cmp.Or(err, codeError(p.ErrorCode, p.ErrorMessage))
-			}
-		}
-		return err
 	})
 }
 

@@ -4,10 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/survey"
 )
 
 const streamsGroupsHelp = `Usage: kafka-streams-groups --bootstrap-server HOST:PORT ACTION [OPTION]...
@@ -54,6 +55,7 @@ func listStreamsGroups(ctx context.Context, c *command) error {
 		"Stable", "Dead", "Empty", "Assigning", "Reconciling", "NotReady")
 }
 
+// describeStreams returns the tasks and the topology, which survey.Group does not have.
 func (g *group) describeStreams(
 	ctx context.Context,
 ) (d kmsg.StreamsGroupDescribeResponseGroup, err error) {
@@ -95,7 +97,7 @@ func describeStreamsGroup(ctx context.Context, c *command, g *group) error {
 	case c.has("members"):
 		printStreamsMembers(c, &d)
 	default:
-		return printStreamsLag(ctx, c, g, activePartitions(&d))
+		return printStreamsLag(ctx, c, g)
 	}
 	return nil
 }
@@ -142,44 +144,31 @@ func formatTasks(prefix string, a kmsg.StreamsAssignment) string {
 	return b.String()
 }
 
-// activePartitions returns the partitions that the members' active tasks read.
-func activePartitions(d *kmsg.StreamsGroupDescribeResponseGroup) []partition {
-	if d.Topology == nil {
-		return nil
-	}
-	sources, partitions := map[string][]string{}, map[partition]bool{}
-	for _, s := range d.Topology.Subtopologies {
-		sources[s.SubtopologyID] = slices.Concat(s.SourceTopics,
-			mapSlice(s.RepartitionSourceTopics, func(t kmsg.TopicInfo) string { return t.Topic }))
-	}
+// printStreamsLag prints the partitions that the members' active tasks read.
+func printStreamsLag(ctx context.Context, c *command, g *group) error {
+	d, describeErr := g.describe(ctx, survey.StreamsGroup)
+	active := map[partition]bool{}
 	for _, m := range d.Members {
-		for _, tasks := range m.Assignment.ActiveTasks {
-			for _, topic := range sources[tasks.SubtopologyID] {
-				for _, index := range tasks.Partitions {
-					partitions[partition{topic, index}] = true
-				}
-			}
+		for _, p := range m.Assigned {
+			active[p] = true
 		}
 	}
-	return sortedPartitions(partitions)
-}
-
-func printStreamsLag(ctx context.Context, c *command, g *group, partitions []partition) error {
-	committed, err := g.committed(ctx, kmsg.OffsetFetchRequest{})
+	partitions := sortedPartitions(active)
+	committed, err := g.offsets(ctx, survey.StreamsGroup)
 	starts, startErr := c.listOffsets(ctx, partitions, earliest, readUncommitted)
 	ends, endErr := c.listOffsets(ctx, partitions, latest, readUncommitted)
-	if err := cmp.Or(err, startErr, endErr); err != nil || len(ends) == 0 {
+	if err := cmp.Or(describeErr, err, startErr, endErr); err != nil || len(ends) == 0 {
 		return err
 	}
 	var rows [][]any
 	for _, p := range sortedPartitions(ends) {
 		at, known := committed[p]
 		if !known {
-			at = position{starts[p], -1}
+			at.Offset, at.LeaderEpoch = starts[p], -1
 		}
 		rows = append(rows, []any{
-			g.id, p.topic, p.index, orDash(at.offset, known), orDash(at.epoch, at.epoch >= 0),
-			ends[p], ends[p] - at.offset,
+			g.id, p.Topic, p.Partition, orDash(at.Offset, known),
+			orDash(at.LeaderEpoch, at.LeaderEpoch >= 0), ends[p], ends[p] - at.Offset,
 		})
 	}
 	extra := widthIf(c.has("verbose"), 15)

@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/survey"
 )
 
 // topologyTopics returns the input topics of a streams group, and its other changelog and
@@ -33,10 +35,10 @@ func topologyTopics(d *kmsg.StreamsGroupDescribeResponseGroup) (inputs, internal
 
 // inputOffsets returns the committed offsets of the topics that the command line selects.
 func inputOffsets(ctx context.Context, c *command, g *group, inputs []string) (resetPlan, error) {
-	offsets, err := g.committed(ctx, kmsg.OffsetFetchRequest{})
+	offsets, err := g.currentPlan(ctx, survey.StreamsGroup)
 	if c.has("all-input-topics") {
-		maps.DeleteFunc(offsets, func(p partition, _ position) bool {
-			return !slices.Contains(inputs, p.topic)
+		maps.DeleteFunc(offsets, func(p partition, _ int64) bool {
+			return !slices.Contains(inputs, p.Topic)
 		})
 	}
 	return offsets, err
@@ -101,7 +103,7 @@ func resetStreamsOffsets(ctx context.Context, c *command) error {
 		if !c.has("execute") {
 			return plan, nil
 		}
-		if err := g.commit(ctx, "", -1, plan); err != nil {
+		if err := g.setOffsets(ctx, survey.StreamsGroup, plan); err != nil {
 			return nil, err
 		}
 		if !c.has("delete-all-internal-topics") {

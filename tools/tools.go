@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 
 	"oncelog/internal/prose"
 )
@@ -96,7 +97,9 @@ type command struct {
 	*client // nil before connect
 	stdin   io.Reader
 	stdout  *bufio.Writer
-	stderr  io.Writer
+
+	stderrMu sync.Mutex
+	stderr   io.Writer
 
 	terminal    bool // output is a terminal; elsewhere names are printed as they are, as by Kafka
 	interactive bool // input and output are a terminal
@@ -151,6 +154,13 @@ func (c *command) sprintf(format string, args ...any) string {
 // notef writes a line to standard error, after everything printed so far.
 func (c *command) notef(format string, args ...any) {
 	_ = c.stdout.Flush()
+	c.warnf(format, args...)
+}
+
+// warnf is like notef, but does not flush standard output, so any goroutine may call it.
+func (c *command) warnf(format string, args ...any) {
+	c.stderrMu.Lock()
+	defer c.stderrMu.Unlock()
 	if prose.IsTerminal(c.stderr) {
 		fmt.Fprintln(c.stderr, prose.Sprintf(format, args...))
 	} else {

@@ -121,7 +121,7 @@ func TestResetFilesAsPeopleSaveThem(t *testing.T) {
 		if err := os.WriteFile("plan", raw, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := readResetFile("plan", "g"); got[partition{"t", 0}].offset != 7 {
+		if got, err := readResetFile("plan", "g"); got[partitionOf("t", 0)] != 7 {
 			t.Errorf("%q: got %v, %v", raw, got, err)
 		}
 	}

@@ -59,6 +59,9 @@ func NewClient(props map[string]string) (*Client, error) {
 	return &Client{auth.AsSha512Mechanism()}, nil
 }
 
+// Mechanism returns the credentials for a franz-go client.
+func (c *Client) Mechanism() ksasl.Mechanism { return c.mechanism }
+
 // PeerProperties returns the properties with which a broker logs in at the listener of another.
 func PeerProperties(cfg *config.Broker, listener, mechanism string) (map[string]string, error) {
 	cfg = cfg.ForMechanism(listener, mechanism)

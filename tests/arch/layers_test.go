@@ -57,7 +57,7 @@ explain            -> survey protocol protocol/report internal/prose internal/sp
 doctor             -> survey survey/health protocol protocol/report internal/prose
 doctor/host        -> logdir config protocol/report internal/cgroup internal/vfs
 tools              -> config protocol internal/spelling security security/sasl security/tlsconfig
-                      survey/health internal/prose
+                      survey survey/health internal/prose
 testbroker         -> server faults cluster config internal/vfs internal/testenv/memraft
 faults             -> network txncoordinator groupcoordinator sharepartition sharecoordinator
                       coordinator cluster partition protocol internal/clock internal/spelling

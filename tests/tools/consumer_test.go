@@ -1,6 +1,7 @@
 package tools
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -87,4 +88,74 @@ func TestShareConsumerOpensANewSession(t *testing.T) {
 	}
 	consumer.interrupt()
 	s.expect("share_consumer --topic 'a b' 2>&1 | grep -c InvalidTopic", "1\n")
+}
+
+// A group that has printed nothing still has a position, so its next run misses no record.
+func TestConsumerCommitsWhereItStarted(t *testing.T) {
+	for _, protocol := range []string{"classic", "consumer"} {
+		t.Run(protocol, func(t *testing.T) {
+			_, s := startBroker(t)
+			args := "--topic $P --group $P --command-property group.protocol=" + protocol
+			s.expect("echo old | producer --topic $P; consumer "+args+
+				" --command-property auto.offset.reset=none 2>&1 | grep -c 'no reset policy'",
+				"1\n")
+			consumer := s.start("console-consumer", args)
+			s.await("groups --describe --group $P | awk 'NR == 3 { print $4 }'", "1\n")
+			consumer.interrupt()
+			s.expect("echo new | producer --topic $P; consumer --max-messages 1 "+args, "new\n")
+		})
+	}
+}
+
+func TestConsoleToolsFollowARecreatedTopic(t *testing.T) {
+	_, s := startBroker(t)
+	const args = " --from-beginning --command-property metadata.max.age.ms=50 " +
+		"--command-property allow.auto.create.topics=false"
+	producer := s.start("console-producer", "--topic $P")
+	fmt.Fprintln(producer.stdin, "first")
+	consumers := []*process{
+		s.start("console-consumer", "--topic $P"+args),
+		s.start("console-consumer", "--topic $P --partition 0"+args),
+		s.start("console-consumer", "--include $P --group $P"+args),
+	}
+	for _, c := range consumers {
+		c.expect(c.stdout, "first")
+	}
+	s.expect("topics --delete --topic $P", "")
+	fmt.Fprintln(producer.stdin, "second")
+	for _, c := range consumers {
+		c.expect(c.stdout, "second")
+		c.interrupt()
+	}
+	producer.interrupt()
+}
+
+// One fetch has all records, and they are more than the consumer decompresses at a time.
+func TestConsumerReadsHighlyCompressedRecords(t *testing.T) {
+	_, s := startBroker(t)
+	s.expect(`printf '%900000s\n' $(seq 80) | producer --topic $P --compression-codec zstd
+		consumer --topic $P --from-beginning --max-messages 80 | cut -c899999- | xargs > got
+		seq 80 | xargs | cmp - got`, "")
+}
+
+func TestConsumerIncludesInternalTopicsOnRequest(t *testing.T) {
+	_, s := startBroker(t)
+	s.expect(`echo x | producer --topic $P
+		consumer --topic $P --group $P --from-beginning --max-messages 1
+		consumer --include '__consumer_.*' --from-beginning --max-messages 1 \
+			--command-property exclude.internal.topics=false \
+			--formatter-property print.value=false --formatter-property print.partition=true |
+			cut -d: -f1`, "x\nPartition\n")
+}
+
+// The second heartbeat would come after the timeout.
+func TestShareConsumerJoinsANewGroup(t *testing.T) {
+	brokertest.NeedOwn(t)
+	_, s := startBroker(t, "group.share.max.heartbeat.interval.ms=40000",
+		"group.share.heartbeat.interval.ms=40000")
+	s.expect(`echo x | producer --topic $P
+		configs --alter --group $P --add-config share.auto.offset.reset=earliest >/dev/null
+		share_consumer --topic $P --group $P --max-messages 1 --timeout-ms 30000
+		consumer --topic $P --group $P-c --from-beginning --max-messages 1
+		share_consumer --topic $P --group $P-c 2>&1 | grep -c 'is not a share group'`, "x\nx\n1\n")
 }

@@ -185,12 +185,8 @@ func TestProducerStoresRetriedBatchesOnce(t *testing.T) {
 	b, s := startBroker(t)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
-	upstream, err := net.Dial("tcp", b.Addr())
-	must(t, err)
-	broker := protocol.NewClient(upstream, "proxy")
-	defer broker.Close()
 	var produced atomic.Int32
-	forward := func(conn net.Conn) bool {
+	forward := func(conn net.Conn, broker *protocol.Client) bool {
 		frame, readErr := (&protocol.FrameReader{Max: 1 << 20}).Read(conn, nil)
 		header, body, headerErr := protocol.ParseRequestHeader(frame)
 		req, err := protocol.ParseRequest(header, body)
@@ -213,9 +209,18 @@ func TestProducerStoresRetriedBatchesOnce(t *testing.T) {
 	defer listener.Close()
 	proxy.Go(func() {
 		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
-			for forward(conn) {
-			}
-			conn.Close()
+			proxy.Go(func() {
+				defer conn.Close()
+				upstream, err := net.Dial("tcp", b.Addr())
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				broker := protocol.NewClient(upstream, "proxy")
+				defer broker.Close()
+				for forward(conn, broker) {
+				}
+			})
 		}
 	})
 	s.expect("seq 60000 > in; B="+listener.Addr().String()+

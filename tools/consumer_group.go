@@ -1,0 +1,134 @@
+package tools
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/survey"
+)
+
+// groupOptions reads the properties of a group member.
+func (r *consumer) groupOptions(p *properties) []kgo.Opt {
+	const shortest = 100 * time.Millisecond // that franz-go accepts
+	p.reject("group.instance.id")
+	kind := p.choice("group.protocol", "classic", "consumer")
+	for _, key := range map[string][]string{
+		"classic": {"group.remote.assignor"},
+		"consumer": {
+			"partition.assignment.strategy", "heartbeat.interval.ms", "session.timeout.ms",
+		},
+	}[kind] {
+		if p.values[key] != "" {
+			p.failf("%s cannot be set when group.protocol=%s", key, kind)
+		}
+	}
+	opts := []kgo.Opt{
+		kgo.ConsumerGroup(r.group), kgo.Balancers(kgo.RangeBalancer()),
+		kgo.RebalanceTimeout(max(p.duration("max.poll.interval.ms", 5*time.Minute), shortest)),
+		kgo.BlockRebalanceOnPoll(), kgo.AdjustFetchOffsetsFn(r.resetOffsets),
+	}
+	if kind == "classic" {
+		p.choice("partition.assignment.strategy", "org.apache.kafka.clients.consumer.RangeAssignor")
+		session := max(p.duration("session.timeout.ms", 45*time.Second), shortest)
+		beat := clamp(p.duration("heartbeat.interval.ms", 3*time.Second), time.Millisecond, session)
+		opts = append(opts, kgo.SessionTimeout(session), kgo.HeartbeatInterval(beat))
+	} else {
+		opts = append(opts, kgo.ServerSideBalancer())
+		// franz-go derives the name of the broker's assignor from its own balancer.
+		switch name := p.text("group.remote.assignor", ""); name {
+		case "range":
+		case "uniform", "":
+			opts = append(opts, kgo.Balancers(kgo.StickyBalancer()))
+		default:
+			p.err = cmp.Or[error](p.err, failure{
+				"group.remote.assignor=" + name + " is not supported; use uniform or range",
+				kerr.UnsupportedAssignor,
+			})
+		}
+	}
+	if !r.autoCommit {
+		return append(opts, kgo.DisableAutoCommit())
+	}
+	return append(opts, kgo.AutoCommitMarks(), kgo.AutoCommitCallback(r.afterCommit),
+		kgo.AutoCommitInterval(max(r.commitInterval, shortest)))
+}
+
+// resetOffsets applies auto.offset.reset to the assigned partitions without a committed offset, and
+// commits the result. franz-go would commit only partitions with records, so the next run would
+// skip what arrives in the others meanwhile.
+func (r *consumer) resetOffsets(
+	ctx context.Context, offsets map[string]map[int32]kgo.Offset,
+) (map[string]map[int32]kgo.Offset, error) {
+	var missing []partition
+	for topic, byIndex := range offsets {
+		for i, at := range byIndex {
+			if at.EpochOffset().Offset < 0 {
+				missing = append(missing, partitionOf(topic, i))
+			}
+		}
+	}
+	timestamp := int64(latest)
+	switch {
+	case missing != nil && r.reset == "none":
+		return nil, errNoOffset(missing...)
+	case missing == nil || !r.autoCommit:
+		return offsets, nil
+	case r.reset == "earliest":
+		timestamp = earliest
+	}
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	// After a failure, franz-go finds the offset itself.
+	found, _, _ := survey.ListOffsets(ctx, r.records, missing, timestamp, r.isolation)
+	commits := map[string]map[int32]kgo.EpochOffset{}
+	for p, offset := range found {
+		if commits[p.Topic] == nil {
+			commits[p.Topic] = map[int32]kgo.EpochOffset{}
+		}
+		commits[p.Topic][p.Partition] = kgo.EpochOffset{Epoch: -1, Offset: offset}
+		offsets[p.Topic][p.Partition] = kgo.NewOffset().At(offset)
+	}
+	r.records.CommitOffsetsSync(ctx, commits, r.afterCommit)
+	return offsets, nil
+}
+
+func errNoOffset(partitions ...partition) error {
+	slices.SortFunc(partitions, partition.Compare)
+	return failf("Undefined offset with no reset policy for partitions: %v", partitions)
+}
+
+// afterCommit reports a commit that the broker has rejected. A later one repeats a lost request.
+func (r *consumer) afterCommit(
+	_ *kgo.Client, _ *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, err error,
+) {
+	for i := 0; err == nil && i < len(resp.Topics); i++ {
+		for _, p := range resp.Topics[i].Partitions {
+			if p.ErrorCode != 0 {
+				err = codeError(p.ErrorCode, nil)
+			}
+		}
+	}
+	if isBrokerError(err) {
+		r.warnUncommitted(err)
+	}
+}
+
+func (r *consumer) warnUncommitted(err error) {
+	r.warnf("Warning: offsets were not committed, so records may be read again: %v", err)
+}
+
+// commit commits what has been printed since the last periodic commit.
+func (r *consumer) commit() error {
+	err := r.records.within(context.Background(), closeTimeout, r.records.CommitMarkedOffsets)
+	if isRebalance(err) || isAny(err, kerr.UnknownTopicOrPartition, kerr.UnknownTopicID) {
+		r.warnUncommitted(err)
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,131 @@
+package tools
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const forever = time.Duration(math.MaxInt64)
+
+var errIdle = failure{"no record arrived within --timeout-ms", kerr.RequestTimedOut}
+
+// printer is the part that the console consumer and the share consumer have in common.
+type printer struct {
+	*command
+	formatter   *formatter
+	limit       int64 // maximum for count; negative for no limit
+	idleTimeout time.Duration
+
+	count int64
+	idle  *time.Timer // stopped while records are printed, because slow output is not idleness
+}
+
+func (c *command) printer() (*printer, error) {
+	f, err := c.formatter()
+	p := &printer{
+		command: c, formatter: f, limit: c.number("max-messages", -1), idleTimeout: forever,
+	}
+	if ms := c.number("timeout-ms", -1); ms >= 0 && ms < forever.Milliseconds() {
+		p.idleTimeout = time.Duration(ms) * time.Millisecond
+	}
+	return p, err
+}
+
+// run calls consume with a context that ends at --timeout-ms, and prints the summary.
+func (p *printer) run(ctx context.Context, consume func(context.Context) error) (err error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	p.idle = time.AfterFunc(p.idleTimeout, func() { cancel(errIdle) })
+	defer p.idle.Stop()
+	if p.limit != 0 {
+		err = consume(ctx)
+	}
+	switch idle := errors.Is(err, context.Canceled) && context.Cause(ctx) == errIdle; {
+	case idle && p.brokers == nil:
+		err = failf("No broker responded at %s within --timeout-ms.",
+			strings.Join(p.bootstrap, ","))
+	case idle:
+		p.notef("%s", withException(errIdle))
+		err = nil
+	}
+	p.notef("Processed a total of %d messages", p.count)
+	return err
+}
+
+// print buffers the line for r. The error is that of the formatter; Flush reports those of writes.
+func (p *printer) print(r *kgo.Record) error {
+	line, err := p.formatter.format(p.stdout.AvailableBuffer(), r)
+	if err == nil {
+		_, _ = p.stdout.Write(line)
+	}
+	return err
+}
+
+// groupID returns the group that --group or the property group.id names.
+func (c *command) groupID(p *properties, fallback string) string {
+	if c.has("group") {
+		fallback = c.value("group")
+	}
+	id := p.text("group.id", fallback)
+	if c.has("group") && id != fallback {
+		p.failf("The group ids of --group and of the property group.id do not match.")
+	}
+	return id
+}
+
+// fetchOptions reads the properties that limit a fetch.
+func fetchOptions(p *properties) []kgo.Opt {
+	wait := p.duration("fetch.max.wait.ms", 500*time.Millisecond)
+	return []kgo.Opt{
+		kgo.FetchMinBytes(p.number("fetch.min.bytes", 1)),
+		kgo.FetchMaxBytes(min(p.number("fetch.max.bytes", 50<<20), maxBatchBytes)),
+		kgo.FetchMaxWait(max(wait, 10*time.Millisecond)),
+	}
+}
+
+// checkTopics returns an error if waiting cannot make one of the topics readable.
+func checkTopics(topics []kmsg.MetadataResponseTopic) error {
+	for _, t := range topics {
+		if err := codeError(t.ErrorCode, nil); err != nil && !kerr.IsRetriable(err) {
+			return fmt.Errorf("topic '%s': %w", *t.Topic, err)
+		}
+	}
+	return nil
+}
+
+// isRebalance reports whether err means that a member must join its group again.
+func isRebalance(err error) bool {
+	return isAny(err, kerr.RebalanceInProgress, kerr.IllegalGeneration, kerr.UnknownMemberID,
+		kerr.FencedMemberEpoch, kerr.StaleMemberEpoch, kerr.GroupIDNotFound)
+}
+
+// pollError returns the first error of a poll from which franz-go does not recover by itself.
+func (k *recordClient) pollError(ctx context.Context, fetches kgo.Fetches) error {
+	if err := cmp.Or(context.Cause(k.ctx), ctx.Err()); err != nil {
+		return err
+	}
+	for _, e := range fetches.Errors() {
+		switch err := e.Err; {
+		case kerr.IsRetriable(err), isRebalance(err), kgo.IsRetryableBrokerErr(err),
+			errors.Is(err, errDecompressedEnough), errors.As(err, new(*net.OpError)),
+			errors.As(err, new(*kgo.ErrDataLoss)): // an unclean election has truncated the log
+		case errors.As(err, new(*kgo.ErrGroupSession)):
+			if isBrokerError(err) || errors.As(err, new(failure)) {
+				return plainError(errors.Unwrap(err))
+			}
+		default:
+			return fmt.Errorf("%s-%d: %w", e.Topic, e.Partition, plainError(err))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,195 @@
+package tools
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+const (
+	// maxBatchBytes is franz-go's upper limit for a request, a response and a batch.
+	maxBatchBytes = 1 << 30
+	// closeTimeout bounds the last commit and leaving a group.
+	closeTimeout   = 2 * queryTimeout
+	minMetadataAge = 50 * time.Millisecond
+)
+
+// recordClient produces and consumes records with franz-go. That library retries without a limit,
+// so a timeout or a rejected login stops the whole client.
+type recordClient struct {
+	*kgo.Client
+	settings *client
+	ctx      context.Context // its cause is why the client has stopped
+	stop     context.CancelCauseFunc
+
+	mu        sync.Mutex
+	dialErr   error     // of the latest attempt to connect
+	downSince time.Time // zero if dialErr is nil or has been reported
+}
+
+// openRecords returns a recordClient with the settings of c. Callers send a request with c first,
+// because its errors explain a wrong address or login.
+func (c *client) openRecords(opts ...kgo.Opt) (k *recordClient, err error) {
+	k = &recordClient{settings: c}
+	k.ctx, k.stop = context.WithCancelCause(context.Background())
+	backoff, timeout := c.backoff, clamp(c.timeout, 100*time.Millisecond, 15*time.Minute)
+	opts = append(opts,
+		kgo.WithContext(k.ctx), kgo.WithHooks(k), kgo.SeedBrokers(c.bootstrap...),
+		kgo.ClientID(c.clientID), kgo.SoftwareNameAndVersion(softwareName, KafkaVersion),
+		kgo.RequestTimeoutOverhead(timeout), kgo.ProduceRequestTimeout(timeout),
+		kgo.RetryBackoffFn(func(int) time.Duration { return backoff }),
+		kgo.RequestRetries(math.MaxInt32), kgo.AlwaysRetryEOF(), kgo.DisableClientMetrics(),
+		kgo.MetadataMinAge(minMetadataAge),
+		kgo.BrokerMaxReadBytes(maxBatchBytes), kgo.BrokerMaxWriteBytes(maxBatchBytes),
+		kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+			socket, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, address)
+			if op, ok := errors.AsType[*net.OpError](err); ok {
+				op.Err = temporaryError{op.Err}
+			}
+			if err != nil {
+				return nil, err
+			}
+			return c.login.secure(socket, address), nil
+		}))
+	if c.login.sasl != nil {
+		opts = append(opts, kgo.SASL(c.login.sasl.Mechanism()))
+	}
+	if k.Client, err = kgo.NewClient(opts...); err != nil {
+		k.stop(err)
+		return nil, usageError(err.Error())
+	}
+	return k, nil
+}
+
+// temporaryError makes franz-go retry a commit while its coordinator refuses connections.
+type temporaryError struct{ error }
+
+func (temporaryError) Temporary() bool { return true }
+
+// metadataAge reads metadata.max.age.ms.
+func (p *properties) metadataAge(fallback time.Duration) time.Duration {
+	return clamp(p.duration("metadata.max.age.ms", fallback), minMetadataAge, time.Hour)
+}
+
+// clamp moves a value that Kafka's clients accept into the range that franz-go accepts.
+func clamp[T cmp.Ordered](value, low, high T) T { return min(max(value, low), high) }
+
+// OnBrokerConnect implements kgo.HookBrokerConnect. err covers TLS and SASL too.
+func (k *recordClient) OnBrokerConnect(
+	b kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error,
+) {
+	if rejected := loginError(hostPort(b.Host, b.Port), err); rejected != nil {
+		k.stop(plainError(rejected))
+	}
+	k.mu.Lock()
+	first := k.dialErr == nil
+	slow := err != nil && !first && !k.downSince.IsZero() && time.Since(k.downSince) >= queryTimeout
+	if k.dialErr = err; err == nil || slow {
+		k.downSince = time.Time{}
+	} else if first {
+		k.downSince = time.Now()
+	}
+	k.mu.Unlock()
+	if slow && k.settings.onSlow != nil && k.ctx.Err() == nil {
+		k.settings.onSlow(err)
+	}
+}
+
+// within runs op. It stops the client if ctx ends first, or the timeout passes.
+func (k *recordClient) within(
+	ctx context.Context, timeout time.Duration, op func(context.Context) error,
+) error {
+	defer context.AfterFunc(ctx, func() { k.stop(ctx.Err()) })()
+	defer time.AfterFunc(timeout, func() {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		if k.dialErr != nil {
+			k.stop(timeoutError(timeout, networkError{k.dialErr}))
+		} else {
+			k.stop(timeoutError(timeout, errNotAcknowledged))
+		}
+	}).Stop()
+	err := op(k.ctx)
+	if err != nil && k.ctx.Err() != nil {
+		return context.Cause(k.ctx)
+	}
+	return plainError(err)
+}
+
+var errNotAcknowledged = failf("no acknowledgement; the partition may have no leader, or fewer " +
+	"in-sync replicas than min.insync.replicas")
+
+// close leaves the group, if there is one, and closes the connections.
+func (k *recordClient) close() {
+	defer time.AfterFunc(closeTimeout, func() { k.stop(nil) }).Stop()
+	k.CloseAllowingRebalance()
+	k.stop(nil)
+}
+
+// producerOptions returns the options that produce depends on.
+func producerOptions(partitioner kgo.Partitioner, codec kgo.CompressionCodec) []kgo.Opt {
+	return []kgo.Opt{
+		kgo.RecordPartitioner(partitioner), kgo.ProducerBatchCompression(codec),
+		kgo.ManualFlushing(), kgo.MaxBufferedRecords(math.MaxInt32),
+		kgo.ProducerBatchMaxBytes(maxBatchBytes), kgo.UnknownTopicRetries(-1),
+	}
+}
+
+// produce writes records to a topic, as one batch for each partition, so a record never overtakes
+// one that has failed. It returns those that failed, in order, and the error of the first.
+func (k *recordClient) produce(
+	ctx context.Context, topic string, records []kgo.Record,
+) (failed []kgo.Record, err error) {
+	// A timeout of 0 forbids retries, but must leave time for the first attempt.
+	timeout := max(k.settings.retryTimeout, queryTimeout)
+	err = k.within(ctx, timeout, func(ctx context.Context) (first error) {
+		isNew, sent, errs := !k.hasMetadata(topic), slices.Clone(records), map[*kgo.Record]error{}
+		done := func(r *kgo.Record, err error) { // franz-go calls it serially
+			if err != nil {
+				errs[r] = err
+			}
+		}
+		for i := range sent {
+			sent[i].Topic = topic
+			k.Produce(ctx, &sent[i], done)
+		}
+		if isNew {
+			// The metadata update assigns the records to partitions, one at a time.
+			for !k.hasMetadata(topic) && k.BufferedProduceRecords() > 0 &&
+				pause(ctx, time.Millisecond) == nil {
+			}
+			k.PurgeTopicsFromProducing("") // blocks until the update has finished
+		}
+		if err := k.Flush(ctx); err != nil {
+			return err
+		}
+		for i := range sent {
+			if err := errs[&sent[i]]; err != nil {
+				failed, first = append(failed, records[i]), cmp.Or(first, err)
+			}
+		}
+		return first
+	})
+	return failed, err
+}
+
+func (k *recordClient) hasMetadata(topic string) bool {
+	leader, _, err := k.PartitionLeader(topic, 0)
+	return leader >= 0 || err != nil
+}
+
+// recordSize estimates the encoded size of r.
+func recordSize(r *kgo.Record) int {
+	size := 8 + len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		size += 2 + len(h.Key) + len(h.Value)
+	}
+	return size
+}

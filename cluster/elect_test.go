@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/testenv"
 )
 
 // formCluster returns d's image with n unfenced brokers, whose directories are a, b and so on.
@@ -168,7 +170,7 @@ func (m *model) check(old *Partition) error {
 // committed records, and the partition has a leader once all brokers are back.
 func TestElectionsKeepCommittedRecords(t *testing.T) {
 	formed := newCluster(t, 3, 1, 1)
-	for seed := range uint64(300) {
+	for seed := range testenv.Size[uint64](60, 300) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		m := model{t: t, d: new(*formed), dirs: [4][16]byte{{}, {15: 'a'}, {15: 'b'}, {15: 'c'}}}
 		for step := range 100 {

@@ -13,6 +13,7 @@ import (
 
 	"oncelog/coordinator"
 	"oncelog/groupcoordinator/assignor"
+	"oncelog/internal/testenv"
 )
 
 // direct runs operations like the harness, but without its transcript and checks.
@@ -148,7 +149,7 @@ func (d *direct) compactAndLoad(random *rand.Rand) {
 // middle of a heartbeat, and the log is compacted and loaded.
 func TestNoPartitionEverHasTwoOwners(t *testing.T) {
 	subscriptions := [][]string{{"t"}, {"u"}, {"t", "u"}}
-	for seed := range uint64(40) {
+	for seed := range testenv.Size[uint64](10, 40) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		d := newDirect(t, args{"t": "5", "u": "3"})
 		d.keepLog = true

@@ -16,6 +16,7 @@ import (
 	"oncelog/groupcoordinator/assignor"
 	"oncelog/groupcoordinator/streamstopology"
 	"oncelog/internal/flex"
+	"oncelog/internal/testenv"
 )
 
 // kafkaStreamsLog returns a harness with a partition that Kafka 4.4 wrote while it served the
@@ -184,7 +185,7 @@ func settle(h *harness, clients []*streamsClient) {
 // TestNoTaskRunsTwice lets members join, leave and lose responses while the coordinator restarts.
 // No task may be active in two members, or present twice in a process.
 func TestNoTaskRunsTwice(t *testing.T) {
-	for seed := range uint64(30) {
+	for seed := range testenv.Size[uint64](8, 30) {
 		rng, h := rand.New(rand.NewPCG(seed, 0)), newHarness(t)
 		h.command("topics", args{"t": "4", "r": "4", "c": "4"})
 		var clients []*streamsClient

@@ -15,6 +15,7 @@ import (
 	"oncelog/config"
 	"oncelog/controlmarkers"
 	"oncelog/idempotence"
+	"oncelog/internal/testenv"
 	"oncelog/internal/vfs"
 	"oncelog/protocol"
 )
@@ -272,9 +273,9 @@ func TestPowerFailureAtEachOperationOfACut(t *testing.T) {
 		must(t, r.sync(true))
 		must(t, r.node.checkpointAll())
 		r.faults.set(nil)
-		for i, disk := range disks {
+		for i := 0; i < len(disks); i += testenv.Size(5, 1) {
 			what := fmt.Sprint("seed ", seed, ", before ", ops[i].Kind, " ", ops[i].Name)
-			r := openReplica(t, disk, cfg)
+			r := openReplica(t, disks[i], cfg)
 			r.checkDerived(t, !restart, what)
 			r.catchUp(t, leader.Partition)
 			r = r.crash(t, rng)

@@ -18,6 +18,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/dynamicpb"
+
+	"oncelog/internal/testenv"
 )
 
 // random makes schemas and data. Its few names and values often collide, which is what is hard.
@@ -190,7 +192,7 @@ func roundTrip(t *testing.T, c *Codec, data []byte, about string) string {
 }
 
 func TestShownAvroProducesTheSameBytes(t *testing.T) {
-	for seed := range uint64(1000) {
+	for seed := range testenv.Size[uint64](200, 1000) {
 		r := &random{Rand: rand.New(rand.NewPCG(seed, 0))}
 		sample := r.avro(3)
 		c, judge := upload(t, new(Library), sample.schema), must(avro.Parse(sample.schema))
@@ -295,8 +297,8 @@ func TestShownProtobufProducesTheSameBytes(t *testing.T) {
 		sfixed64 bool string float double bytes E Test google.protobuf.Timestamp google.protobuf.Any
 		google.protobuf.Duration google.protobuf.Struct google.protobuf.Value google.protobuf.ListValue
 		google.protobuf.Int64Value google.protobuf.StringValue google.protobuf.FieldMask`)
-	agreed := 0
-	for seed := range uint64(200) {
+	agreed, seeds := uint64(0), testenv.Size[uint64](40, 200)
+	for seed := range seeds {
 		r := &random{Rand: rand.New(rand.NewPCG(seed, 0))}
 		syntax, label := "proto3", ""
 		if seed%3 == 0 {
@@ -332,7 +334,7 @@ func TestShownProtobufProducesTheSameBytes(t *testing.T) {
 			}
 		}
 	}
-	if agreed < 1000 {
+	if agreed < 5*seeds {
 		t.Errorf("the library has accepted only %d texts", agreed)
 	}
 }

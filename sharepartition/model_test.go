@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"oncelog/internal/testenv"
 	"oncelog/sharecoordinator"
 )
 
@@ -37,7 +38,7 @@ type hold struct {
 // TestRandomHistories checks that no record has two owners, none is delivered after its acceptance
 // or beyond the limit, and none is passed without a reason, across failed writes and reloads.
 func TestRandomHistories(t *testing.T) {
-	for seed := range uint64(300) {
+	for seed := range testenv.Size[uint64](60, 300) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := &world{
 				bench: newBench(), t: t, rng: rand.New(rand.NewPCG(seed, 0)),

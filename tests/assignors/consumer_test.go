@@ -5,7 +5,7 @@ import (
 	"hash/crc32"
 	"testing"
 
-	"oncelog/tests/brokertest"
+	"oncelog/internal/testenv"
 )
 
 const consumerGroups = 10_000
@@ -21,7 +21,7 @@ func TestConsumerAssignorsGiveKafkasResult(t *testing.T) {
 	}
 	all := 0
 	for seed, line := range readCorpus(t, "consumer", consumerGroups) {
-		if brokertest.Race && seed%11 != 0 {
+		if (testenv.Race || !testenv.Exhaustive()) && seed%11 != 0 {
 			continue
 		}
 		g, digest := newGroup(seed), crc32.NewIEEE()

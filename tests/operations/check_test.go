@@ -12,6 +12,7 @@ import (
 
 // Each setting or change makes both the check and the start fail, with the same reason.
 func TestConfigCheckRefusesWhatTheStartRefuses(t *testing.T) {
+	takeTurn(t)
 	c := brokertest.StartCluster(t, 3)
 	member, single := c.Node(1).Dir(), brokertest.Start(t)
 	other := brokertest.Start(t)

@@ -10,6 +10,7 @@ import (
 )
 
 func TestDoctorChecksEveryNodeOrAStoppedOne(t *testing.T) {
+	takeTurn(t)
 	c, o := startCluster(t)
 	o.awaitFindings("doctor", `ok +address +node 3 `, `ok +links +node 2 `, `fsync +node 1 `,
 		`ok +features +all `)

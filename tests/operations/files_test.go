@@ -20,6 +20,7 @@ import (
 // Three processes run with the environment of compose.yaml and the image's defaults. Each address
 // in a container, and each published port, becomes a free address of this machine.
 func TestComposeFileFormsACluster(t *testing.T) {
+	takeTurn(t)
 	var file struct {
 		Services map[string]struct {
 			Environment map[string]string
@@ -81,6 +82,7 @@ func documented(t *testing.T, heading string) (blocks [][]string) {
 
 // The nodes run with the manual's own settings, on this machine's addresses.
 func TestSecuredClusterOfTheManual(t *testing.T) {
+	takeTurn(t)
 	base, secure := documented(t, "Form a cluster")[0], documented(t, "Secure a cluster")
 	for name, lines := range map[string][]string{
 		"certificates": slices.Concat(base, secure[0]),
@@ -91,6 +93,7 @@ func TestSecuredClusterOfTheManual(t *testing.T) {
 }
 
 func TestNodesThatRefuseEachOthersCertificatesAreNotReady(t *testing.T) {
+	takeTurn(t)
 	ca, err := tlsconfig.NewAuthority("nodes", time.Hour)
 	must(t, err)
 	id, err := ca.Issue(pkix.Name{CommonName: "oncelog"}, []string{"elsewhere"}, time.Hour)

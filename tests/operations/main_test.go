@@ -2,6 +2,7 @@ package operations
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"io"
 	"net/http"
@@ -9,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -20,7 +22,21 @@ import (
 
 const timeout = time.Minute
 
-func TestMain(m *testing.M) { os.Exit(brokertest.Main(m.Run)) }
+func TestMain(m *testing.M) {
+	flag.Set("test.parallel", "64") // turns is the limit
+	flag.Parse()
+	os.Exit(brokertest.Main(m.Run))
+}
+
+// turns admits a test for each processor. With more, busy nodes would suspect each other.
+var turns = make(chan struct{}, runtime.GOMAXPROCS(0))
+
+// takeTurn makes the test parallel, and blocks until it has a turn.
+func takeTurn(t *testing.T) {
+	t.Parallel()
+	turns <- struct{}{}
+	t.Cleanup(func() { <-turns })
+}
 
 func must(t *testing.T, err error) {
 	t.Helper()

@@ -74,6 +74,7 @@ func scrapeOptional(t *testing.T) string {
 }
 
 func TestAlertsAndDashboardUseExportedMetrics(t *testing.T) {
+	takeTurn(t)
 	var dashboard struct {
 		Panels []struct{ Targets []struct{ Expr string } }
 	}

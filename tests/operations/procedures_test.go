@@ -13,6 +13,7 @@ import (
 )
 
 func TestRestartOneByOne(t *testing.T) {
+	takeTurn(t)
 	c, o := startCluster(t)
 	for _, n := range c.Nodes {
 		n.Stop()
@@ -36,6 +37,7 @@ func TestRestartOneByOne(t *testing.T) {
 }
 
 func TestReplaceADeadNode(t *testing.T) {
+	takeTurn(t)
 	c, o := startCluster(t)
 	o.run("cluster replace 3", 1, "node 3 is running")
 	o.run("cluster replace 4", 1, "no node 4")
@@ -63,6 +65,7 @@ func TestReplaceADeadNode(t *testing.T) {
 }
 
 func TestReplaceProtectsTheOnlyCopy(t *testing.T) {
+	takeTurn(t)
 	c, o := startCluster(t)
 	o.run("kafka-topics --create --topic lone --replica-assignment 3", 0)
 	c.Node(3).Kill()
@@ -77,6 +80,7 @@ func TestReplaceProtectsTheOnlyCopy(t *testing.T) {
 }
 
 func TestLostMajority(t *testing.T) {
+	t.Parallel() // mostly waits for timeouts
 	c, o := startCluster(t)
 	own := regexp.MustCompile(`Partition: (\d)\tLeader: 1`).
 		FindStringSubmatch(o.run("kafka-topics --describe --topic orders", 0, "Leader: 1"))[1]
@@ -103,6 +107,7 @@ func TestLostMajority(t *testing.T) {
 }
 
 func TestForeignNodesAreRejectedInOneLine(t *testing.T) {
+	takeTurn(t)
 	c, o := startCluster(t)
 	refused := func(n *brokertest.Node, pattern string) {
 		t.Helper()
@@ -130,6 +135,7 @@ func TestForeignNodesAreRejectedInOneLine(t *testing.T) {
 }
 
 func TestOfflineCommandsLeaveAMemberAlone(t *testing.T) {
+	takeTurn(t)
 	c, o := startCluster(t)
 	n := c.Node(2)
 	n.Stop()
@@ -159,6 +165,7 @@ func TestOfflineCommandsLeaveAMemberAlone(t *testing.T) {
 }
 
 func TestToolsAndMetricsCoverAllNodes(t *testing.T) {
+	takeTurn(t)
 	c, all := startCluster(t)
 	o := connect(t, c.Node(2).Addr())
 	groups := []string{"a", "b", "c"} // one for each partition of __consumer_offsets

@@ -101,6 +101,7 @@ func placeholders(t *testing.T) *strings.Replacer {
 // One node of a file with three voters names those that it waits for, serves nobody, and ends on a
 // signal without waiting for them.
 func TestLoneVoterWaitsUntilItIsStopped(t *testing.T) {
+	takeTurn(t)
 	for name, start := range map[string]func(*testing.T, *strings.Replacer) *process{
 		"variables": func(t *testing.T, r *strings.Replacer) *process {
 			return launch(t, strings.Fields(r.Replace(firstOfThree)))
@@ -135,6 +136,7 @@ func TestLoneVoterWaitsUntilItIsStopped(t *testing.T) {
 
 // Two of three voters cannot form a cluster. They are alive, and ready once the third has started.
 func TestWaitingVoterIsAliveButNotReady(t *testing.T) {
+	takeTurn(t)
 	r := placeholders(t)
 	start := func(id string) (url string) {
 		address := brokertest.FreeAddr(t)
@@ -174,6 +176,7 @@ func TestWaitingVoterIsAliveButNotReady(t *testing.T) {
 
 // The README's advice for running one node of such a file, also after it has waited for the others.
 func TestOneVoterMakesASingleNode(t *testing.T) {
+	takeTurn(t)
 	r := placeholders(t)
 	env := append(strings.Fields(r.Replace(firstOfThree)), "KAFKA_LOG_DIRS="+t.TempDir())
 	waiting := launch(t, env)
@@ -191,6 +194,7 @@ func TestOneVoterMakesASingleNode(t *testing.T) {
 }
 
 func TestSingleNodeWithoutAnIDRestarts(t *testing.T) {
+	takeTurn(t)
 	env := []string{"KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:0", "KAFKA_LOG_DIRS=" + t.TempDir()}
 	for range 2 {
 		p := launch(t, env, "--config", os.DevNull)

@@ -9,6 +9,7 @@ import (
 )
 
 func TestVerifyFindsAndRepairsAnOddReplica(t *testing.T) {
+	takeTurn(t)
 	c, o := startCluster(t)
 	o.run("kafka-topics --create --topic keys --replica-assignment 3:1:2 "+
 		"--config cleanup.policy=compact", 0)
@@ -38,6 +39,7 @@ func TestVerifyFindsAndRepairsAnOddReplica(t *testing.T) {
 }
 
 func TestClusterAndDoctorNameASuspect(t *testing.T) {
+	t.Parallel() // mostly waits for timeouts
 	c, _ := startCluster(t)
 	o := connect(t, c.Addrs()[1:]...)
 	c.Node(1).Pause()

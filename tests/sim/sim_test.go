@@ -19,6 +19,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/testenv"
 	"oncelog/network"
 	"oncelog/tests/workload"
 )
@@ -35,7 +36,7 @@ const (
 )
 
 func TestSeeds(t *testing.T) {
-	seeds := []uint64{1, 2, 3}
+	seeds := testenv.Size([]uint64{1}, []uint64{1, 2, 3})
 	if *seedFlag != 0 {
 		seeds = []uint64{*seedFlag}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/testenv"
 	"oncelog/network"
 	"oncelog/protocol"
 	"oncelog/security"
@@ -56,8 +57,8 @@ func requestFrom(s *Server, principal string, req kmsg.Request) *network.Request
 }
 
 // startGuarded is like startLogged, but keeps everything in memory.
-func startGuarded(t testing.TB, settings ...string) (*Server, *logLines) {
-	o, lines := memoryStorage(t, settings...), new(logLines)
+func startGuarded(t testing.TB, settings ...string) (*Server, *testenv.LogBuffer) {
+	o, lines := memoryStorage(t, settings...), new(testenv.LogBuffer)
 	o.Logger, o.Listen = slog.New(slog.NewTextHandler(lines, nil)), listenInMemory
 	return startServerWith(t, o), lines
 }
@@ -83,7 +84,8 @@ func TestAPIWithoutRuleIsDeniedEvenToSuperUsers(t *testing.T) {
 	c := dial(t, s)
 	c.send(heartbeat("g"))
 	c.expectClosed()
-	if got := lines.take("ERROR"); len(got) != 1 || !strings.Contains(got[0], "no authorization") {
+	got := lines.Take("level=ERROR")
+	if len(got) != 1 || !strings.Contains(got[0], "no authorization") {
 		t.Errorf("logged %q", got)
 	}
 }
@@ -244,21 +246,21 @@ func TestACLHostIsTheAddressOfTheConnection(t *testing.T) {
 			&kmsg.CreateACLsRequest{Version: 3, Creations: []kmsg.CreateACLsRequestCreation{deny}})
 		do(c, fetchRequest(12, "t", 0, 0))
 		const denial = `msg="access denied" principal=User:ANONYMOUS client=127.0.0.1:`
-		if n := lines.count(denial); n != i {
+		if n := lines.Count(denial); n != i {
 			t.Errorf("%d denials after a rule for %s", n, host)
 		}
 	}
 	const want = `api=Fetch operation=READ type=TOPIC name=t ` +
 		`rule="DENY \"User:ANONYMOUS\" from \"127.0.0.0/8\" to READ LITERAL TOPIC \"t\""`
-	if lines.count(want) != 1 {
-		t.Errorf("logged %s", lines.take("INFO"))
+	if lines.Count(want) != 1 {
+		t.Errorf("logged %s", lines.Take("level=INFO"))
 	}
 }
 
 func TestDenialsAreAllCountedAndLoggedAtABoundedRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, lines := startGuarded(t, withAuthorizer)
-		lines.take("INFO")
+		lines.Take("level=INFO")
 		deny := func(user, group string) {
 			s.node.Guard.Handle(requestFrom(s, user, heartbeat(group)), nil)
 		}
@@ -268,13 +270,13 @@ func TestDenialsAreAllCountedAndLoggedAtABoundedRate(t *testing.T) {
 			for i := range 1000 {
 				deny(strconv.Itoa(i%flood.users), strconv.Itoa(i%flood.groups))
 			}
-			if got := len(lines.take("INFO")); got != flood.want {
+			if got := len(lines.Take("level=INFO")); got != flood.want {
 				t.Errorf("%+v: %d lines", flood, got)
 			}
 			time.Sleep(time.Minute)
 		}
 		deny("User:a", strings.Repeat("x\n", 10000))
-		got := lines.take("INFO")
+		got := lines.Take("level=INFO")
 		if len(got) != 1 || len(got[0]) > 1200 || !strings.HasSuffix(got[0], " suppressed=700\n") {
 			t.Errorf("logged %q", got)
 		}

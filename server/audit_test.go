@@ -13,14 +13,15 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/testenv"
 	"oncelog/network"
 )
 
 const asSuperUser = "super.users=User:ANONYMOUS"
 
 // takeAudit returns the audit lines, from the name of the API onward, and clears the log.
-func (l *logLines) takeAudit(level string) (text string) {
-	for _, line := range l.take(level + " msg=audit principal=User:ANONYMOUS client=") {
+func takeAudit(l *testenv.LogBuffer, level string) (text string) {
+	for _, line := range l.Take("level=" + level + " msg=audit principal=User:ANONYMOUS client=") {
 		_, rest, _ := strings.Cut(line, " listener=PLAINTEXT clientId=test api=")
 		text += rest
 	}
@@ -44,10 +45,10 @@ func TestAuditLines(t *testing.T) {
 		for _, c := range clients {
 			c.receive(req, c.send(req))
 		}
-		if allowed.count("secret")+denied.count("secret") > 0 {
+		if allowed.Count("secret")+denied.Count("secret") > 0 {
 			t.Errorf("%s logged a secret", d.Cmd)
 		}
-		return allowed.takeAudit("INFO") + denied.takeAudit("INFO")
+		return takeAudit(allowed, "INFO") + takeAudit(denied, "INFO")
 	})
 }
 
@@ -55,10 +56,11 @@ func TestOpenBrokerAuditsOnlyOnRequest(t *testing.T) {
 	s, lines := startGuarded(t)
 	c := dial(t, s)
 	c.createTopic("a", 1)
-	equal(t, "by default", lines.takeAudit("INFO"), "")
+	equal(t, "by default", takeAudit(lines, "INFO"), "")
 	c.alter(loggerResource, "1", "oncelog.audit.logger=DEBUG")
 	c.createTopic("b", 1)
-	equal(t, "at DEBUG", lines.takeAudit("DEBUG"), "CreateTopics topic=b partitions=1 outcome=OK\n")
+	equal(t, "at DEBUG", takeAudit(lines, "DEBUG"),
+		"CreateTopics topic=b partitions=1 outcome=OK\n")
 	if s.apis[kmsg.Produce].guard != nil || s.apis[kmsg.Fetch].guard != nil {
 		t.Error("the guard is on the data path")
 	}
@@ -67,7 +69,7 @@ func TestOpenBrokerAuditsOnlyOnRequest(t *testing.T) {
 func TestSilencingTheAuditIsAudited(t *testing.T) {
 	s, lines := startGuarded(t, withAuthorizer, asSuperUser)
 	dial(t, s).alter(loggerResource, "1", "root=FATAL")
-	equal(t, "audit", lines.takeAudit("INFO"),
+	equal(t, "audit", takeAudit(lines, "INFO"),
 		"IncrementalAlterConfigs broker_logger=1 change=SET key=root value=FATAL outcome=OK\n")
 }
 
@@ -80,7 +82,7 @@ func TestFailuresDoNotCrowdChangesOutOfTheAudit(t *testing.T) {
 			topicACL("User:"+strconv.Itoa(i), kmsg.ACLOperationRead, "t"))
 	}
 	do(dial(t, s), req)
-	if ok, bad := lines.count("outcome=OK"), lines.count("outcome=INVALID"); ok != 400 ||
+	if ok, bad := lines.Count("outcome=OK"), lines.Count("outcome=INVALID"); ok != 400 ||
 		bad != 30 {
 		t.Errorf("%d changes and %d failures were logged", ok, bad)
 	}
@@ -102,7 +104,7 @@ func TestChangeIsAuditedIfItsClientDisconnects(t *testing.T) {
 		synctest.Wait()
 		c.conn.Close()
 		synctest.Wait()
-		equal(t, "audit", lines.takeAudit("INFO"),
+		equal(t, "audit", takeAudit(lines, "INFO"),
 			strings.Repeat("DeleteGroups group=g outcome=UNKNOWN\n", 2))
 	})
 }
@@ -126,27 +128,27 @@ func TestRequestsWithoutEffectDoNotFloodTheAudit(t *testing.T) {
 	do(c, &kmsg.IncrementalAlterConfigsRequest{
 		Resources: []kmsg.IncrementalAlterConfigsRequestResource{topic},
 	})
-	equal(t, "lines", strconv.Itoa(lines.count("msg=audit")), "31")
+	equal(t, "lines", strconv.Itoa(lines.Count("msg=audit")), "31")
 }
 
 func TestAuditHidesAMisplacedKey(t *testing.T) {
 	s, lines := startGuarded(t, withAuthorizer, asSuperUser)
 	dial(t, s).alter(kmsg.ConfigResourceTypeBroker, "1",
 		"listener.name.x.ssl.keystore.location=-----BEGIN PRIVATE KEY-----")
-	equal(t, "hidden values", strconv.Itoa(lines.count("value=[hidden]")), "1")
+	equal(t, "hidden values", strconv.Itoa(lines.Count("value=[hidden]")), "1")
 }
 
 func TestRoutineCommitsDoNotFloodTheAudit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, lines := startGuarded(t, withAuthorizer, asSuperUser)
 		_, c := prepareTxns(t, s)
-		lines.take("INFO")
+		lines.Take("level=INFO")
 		for offset := range int64(61) {
 			do(c.client, offsetCommit(8, "g", "", -1, offset, "t", 0))
 			do(c.client, offsetCommit(8, "g", "member", 1, offset, "t", 0))
 			time.Sleep(time.Minute)
 		}
-		equal(t, "audit", lines.takeAudit("INFO"),
+		equal(t, "audit", takeAudit(lines, "INFO"),
 			"OffsetCommit group=g partitions=1 offsets=t-0:0 outcome=OK\n"+
 				"OffsetCommit group=g partitions=1 offsets=t-0:60 outcome=OK suppressed=59\n")
 	})
@@ -159,10 +161,10 @@ func TestOffsetResetsAreAudited(t *testing.T) {
 	admin.findCoordinator()
 	id := admin.createTopic("t", 2)
 	do(dial(t, s), offsetCommit(8, "g", "", -1, 1, "t", 0))
-	lines.take("INFO")
+	lines.Take("level=INFO")
 	do(admin, offsetCommit(8, "g", "", -1, 7, "missing", 0))
 	do(admin, offsetCommit(10, "g", "", -1, 7, id, 9, id, 0, id, 1))
-	equal(t, "audit", lines.takeAudit("INFO"),
+	equal(t, "audit", takeAudit(lines, "INFO"),
 		"OffsetCommit group=g outcome=UNKNOWN_TOPIC_OR_PARTITION\n"+
 			"OffsetCommit group=g partitions=2 offsets=t-0:7,t-1:7 outcome=OK\n")
 }

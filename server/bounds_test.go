@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/testenv"
 	"oncelog/protocol"
 	"oncelog/txncoordinator"
 )
@@ -28,7 +29,7 @@ func TestIDsAreBounded(t *testing.T) {
 		o := memoryStorage(t, "max.groups=2", "max.transactional.ids=2", "max.producer.ids=2",
 			"offsets.retention.minutes=1", "transactional.id.expiration.ms=60000",
 			"producer.id.expiration.ms=60000", "connections.max.idle.ms=-1")
-		lines := new(logLines)
+		lines := new(testenv.LogBuffer)
 		o.Listen, o.Logger = listenInMemory, slog.New(slog.NewTextHandler(lines, nil))
 		c := dial(t, startServerWith(t, o))
 		c.findCoordinator()
@@ -41,8 +42,8 @@ func TestIDsAreBounded(t *testing.T) {
 		}
 		equal(t, "join", fmt.Sprint(do(c, joinRequest(5, "b", "")).ErrorCode), "44")
 		equal(t, "first again", c.useIDs("x", 1, 2), "0 0 0")
-		equal(t, "log", fmt.Sprint(lines.count("setting=max.groups"),
-			lines.count("setting=max.transactional.ids"), lines.count("max.producer.ids is 2")),
+		equal(t, "log", fmt.Sprint(lines.Count("setting=max.groups"),
+			lines.Count("setting=max.transactional.ids"), lines.Count("max.producer.ids is 2")),
 			"1 1 1")
 		time.Sleep(2 * time.Hour)
 		equal(t, "after expiry", c.useIDs("b", 3, 0), "0 0 0")
@@ -102,7 +103,7 @@ func TestOnlyCoordinatorsWriteMarkersBeyondTheBound(t *testing.T) {
 			}
 			equal(t, topic, fmt.Sprint(abort(77), abort(78), abort(77)), "0 44 0")
 		}
-		equal(t, "log", fmt.Sprint(lines.count("max.producer.ids is 1")), "1")
+		equal(t, "log", fmt.Sprint(lines.Count("max.producer.ids is 1")), "1")
 		p := c.mustInit("a")
 		c.add(3, "a", p, "t-0")
 		c.end(3, "a", p, false)

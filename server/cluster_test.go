@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
+	"oncelog/internal/testenv"
 	"oncelog/internal/vfs"
 )
 
@@ -167,7 +168,9 @@ func TestDeadProcessIsFencedAtOnce(t *testing.T) {
 
 func TestSilentBrokerIsFencedAfterItsSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := startCluster(t, "auto.leader.rebalance.enable=true")
+		interval := testenv.Size(20*time.Second, 5*time.Minute)
+		c := startCluster(t, "auto.leader.rebalance.enable=true",
+			fmt.Sprint("leader.imbalance.check.interval.seconds=", interval.Seconds()))
 		c.createTopic("t", allReplicas)
 		id := others(c.controller())[0]
 		c.isolate(id)
@@ -178,7 +181,7 @@ func TestSilentBrokerIsFencedAfterItsSession(t *testing.T) {
 		c.expectLog(id, `needs="a majority"`)
 		c.heal(id)
 		c.awaitFullISR("t")
-		time.Sleep(5 * time.Minute)
+		time.Sleep(interval)
 		if p := c.partition("t", id-1); p.Leader != id {
 			t.Errorf("the preferred leader is not back: %+v", p)
 		}

@@ -19,6 +19,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
+	"oncelog/internal/testenv"
+	"oncelog/internal/testenv/memraft"
 	"oncelog/internal/vfs"
 	"oncelog/server/internal/adminapi"
 )
@@ -32,8 +34,8 @@ type testCluster struct {
 	latency  atomic.Int64 // nanoseconds that each write of a dialer takes
 
 	mu        sync.Mutex
-	listeners map[string]*memoryListener // by address
-	conns     map[net.Conn][2]int32      // the nodes at both ends; 0 is a client
+	listeners map[string]*testenv.Listener // by address
+	conns     map[net.Conn][2]int32        // the nodes at both ends; 0 is a client
 	dialed    map[net.Conn]string
 	isolated  map[int32]bool
 	stalled   map[int32]bool       // nodes that cannot reach client listeners
@@ -49,37 +51,19 @@ type testNode struct {
 	fs       *vfs.Mem
 	inject   func(vfs.Op) error // if not nil, fails operations on fs
 	stores   cluster.Stores
-	log      logBuffer
-}
-
-// A logBuffer collects the log of a node.
-type logBuffer struct {
-	mu    sync.Mutex
-	lines strings.Builder
-}
-
-func (b *logBuffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.lines.Write(p)
-}
-
-func (b *logBuffer) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.lines.String()
+	log      testenv.LogBuffer
 }
 
 // newCluster prepares the nodes 1 to n. It stops them at the end of the test.
 func newCluster(t *testing.T, n int32, settings ...string) *testCluster {
-	if raceEnabled {
+	if testenv.Race {
 		// The timers of a bubble share one context of the race detector, which crashes if two
 		// processors use it at once.
 		procs := runtime.GOMAXPROCS(1)
 		t.Cleanup(func() { runtime.GOMAXPROCS(procs) })
 	}
 	c := &testCluster{
-		t: t, nodes: map[int32]*testNode{}, listeners: map[string]*memoryListener{},
+		t: t, nodes: map[int32]*testNode{}, listeners: map[string]*testenv.Listener{},
 		conns: map[net.Conn][2]int32{}, isolated: map[int32]bool{},
 		watches: map[int32][]net.Conn{}, stalled: map[int32]bool{},
 		dialed: map[net.Conn]string{},
@@ -115,7 +99,7 @@ func startCluster(t *testing.T, settings ...string) *testCluster {
 // wipe gives a node that is down empty disks.
 func (c *testCluster) wipe(id int32) {
 	c.nodes[id].fs = vfs.NewMem()
-	c.nodes[id].stores, _ = memoryStores("", nil)
+	c.nodes[id].stores, _ = memraft.New()("", nil)
 }
 
 // start starts nodes together, and waits until they serve.
@@ -317,45 +301,12 @@ func (c *testCluster) createTopic(name string, replicas [][]int32, configs ...st
 	return created.TopicID
 }
 
-type memoryListener struct {
-	addr   *net.TCPAddr
-	conns  chan net.Conn
-	closed chan struct{}
-	once   sync.Once
-}
-
 func (c *testCluster) listen(_ context.Context, _, address string) (net.Listener, error) {
-	l := &memoryListener{
-		addr:  net.TCPAddrFromAddrPort(netip.MustParseAddrPort(address)),
-		conns: make(chan net.Conn, 128), closed: make(chan struct{}),
-	}
+	l := testenv.NewListener(address)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.listeners[address] = l
 	return l, nil
-}
-
-func (l *memoryListener) Addr() net.Addr { return l.addr }
-
-func (l *memoryListener) Accept() (net.Conn, error) {
-	select {
-	case conn := <-l.conns:
-		return conn, nil
-	case <-l.closed:
-		return nil, net.ErrClosed
-	}
-}
-
-func (l *memoryListener) Close() error {
-	l.once.Do(func() { close(l.closed) })
-	for {
-		select {
-		case conn := <-l.conns:
-			conn.Close()
-		default:
-			return nil
-		}
-	}
 }
 
 // dialer returns the Dial function of a node, or of a client for 0.
@@ -384,28 +335,20 @@ func (c *testCluster) connect(from int32, address string) (net.Conn, error) {
 		}
 	}
 	l, to := c.listeners[address], int32(netip.MustParseAddrPort(address).Addr().As4()[3])
-	if l == nil {
+	if l == nil || l.Closed() {
 		return nil, syscall.ECONNREFUSED
-	}
-	select {
-	case <-l.closed:
-		return nil, syscall.ECONNREFUSED
-	default:
 	}
 	if from != 0 && from != to && (c.isolated[from] || c.isolated[to]) {
 		return nil, nil
 	}
-	if c.stalled[from] && l.addr.Port == 9092 {
+	if c.stalled[from] && strings.HasSuffix(address, ":9092") {
 		return nil, nil
 	}
 	near, far := net.Pipe()
-	l.conns <- far
-	c.conns[far], c.dialed[far] = [2]int32{from, to}, address
-	select {
-	case <-l.closed:
-		far.Close()
-	default:
+	if err := l.Offer(far); err != nil {
+		return nil, err
 	}
+	c.conns[far], c.dialed[far] = [2]int32{from, to}, address
 	return &watchSniffer{near, c, to}, nil
 }
 

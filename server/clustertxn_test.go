@@ -153,10 +153,10 @@ func startTxnCluster(t *testing.T, bootstrap int32) routingClient {
 // Every request between nodes or from the client takes one step of time. A node is lost after each
 // number of steps that a transaction takes, and returns after the producer's next transaction.
 func TestTransactionSurvivesLossOfAnyNodeAtAnyStep(t *testing.T) {
-	stride := testenv.Size(12, 1)
+	stride := testenv.Size(36, 1)
 	for run := range 12 {
 		victim, isolate, implicit := int32(1+run%3), run/3%2 == 0, run/6 == 0
-		for step, during := run%stride, true; during && !t.Failed(); step += stride {
+		for step, during := 3*run%stride, true; during && !t.Failed(); step += stride {
 			name := fmt.Sprintf("node=%d,isolate=%t,v2=%t,step=%d", victim, isolate, implicit, step)
 			during = false
 			t.Run(name, func(t *testing.T) {

@@ -55,14 +55,14 @@ func TestHostileFramesCloseTheirConnectionOnly(t *testing.T) {
 		"truncated size":    {bytes: []byte{0, 0}, half: true, want: "2 of the 4"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			lines.take("WARN")
+			lines.Take("level=WARN")
 			c2 := dial(t, s)
 			c2.write(c.bytes)
 			if c.half {
 				c2.conn.(*net.TCPConn).CloseWrite()
 			}
 			c2.expectClosedOrReset()
-			got := lines.take("WARN")
+			got := lines.Take("level=WARN")
 			if len(got) != 1 || !strings.Contains(got[0], c.want) {
 				t.Errorf("logged %q, want one line with %q", got, c.want)
 			}
@@ -109,7 +109,7 @@ func TestPanicFailsRequestAndClosesConnection(t *testing.T) {
 				t.Errorf("error %d", resp.ErrorCode)
 			}
 			c.expectClosed()
-			got := lines.take("ERROR")
+			got := lines.Take("level=ERROR")
 			if len(got) != 1 || !strings.Contains(got[0], "conn_test.go") {
 				t.Errorf("logged %q, want one line with a stack", got)
 			}

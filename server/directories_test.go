@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/testenv"
 	"oncelog/internal/vfs"
 )
 
@@ -96,13 +96,10 @@ func (c *client) moveTo(dir, topic string, partitions ...int32) (codes []int16) 
 // eventually polls until get returns want.
 func eventually(t *testing.T, want string, get func() string) {
 	t.Helper()
-	got := ""
-	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); {
-		if got = get(); got == want {
-			return
-		}
+	var got string
+	if !testenv.Poll(waitTimeout, func() bool { got = get(); return got == want }) {
+		t.Fatalf("got %s\nwant %s", got, want)
 	}
-	t.Fatalf("got %s\nwant %s", got, want)
 }
 
 // Partitions are spread over the directories, move with their records, and stay after a restart.

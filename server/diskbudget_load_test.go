@@ -172,14 +172,14 @@ func (l *loadedLog) verify(c *client, start int64) {
 	}
 }
 
-func startAudited(t *testing.T, a *diskAuditor, logged *logBuffer) (*Server, *client) {
+func startAudited(t *testing.T, a *diskAuditor, logged *testenv.LogBuffer) (*Server, *client) {
 	o := memoryStorage(t, "log.disk.budget=80%", "transaction.max.timeout.ms=3600000")
-	listener := &pipeListener{conns: make(chan net.Conn)}
+	listener := testenv.NewListener("")
 	o.FS = vfs.Inject(unsyncedFS{a.disk}, a.observe)
 	o.Logger = slog.New(slog.NewTextHandler(logged, nil))
 	o.Listen = func(context.Context, string, string) (net.Listener, error) { return listener, nil }
 	s := startServerWith(t, o)
-	conn, _ := listener.dial("", "")
+	conn, _ := listener.Dial()
 	t.Cleanup(func() { conn.Close() })
 	c := &client{t: t, conn: conn}
 	c.createTopic("greedy", 3)
@@ -204,7 +204,7 @@ func testBudgetUnderAnHourOfLoad(t *testing.T) {
 		shown: map[string]report.DiskSegment{}, starts: map[string]int64{},
 	}
 	a.disk.SetCapacity(size)
-	var logged logBuffer
+	var logged testenv.LogBuffer
 	s, c := startAudited(t, a, &logged)
 	logs := []*loadedLog{
 		{"txn", 0, 250, nil}, {"greedy", 0, 300, nil}, {"greedy", 1, 200, nil},

@@ -403,7 +403,7 @@ func TestServerRunsInMemory(t *testing.T) {
 
 // Produce and Fetch allocate little, whatever the size of their records.
 func TestRequestsKeepTheirAllocationBudget(t *testing.T) {
-	if raceEnabled {
+	if testenv.Race {
 		t.Skip("the race detector allocates")
 	}
 	s := startServer(t)

@@ -82,7 +82,7 @@ func TestCancelDuringInternalTopicCreation(t *testing.T) {
 	if err != nil && !errors.Is(err, context.Canceled) {
 		t.Fatalf("got %v, want context.Canceled", err)
 	}
-	if warnings := lines.take("WARN"); len(warnings) > 0 {
+	if warnings := lines.Take("level=WARN"); len(warnings) > 0 {
 		t.Errorf("logged %s", warnings)
 	}
 	if _, err := s.creator.EnsureInternalTopic(t.Context(), offsetsTopic); err != nil {

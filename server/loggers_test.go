@@ -77,7 +77,7 @@ func TestLogLevels(t *testing.T) {
 	} {
 		s.node.Log.Log(t.Context(), level, "say", "level", level)
 	}
-	if n := out.count("msg=say"); n != 2 {
+	if n := out.Count("msg=say"); n != 2 {
 		t.Errorf("%d lines", n)
 	}
 	names, _ := s.loggers.Describe()
@@ -158,7 +158,7 @@ func TestRequestsAreLogged(t *testing.T) {
 	do(c, apiVersions(3))
 	c.alter(loggerResource, "1", "!kafka.request.logger")
 	do(c, apiVersions(3))
-	if out.count("api=ApiVersions version=3") != 1 || out.count("clientId=test") != 2 {
-		t.Error(out.lines.String())
+	if out.Count("api=ApiVersions version=3") != 1 || out.Count("clientId=test") != 2 {
+		t.Error(out.String())
 	}
 }

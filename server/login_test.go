@@ -24,6 +24,7 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/config"
+	"oncelog/internal/testenv"
 	"oncelog/network"
 	"oncelog/peer"
 	"oncelog/security/tlsconfig"
@@ -211,7 +212,7 @@ func TestControllerListenerRequiresLogin(t *testing.T) {
 			"listeners=PLAINTEXT://127.0.0.1:0,C://127.0.0.1:0", "controller.listener.names=C",
 			strings.Replace(plainUsers("secret"), ".plaintext.", ".c.", 1))...)
 		for _, script := range []string{"cluster .", "versions=0 plain=0 alice=0 versions=0"} {
-			conn, _ := s.node.Listeners[1].Sockets[0].(*pipeListener).dial("", "")
+			conn, _ := s.node.Listeners[1].Sockets[0].(*testenv.Listener).Dial()
 			(&client{t: t, conn: conn}).play(script)
 		}
 	})
@@ -238,7 +239,7 @@ func TestListenersHaveTheirOwnSettings(t *testing.T) {
 			{"cluster .", "scram=33 .", "plain=0 alice=58 .", "plain=0 bob=0 cluster=0"},
 		} {
 			for _, script := range scripts {
-				conn, _ := s.node.Listeners[i].Sockets[0].(*pipeListener).dial("", "")
+				conn, _ := s.node.Listeners[i].Sockets[0].(*testenv.Listener).Dial()
 				if c := (&client{t: t, conn: conn}); i%2 == 0 {
 					c.play(script)
 				} else {
@@ -257,8 +258,8 @@ func TestPanicInALoginLogsNoSecret(t *testing.T) {
 	s, lines := startGuarded(t, withLogin(t, "SASL_PLAINTEXT")...)
 	s.node.Listeners[0].SASL.Start = func(string, bool) network.LoginStep { return nil }
 	dial(t, s).play("plain=0 alice .")
-	waitFor(t, "the line", func() bool { return lines.count("connection panicked") == 1 })
-	equal(t, "passwords in the log", fmt.Sprint(lines.count("secret")), "0")
+	waitFor(t, "the line", func() bool { return lines.Count("connection panicked") == 1 })
+	equal(t, "passwords in the log", fmt.Sprint(lines.Count("secret")), "0")
 }
 
 func TestUsersStoredInAnOpenBrokerCannotLogIn(t *testing.T) {
@@ -309,7 +310,7 @@ func peersOf(
 	pool := peer.NewPool(&peer.Dialer{
 		Dial: func(context.Context, string, string) (net.Conn, error) {
 			*dials++
-			return l.Sockets[0].(*pipeListener).dial("", "")
+			return l.Sockets[0].(*testenv.Listener).Dial()
 		},
 		Config: func() *config.Broker { return cfg },
 	})
@@ -395,7 +396,7 @@ func FuzzBeforeLogin(f *testing.F) {
 			c := &replayConn{
 				Conn: near, input: bytes.NewReader(slices.Concat(input, loginInput("cluster"))),
 			}
-			s.node.Listeners[0].Sockets[0].(*pipeListener).conns <- c
+			s.node.Listeners[0].Sockets[0].(*testenv.Listener).Offer(c)
 			io.ReadAll(far) // until the broker closes
 			if bytes.Contains(c.output.Bytes(), []byte(s.node.Image().ClusterID)) {
 				t.Fatal("a request was served")

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"oncelog/cluster"
+	"oncelog/internal/testenv"
 	"oncelog/internal/vfs"
 	"oncelog/protocol"
 )
@@ -148,7 +149,7 @@ func TestFailedReplicaIsCopiedAgain(t *testing.T) {
 				c.fill(replicas...)
 				c.fail(id, anyOp) // the directory cannot be renamed either
 				c.client(1).timedProduce(1)
-				time.Sleep(time.Minute)
+				time.Sleep(testenv.Size(15*time.Second, time.Minute))
 				c.restore(id)
 				c.awaitRepair(id)
 				if got := c.offsetsOn(id); len(got) < 3 || c.strays(id) != strays {
@@ -198,7 +199,7 @@ func TestFailedLeaderAloneInItsISRYieldsToAnEligibleReplica(t *testing.T) {
 		c.fail(1, anyOp)
 		c.stop(2)
 		c.client(1).timedProduce(1)
-		time.Sleep(5 * time.Minute)
+		time.Sleep(testenv.Size(time.Minute, 5*time.Minute))
 		c.restore(1)
 		if strings.Contains(c.nodes[1].log.String(), "discarded") {
 			t.Fatal("the last available copy was discarded")

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/testenv"
 	"oncelog/partition"
 )
 
@@ -49,6 +50,7 @@ func (c *client) produceAtOnce(acks, wantCode int16) {
 }
 
 func TestAcknowledgedRecordsAreOnEveryReplica(t *testing.T) {
+	maxLag := testenv.Size(3*time.Second, 30*time.Second)
 	withReplicatedTopic(t, func(t *testing.T, c *testCluster, leader *client) {
 		for end := int64(1); end <= 3; end++ {
 			leader.produceAtOnce(-1, 0)
@@ -56,12 +58,12 @@ func TestAcknowledgedRecordsAreOnEveryReplica(t *testing.T) {
 			if a.End != end || b.End != end {
 				t.Fatalf("acknowledged with followers at %+v and %+v", a, b)
 			}
-			time.Sleep(3 * time.Minute) // idle for several lag scans
+			time.Sleep(6 * maxLag) // idle for several lag scans
 		}
 		if p := c.partition("t", 0); p.PartitionEpoch != 0 {
 			t.Errorf("the ISR of an idle partition has changed: %+v", p)
 		}
-	})
+	}, fmt.Sprint("replica.lag.time.max.ms=", maxLag.Milliseconds()))
 }
 
 func TestStuckFollowerDelaysOnlyUntilItLeavesTheISR(t *testing.T) {

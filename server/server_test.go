@@ -1,13 +1,11 @@
 package server
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"io"
 	"log/slog"
 	"net"
-	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -18,6 +16,8 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/config"
+	"oncelog/internal/testenv"
+	"oncelog/internal/testenv/memraft"
 	"oncelog/protocol"
 )
 
@@ -74,7 +74,7 @@ func testConfig(t testing.TB, dir string, settings ...string) *config.Broker {
 func startServer(t testing.TB, settings ...string) *Server {
 	t.Helper()
 	cfg := testConfig(t, t.TempDir(), settings...)
-	return startServerWith(t, Options{Config: cfg, RaftStores: memoryStores})
+	return startServerWith(t, Options{Config: cfg, RaftStores: memraft.New()})
 }
 
 func startServerWith(t testing.TB, o Options) *Server {
@@ -119,8 +119,8 @@ type client struct {
 func dial(t testing.TB, s *Server) *client {
 	t.Helper()
 	connect := net.Dial
-	if l, ok := s.node.Listeners[0].Sockets[0].(*pipeListener); ok {
-		connect = l.dial
+	if l, ok := s.node.Listeners[0].Sockets[0].(*testenv.Listener); ok {
+		connect = func(string, string) (net.Conn, error) { return l.Dial() }
 	}
 	conn, err := connect("tcp", addressOf(s))
 	if err != nil {
@@ -295,56 +295,22 @@ func fetchRequest(
 	return req
 }
 
-// logLines collects what a server logs.
-type logLines struct {
-	mu    sync.Mutex
-	lines bytes.Buffer
-}
-
-func (l *logLines) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.lines.Write(b)
-}
-
-// take returns the collected lines of one level and clears the buffer.
-func (l *logLines) take(level string) []string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	var found []string
-	for line := range strings.Lines(l.lines.String()) {
-		if strings.Contains(line, "level="+level) {
-			found = append(found, line)
-		}
-	}
-	l.lines.Reset()
-	return found
-}
-
-func (l *logLines) count(s string) int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return strings.Count(l.lines.String(), s)
-}
-
-func startLogged(t *testing.T, settings ...string) (*Server, *logLines) {
-	lines := &logLines{}
+func startLogged(t *testing.T, settings ...string) (*Server, *testenv.LogBuffer) {
+	lines := &testenv.LogBuffer{}
 	s := startServerWith(t, Options{
 		Config: testConfig(t, t.TempDir(), settings...),
 		Logger: slog.New(slog.NewTextHandler(lines, &slog.HandlerOptions{Level: slog.LevelInfo})),
 	})
-	lines.take("INFO")
+	lines.Take("level=INFO")
 	return s, lines
 }
+
+const waitTimeout = 20 * time.Second
 
 // waitFor polls a condition that has no notification.
 func waitFor(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); !ok(); runtime.Gosched() {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting for %s", what)
-		}
-	}
+	testenv.WaitFor(t, waitTimeout, what, ok)
 }
 
 func equal(t *testing.T, what, got, want string) {

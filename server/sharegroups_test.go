@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -220,9 +219,7 @@ func TestShareStateLog(t *testing.T) {
 		o := memoryStorage(t, "share.coordinator.state.topic.num.partitions=1",
 			"share.coordinator.state.topic.segment.bytes=1048576", "log.retention.bytes=0",
 			"log.retention.ms=1000", "log.roll.ms=1000")
-		stores, _ := memoryStores("", nil)
 		o.Listen = listenInMemory
-		o.RaftStores = func(string, *slog.Logger) (cluster.Stores, error) { return stores, nil }
 		s, stop := startStoppable(t, o)
 		c := dial(t, s)
 		c.findCoordinator()

@@ -16,6 +16,7 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/config"
+	"oncelog/internal/testenv/memraft"
 	"oncelog/protocol"
 )
 
@@ -129,7 +130,7 @@ func TestFailedStartStopsTheReconciler(t *testing.T) {
 		o := memoryStorage(t)
 		o.Logger, o.Listen = testLog(t), listenInMemory
 		o.RaftStores = func(dir string, log *slog.Logger) (cluster.Stores, error) {
-			stores, err := memoryStores(dir, log)
+			stores, err := memraft.New()(dir, log)
 			stores.Log = failingLog{stores.Log, func() bool { return s.brokerEpoch.Load() >= 0 }}
 			return stores, err
 		}

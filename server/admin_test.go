@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -27,7 +28,7 @@ func (c *client) alter(kind kmsg.ConfigResourceType, name string, configs ...str
 	}
 	req.Resources = append(req.Resources, r)
 	got := do(c, req).Resources[0]
-	return fmt.Sprint(got.ErrorCode, " ", orNull(got.ErrorMessage))
+	return fmt.Sprint(codeName(got.ErrorCode), " ", orNull(got.ErrorMessage))
 }
 
 func TestElectionsAndReassignments(t *testing.T) {
@@ -38,9 +39,11 @@ func TestElectionsAndReassignments(t *testing.T) {
 		req.Version, req.TimeoutMillis = version, 1000
 		req.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: "t", Partitions: []int32{1, 9}}}
 		p := do(c, req).Topics[0].Partitions
-		got := fmt.Sprintf("%d %s; %d %s",
-			p[0].ErrorCode, orNull(p[0].ErrorMessage), p[1].ErrorCode, orNull(p[1].ErrorMessage))
-		if got != "84 Leader election not needed for topic partition.; 3 No such partition as t-9" {
+		got := fmt.Sprintf("%v %s; %v %s",
+			codeName(p[0].ErrorCode), orNull(p[0].ErrorMessage), codeName(p[1].ErrorCode),
+			orNull(p[1].ErrorMessage))
+		if got != "ELECTION_NOT_NEEDED Leader election not needed for topic partition.; "+
+			"UNKNOWN_TOPIC_OR_PARTITION No such partition as t-9" {
 			t.Errorf("v%d: %s", version, got)
 		}
 		req.Topics = nil
@@ -49,7 +52,8 @@ func TestElectionsAndReassignments(t *testing.T) {
 			t.Errorf("v%d: all: %+v", version, all)
 		}
 		req.TimeoutMillis = 0
-		if got := do(c, req); (got.ErrorCode == 7) != (version > 0) || len(got.Topics) > 0 {
+		if got := do(c, req); (got.ErrorCode == kerr.RequestTimedOut.Code) != (version > 0) ||
+			len(got.Topics) > 0 {
 			t.Errorf("v%d: zero timeout: %+v", version, got)
 		}
 	}
@@ -65,7 +69,8 @@ func TestElectionsAndReassignments(t *testing.T) {
 		got := do(c, req)
 		p := got.Topics[0].Partitions
 		if got.ErrorCode != 0 || got.ErrorMessage != nil || p[0].ErrorCode != 0 ||
-			p[1].ErrorCode != 85 || p[2].ErrorCode != 39 ||
+			p[1].ErrorCode != kerr.NoReassignmentInProgress.Code ||
+			p[2].ErrorCode != kerr.InvalidReplicaAssignment.Code ||
 			got.AllowReplicationFactorChange != (version == 0) {
 			t.Errorf("v%d: %+v", version, got)
 		}
@@ -121,7 +126,7 @@ func TestUpdateFeatures(t *testing.T) {
 			t.Errorf("v%d: %+v", version, got)
 		}
 		got = update(version, true, 3, 1)
-		if got.ErrorCode != 95 ||
+		if got.ErrorCode != kerr.InvalidUpdateVersion.Code ||
 			orNull(got.ErrorMessage) !=
 				"The update failed for all features since the following feature had an error: "+
 					"Invalid update version 3 for feature transaction.version. Local "+
@@ -173,12 +178,13 @@ func TestDescribeQuorum(t *testing.T) {
 		for _, partitions := range [][]int32{{1}, {0, 1}} {
 			got := request(version, "__cluster_metadata", partitions...)
 			if len(got.Topics[0].Partitions) != len(partitions) ||
-				got.Topics[0].Partitions[0].ErrorCode != 3 || len(got.Nodes) > 0 {
+				got.Topics[0].Partitions[0].ErrorCode != kerr.UnknownTopicOrPartition.Code ||
+				len(got.Nodes) > 0 {
 				t.Errorf("v%d: %v: %+v", version, partitions, got)
 			}
 		}
 		unknown := request(version, "t", 0).Topics[0].Partitions[0]
-		if unknown.ErrorCode != 3 || version == 2 &&
+		if unknown.ErrorCode != kerr.UnknownTopicOrPartition.Code || version == 2 &&
 			orNull(unknown.ErrorMessage) != "This server does not host this topic-partition." {
 			t.Errorf("v%d: %+v", version, unknown)
 		}
@@ -204,12 +210,12 @@ func TestListConfigResources(t *testing.T) {
 		{1, nil, "0 x:32 x:16 1:8 1:4 t1:2 t2:2"},
 		{1, []int8{2, 4, 2}, "0 1:4 t1:2 t2:2"},
 		{1, []int8{16}, "0 x:16"},
-		{1, []int8{16, 1}, "35"},
+		{1, []int8{16, 1}, "UNSUPPORTED_VERSION"},
 	} {
 		req := kmsg.NewPtrListConfigResourcesRequest()
 		req.Version, req.ResourceTypes = row.version, row.types
 		resp := do(c, req)
-		got := fmt.Sprint(resp.ErrorCode)
+		got := codeNames(resp.ErrorCode)
 		for _, r := range resp.ConfigResources {
 			kind := r.Type
 			if row.version == 0 {
@@ -227,13 +233,15 @@ func TestUnregisterBroker(t *testing.T) {
 	s := startServer(t)
 	c := dial(t, s)
 	for id, want := range map[int32]string{
-		77: "102 Broker ID 77 is not currently registered",
-		-1: "102 Broker ID -1 is not currently registered", 1: "42 Broker ID 1 is running",
+		77: "BROKER_ID_NOT_REGISTERED Broker ID 77 is not currently registered",
+		-1: "BROKER_ID_NOT_REGISTERED Broker ID -1 is not currently registered",
+		1:  "INVALID_REQUEST Broker ID 1 is running",
 	} {
 		req := kmsg.NewPtrUnregisterBrokerRequest()
 		req.BrokerID = id
 		resp := do(c, req)
-		if got := fmt.Sprint(resp.ErrorCode, " ", orNull(resp.ErrorMessage)); got != want {
+		got := fmt.Sprint(codeName(resp.ErrorCode), " ", orNull(resp.ErrorMessage))
+		if got != want {
 			t.Errorf("%d: %s", id, got)
 		}
 	}
@@ -267,11 +275,12 @@ func TestAlterReplicaLogDirs(t *testing.T) {
 		var got []string
 		for _, rt := range do(c, req).Topics {
 			for _, p := range rt.Partitions {
-				got = append(got, fmt.Sprintf("%s-%d:%d", rt.Topic, p.Partition, p.ErrorCode))
+				got = append(got,
+					fmt.Sprintf("%s-%d:%v", rt.Topic, p.Partition, codeName(p.ErrorCode)))
 			}
 		}
-		if want := "t-0:0 t-9:3 t-1:57 t-2:57 nope-1:57 u-0:3"; strings.Join(got, " ") != want {
-			t.Errorf("v%d: %v", version, got)
-		}
+		equal(t, fmt.Sprint("v", version), strings.Join(got, " "), "t-0:0 "+
+			"t-9:UNKNOWN_TOPIC_OR_PARTITION t-1:LOG_DIR_NOT_FOUND t-2:LOG_DIR_NOT_FOUND "+
+			"nope-1:LOG_DIR_NOT_FOUND u-0:UNKNOWN_TOPIC_OR_PARTITION")
 	}
 }

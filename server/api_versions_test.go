@@ -130,13 +130,15 @@ func TestApiVersionsWithUnsupportedVersion(t *testing.T) {
 func TestApiVersionsValidatesClient(t *testing.T) {
 	s := startServer(t)
 	c := dial(t, s)
+	invalid := kerr.InvalidRequest.Code
 	for _, row := range []struct {
 		name, version string
 		want          int16
 	}{
 		{"apache-kafka-java", "4.4.0", 0}, {"x", "1", 0}, {"a.b-c", "v-1", 0},
-		{"", "1", 42}, {"x", "", 42}, {"a b", "1", 42}, {"a_b", "1", 42}, {"-a", "1", 42},
-		{"a", "1.", 42}, {"é", "1", 42},
+		{"", "1", invalid}, {"x", "", invalid}, {"a b", "1", invalid},
+		{"a_b", "1", invalid}, {"-a", "1", invalid},
+		{"a", "1.", invalid}, {"é", "1", invalid},
 	} {
 		req := apiVersions(3)
 		req.ClientSoftwareName, req.ClientSoftwareVersion = row.name, row.version

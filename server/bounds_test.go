@@ -20,7 +20,7 @@ func (c *client) useIDs(name string, producerID int64, sequence int32) string {
 	commit := do(c, offsetCommit(8, name, "", -1, 1, "t", 0))
 	_, code := txnClient{c}.init(4, name, txncoordinator.NoProducer)
 	b := batchOf(c.t, protocol.BatchSpec{ProducerID: producerID, BaseSequence: sequence}, 1, 1)
-	return fmt.Sprint(commit.Topics[0].Partitions[0].ErrorCode, code,
+	return codeNames(commit.Topics[0].Partitions[0].ErrorCode, code,
 		do(c, produceRequest(9, "t", 0, 1, b)).Topics[0].Partitions[0].ErrorCode)
 }
 
@@ -35,12 +35,15 @@ func TestIDsAreBounded(t *testing.T) {
 		c.findCoordinator()
 		c.createTopic("t", 1)
 		equal(t, "first", c.useIDs("x", 1, 0), "0 0 0")
-		equal(t, "long names count twice", c.useIDs(strings.Repeat("n", 513), 1, 1), "44 44 0")
+		equal(t, "long names count twice", c.useIDs(strings.Repeat("n", 513), 1, 1),
+			"POLICY_VIOLATION POLICY_VIOLATION 0")
 		equal(t, "second, on another shard", c.useIDs("a", 2, 0), "0 0 0")
 		for range 2 {
-			equal(t, "third", c.useIDs("b", 3, 0), "44 44 44")
+			equal(t, "third", c.useIDs("b", 3, 0),
+				"POLICY_VIOLATION POLICY_VIOLATION POLICY_VIOLATION")
 		}
-		equal(t, "join", fmt.Sprint(do(c, joinRequest(5, "b", "")).ErrorCode), "44")
+		equal(t, "join", codeNames(do(c, joinRequest(5, "b", "")).ErrorCode),
+			"POLICY_VIOLATION")
 		equal(t, "first again", c.useIDs("x", 1, 2), "0 0 0")
 		equal(t, "log", fmt.Sprint(lines.Count("setting=max.groups"),
 			lines.Count("setting=max.transactional.ids"), lines.Count("max.producer.ids is 2")),
@@ -64,7 +67,7 @@ func TestDataBeyondBoundsKeepsWorking(t *testing.T) {
 	withBroker(t, testConfig(t, dir, "max.groups=1", "max.transactional.ids=1",
 		"max.producer.ids=1", "max.topics=1", "max.partitions=1"), func(c *client) {
 		useBoth(c, 1)
-		equal(t, "new", c.useIDs("b", 3, 0), "44 44 44")
+		equal(t, "new", c.useIDs("b", 3, 0), "POLICY_VIOLATION POLICY_VIOLATION POLICY_VIOLATION")
 		equal(t, "raise", c.alter(brokerResource, "", "max.groups=3", "max.transactional.ids=3",
 			"max.producer.ids=3"), "0 null")
 		equal(t, "raised", c.useIDs("b", 3, 0), "0 0 0")
@@ -78,12 +81,13 @@ func TestDecompressedBatchesAreBounded(t *testing.T) {
 		spec := protocol.BatchSpec{Codec: codec, ProducerID: -1}
 		resp := do(c, produceRequest(9, "t", 0, 1, batchOf(t, spec, records, 1000)))
 		p := resp.Topics[0].Partitions[0]
-		return fmt.Sprint(p.ErrorCode, " ", orNull(p.ErrorMessage))
+		return fmt.Sprint(codeName(p.ErrorCode), " ", orNull(p.ErrorMessage))
 	}
 	for codec := protocol.CodecGzip; codec <= protocol.CodecZstd; codec++ {
 		equal(t, codec.String(), produce(codec, 98), "0 null")
 		equal(t, codec.String(), produce(codec, 99),
-			"10 The decompressed batch is too large; max.decompressed.batch.bytes is 100000.")
+			"MESSAGE_TOO_LARGE The decompressed batch is too large; "+
+				"max.decompressed.batch.bytes is 100000.")
 	}
 	equal(t, "uncompressed", produce(protocol.CodecNone, 99), "0 null")
 }
@@ -101,7 +105,8 @@ func TestOnlyCoordinatorsWriteMarkersBeyondTheBound(t *testing.T) {
 					Version: 1, Markers: []kmsg.WriteTxnMarkersRequestMarker{m},
 				}).Markers[0].Topics[0].Partitions[0].ErrorCode
 			}
-			equal(t, topic, fmt.Sprint(abort(77), abort(78), abort(77)), "0 44 0")
+			equal(t, topic, codeNames(abort(77), abort(78),
+				abort(77)), "0 POLICY_VIOLATION 0")
 		}
 		equal(t, "log", fmt.Sprint(lines.Count("max.producer.ids is 1")), "1")
 		p := c.mustInit("a")

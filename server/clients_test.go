@@ -7,7 +7,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/protocol/report"
@@ -37,8 +36,8 @@ func wantProblems(t *testing.T, u User, filter string, want ...string) report.Cl
 	}
 	var text string
 	for _, p := range clients[0].Problems {
-		line := fmt.Sprintln(p.Kind, p.API, p.Code, p.Operation, p.Topic, p.Count, "times",
-			p.Offset, p.Bytes, p.Message)
+		line := fmt.Sprintln(p.Kind, p.API, codeName(p.Code), p.Operation, p.Topic, p.Count,
+			"times", p.Offset, p.Bytes, p.Message)
 		text += strings.Join(strings.Fields(line), " ") + "\n"
 	}
 	for _, line := range want {
@@ -72,7 +71,8 @@ func TestClientsReportListsProblems(t *testing.T) {
 		c.expectClosed()
 
 		got := wantProblems(t, u, report.ByTopic+"t",
-			fmt.Sprint("error Produce 10 t 2 times 0 ", len(large)), "error Fetch 1 t 1 times 7",
+			fmt.Sprint("error Produce MESSAGE_TOO_LARGE t 2 times 0 ", len(large)),
+			"error Fetch OFFSET_OUT_OF_RANGE t 1 times 7",
 			fmt.Sprint("oversized Fetch 0 t 10 times 0 ", len(small)), "repeated Fetch 0 t 1 times",
 			"throttled Produce")
 		topic := got.Topics[0]
@@ -111,7 +111,7 @@ func TestClientsReportListsFailedLoginsAndDenials(t *testing.T) {
 
 		bob := c.nodes[1].As("User:bob", netip.Addr{})
 		wantProblems(t, bob, report.ByTopic+"t",
-			fmt.Sprint("denied Produce ", kerr.TopicAuthorizationFailed.Code, " WRITE t 1 times"))
+			"denied Produce TOPIC_AUTHORIZATION_FAILED WRITE t 1 times")
 		refused := false
 		for _, client := range clientsOf(t, bob, "") {
 			if client.Principal == "" && client.Listener == "PLAINTEXT" {

@@ -128,9 +128,9 @@ func TestErrorResponseCoversEveryResource(t *testing.T) {
 	topic.Partitions[1].Partition = 1
 	offsets.Topics = append(offsets.Topics, topic)
 	resp := handler.ErrorResponse(offsets, kerr.UnknownServerError.Code).(*kmsg.ListOffsetsResponse)
-	got := fmt.Sprintf("%s-%d: %d", resp.Topics[0].Topic, resp.Topics[0].Partitions[1].Partition,
-		resp.Topics[0].Partitions[1].ErrorCode)
-	if got != "t-1: -1" {
+	got := fmt.Sprintf("%s-%d: %v", resp.Topics[0].Topic, resp.Topics[0].Partitions[1].Partition,
+		codeName(resp.Topics[0].Partitions[1].ErrorCode))
+	if got != "t-1: UNKNOWN_SERVER_ERROR" {
 		t.Errorf("got %s", got)
 	}
 	producers := kmsg.NewPtrDescribeProducersRequest()
@@ -139,7 +139,8 @@ func TestErrorResponseCoversEveryResource(t *testing.T) {
 	})
 	described := handler.ErrorResponse(producers,
 		kerr.UnknownServerError.Code).(*kmsg.DescribeProducersResponse)
-	if got := described.Topics[0].Partitions[0]; got.Partition != 4 || got.ErrorCode != -1 {
+	if got := described.Topics[0].Partitions[0]; got.Partition != 4 ||
+		got.ErrorCode != kerr.UnknownServerError.Code {
 		t.Errorf("got %+v", got)
 	}
 	produce := produceRequest(9, "t", 2, 0, nil)

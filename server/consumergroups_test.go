@@ -20,23 +20,25 @@ func consumerJoin(group, regex string) *kmsg.ConsumerGroupHeartbeatRequest {
 
 func (c *client) describeConsumers(group string) string {
 	g := do(c, &kmsg.ConsumerGroupDescribeRequest{Groups: []string{group}}).Groups[0]
-	return fmt.Sprintf("%d %s", g.ErrorCode, g.State)
+	return fmt.Sprintf("%v %s", codeName(g.ErrorCode), g.State)
 }
 
 func TestConsumerGroupsCanBeSwitchedOff(t *testing.T) {
 	_, c, _ := startGroups(t, "group.coordinator.rebalance.protocols=classic")
-	equal(t, "join", fmt.Sprint(do(c, consumerJoin("g", "t")).ErrorCode), "35")
-	equal(t, "describe", c.describeConsumers("g"), "35 ")
+	equal(t, "join", codeNames(do(c, consumerJoin("g", "t")).ErrorCode),
+		"UNSUPPORTED_VERSION")
+	equal(t, "describe", c.describeConsumers("g"), "UNSUPPORTED_VERSION ")
 
 	_, c, _ = startGroups(t)
-	equal(t, "join at level 1", fmt.Sprint(do(c, consumerJoin("g", "t")).ErrorCode), "0")
+	equal(t, "join at level 1", codeNames(do(c, consumerJoin("g", "t")).ErrorCode), "0")
 	do(c, &kmsg.UpdateFeaturesRequest{
 		Version: 1, TimeoutMillis: 10000,
 		FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{
 			{Feature: cluster.GroupVersion, UpgradeType: 2},
 		},
 	})
-	equal(t, "join at level 0", fmt.Sprint(do(c, consumerJoin("g", "t")).ErrorCode), "35")
+	equal(t, "join at level 0", codeNames(do(c, consumerJoin("g", "t")).ErrorCode),
+		"UNSUPPORTED_VERSION")
 }
 
 // A group counts towards max.groups from its first join until it has expired.
@@ -51,13 +53,15 @@ func TestConsumerGroupResolvesTimesOutAndExpires(t *testing.T) {
 		synctest.Wait()
 		topics := do(c, consumerJoin("g", "[st]")).Assignment.Topics
 		equal(t, "assignment", fmt.Sprint(len(topics), topics[0].Partitions), "1 [0 1]")
-		equal(t, "second group", fmt.Sprint(do(c, consumerJoin("h", "t")).ErrorCode), "44")
+		equal(t, "second group", codeNames(do(c, consumerJoin("h", "t")).ErrorCode),
+			"POLICY_VIOLATION")
 		time.Sleep(44 * time.Second)
 		equal(t, "within the session", c.describeConsumers("g"), "0 Stable")
 		time.Sleep(2 * time.Second)
 		equal(t, "after it", c.describeConsumers("g"), "0 Empty")
 		time.Sleep(10 * time.Minute)
-		equal(t, "after a sweep", c.describeConsumers("g"), "69 ")
-		equal(t, "second group again", fmt.Sprint(do(c, consumerJoin("h", "t")).ErrorCode), "0")
+		equal(t, "after a sweep", c.describeConsumers("g"), "GROUP_ID_NOT_FOUND ")
+		equal(t, "second group again",
+			codeNames(do(c, consumerJoin("h", "t")).ErrorCode), "0")
 	})
 }

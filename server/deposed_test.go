@@ -37,9 +37,10 @@ func TestUnconfirmedCoordinatorRejectsNobody(t *testing.T) {
 	s.node.Barrier = func(context.Context) error { return errors.New("no controller") }
 	unavailable := kerr.CoordinatorNotAvailable.Code
 	equal(t, "write", c.write(12, "a", p, 0, 0), "t-0 0@0")
-	equal(t, "add", c.add(3, "a", newer, "t-1"), "t-1=15")
-	equal(t, "verification", c.write(11, "a", p, 1, 0), "t-1 19@-1 Unable to verify the partition "+
-		"has been added to the transaction. Underlying error: COORDINATOR_NOT_AVAILABLE")
+	equal(t, "add", c.add(3, "a", newer, "t-1"), "t-1=COORDINATOR_NOT_AVAILABLE")
+	equal(t, "verification", c.write(11, "a", p, 1, 0),
+		"t-1 NOT_ENOUGH_REPLICAS@-1 Unable to verify the partition "+
+			"has been added to the transaction. Underlying error: COORDINATOR_NOT_AVAILABLE")
 	if code, _ := c.end(5, "a", newer, true); code != unavailable {
 		t.Errorf("EndTxn: %d", code)
 	}
@@ -47,7 +48,7 @@ func TestUnconfirmedCoordinatorRejectsNobody(t *testing.T) {
 		t.Errorf("OffsetFetch: %d", code)
 	}
 	s.node.Barrier = func(context.Context) error { return nil }
-	equal(t, "confirmed add", c.add(3, "a", newer, "t-1"), "t-1=90")
+	equal(t, "confirmed add", c.add(3, "a", newer, "t-1"), "t-1=PRODUCER_FENCED")
 	if code := do(c.client, offsetFetchRequest(7, "g", "t")).ErrorCode; code != 0 {
 		t.Errorf("confirmed OffsetFetch: %d", code)
 	}

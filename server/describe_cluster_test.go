@@ -46,15 +46,15 @@ func TestDescribeCluster(t *testing.T) {
 		}
 	}
 	for endpoint, want := range map[int8]string{
-		0: "115 Unsupported endpoint type 0",
-		2: "114 The request was sent to an endpoint of type BROKER, but we wanted an endpoint of " +
-			"type CONTROLLER",
-		3: "115 Unsupported endpoint type 3",
+		0: "UNSUPPORTED_ENDPOINT_TYPE Unsupported endpoint type 0",
+		2: "MISMATCHED_ENDPOINT_TYPE The request was sent to an endpoint of type BROKER, but we " +
+			"wanted an endpoint of type CONTROLLER",
+		3: "UNSUPPORTED_ENDPOINT_TYPE Unsupported endpoint type 3",
 	} {
 		req := kmsg.NewPtrDescribeClusterRequest()
 		req.Version, req.EndpointType, req.IncludeClusterAuthorizedOperations = 1, endpoint, true
 		resp := do(c, req)
-		if got := fmt.Sprint(resp.ErrorCode, " ", *resp.ErrorMessage); got != want {
+		if got := fmt.Sprint(codeName(resp.ErrorCode), " ", *resp.ErrorMessage); got != want {
 			t.Errorf("endpoint type %d: got %s, want %s", endpoint, got, want)
 		}
 		if resp.EndpointType != 1 || resp.ClusterID != "" || resp.ControllerID != -1 ||
@@ -74,7 +74,7 @@ func formatPage(resp *kmsg.DescribeTopicPartitionsResponse) string {
 		}
 		part := *t.Topic + ":" + strings.Join(indexes, ",")
 		if t.ErrorCode != 0 {
-			part += fmt.Sprintf("!%d", t.ErrorCode)
+			part += fmt.Sprintf("!%v", codeName(t.ErrorCode))
 		}
 		parts = append(parts, part)
 	}
@@ -96,7 +96,8 @@ func TestDescribeTopicPartitionsPages(t *testing.T) {
 	}{
 		{"c a b", 2000, "", "a:0,1,2 b:0 c:0,1,2,3,4"},
 		{"", 2000, "", "a:0,1,2 b:0 c:0,1,2,3,4"},
-		{"b b zzz 0 bad/name", 2000, "", "0:!3 b:0 bad/name:!17 zzz:!3"},
+		{"b b zzz 0 bad/name", 2000, "", "0:!UNKNOWN_TOPIC_OR_PARTITION b:0 " +
+			"bad/name:!INVALID_TOPIC_EXCEPTION zzz:!UNKNOWN_TOPIC_OR_PARTITION"},
 		{"c a b", 2, "", "a:0,1 next a:2"},
 		{"c a b", 3, "", "a:0,1,2 next b:0"},
 		{"c a b", 4, "", "a:0,1,2 b:0 next c:0"},
@@ -108,12 +109,12 @@ func TestDescribeTopicPartitionsPages(t *testing.T) {
 		{"c a b", 3, "b:0", "b:0 c:0,1 next c:2"},
 		{"c a b", 300, "c:3", "c:3,4"},
 		{"c a b", 300, "c:99", "c:"},
-		{"c a b", 300, "c:-1", "c:!42 a:!42 b:!42"},
-		{"c a b", 300, "bb:3", "c:!42 a:!42 b:!42"},
-		{"c bb b", 300, "bb:3", "bb:!3 c:0,1,2,3,4"},
+		{"c a b", 300, "c:-1", "c:!INVALID_REQUEST a:!INVALID_REQUEST b:!INVALID_REQUEST"},
+		{"c a b", 300, "bb:3", "c:!INVALID_REQUEST a:!INVALID_REQUEST b:!INVALID_REQUEST"},
+		{"c bb b", 300, "bb:3", "bb:!UNKNOWN_TOPIC_OR_PARTITION c:0,1,2,3,4"},
 		{"", 3, "a:1", "a:1,2 b:0 next c:0"},
 		{"", 300, "bb:7", "c:0,1,2,3,4"},
-		{"__consumer_offsets", 2, "", "__consumer_offsets:!3"},
+		{"__consumer_offsets", 2, "", "__consumer_offsets:!UNKNOWN_TOPIC_OR_PARTITION"},
 	} {
 		req := kmsg.NewPtrDescribeTopicPartitionsRequest()
 		req.ResponsePartitionLimit = test.limit
@@ -133,7 +134,7 @@ func TestDescribeTopicPartitionsPages(t *testing.T) {
 	req.ResponsePartitionLimit = 10
 	req.Topics = []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: "b"}, {Topic: ""}}
 	resp := do(c, req)
-	if got := formatPage(resp); got != ":!17 b:0" {
+	if got := formatPage(resp); got != ":!INVALID_TOPIC_EXCEPTION b:0" {
 		t.Errorf("with an empty name: %s", got)
 	}
 	b := resp.Topics[1]

@@ -196,28 +196,32 @@ func TestDescribeConfigsErrors(t *testing.T) {
 		name string
 		want string
 	}{
-		{topicResource, "none", "3 "},
-		{topicResource, "", "17 Topic name is invalid: the empty string is not allowed"},
-		{topicResource, "bad/name", "17 Topic name is invalid: 'bad/name' contains one or more " +
-			"characters other than ASCII alphanumerics, '.', '_' and '-'"},
+		{topicResource, "none", "UNKNOWN_TOPIC_OR_PARTITION "},
+		{topicResource, "",
+			"INVALID_TOPIC_EXCEPTION Topic name is invalid: the empty string is not allowed"},
+		{topicResource, "bad/name",
+			"INVALID_TOPIC_EXCEPTION Topic name is invalid: 'bad/name' contains one or more " +
+				"characters other than ASCII alphanumerics, '.', '_' and '-'"},
 		{brokerResource,
-			"2", "42 Unexpected broker id, expected 1 or empty string, but received 2"},
-		{brokerResource, "x", "42 Broker id must be an integer, but it is: x"},
-		{brokerResource, " 1", "42 Broker id must be an integer, but it is:  1"},
+			"2",
+			"INVALID_REQUEST Unexpected broker id, expected 1 or empty string, but received 2"},
+		{brokerResource, "x", "INVALID_REQUEST Broker id must be an integer, but it is: x"},
+		{brokerResource, " 1", "INVALID_REQUEST Broker id must be an integer, but it is:  1"},
 		{brokerResource, "+1", "0 "},
 		{brokerResource, "01", "0 "},
-		{loggerResource, "", "42 Broker id must not be empty"},
-		{loggerResource, "2", "42 Unexpected broker id, expected 1 but received 2"},
-		{loggerResource, "x", "42 Broker id must be an integer, but it is: x"},
-		{groupResource, "", "42 Group name must not be empty"},
-		{metricsResource, "", "42 Client metrics subscription name must not be empty"},
-		{3, "x", "42 " + handler.MalformedRequest},
-		{0, "x", "42 " + handler.MalformedRequest},
-		{-1, "x", "42 " + handler.MalformedRequest},
+		{loggerResource, "", "INVALID_REQUEST Broker id must not be empty"},
+		{loggerResource, "2", "INVALID_REQUEST Unexpected broker id, expected 1 but received 2"},
+		{loggerResource, "x", "INVALID_REQUEST Broker id must be an integer, but it is: x"},
+		{groupResource, "", "INVALID_REQUEST Group name must not be empty"},
+		{metricsResource, "", "INVALID_REQUEST Client metrics subscription name must not be empty"},
+		{3, "x", "INVALID_REQUEST " + handler.MalformedRequest},
+		{0, "x", "INVALID_REQUEST " + handler.MalformedRequest},
+		{-1, "x", "INVALID_REQUEST " + handler.MalformedRequest},
 	} {
 		r := describeConfigs(c, 4, resource(test.kind, test.name, "node.id"),
 			resource(brokerResource, ""))
-		if got := fmt.Sprint(r[0].ErrorCode, " ", orNull(r[0].ErrorMessage)); got != test.want {
+		got := fmt.Sprint(codeName(r[0].ErrorCode), " ", orNull(r[0].ErrorMessage))
+		if got != test.want {
 			t.Errorf("%d %q: got %s, want %s", test.kind, test.name, got, test.want)
 		}
 		if r[0].ResourceType != test.kind || r[0].ResourceName != test.name {

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/testenv"
@@ -24,7 +25,7 @@ func twoDirs(t *testing.T, base string) Options {
 	}
 }
 
-// logDirs formats DescribeLogDirs as "a: t-0 t-1; b!56:", with future replicas in parentheses.
+// logDirs formats DescribeLogDirs as "a: t-0 t-1; b!ERROR:", with future replicas in parentheses.
 func (c *client) logDirs() string {
 	c.t.Helper()
 	req := kmsg.NewPtrDescribeLogDirsRequest()
@@ -33,7 +34,7 @@ func (c *client) logDirs() string {
 	for _, d := range do(c, req).Dirs {
 		dir := filepath.Base(d.Dir)
 		if d.ErrorCode != 0 {
-			dir += fmt.Sprint("!", d.ErrorCode)
+			dir += fmt.Sprint("!", codeName(d.ErrorCode))
 		}
 		dir += ":"
 		for _, t := range d.Topics {
@@ -63,7 +64,7 @@ func (c *client) leaders(topic string) string {
 		one := fmt.Sprintf("%d=%d/%d isr %v offline %v",
 			p.Partition, p.Leader, p.LeaderEpoch, p.ISR, p.OfflineReplicas)
 		if p.ErrorCode != 0 {
-			one += fmt.Sprint("!", p.ErrorCode)
+			one += fmt.Sprint("!", codeName(p.ErrorCode))
 		}
 		all = append(all, one)
 	}
@@ -115,12 +116,14 @@ func TestSeveralLogDirs(t *testing.T) {
 		c.produce("t", i, batch(t, 3, 100))
 	}
 	a, b := filepath.Join(base, "a"), filepath.Join(base, "b")
+	noDir, unknown := kerr.LogDirNotFound.Code, kerr.UnknownTopicOrPartition.Code
 	for _, row := range []struct {
 		dir, topic string
 		partition  int32
 		want       int16
 	}{
-		{"/nowhere", "t", 0, 57}, {b + "/", "t", 0, 57}, {b, "nope", 0, 3}, {b, "t", 9, 3},
+		{"/nowhere", "t", 0, noDir}, {b + "/", "t", 0, noDir}, {b, "nope", 0, unknown},
+		{b, "t", 9, unknown},
 		{a, "t", 0, 0}, {b, "t", 1, 0},
 	} {
 		if got := c.moveTo(row.dir, row.topic, row.partition); got[0] != row.want {
@@ -131,7 +134,7 @@ func TestSeveralLogDirs(t *testing.T) {
 		t.Fatal(got)
 	}
 	eventually(t, "a:; b: t-0 t-1 t-2 t-3", c.logDirs)
-	eventually(t, "0", func() string { return fmt.Sprint(c.produceCode("t", 0)) })
+	eventually(t, "0", func() string { return codeNames(c.produceCode("t", 0)) })
 	if got := s.replicas.Get("t", 0).Offsets().End; got != 4 {
 		t.Errorf("t-0 ends at %d", got)
 	}
@@ -206,22 +209,20 @@ func TestLogDirMissingAtStartup(t *testing.T) {
 	}
 	s, stop = startStoppable(t, twoDirs(t, base))
 	c = dial(t, s)
-	if got := c.leaders("t"); got != "0=1/2 isr [1] offline []; 1=-1/1 isr [] offline [1]!5" {
+	equal(t, "leaders", c.leaders("t"),
+		"0=1/2 isr [1] offline []; 1=-1/1 isr [] offline [1]!LEADER_NOT_AVAILABLE")
+	if got := c.logDirs(); got != "a: t-0; b!KAFKA_STORAGE_ERROR:" {
 		t.Error(got)
 	}
-	if got := c.logDirs(); got != "a: t-0; b!56:" {
-		t.Error(got)
-	}
-	if got := fmt.Sprint(c.produceCode("t", 0), c.produceCode("t", 1)); got != "0 6" {
-		t.Error(got)
-	}
+	equal(t, "Produce", codeNames(c.produceCode("t", 0), c.produceCode("t", 1)),
+		"0 NOT_LEADER_FOR_PARTITION")
 	fetched := do(c, fetchRequest(11, "t", 0, 1)).Topics[0].Partitions[0]
-	if fetched.ErrorCode != 6 || fetched.HighWatermark != -1 {
+	if fetched.ErrorCode != kerr.NotLeaderForPartition.Code || fetched.HighWatermark != -1 {
 		t.Errorf("%+v", fetched)
 	}
-	if got := fmt.Sprint(c.moveTo(a, "t", 0, 1), c.moveTo(b, "t", 0, 1)); got != "[0 9] [56 56]" {
-		t.Error(got)
-	}
+	equal(t, "moves to a", codeNames(c.moveTo(a, "t", 0, 1)...), "0 REPLICA_NOT_AVAILABLE")
+	equal(t, "moves to b", codeNames(c.moveTo(b, "t", 0, 1)...),
+		"KAFKA_STORAGE_ERROR KAFKA_STORAGE_ERROR")
 	parts := kmsg.NewPtrDescribeTopicPartitionsRequest()
 	parts.ResponsePartitionLimit = 10
 	parts.Topics = []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: "t"}}
@@ -231,7 +232,7 @@ func TestLogDirMissingAtStartup(t *testing.T) {
 		t.Errorf("%+v", p)
 	}
 	c.createTopic("u", 2)
-	if got := c.logDirs(); got != "a: t-0 u-0 u-1; b!56:" {
+	if got := c.logDirs(); got != "a: t-0 u-0 u-1; b!KAFKA_STORAGE_ERROR:" {
 		t.Error(got)
 	}
 	stop()
@@ -270,16 +271,18 @@ func TestOneLogDirFails(t *testing.T) {
 		c.produce("t", i, batch(t, 1, 10))
 	}
 	bad.Store(true)
-	if got := c.produceCode("t", 1); got != 56 {
+	if got := c.produceCode("t", 1); got != kerr.KafkaStorageError.Code {
 		t.Errorf("produced to a directory that fails: %d", got)
 	}
-	eventually(t, "0=1/0 isr [1] offline []; 1=-1/1 isr [] offline [1]!5; 2=1/0 isr [1] offline "+
-		"[]; 3=-1/1 isr [] offline [1]!5", func() string { return c.leaders("t") })
-	if got := c.logDirs(); got != "a: t-0 t-2; b!56:" {
+	eventually(t, "0=1/0 isr [1] offline []; 1=-1/1 isr [] offline [1]!LEADER_NOT_AVAILABLE; "+
+		"2=1/0 isr [1] offline []; 3=-1/1 isr [] offline [1]!LEADER_NOT_AVAILABLE",
+		func() string { return c.leaders("t") })
+	if got := c.logDirs(); got != "a: t-0 t-2; b!KAFKA_STORAGE_ERROR:" {
 		t.Error(got)
 	}
 	equal(t, "response",
-		fmt.Sprint(c.produceCode("t", 0), c.produceCode("t", 2), c.produceCode("t", 3)), "0 0 56")
+		codeNames(c.produceCode("t", 0), c.produceCode("t", 2),
+			c.produceCode("t", 3)), "0 0 KAFKA_STORAGE_ERROR")
 	stop()
 	bad.Store(false)
 	s, _ = startStoppable(t, twoDirs(t, base))
@@ -310,7 +313,7 @@ func TestTheOnlyLogDirFails(t *testing.T) {
 	c.createTopic("t", 1)
 	c.produce("t", 0, batch(t, 1, 10))
 	bad.Store(true)
-	if got := c.produceCode("t", 0); got != 56 {
+	if got := c.produceCode("t", 0); got != kerr.KafkaStorageError.Code {
 		t.Errorf("produced to a directory that fails: %d", got)
 	}
 	if err := <-s.Failed(); !strings.Contains(err.Error(), "all log directories have failed") {

@@ -135,7 +135,7 @@ func TestDynamicSettingsTakeEffect(t *testing.T) {
 	}
 	for _, key := range rejectedDynamicSettings {
 		got := c.alter(brokerResource, "1", key+"=PLAINTEXT:PLAINTEXT")
-		if !strings.HasPrefix(got, "42 Cannot update these configs dynamically") {
+		if !strings.HasPrefix(got, "INVALID_REQUEST Cannot update these configs dynamically") {
 			t.Errorf("%s: %s", key, got)
 		}
 	}

@@ -23,12 +23,13 @@ import (
 func formatFetch(resp *kmsg.FetchResponse) string {
 	var rows []string
 	if resp.ErrorCode != 0 {
-		rows = append(rows, fmt.Sprintf("error %d", resp.ErrorCode))
+		rows = append(rows, fmt.Sprintf("error %v", codeName(resp.ErrorCode)))
 	}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			rows = append(rows,
-				fmt.Sprintf("%s-%d %d:%d", t.Topic, p.Partition, p.ErrorCode, len(p.RecordBatches)))
+				fmt.Sprintf("%s-%d %v:%d", t.Topic, p.Partition, codeName(p.ErrorCode),
+					len(p.RecordBatches)))
 		}
 	}
 	return strings.Join(rows, ", ")
@@ -205,7 +206,7 @@ func TestLongPollEndsWhenTheTopicIsDeleted(t *testing.T) {
 	del.Version, del.TopicNames, del.TimeoutMillis = 5, []string{"t"}, 5000
 	do(admin, del)
 	got := formatFetch(c.receive(poll, id).(*kmsg.FetchResponse))
-	if got != "t-0 3:0" && got != "t-0 6:0" {
+	if got != "t-0 UNKNOWN_TOPIC_OR_PARTITION:0" && got != "t-0 NOT_LEADER_FOR_PARTITION:0" {
 		t.Errorf("got %s", got)
 	}
 }
@@ -253,16 +254,16 @@ func TestFetchSession(t *testing.T) {
 	step("records", 2, none(), fmt.Sprintf("t-1 0:%d", n))
 	step("a third partition", 3, fetchRequest(12, "t", 0, 2), fmt.Sprintf("t-1 0:%d, t-2 0:0", n))
 	step("one is forgotten", 4, forget(1), "")
-	step("an error", 5, fetchRequest(12, "t", 99, 0), "t-0 1:0")
-	step("the error stays", 6, none(), "t-0 1:0")
-	step("the wrong epoch", 6, none(), "error 71")
-	step("another version", 7, fetchRequest(13, "t", 0), "error 106")
+	step("an error", 5, fetchRequest(12, "t", 99, 0), "t-0 OFFSET_OUT_OF_RANGE:0")
+	step("the error stays", 6, none(), "t-0 OFFSET_OUT_OF_RANGE:0")
+	step("the wrong epoch", 6, none(), "error INVALID_FETCH_SESSION_EPOCH")
+	step("another version", 7, fetchRequest(13, "t", 0), "error FETCH_SESSION_TOPIC_ID_ERROR")
 	step("after rejected requests", 7, fetchRequest(12, "t", 1, 0), "t-0 0:0")
 	resp := step("all are forgotten", 8, forget(0, 2), "")
 	if resp.SessionID != 0 {
 		t.Errorf("empty session still has id %d", resp.SessionID)
 	}
-	step("removed session", 9, none(), "error 70")
+	step("removed session", 9, none(), "error FETCH_SESSION_ID_NOT_FOUND")
 	if resp := sessionStep(c, 0, -1, fetchRequest(12, "t", 0, 0)); resp.SessionID != 0 {
 		t.Errorf("final epoch gave session %d", resp.SessionID)
 	}
@@ -337,9 +338,8 @@ func TestFetchErrors(t *testing.T) {
 	}
 	req := fetchRequest(12, "t", 0, 0)
 	req.IsolationLevel = 7
-	if got := formatFetch(do(c, req)); got != "error -1, t-0 -1:0" {
-		t.Errorf("isolation 7: %s", got)
-	}
+	equal(t, "isolation 7", formatFetch(do(c, req)),
+		"error UNKNOWN_SERVER_ERROR, t-0 UNKNOWN_SERVER_ERROR:0")
 }
 
 // A client that stops reading blocks no other client, and the idle timeout disconnects it.

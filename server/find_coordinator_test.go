@@ -5,6 +5,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/network"
@@ -39,6 +40,7 @@ func TestFindCoordinatorMessages(t *testing.T) {
 	c := dial(t, s)
 	c.findCoordinator()
 	const malformed = handler.MalformedRequest
+	invalid := kerr.InvalidRequest.Code
 	for _, row := range []struct {
 		version int16
 		kind    int8
@@ -47,9 +49,11 @@ func TestFindCoordinatorMessages(t *testing.T) {
 		message string
 	}{
 		{1, 0, "g", 0, "NONE"}, {3, 1, "x", 0, "NONE"}, {4, 0, "", 0, ""},
-		{1, 2, "g", 42, malformed}, {3, 7, "g", 42, malformed}, {4, 7, "g", 42, malformed},
-		{6, -1, "g", 42, malformed},
-		{5, 2, "g:AAAAAAAAAAAAAAAAAAAAAQ:0", 42, ""}, {6, 2, "g", 42, ""}, {6, 2, "g:x:0", 42, ""},
+		{1, 2, "g", invalid, malformed}, {3, 7, "g", invalid, malformed},
+		{4, 7, "g", invalid, malformed},
+		{6, -1, "g", invalid, malformed},
+		{5, 2, "g:AAAAAAAAAAAAAAAAAAAAAQ:0", invalid, ""}, {6, 2, "g", invalid, ""},
+		{6, 2, "g:x:0", invalid, ""},
 		{6, 2, "g:AAAAAAAAAAAAAAAAAAAAAQ:0", 0, ""}, {6, 2, "a:b:AAAAAAAAAAAAAAAAAAAAAQ:0", 0, ""},
 	} {
 		req := kmsg.NewPtrFindCoordinatorRequest()

@@ -153,10 +153,10 @@ func TestFailedFsyncIsReported(t *testing.T) {
 			<-disk.started
 			disk.release <- syscall.EIO
 			got := formatProduce(c.receive(req, id).(*kmsg.ProduceResponse))
-			if !strings.HasPrefix(got, "safe-0 56@") {
+			if !strings.HasPrefix(got, "safe-0 KAFKA_STORAGE_ERROR@") {
 				t.Error(acks, inline, got)
 			}
-			if got := formatProduce(do(c, req)); got != "safe-0 56@-1" {
+			if got := formatProduce(do(c, req)); got != "safe-0 KAFKA_STORAGE_ERROR@-1" {
 				t.Error(acks, inline, got)
 			}
 			disk.disabled.Store(true)

@@ -88,8 +88,8 @@ func (f *scriptedFollower) poll(offset int64, partitions ...int32) func() string
 		var rows []string
 		for _, t := range f.receive(req, id).(*kmsg.FetchResponse).Topics {
 			for _, p := range t.Partitions {
-				rows = append(rows, fmt.Sprintf("%d: error=%d hw=%d records=%t",
-					p.Partition, p.ErrorCode, p.HighWatermark, len(p.RecordBatches) > 0))
+				rows = append(rows, fmt.Sprintf("%d: error=%v hw=%d records=%t",
+					p.Partition, codeName(p.ErrorCode), p.HighWatermark, len(p.RecordBatches) > 0))
 			}
 		}
 		slices.Sort(rows)
@@ -147,7 +147,7 @@ func TestLongPollsEndWhenLeadershipMoves(t *testing.T) {
 		if err := f.s.replicas.Get("t", 1).Follow(5); err != nil {
 			t.Fatal(err)
 		}
-		equal(t, "the follower", response(), "1: error=74 hw=-1 records=false, 0s")
+		equal(t, "the follower", response(), "1: error=FENCED_LEADER_EPOCH hw=-1 records=false, 0s")
 		consumer.receive(req, id)
 		equal(t, "the consumer", time.Since(began).String(), "0s")
 	})
@@ -181,10 +181,10 @@ func TestDuplicateIsAcknowledgedOnlyOnceReplicated(t *testing.T) {
 	withScriptedFollower(t, func(t *testing.T, f *scriptedFollower, producer *client) {
 		req := produceRequest(9, "t", 0, -1, batchOf(t, protocol.BatchSpec{ProducerID: 7}, 1, 10))
 		code := func() string {
-			return fmt.Sprint(do(producer, req).Topics[0].Partitions[0].ErrorCode)
+			return codeNames(do(producer, req).Topics[0].Partitions[0].ErrorCode)
 		}
-		equal(t, "the original", code(), "7")
-		equal(t, "the duplicate", code(), "7")
+		equal(t, "the original", code(), "REQUEST_TIMED_OUT")
+		equal(t, "the duplicate", code(), "REQUEST_TIMED_OUT")
 		do(f.client, f.request(0, 1, 0))
 		equal(t, "after the fetch", code(), "0")
 	})

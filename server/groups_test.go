@@ -3,10 +3,10 @@ package server
 import (
 	"fmt"
 	"math"
-	"slices"
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/config"
@@ -81,7 +81,8 @@ func formatCommit(resp *kmsg.OffsetCommitResponse) string {
 	var rows []string
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			rows = append(rows, fmt.Sprintf("%s/%d=%d", t.Topic, p.Partition, p.ErrorCode))
+			rows = append(rows,
+				fmt.Sprintf("%s/%d=%v", t.Topic, p.Partition, codeName(p.ErrorCode)))
 		}
 	}
 	return strings.Join(rows, " ")
@@ -113,7 +114,7 @@ func offsetFetchRequest(version int16, group string, topics ...any) *kmsg.Offset
 func formatOffsets(resp *kmsg.OffsetFetchResponse) string {
 	var rows []string
 	row := func(topic string, partition int32, code int16, offset int64) {
-		rows = append(rows, fmt.Sprintf("%s/%d=%d@%d", topic, partition, code, offset))
+		rows = append(rows, fmt.Sprintf("%s/%d=%v@%d", topic, partition, codeName(code), offset))
 	}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
@@ -121,7 +122,7 @@ func formatOffsets(resp *kmsg.OffsetFetchResponse) string {
 		}
 	}
 	for _, g := range resp.Groups {
-		rows = append(rows, fmt.Sprintf("%s:%d", g.Group, g.ErrorCode))
+		rows = append(rows, fmt.Sprintf("%s:%v", g.Group, codeName(g.ErrorCode)))
 		for _, t := range g.Topics {
 			for _, p := range t.Partitions {
 				row(t.Topic, p.Partition, p.ErrorCode, p.Offset)
@@ -134,7 +135,7 @@ func formatOffsets(resp *kmsg.OffsetFetchResponse) string {
 func TestGroupLifecycle(t *testing.T) {
 	_, c, _ := startGroups(t)
 	first := do(c, joinRequest(9, "g", ""))
-	if first.ErrorCode != 79 || first.Generation != -1 ||
+	if first.ErrorCode != kerr.MemberIDRequired.Code || first.Generation != -1 ||
 		!strings.HasPrefix(first.MemberID, "test-") || first.Protocol != nil {
 		t.Fatalf("first join: %+v", first)
 	}
@@ -146,7 +147,7 @@ func TestGroupLifecycle(t *testing.T) {
 	member := joined.MemberID
 	untyped := syncRequest("g", member, 1, "x")
 	untyped.ProtocolType = nil
-	if r := do(c, untyped); r.ErrorCode != 23 {
+	if r := do(c, untyped); r.ErrorCode != kerr.InconsistentGroupProtocol.Code {
 		t.Errorf("sync without a protocol type: %d", r.ErrorCode)
 	}
 	r := do(c, syncRequest("g", member, 1, "mine"))
@@ -167,7 +168,8 @@ func TestGroupLifecycle(t *testing.T) {
 		g.Members[0].ClientHost != "/127.0.0.1" || string(g.Members[0].MemberAssignment) != "mine" {
 		t.Errorf("described: %+v", g)
 	}
-	if h.ErrorCode != 69 || h.State != "Dead" || *h.ErrorMessage != "Group h not found." ||
+	if h.ErrorCode != kerr.GroupIDNotFound.Code || h.State != "Dead" ||
+		*h.ErrorMessage != "Group h not found." ||
 		h.AuthorizedOperations != math.MinInt32 {
 		t.Errorf("absent group described: %+v", h)
 	}
@@ -184,7 +186,8 @@ func TestGroupLifecycle(t *testing.T) {
 		t.Errorf("leave: %+v", r)
 	}
 	gone := do(c, &kmsg.DeleteGroupsRequest{Version: 2, Groups: []string{"g", "h", "g"}})
-	if len(gone.Groups) != 2 || gone.Groups[0].ErrorCode != 0 || gone.Groups[1].ErrorCode != 69 {
+	if len(gone.Groups) != 2 || gone.Groups[0].ErrorCode != 0 ||
+		gone.Groups[1].ErrorCode != kerr.GroupIDNotFound.Code {
 		t.Errorf("deleted: %+v", gone.Groups)
 	}
 }
@@ -201,7 +204,8 @@ func TestJoinWaitsForTheOthers(t *testing.T) {
 	id := b.send(second)
 	hb := kmsg.NewPtrHeartbeatRequest()
 	hb.Version, hb.Group, hb.MemberID, hb.Generation = 4, "g", one.MemberID, 1
-	waitFor(t, "the rebalance", func() bool { return do(a, hb).ErrorCode == 27 })
+	waitFor(t, "the rebalance",
+		func() bool { return do(a, hb).ErrorCode == kerr.RebalanceInProgress.Code })
 	again := do(a, joinRequest(3, "g", one.MemberID))
 	two := b.receive(second, id).(*kmsg.JoinGroupResponse)
 	if again.Generation != 2 || two.Generation != 2 || len(again.Members) != 2 ||
@@ -216,13 +220,13 @@ func TestOffsetsByNameAndID(t *testing.T) {
 	unknown := [16]byte{1}
 	equal(t, "commit by name",
 		formatCommit(do(c, offsetCommit(9, "g", "", -1, 7, "t", 0, "no", 0, "t", 5))),
-		"no/0=3 t/5=3 t/0=0")
+		"no/0=UNKNOWN_TOPIC_OR_PARTITION t/5=UNKNOWN_TOPIC_OR_PARTITION t/0=0")
 	equal(t, "commit by id",
 		formatCommit(do(c, offsetCommit(10, "g", "", -1, 8, id, 1, unknown, 0, id, 9))),
-		"/0=100 /9=3 /1=0")
+		"/0=UNKNOWN_TOPIC_ID /9=UNKNOWN_TOPIC_OR_PARTITION /1=0")
 	equal(t, "commit of nothing", formatCommit(do(c, offsetCommit(9, "g", "x", 4, 8))), "")
 	equal(t, "commit by an unknown member",
-		formatCommit(do(c, offsetCommit(8, "h", "x", 4, 8, "t", 0))), "t/0=22")
+		formatCommit(do(c, offsetCommit(8, "h", "x", 4, 8, "t", 0))), "t/0=ILLEGAL_GENERATION")
 	for version, want := range map[int16]string{
 		1: "t/0=0@7 t/1=0@8 no/0=0@-1 no/1=0@-1",
 		7: "t/0=0@7 t/1=0@8 no/0=0@-1 no/1=0@-1",
@@ -232,7 +236,7 @@ func TestOffsetsByNameAndID(t *testing.T) {
 			formatOffsets(do(c, offsetFetchRequest(version, "g", "t", "no"))), want)
 	}
 	equal(t, "fetch by id", formatOffsets(do(c, offsetFetchRequest(10, "g", unknown, id))),
-		"g:0 /0=0@7 /1=0@8 /0=100@-1 /1=100@-1")
+		"g:0 /0=0@7 /1=0@8 /0=UNKNOWN_TOPIC_ID@-1 /1=UNKNOWN_TOPIC_ID@-1")
 	equal(t, "fetch of all", formatOffsets(do(c, offsetFetchRequest(2, "g"))), "t/0=0@7 t/1=0@8")
 	all := do(c, offsetFetchRequest(10, "g"))
 	if len(all.Groups[0].Topics) != 1 || all.Groups[0].Topics[0].TopicID != id {
@@ -247,13 +251,14 @@ func TestOffsetsByNameAndID(t *testing.T) {
 		drop.Topics = append(drop.Topics, topic)
 	}
 	r := do(c, drop)
-	if r.ErrorCode != 0 || r.Topics[0].Topic != "no" || r.Topics[0].Partitions[0].ErrorCode != 3 ||
+	if r.ErrorCode != 0 || r.Topics[0].Topic != "no" ||
+		r.Topics[0].Partitions[0].ErrorCode != kerr.UnknownTopicOrPartition.Code ||
 		r.Topics[1].Partitions[0].ErrorCode != 0 {
 		t.Errorf("offset delete: %+v", r)
 	}
 	equal(t, "fetch after", formatOffsets(do(c, offsetFetchRequest(2, "g"))), "t/1=0@8")
 	drop.Group = ""
-	if r := do(c, drop); r.ErrorCode != 24 || len(r.Topics) != 0 {
+	if r := do(c, drop); r.ErrorCode != kerr.InvalidGroupID.Code || len(r.Topics) != 0 {
 		t.Errorf("offset delete without a group: %+v", r)
 	}
 }
@@ -329,12 +334,11 @@ func TestOffsetsInATransaction(t *testing.T) {
 	for version := range int16(5) {
 		codes = append(codes, code(txnOffsetCommit(version, p, 7)))
 	}
-	if want := []int16{48, 48, 48, 48, 120}; !slices.Equal(codes, want) {
-		t.Errorf("not in the transaction: %v, want %v", codes, want)
-	}
+	equal(t, "not in the transaction", codeNames(codes...),
+		strings.Repeat("INVALID_TXN_STATE ", 4)+"TRANSACTION_ABORTABLE")
 	noGroup := txnOffsetCommit(5, p, 7)
 	noGroup.Group = ""
-	if got := code(noGroup); got != 24 {
+	if got := code(noGroup); got != kerr.InvalidGroupID.Code {
 		t.Errorf("no group: %d", got)
 	}
 	for version := int16(5); version <= 6; version++ {
@@ -342,7 +346,7 @@ func TestOffsetsInATransaction(t *testing.T) {
 			t.Errorf("v%d: %d", version, got)
 		}
 	}
-	equal(t, "pending", offset(), "g:0 t/0=88@-1 t/1=0@-1")
+	equal(t, "pending", offset(), "g:0 t/0=UNSTABLE_OFFSET_COMMIT@-1 t/1=0@-1")
 	p.end(c, true)
 	equal(t, "committed", offset(), "g:0 t/0=0@7 t/1=0@-1")
 	if got := code(txnOffsetCommit(5, p, 70)); got != 0 {
@@ -354,8 +358,10 @@ func TestOffsetsInATransaction(t *testing.T) {
 		p    producer
 		code int16
 	}{
-		{producer{"tid", p.id, p.epoch - 1, id}, 47}, {producer{"tid", p.id + 9, p.epoch, id}, 49},
-		{producer{"other", p.id, p.epoch, id}, 49}, {producer{"", p.id, p.epoch, id}, 42},
+		{producer{"tid", p.id, p.epoch - 1, id}, kerr.InvalidProducerEpoch.Code},
+		{producer{"tid", p.id + 9, p.epoch, id}, kerr.InvalidProducerIDMapping.Code},
+		{producer{"other", p.id, p.epoch, id}, kerr.InvalidProducerIDMapping.Code},
+		{producer{"", p.id, p.epoch, id}, kerr.InvalidRequest.Code},
 	} {
 		if got := code(txnOffsetCommit(6, wrong.p, 1)); got != wrong.code {
 			t.Errorf("%+v: %d, want %d", wrong.p, got, wrong.code)
@@ -367,24 +373,27 @@ func TestOffsetsInATransaction(t *testing.T) {
 func TestGroupsWithoutACoordinator(t *testing.T) {
 	c := dial(t, startServer(t))
 	c.createTopic("t", 1)
-	if r := do(c, joinRequest(9, "g", "")); r.ErrorCode != 16 || r.Generation != -1 {
+	if r := do(c, joinRequest(9, "g", "")); r.ErrorCode != kerr.NotCoordinator.Code ||
+		r.Generation != -1 {
 		t.Errorf("join: %+v", r)
 	}
-	if r := do(c, joinRequest(9, "", "")); r.ErrorCode != 24 {
+	if r := do(c, joinRequest(9, "", "")); r.ErrorCode != kerr.InvalidGroupID.Code {
 		t.Errorf("join without a group: %+v", r)
 	}
-	equal(t, "commit", formatCommit(do(c, offsetCommit(9, "g", "", -1, 7, "t", 0))), "t/0=16")
-	equal(t, "fetch v8", formatOffsets(do(c, offsetFetchRequest(8, "g", "t"))), "g:16")
+	equal(t, "commit", formatCommit(do(c, offsetCommit(9, "g", "", -1, 7, "t", 0))),
+		"t/0=NOT_COORDINATOR")
+	equal(t, "fetch v8", formatOffsets(do(c, offsetFetchRequest(8, "g", "t"))), "g:NOT_COORDINATOR")
 	equal(t, "fetch v1", formatOffsets(do(c, offsetFetchRequest(1, "g", "t"))),
-		"t/0=16@-1 t/1=16@-1")
-	if r := do(c, offsetFetchRequest(5, "g", "t")); r.ErrorCode != 16 || len(r.Topics) != 0 {
+		"t/0=NOT_COORDINATOR@-1 t/1=NOT_COORDINATOR@-1")
+	if r := do(c, offsetFetchRequest(5, "g", "t")); r.ErrorCode != kerr.NotCoordinator.Code ||
+		len(r.Topics) != 0 {
 		t.Errorf("fetch v5: %+v", r)
 	}
 	if r := do(c, &kmsg.ListGroupsRequest{Version: 5}); r.ErrorCode != 0 || len(r.Groups) != 0 {
 		t.Errorf("list: %+v", r)
 	}
 	r := do(c, &kmsg.DescribeGroupsRequest{Version: 6, Groups: []string{"g"}})
-	if r.Groups[0].ErrorCode != 16 {
+	if r.Groups[0].ErrorCode != kerr.NotCoordinator.Code {
 		t.Errorf("describe: %+v", r)
 	}
 }

@@ -32,19 +32,22 @@ func TestLogLevels(t *testing.T) {
 	const apis, server = "kafka.server.KafkaApis", "kafka.server.BrokerServer"
 	for _, row := range []struct{ alter, want, levels string }{
 		{apis + "=DEBUG", "0 null", "DEBUG"},
-		{apis + "=trace", "40 Cannot set the log level of " + apis + " to trace as it is not a " +
-			"supported log level. Valid log levels are DEBUG, ERROR, FATAL, INFO, TRACE, WARN",
+		{apis + "=trace",
+			"INVALID_CONFIG Cannot set the log level of " + apis + " to trace as it is not a " +
+				"supported log level. Valid log levels are DEBUG, ERROR, FATAL, INFO, TRACE, WARN",
 			"DEBUG"},
-		{apis + "=OFF", "40 Cannot set the log level of " + apis + " to OFF as it is not a " +
-			"supported log level. Valid log levels are DEBUG, ERROR, FATAL, INFO, TRACE, WARN",
+		{apis + "=OFF",
+			"INVALID_CONFIG Cannot set the log level of " + apis + " to OFF as it is not a " +
+				"supported log level. Valid log levels are DEBUG, ERROR, FATAL, INFO, TRACE, WARN",
 			"DEBUG"},
 		{apis + "=FATAL", "0 null", "FATAL"},
 		{"!" + apis, "0 null", "INFO"},
 		{"!" + apis, "0 null", "INFO"},
-		{"no.such=INFO", "40 Logger no.such does not exist!", "INFO"},
-		{"!no.such", "40 Logger no.such does not exist!", "INFO"},
+		{"no.such=INFO", "INVALID_CONFIG Logger no.such does not exist!", "INFO"},
+		{"!no.such", "INVALID_CONFIG Logger no.such does not exist!", "INFO"},
 		{"root=WARN", "0 null", "WARN"},
-		{"!root", "42 Removing the log level of the root logger is not allowed", "WARN"},
+		{"!root", "INVALID_REQUEST Removing the log level of the root logger is not allowed",
+			"WARN"},
 		{"root=INFO", "0 null", "INFO"},
 	} {
 		if got := c.alter(loggerResource, "1", row.alter); got != row.want {
@@ -55,9 +58,9 @@ func TestLogLevels(t *testing.T) {
 		}
 	}
 	for _, row := range []struct{ want, node string }{
-		{"42 Node id must be an integer, but it is: ", ""},
-		{"42 Node id must be an integer, but it is: x", "x"},
-		{"42 Unexpected node id. Expected 1, but received 9", "9"},
+		{"INVALID_REQUEST Node id must be an integer, but it is: ", ""},
+		{"INVALID_REQUEST Node id must be an integer, but it is: x", "x"},
+		{"INVALID_REQUEST Unexpected node id. Expected 1, but received 9", "9"},
 	} {
 		if got := c.alter(loggerResource, row.node, "root=INFO"); got != row.want {
 			t.Errorf("node %q: %s", row.node, got)
@@ -65,11 +68,11 @@ func TestLogLevels(t *testing.T) {
 	}
 	// A resource changes atomically.
 	got := c.alter(loggerResource, "1", apis+"=ERROR", "no.such=INFO")
-	if got != "40 Logger no.such does not exist!" || c.levels(apis) != apis+"=INFO" {
+	if got != "INVALID_CONFIG Logger no.such does not exist!" || c.levels(apis) != apis+"=INFO" {
 		t.Errorf("%s, then %s", got, c.levels(apis))
 	}
 	equal(t, "response", c.alter(loggerResource, "1", apis+"=ERROR", apis+"=INFO"),
-		"42 Error due to duplicate config keys")
+		"INVALID_REQUEST Error due to duplicate config keys")
 	// A component uses the lowest level of its loggers.
 	c.alter(loggerResource, "1", apis+"=ERROR", server+"=WARN")
 	for _, level := range []slog.Level{
@@ -107,21 +110,22 @@ func TestLogLevelsAmongOtherResources(t *testing.T) {
 	request := func() (got []string) {
 		for _, r := range do(c, req).Resources {
 			got = append(got, fmt.Sprint(int8(r.ResourceType), " ", r.ResourceName, " ",
-				r.ErrorCode, " ", orNull(r.ErrorMessage)))
+				codeName(r.ErrorCode), " ", orNull(r.ErrorMessage)))
 		}
 		return got
 	}
 	add(topicResource, "t", "flush.ms", new("5"), 0)
 	add(loggerResource, "1", "root", new("DEBUG"), 0)
 	add(topicResource, "u", "flush.ms", new("5"), 0)
-	want := []string{"2 t 0 null", "8 1 0 null", "2 u 3 The topic 'u' does not exist."}
+	want := []string{"2 t 0 null", "8 1 0 null",
+		"2 u UNKNOWN_TOPIC_OR_PARTITION The topic 'u' does not exist."}
 	got := request()
 	if !slices.Equal(got, want) || s.node.TopicConfig("t").FlushMs != 5 ||
 		c.levels("root") != "root=DEBUG" {
 		t.Errorf("%q", got)
 	}
 	add(loggerResource, "1", "root", new("INFO"), 0)
-	want[1] = "8 1 42 Each resource must appear at most once."
+	want[1] = "8 1 INVALID_REQUEST Each resource must appear at most once."
 	got = request()
 	if !slices.Equal(got, append(want, want[1])) || c.levels("root") != "root=DEBUG" {
 		t.Errorf("%q", got)
@@ -133,13 +137,13 @@ func TestLogLevelsAmongOtherResources(t *testing.T) {
 	} {
 		req.Resources = nil
 		add(loggerResource, "1", "root", new("INFO"), op)
-		if got := request(); got[0] != "8 1 42 "+want {
+		if got := request(); got[0] != "8 1 INVALID_REQUEST "+want {
 			t.Errorf("%q", got)
 		}
 	}
 	req.Resources = nil
 	add(loggerResource, "1", "root", nil, 0)
-	if got := request(); got[0] != "8 1 42 Null value not supported for : root" {
+	if got := request(); got[0] != "8 1 INVALID_REQUEST Null value not supported for : root" {
 		t.Errorf("%q", got)
 	}
 	req.Resources, req.ValidateOnly = nil, true

@@ -116,26 +116,33 @@ var loginBytes = map[string][]byte{
 var loginScripts = []string{
 	"plain=0 alice0=0 cluster=0",
 	"versions=0 plain=0 alice1=0/4000 cluster=0 @0s",
-	"versions99=35 versions=0 plain=0 alice=0/4000 versions=0",
+	"versions99=UNSUPPORTED_VERSION versions=0 plain=0 alice=0/4000 versions=0",
 	"plain0=0 bare= cluster=0 4s cluster .",
 	"versions=0 versions . @0s", "versions=0 cluster .", "plain2 .",
-	strings.Repeat("versions99=35 ", 8) + "versions99 .",
+	strings.Repeat("versions99=UNSUPPORTED_VERSION ", 8) + "versions99 .",
 	"cluster . @0s", "produce .", "unknown .", "alice .",
-	"plain=0 cluster=34 . @0s", "plain=0 plain=34 .", "plain=0 versions=34 .", "plain=0 produce .",
+	"plain=0 cluster=ILLEGAL_SASL_STATE . @0s", "plain=0 plain=ILLEGAL_SASL_STATE .",
+	"plain=0 versions=ILLEGAL_SASL_STATE .", "plain=0 produce .",
 	"negative . @0s", "zero . @0s", "huge . @0s", "toolarge . @0s", "largest . @30s", ". @30s",
 	"plain=0 toolarge . @0s", "plain0=0 toolarge . @0s", "scram=0 first=0 . @30s",
 
-	"lowercase=33 @100ms .", "plain=0 wrong=58 @100ms .", "plain0=0 barewrong . @100ms",
-	"scram=0 first=0 proof=58 .", "scram=0 token=0 proof=58 .", "scram=0 first=0 cluster=34 .",
-	"oauth=0 forged=0 ack=58 .", "oauth=0 forged=0 cluster=34 .",
+	"lowercase=UNSUPPORTED_SASL_MECHANISM @100ms .",
+	"plain=0 wrong=SASL_AUTHENTICATION_FAILED @100ms .", "plain0=0 barewrong . @100ms",
+	"scram=0 first=0 proof=SASL_AUTHENTICATION_FAILED .",
+	"scram=0 token=0 proof=SASL_AUTHENTICATION_FAILED .",
+	"scram=0 first=0 cluster=ILLEGAL_SASL_STATE .",
+	"oauth=0 forged=0 ack=SASL_AUTHENTICATION_FAILED .",
+	"oauth=0 forged=0 cluster=ILLEGAL_SASL_STATE .",
 
 	"oauth=0 bearer=0/2000 1999ms cluster=0 1ms cluster .",
 	"plain=0 alice0=0 1m plain=0 alice=0/4000 3999ms cluster=0 1ms versions .",
-	"plain=0 alice0=0 plain=0 alice0=0 999ms plain=34 cluster=0 1ms plain=0 alice0=0",
-	"plain=0 alice0=0 alice=34 cluster=0",
-	"plain=0 alice0=0 plain=0 bob=58 .", "plain=0 alice0=0 plain=0 wrong=58 @100ms .",
+	"plain=0 alice0=0 plain=0 alice0=0 999ms plain=ILLEGAL_SASL_STATE cluster=0 " +
+		"1ms plain=0 alice0=0",
+	"plain=0 alice0=0 alice=ILLEGAL_SASL_STATE cluster=0",
+	"plain=0 alice0=0 plain=0 bob=SASL_AUTHENTICATION_FAILED .",
+	"plain=0 alice0=0 plain=0 wrong=SASL_AUTHENTICATION_FAILED @100ms .",
 	"plain=0 alice0=0 scram=0 first .", "plain=0 alice0=0 lowercase .",
-	"plain=0 alice0=0 plain=0 cluster=34 .",
+	"plain=0 alice0=0 plain=0 cluster=ILLEGAL_SASL_STATE .",
 }
 
 const shortSessions = "listener.name.plaintext.plain.connections.max.reauth.ms=4000"
@@ -183,9 +190,9 @@ func (c *client) loginOutcome(req kmsg.Request) string {
 	}
 	resp := c.receive(req, 0)
 	if r, ok := resp.(*kmsg.SASLAuthenticateResponse); ok && r.SessionLifetimeMillis != 0 {
-		return fmt.Sprint(r.ErrorCode, "/", r.SessionLifetimeMillis)
+		return fmt.Sprint(codeName(r.ErrorCode), "/", r.SessionLifetimeMillis)
 	}
-	return fmt.Sprint(reflect.ValueOf(resp).Elem().FieldByName("ErrorCode"))
+	return codeName(reflect.ValueOf(resp).Elem().FieldByName("ErrorCode").Int()).String()
 }
 
 func TestLoginConversations(t *testing.T) {
@@ -202,7 +209,7 @@ func TestLoginConversations(t *testing.T) {
 func TestEndlessSessionIsNotRenewed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startInMemory(t, withLogin(t, "SASL_SSL")...)
-		dial(t, s).overTLS().play("plain=0 alice=0 5m plain=34 cluster=0")
+		dial(t, s).overTLS().play("plain=0 alice=0 5m plain=ILLEGAL_SASL_STATE cluster=0")
 	})
 }
 
@@ -236,7 +243,8 @@ func TestListenersHaveTheirOwnSettings(t *testing.T) {
 		for i, scripts := range [][]string{
 			{"cluster=0"}, {"cluster=0"},
 			{"cluster .", "scram=0", "plain=0 alice=0 cluster=0"},
-			{"cluster .", "scram=33 .", "plain=0 alice=58 .", "plain=0 bob=0 cluster=0"},
+			{"cluster .", "scram=UNSUPPORTED_SASL_MECHANISM .",
+				"plain=0 alice=SASL_AUTHENTICATION_FAILED .", "plain=0 bob=0 cluster=0"},
 		} {
 			for _, script := range scripts {
 				conn, _ := s.node.Listeners[i].Sockets[0].(*testenv.Listener).Dial()
@@ -270,7 +278,7 @@ func TestUsersStoredInAnOpenBrokerCannotLogIn(t *testing.T) {
 	stop()
 	s = startServerWith(t, Options{Config: testConfig(t, dir,
 		withLogin(t, "SASL_PLAINTEXT", "connection.failed.authentication.delay.ms=0")...)})
-	dial(t, s).play("plain=0 wrong=58 .")
+	dial(t, s).play("plain=0 wrong=SASL_AUTHENTICATION_FAILED .")
 	dial(t, s).play("plain=0 alice=0")
 }
 

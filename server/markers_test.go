@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/txncoordinator"
@@ -37,19 +38,20 @@ func testStuckMarker(t *testing.T) {
 	if got, want := c.describe("a"), fmt.Sprintf("0 PrepareCommit %d/1 t[1]", p.ID); got != want {
 		t.Error(got)
 	}
-	if code, _ := c.end(5, "a", p, true); code != 51 {
+	if code, _ := c.end(5, "a", p, true); code != kerr.ConcurrentTransactions.Code {
 		t.Error(code)
 	}
 	p.Epoch++
 	start = time.Now()
-	if got := c.write(12, "a", p, 0, 0); got != "t-0 51@-1" {
+	if got := c.write(12, "a", p, 0, 0); got != "t-0 CONCURRENT_TRANSACTIONS@-1" {
 		t.Error(got)
 	}
 	if took := time.Since(start); took < 100*time.Millisecond || took > time.Second {
 		t.Errorf("Produce took %v", took)
 	}
-	equal(t, "response", c.write(11, "a", p, 0, 0), "t-0 19@-1 Unable to verify the partition "+
-		"has been added to the transaction. Underlying error: CONCURRENT_TRANSACTIONS")
+	equal(t, "response", c.write(11, "a", p, 0, 0),
+		"t-0 NOT_ENOUGH_REPLICAS@-1 Unable to verify the partition "+
+			"has been added to the transaction. Underlying error: CONCURRENT_TRANSACTIONS")
 	if err := part.Lead(epoch+2, []int32{1}, []int32{1}); err != nil {
 		t.Fatal(err)
 	}
@@ -115,7 +117,7 @@ func TestWriteTxnMarkersCodes(t *testing.T) {
 			for _, topic := range m.Topics {
 				for _, p := range topic.Partitions {
 					rows = append(rows,
-						fmt.Sprintf("%s-%d=%d", topic.Topic, p.Partition, p.ErrorCode))
+						fmt.Sprintf("%s-%d=%v", topic.Topic, p.Partition, codeName(p.ErrorCode)))
 				}
 			}
 			rows = append(rows, ".")
@@ -139,17 +141,21 @@ func TestWriteTxnMarkersCodes(t *testing.T) {
 		{request(1), ""},
 		{request(1, marker(p, 0, 0, "t")), ""},
 		{request(1, marker(p, 0, 0, "t", 0, 2, 9), marker(p, 0, 0, "nope", 0)),
-			"t-0=0 t-2=6 t-9=3 nope-0=3 ."},
+			"t-0=0 t-2=NOT_LEADER_FOR_PARTITION t-9=UNKNOWN_TOPIC_OR_PARTITION " +
+				"nope-0=UNKNOWN_TOPIC_OR_PARTITION ."},
 		{request(2, marker(raised, 3, 0, "t", 1)), "t-1=0 ."},
-		{request(2, marker(p, 3, 0, "t", 1)), "t-1=47 ."},
-		{request(2, marker(raised, 2, 0, "t", 1)), "t-1=52 ."},
+		{request(2, marker(p, 3, 0, "t", 1)), "t-1=INVALID_PRODUCER_EPOCH ."},
+		{request(2, marker(raised, 2, 0, "t", 1)), "t-1=TRANSACTION_COORDINATOR_FENCED ."},
 		{request(2, marker(raised, 3, 2, "t", 1)), "t-1=0 ."},
-		{request(2, marker(raised, 3, -1, "t", 1)), "t-1=-1 ."},
-		{request(1, marker(txncoordinator.NoProducer, 3, 0, "t", 1)), "t-1=-1 ."},
+		{request(2, marker(raised, 3, -1, "t", 1)), "t-1=UNKNOWN_SERVER_ERROR ."},
+		{request(1, marker(txncoordinator.NoProducer, 3, 0, "t", 1)), "t-1=UNKNOWN_SERVER_ERROR ."},
 		{request(1, marker(raised, 3, 0, "__consumer_offsets", 0, 1, 9)),
-			"__consumer_offsets-0=0 __consumer_offsets-1=0 __consumer_offsets-9=3 ."},
-		{request(1, marker(p, 3, 0, "__consumer_offsets", 0)), "__consumer_offsets-0=47 ."},
-		{request(1, marker(raised, 2, 0, "__consumer_offsets", 0)), "__consumer_offsets-0=52 ."},
+			"__consumer_offsets-0=0 __consumer_offsets-1=0 " +
+				"__consumer_offsets-9=UNKNOWN_TOPIC_OR_PARTITION ."},
+		{request(1, marker(p, 3, 0, "__consumer_offsets", 0)),
+			"__consumer_offsets-0=INVALID_PRODUCER_EPOCH ."},
+		{request(1, marker(raised, 2, 0, "__consumer_offsets", 0)),
+			"__consumer_offsets-0=TRANSACTION_COORDINATOR_FENCED ."},
 		{request(1, marker(raised, 3, 0, "__transaction_state", 0)), "__transaction_state-0=0 ."},
 	} {
 		if row.got != row.want {

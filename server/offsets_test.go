@@ -24,7 +24,8 @@ func (c *client) listOffsets(version int16, topic string, timestamps ...int64) s
 			Topic: topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p},
 		})
 		got := do(c, req).Topics[0].Partitions[0]
-		found = append(found, fmt.Sprintf("%d:%d@%d", got.ErrorCode, got.Offset, got.Timestamp))
+		found = append(found,
+			fmt.Sprintf("%v:%d@%d", codeName(got.ErrorCode), got.Offset, got.Timestamp))
 	}
 	return strings.Join(found, " ")
 }
@@ -45,10 +46,10 @@ func TestListOffsetsFindsByTime(t *testing.T) {
 	}{
 		{7, []int64{100, 150, 200, 201}, "0:0@100 0:1@200 0:1@200 0:-1@-1"},
 		{11, []int64{-1, -2, -3, -4, -5, -6, -7},
-			"0:3@-1 0:0@-1 0:1@200 0:0@-1 0:-1@-1 0:-1@-1 35:-1@-1"},
-		{10, []int64{-5, -6}, "0:-1@-1 35:-1@-1"},
-		{8, []int64{-4, -5}, "0:0@-1 35:-1@-1"},
-		{6, []int64{-2, -3}, "0:0@-1 35:-1@-1"},
+			"0:3@-1 0:0@-1 0:1@200 0:0@-1 0:-1@-1 0:-1@-1 UNSUPPORTED_VERSION:-1@-1"},
+		{10, []int64{-5, -6}, "0:-1@-1 UNSUPPORTED_VERSION:-1@-1"},
+		{8, []int64{-4, -5}, "0:0@-1 UNSUPPORTED_VERSION:-1@-1"},
+		{6, []int64{-2, -3}, "0:0@-1 UNSUPPORTED_VERSION:-1@-1"},
 		{1, []int64{-1, -2}, "0:3@-1 0:0@-1"},
 	} {
 		if got := c.listOffsets(row.version, "t", row.ts...); got != row.want {
@@ -75,15 +76,16 @@ func TestListOffsetsRejectsDuplicates(t *testing.T) {
 	show := func() string {
 		var rows []string
 		for _, p := range do(c, req).Topics[0].Partitions {
-			rows = append(rows, fmt.Sprintf("%d:%d", p.Partition, p.ErrorCode))
+			rows = append(rows, fmt.Sprintf("%d:%v", p.Partition, codeName(p.ErrorCode)))
 		}
 		return strings.Join(rows, " ")
 	}
-	if got := show(); got != "0:42 1:0" {
+	if got := show(); got != "0:INVALID_REQUEST 1:0" {
 		t.Errorf("got %s", got)
 	}
 	req.IsolationLevel = 4
-	if got := show(); got != "0:-1 1:-1 0:-1 0:-1" {
+	if got := show(); got != "0:UNKNOWN_SERVER_ERROR 1:UNKNOWN_SERVER_ERROR "+
+		"0:UNKNOWN_SERVER_ERROR 0:UNKNOWN_SERVER_ERROR" {
 		t.Errorf("isolation level 4: got %s", got)
 	}
 }
@@ -100,8 +102,8 @@ func TestDeleteRecordsRaisesTheStart(t *testing.T) {
 		var got []string
 		for _, topic := range do(c, req).Topics {
 			for _, p := range topic.Partitions {
-				got = append(got, fmt.Sprintf("%s-%d %d:%d",
-					topic.Topic, p.Partition, p.ErrorCode, p.LowWatermark))
+				got = append(got, fmt.Sprintf("%s-%d %v:%d",
+					topic.Topic, p.Partition, codeName(p.ErrorCode), p.LowWatermark))
 			}
 		}
 		return strings.Join(got, ", ")
@@ -120,9 +122,11 @@ func TestDeleteRecordsRaisesTheStart(t *testing.T) {
 		{[]kmsg.DeleteRecordsRequestTopic{row("t", 0, 4)}, "t-0 0:4"},
 		{[]kmsg.DeleteRecordsRequestTopic{row("t", 0, 2)}, "t-0 0:4"},
 		{[]kmsg.DeleteRecordsRequestTopic{row("t", 0, 5), row("t", 0, 6)}, "t-0 0:6"},
-		{[]kmsg.DeleteRecordsRequestTopic{row("t", 0, 11), row("t", 1, -2)}, "t-0 1:-1, t-1 1:-1"},
+		{[]kmsg.DeleteRecordsRequestTopic{row("t", 0, 11), row("t", 1, -2)},
+			"t-0 OFFSET_OUT_OF_RANGE:-1, t-1 OFFSET_OUT_OF_RANGE:-1"},
 		{[]kmsg.DeleteRecordsRequestTopic{row("nope", 0, 1), row("t", 5, 1),
-			row("compacted", 0, 0)}, "nope-0 3:-1, t-5 3:-1, compacted-0 44:-1"},
+			row("compacted", 0, 0)}, "nope-0 UNKNOWN_TOPIC_OR_PARTITION:-1, t-5 " +
+			"UNKNOWN_TOPIC_OR_PARTITION:-1, compacted-0 POLICY_VIOLATION:-1"},
 		{[]kmsg.DeleteRecordsRequestTopic{row("t", 0, -1)}, "t-0 0:10"},
 	} {
 		if got := request(step.rows...); got != step.want {
@@ -132,7 +136,7 @@ func TestDeleteRecordsRaisesTheStart(t *testing.T) {
 	if got := c.listOffsets(7, "t", -2); got != "0:10@-1" {
 		t.Errorf("earliest offset: %s", got)
 	}
-	if got := formatFetch(do(c, fetchRequest(11, "t", 9, 0))); got != "t-0 1:0" {
+	if got := formatFetch(do(c, fetchRequest(11, "t", 9, 0))); got != "t-0 OFFSET_OUT_OF_RANGE:0" {
 		t.Errorf("fetch below the start: %s", got)
 	}
 }
@@ -154,11 +158,11 @@ func TestOffsetForLeaderEpoch(t *testing.T) {
 	req.Topics = append(req.Topics, topic)
 	var got []string
 	for _, p := range do(c, req).Topics[0].Partitions {
-		got = append(got, fmt.Sprintf("%d:%d@%d", p.ErrorCode, p.EndOffset, p.LeaderEpoch))
+		got = append(got,
+			fmt.Sprintf("%v:%d@%d", codeName(p.ErrorCode), p.EndOffset, p.LeaderEpoch))
 	}
-	if want := "0:5@0 0:-1@-1 0:-1@-1 75:-1@-1 3:-1@-1"; strings.Join(got, " ") != want {
-		t.Errorf("got %v, want %s", got, want)
-	}
+	equal(t, "ends", strings.Join(got, " "),
+		"0:5@0 0:-1@-1 0:-1@-1 UNKNOWN_LEADER_EPOCH:-1@-1 UNKNOWN_TOPIC_OR_PARTITION:-1@-1")
 }
 
 func TestDescribeProducers(t *testing.T) {

@@ -18,7 +18,8 @@ func formatProduce(resp *kmsg.ProduceResponse) string {
 	var rows []string
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			row := fmt.Sprintf("%s-%d %d@%d", t.Topic, p.Partition, p.ErrorCode, p.BaseOffset)
+			row := fmt.Sprintf("%s-%d %v@%d", t.Topic, p.Partition, codeName(p.ErrorCode),
+				p.BaseOffset)
 			if p.ErrorMessage != nil {
 				row += " " + *p.ErrorMessage
 			}
@@ -56,20 +57,23 @@ func TestProduceRejectsMalformedBatches(t *testing.T) {
 		records []byte
 		want    string
 	}{
-		"null":             {9, nil, "t-0 87@-1"},
-		"empty":            {9, []byte{}, "t-0 87@-1"},
-		"truncated":        {9, b[:40], "t-0 87@-1"},
-		"two batches":      {9, append(append([]byte(nil), b...), b...), "t-0 87@-1"},
-		"trailing garbage": {9, append(append([]byte(nil), b...), make([]byte, 30)...), "t-0 2@-1"},
-		"magic 1":          {9, change(func(b []byte) { b[16] = 1 }), "t-0 87@-1"},
+		"null":        {9, nil, "t-0 INVALID_RECORD@-1"},
+		"empty":       {9, []byte{}, "t-0 INVALID_RECORD@-1"},
+		"truncated":   {9, b[:40], "t-0 INVALID_RECORD@-1"},
+		"two batches": {9, append(append([]byte(nil), b...), b...), "t-0 INVALID_RECORD@-1"},
+		"trailing garbage": {9, append(append([]byte(nil), b...), make([]byte, 30)...),
+			"t-0 CORRUPT_MESSAGE@-1"},
+		"magic 1": {9, change(func(b []byte) { b[16] = 1 }), "t-0 INVALID_RECORD@-1"},
 		"magic 5": {9, change(func(b []byte) { b[16] = 5 }),
-			"t-0 2@-1 Invalid magic found in record: 5"},
+			"t-0 CORRUPT_MESSAGE@-1 Invalid magic found in record: 5"},
 		"no length": {9, change(func(b []byte) { copy(b[8:], []byte{0, 0, 0, 5}) }),
-			"t-0 2@-1 Record size 5 is less than the minimum record overhead (14)"},
-		"wrong CRC":      {9, change(func(b []byte) { b[len(b)-1] ^= 1 }), "t-0 2@-1"},
-		"zstd before v7": {6, batchOf(t, zstd, 3, 10), "t-0 76@-1"},
-		"txn without id": {9, batchOf(t, noProducer, 1, 10), "t-0 53@-1"},
-		"too large":      {9, batch(t, 1, 1_100_000), "t-0 10@-1"},
+			"t-0 CORRUPT_MESSAGE@-1 Record size 5 is less than the minimum record overhead (14)"},
+		"wrong CRC": {9, change(func(b []byte) { b[len(b)-1] ^= 1 }),
+			"t-0 CORRUPT_MESSAGE@-1"},
+		"zstd before v7": {6, batchOf(t, zstd, 3, 10), "t-0 UNSUPPORTED_COMPRESSION_TYPE@-1"},
+		"txn without id": {9, batchOf(t, noProducer, 1, 10),
+			"t-0 TRANSACTIONAL_ID_AUTHORIZATION_FAILED@-1"},
+		"too large": {9, batch(t, 1, 1_100_000), "t-0 MESSAGE_TOO_LARGE@-1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := dial(t, s)
@@ -96,13 +100,15 @@ func TestProduceResultsPerPartition(t *testing.T) {
 	addPartition(req, "t", 0, batch(t, 3, 10))
 	addPartition(req, "__consumer_offsets", 0, batch(t, 1, 10))
 	equal(t, "response", formatProduce(do(c, req)),
-		"t-7 3@-1, t-0 0@0, nope-0 3@-1, __consumer_offsets-0 3@-1")
+		"t-7 UNKNOWN_TOPIC_OR_PARTITION@-1, t-0 0@0, nope-0 UNKNOWN_TOPIC_OR_PARTITION@-1, "+
+			"__consumer_offsets-0 UNKNOWN_TOPIC_OR_PARTITION@-1")
 	if got := c.produce("t", 0, batch(t, 1, 10)); got != 3 {
 		t.Errorf("the next offset is %d", got)
 	}
 	req.Acks = 2
 	equal(t, "acks=2", formatProduce(do(c, req)),
-		"t-7 3@-1, t-0 21@-1, nope-0 3@-1, __consumer_offsets-0 3@-1")
+		"t-7 UNKNOWN_TOPIC_OR_PARTITION@-1, t-0 INVALID_REQUIRED_ACKS@-1, nope-0 "+
+			"UNKNOWN_TOPIC_OR_PARTITION@-1, __consumer_offsets-0 UNKNOWN_TOPIC_OR_PARTITION@-1")
 	// A large request uses the maps of produceIndex.
 	large := produceRequest(9, "t", 0, 1, batch(t, 1, 10))
 	for range 50 {
@@ -183,8 +189,8 @@ func TestTransactionalProduceBelongsToItsTransaction(t *testing.T) {
 		}
 	}
 	for version, want := range map[int16]string{
-		10: "t-0 48@-1 Partition was not added to the transaction",
-		11: "t-0 120@-1",
+		10: "t-0 INVALID_TXN_STATE@-1 Partition was not added to the transaction",
+		11: "t-0 TRANSACTION_ABORTABLE@-1",
 	} {
 		got := formatProduce(do(c, txnProduce(version, "tid", "t", 0, batchOf(t, txn(0), 1, 10))))
 		if got != want {
@@ -199,7 +205,8 @@ func TestTransactionalProduceBelongsToItsTransaction(t *testing.T) {
 	other := txn(0)
 	other.ProducerID++
 	addPartition(two, "t", 1, batchOf(t, other, 1, 10))
-	want := "t-0 49@-1 Transactional records contained more than one producer ID, t-1 49@-1 " +
+	want := "t-0 INVALID_PRODUCER_ID_MAPPING@-1 Transactional records contained more than one " +
+		"producer ID, t-1 INVALID_PRODUCER_ID_MAPPING@-1 " +
 		"Transactional records contained more than one producer ID"
 	if got := formatProduce(do(c, two)); got != want {
 		t.Errorf("two producers: got %s", got)
@@ -236,10 +243,11 @@ func TestProduceRejectsFramingUnreadableByJava(t *testing.T) {
 	good := batchOf(t, spec, 2, 10)
 	const independent = "\x04\x22\x4d\x18\x60\x40\x82"
 	for _, row := range []struct{ header, want string }{
-		{"\x04\x22\x4d\x18\x40\x40\xc0", "t-0 87@-1 lz4 frame has linked blocks"},
-		{"\x50\x2a\x4d\x18\x00\x00\x00\x00" + independent, "t-0 87@-1 lz4 frame is skippable"},
+		{"\x04\x22\x4d\x18\x40\x40\xc0", "t-0 INVALID_RECORD@-1 lz4 frame has linked blocks"},
+		{"\x50\x2a\x4d\x18\x00\x00\x00\x00" + independent,
+			"t-0 INVALID_RECORD@-1 lz4 frame is skippable"},
 		{independent + "\x00\x00\x00\x00" + independent,
-			"t-0 87@-1 lz4 frame ends before the last record"},
+			"t-0 INVALID_RECORD@-1 lz4 frame ends before the last record"},
 		{independent, "t-0 0@0"},
 	} {
 		b := []byte(strings.Replace(string(good), independent, row.header, 1))

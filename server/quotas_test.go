@@ -41,7 +41,7 @@ func (c *client) setQuota(version int16, entity, key string, value float64) stri
 	}
 	req.Entries = append(req.Entries, e)
 	got := do(c, req).Entries[0]
-	return fmt.Sprint(got.ErrorCode, " ", orNull(got.ErrorMessage))
+	return fmt.Sprint(codeName(got.ErrorCode), " ", orNull(got.ErrorMessage))
 }
 
 // describeQuotas queries quotas with a filter such as "user=anna", "user=<default>" or "user=*".
@@ -72,7 +72,7 @@ func (c *client) describeQuotas(version int16, strict bool, filter string) strin
 		if resp.Entries != nil {
 			c.t.Errorf("%s: entries despite an error", filter)
 		}
-		return fmt.Sprint(resp.ErrorCode, " ", orNull(resp.ErrorMessage))
+		return fmt.Sprint(codeName(resp.ErrorCode), " ", orNull(resp.ErrorMessage))
 	}
 	if resp.Entries == nil || orNull(resp.ErrorMessage) != "" {
 		c.t.Errorf("%s: null entries, or message %s", filter, orNull(resp.ErrorMessage))
@@ -112,7 +112,7 @@ func TestClientQuotas(t *testing.T) {
 		t.Fatal(got)
 	}
 	equal(t, "response", c.setQuota(1, "ip=127.0.0.1", "connection_creation_rate", 1.5),
-		"42 connection_creation_rate cannot be a fractional value.")
+		"INVALID_REQUEST connection_creation_rate cannot be a fractional value.")
 	c.setQuota(1, "user=anna", "request_percentage", 12.5)
 	for _, row := range []struct{ filter, loose, strict string }{
 		{"user=anna", "client-id=c,user=anna:consumer_byte_rate=5 " +
@@ -129,20 +129,24 @@ func TestClientQuotas(t *testing.T) {
 		{"ip=*", "ip=127.0.0.1:connection_creation_rate=7",
 			"ip=127.0.0.1:connection_creation_rate=7"},
 		{"user=nobody", "", ""},
-		{"ip=*,user=*", "42 Invalid entity filter component combination. IP filter component " +
-			"should not be used with user or clientId filter component.", ""},
-		{"user=*,user=*", "42 Entity type user cannot appear more than once in the filter.", ""},
-		{"group=*", "35 Unsupported entity type group", ""},
-		{"=*", "42 Invalid empty entity type.", ""},
-		{"user=?3", "42 Unknown match type 3", ""},
-		{"user=?0", "42 Request specified MATCH_TYPE_EXACT, but set match string to null.", ""},
+		{"ip=*,user=*",
+			"INVALID_REQUEST Invalid entity filter component combination. IP filter component " +
+				"should not be used with user or clientId filter component.", ""},
+		{"user=*,user=*",
+			"INVALID_REQUEST Entity type user cannot appear more than once in the filter.", ""},
+		{"group=*", "UNSUPPORTED_VERSION Unsupported entity type group", ""},
+		{"=*", "INVALID_REQUEST Invalid empty entity type.", ""},
+		{"user=?3", "INVALID_REQUEST Unknown match type 3", ""},
+		{"user=?0", "INVALID_REQUEST Request specified MATCH_TYPE_EXACT, but set match string " +
+			"to null.", ""},
 	} {
 		for version := range int16(2) {
 			if got := c.describeQuotas(version, false, row.filter); got != row.loose {
 				t.Errorf("v%d %s:\n got %s\nwant %s", version, row.filter, got, row.loose)
 			}
 			want := row.strict
-			if strings.HasPrefix(row.loose, "42") || strings.HasPrefix(row.loose, "35") {
+			if strings.HasPrefix(row.loose, "INVALID_REQUEST") ||
+				strings.HasPrefix(row.loose, "UNSUPPORTED_VERSION") {
 				want = row.loose
 			}
 			if got := c.describeQuotas(version, true, row.filter); got != want {

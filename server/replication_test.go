@@ -131,15 +131,17 @@ func TestFollowerNamesTheLeader(t *testing.T) {
 		follower := c.client(3)
 		produced := do(follower, produceRequest(10, "t", 0, -1, batch(t, 1, 10)))
 		p, b := produced.Topics[0].Partitions[0], produced.Brokers[0]
-		equal(t, "Produce", fmt.Sprintln(p.ErrorCode, p.CurrentLeader.LeaderID,
-			p.CurrentLeader.LeaderEpoch, b.NodeID, b.Host, b.Port), "6 2 1 2 127.0.0.2 9092\n")
+		equal(t, "Produce", fmt.Sprintln(codeName(p.ErrorCode), p.CurrentLeader.LeaderID,
+			p.CurrentLeader.LeaderEpoch, b.NodeID, b.Host, b.Port),
+			"NOT_LEADER_FOR_PARTITION 2 1 2 127.0.0.2 9092\n")
 		req := fetchRequest(16, "t", 0, 0)
 		req.Topics[0].TopicID = c.image().Topic("t").ID
 		req.Topics[0].Partitions[0].CurrentLeaderEpoch = 0
 		fetched := do(follower, req)
 		f, n := fetched.Topics[0].Partitions[0], fetched.Brokers[0]
-		equal(t, "Fetch", fmt.Sprintln(f.ErrorCode, f.CurrentLeader.LeaderID,
-			f.CurrentLeader.LeaderEpoch, n.NodeID, n.Host, n.Port), "74 2 1 2 127.0.0.2 9092\n")
+		equal(t, "Fetch", fmt.Sprintln(codeName(f.ErrorCode), f.CurrentLeader.LeaderID,
+			f.CurrentLeader.LeaderEpoch, n.NodeID, n.Host, n.Port),
+			"FENCED_LEADER_EPOCH 2 1 2 127.0.0.2 9092\n")
 	})
 }
 
@@ -165,21 +167,24 @@ func TestConsumerReadsFromTheFollowerInItsRack(t *testing.T) {
 			t.Errorf("the referral: %+v", p)
 		}
 		equal(t, "before version 11",
-			formatFetch(do(follower, fetchRequest(10, "t", 0, 0))), "t-0 6:0")
+			formatFetch(do(follower, fetchRequest(10, "t", 0, 0))),
+			"t-0 NOT_LEADER_FOR_PARTITION:0")
 	}, "replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector")
 }
 
 func TestFollowerListsOffsetsOnlyForDebugging(t *testing.T) {
 	withReplicatedTopic(t, func(t *testing.T, c *testCluster, leader *client) {
 		leader.produceAtOnce(-1, 0)
-		for replica, want := range map[int32]string{consumerID: "6 -1", debuggingID: "0 1"} {
+		for replica, want := range map[int32]string{consumerID: "NOT_LEADER_FOR_PARTITION -1",
+			debuggingID: "0 1"} {
 			p := do(c.client(2), &kmsg.ListOffsetsRequest{
 				Version: 2, ReplicaID: replica, Topics: []kmsg.ListOffsetsRequestTopic{{
 					Topic:      "t",
 					Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: -1}},
 				}},
 			}).Topics[0].Partitions[0]
-			equal(t, fmt.Sprint("replica ", replica), fmt.Sprint(p.ErrorCode, p.Offset), want)
+			equal(t, fmt.Sprint("replica ", replica), fmt.Sprint(codeName(p.ErrorCode), p.Offset),
+				want)
 		}
 	})
 }
@@ -193,14 +198,14 @@ func TestDeleteRecordsWaitsForLiveReplicas(t *testing.T) {
 					Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: offset}},
 				}},
 			}).Topics[0].Partitions[0]
-			return fmt.Sprint(p.ErrorCode, p.LowWatermark, c.replica(2).Offsets().Start)
+			return fmt.Sprint(codeName(p.ErrorCode), p.LowWatermark, c.replica(2).Offsets().Start)
 		}
 		for range 3 {
 			leader.produceAtOnce(-1, 0)
 		}
 		equal(t, "all replicas", deleteRecords(1), "0 1 1")
 		c.stall(3)
-		equal(t, "a stuck replica", deleteRecords(2), "7 -1 2")
+		equal(t, "a stuck replica", deleteRecords(2), "REQUEST_TIMED_OUT -1 2")
 		c.kill(3)
 		equal(t, "a dead replica", deleteRecords(-1), "0 3 3")
 	})

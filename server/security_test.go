@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -57,18 +58,20 @@ func TestACLsAreDisabled(t *testing.T) {
 			}
 			c := dial(t, s)
 			got := do(c, describe)
-			if got.ErrorCode != 54 ||
+			if got.ErrorCode != kerr.SecurityDisabled.Code ||
 				orNull(got.ErrorMessage) != "No Authorizer is configured on the broker" ||
 				len(got.Resources) > 0 {
 				t.Errorf("v%d describe: %+v", version, got)
 			}
 			created := do(c, create)
-			if len(created.Results) != 2 || created.Results[1].ErrorCode != 54 ||
+			if len(created.Results) != 2 ||
+				created.Results[1].ErrorCode != kerr.SecurityDisabled.Code ||
 				orNull(created.Results[1].ErrorMessage) != "No Authorizer is configured." {
 				t.Errorf("v%d create: %+v", version, created)
 			}
 			deleted := do(c, remove)
-			if len(deleted.Results) != 1 || deleted.Results[0].ErrorCode != 54 ||
+			if len(deleted.Results) != 1 ||
+				deleted.Results[0].ErrorCode != kerr.SecurityDisabled.Code ||
 				orNull(deleted.Results[0].ErrorMessage) != "No Authorizer is configured." {
 				t.Errorf("v%d delete: %+v", version, deleted)
 			}
@@ -82,7 +85,8 @@ func TestSASLAndTokensOnPlaintext(t *testing.T) {
 	for version := range int16(2) {
 		req := kmsg.NewPtrSASLHandshakeRequest()
 		req.Version, req.Mechanism = version, "PLAIN"
-		if got := do(c, req); got.ErrorCode != 34 || len(got.SupportedMechanisms) > 0 {
+		if got := do(c, req); got.ErrorCode != kerr.IllegalSaslState.Code ||
+			len(got.SupportedMechanisms) > 0 {
 			t.Errorf("handshake v%d: %+v", version, got)
 		}
 	}
@@ -90,7 +94,7 @@ func TestSASLAndTokensOnPlaintext(t *testing.T) {
 		req := kmsg.NewPtrSASLAuthenticateRequest()
 		req.Version, req.SASLAuthBytes = version, []byte("\x00u\x00p")
 		got := do(c, req)
-		if got.ErrorCode != 34 ||
+		if got.ErrorCode != kerr.IllegalSaslState.Code ||
 			orNull(got.ErrorMessage) !=
 				"SaslAuthenticate request received after successful authentication" ||
 			got.SessionLifetimeMillis != 0 {
@@ -107,13 +111,15 @@ func TestSASLAndTokensOnPlaintext(t *testing.T) {
 		if version == 3 {
 			owner = "anna"
 		}
-		if got.ErrorCode != 64 || got.PrincipalType != "User" || got.PrincipalName != owner ||
+		if got.ErrorCode != kerr.DelegationTokenRequestNotAllowed.Code ||
+			got.PrincipalType != "User" || got.PrincipalName != owner ||
 			got.IssueTimestamp != -1 || got.ExpiryTimestamp != -1 || got.MaxTimestamp != -1 {
 			t.Errorf("create v%d: %+v", version, got)
 		}
 		describe := kmsg.NewPtrDescribeDelegationTokenRequest()
 		describe.Version = version
-		if got := do(c, describe); got.ErrorCode != 64 || len(got.TokenDetails) > 0 {
+		if got := do(c, describe); got.ErrorCode != kerr.DelegationTokenRequestNotAllowed.Code ||
+			len(got.TokenDetails) > 0 {
 			t.Errorf("describe v%d: %+v", version, got)
 		}
 		if version == 3 {
@@ -121,12 +127,14 @@ func TestSASLAndTokensOnPlaintext(t *testing.T) {
 		}
 		renew := kmsg.NewPtrRenewDelegationTokenRequest()
 		renew.Version = version
-		if got := do(c, renew); got.ErrorCode != 64 || got.ExpiryTimestamp != -1 {
+		if got := do(c, renew); got.ErrorCode != kerr.DelegationTokenRequestNotAllowed.Code ||
+			got.ExpiryTimestamp != -1 {
 			t.Errorf("renew v%d: %+v", version, got)
 		}
 		expire := kmsg.NewPtrExpireDelegationTokenRequest()
 		expire.Version = version
-		if got := do(c, expire); got.ErrorCode != 64 || got.ExpiryTimestamp != -1 {
+		if got := do(c, expire); got.ErrorCode != kerr.DelegationTokenRequestNotAllowed.Code ||
+			got.ExpiryTimestamp != -1 {
 			t.Errorf("expire v%d: %+v", version, got)
 		}
 	}
@@ -145,7 +153,7 @@ func TestScramCredentials(t *testing.T) {
 		}
 		var rows []string
 		for _, r := range resp.Results {
-			row := fmt.Sprintf("%s %d %q", r.User, r.ErrorCode, orNull(r.ErrorMessage))
+			row := fmt.Sprintf("%s %v %q", r.User, codeName(r.ErrorCode), orNull(r.ErrorMessage))
 			for _, i := range r.CredentialInfos {
 				row += fmt.Sprintf(" %d/%d", i.Mechanism, i.Iterations)
 			}
@@ -168,7 +176,7 @@ func TestScramCredentials(t *testing.T) {
 			}
 		}
 		r := do(c, req).Results[0]
-		return fmt.Sprintf("%s %d %s", r.User, r.ErrorCode, orNull(r.ErrorMessage))
+		return fmt.Sprintf("%s %v %s", r.User, codeName(r.ErrorCode), orNull(r.ErrorMessage))
 	}
 	if got := describe(); got != "" {
 		t.Error(got)
@@ -181,10 +189,11 @@ func TestScramCredentials(t *testing.T) {
 	}{
 		{"bert", 1, 4096, "bert 0 null"}, {"anna", 2, 8192, "anna 0 null"},
 		{"anna", 1, 9000, "anna 0 null"},
-		{"anna", 1, 4095, "anna 93 Too few iterations"},
-		{"anna", 3, 4096, "anna 33 Unknown SCRAM mechanism"},
-		{"", 1, 4096, " 93 Username must not be empty"},
-		{"carl", 1, 0, "carl 91 Attempt to delete a user credential that does not exist"},
+		{"anna", 1, 4095, "anna UNACCEPTABLE_CREDENTIAL Too few iterations"},
+		{"anna", 3, 4096, "anna UNSUPPORTED_SASL_MECHANISM Unknown SCRAM mechanism"},
+		{"", 1, 4096, " UNACCEPTABLE_CREDENTIAL Username must not be empty"},
+		{"carl", 1, 0,
+			"carl RESOURCE_NOT_FOUND Attempt to delete a user credential that does not exist"},
 	} {
 		if got := alter(row.user, row.mechanism, row.iterations); got != row.want {
 			t.Errorf("%+v: %s", row, got)
@@ -194,8 +203,9 @@ func TestScramCredentials(t *testing.T) {
 		t.Error(got)
 	}
 	got := describe("carl", "bert", "anna", "bert")
-	if got != `carl 91 "Attempt to describe a user credential that does not exist: carl"; `+
-		`bert 92 "Cannot describe SCRAM credentials for the same user twice `+
+	if got != `carl RESOURCE_NOT_FOUND "Attempt to describe a user credential that does not `+
+		`exist: carl"; `+
+		`bert DUPLICATE_RESOURCE "Cannot describe SCRAM credentials for the same user twice `+
 		`in a single request: bert"; anna 0 "" 1/9000 2/8192` {
 		t.Error(got)
 	}

@@ -84,7 +84,7 @@ func (q *queue) counts() string {
 	if c, ok := protocol.QueueCountsOf(&p); ok {
 		return fmt.Sprintf("%+v", c)
 	}
-	return fmt.Sprint("error ", p.ErrorCode)
+	return fmt.Sprint("error ", codeName(p.ErrorCode))
 }
 
 // A shareMember is a member with its own connection. It uses partition 0 unless a request is
@@ -135,10 +135,10 @@ func (m *shareMember) ack(acks string, edits ...func(*kmsg.ShareAcknowledgeReque
 	}
 	resp := do(m.client, req)
 	if resp.ErrorCode != 0 {
-		return fmt.Sprint("error ", resp.ErrorCode)
+		return fmt.Sprint("error ", codeName(resp.ErrorCode))
 	}
 	p := resp.Topics[0].Partitions[0]
-	out := fmt.Sprint(p.ErrorCode)
+	out := codeNames(p.ErrorCode)
 	for _, n := range resp.NodeEndpoints {
 		out += fmt.Sprintf(" leader %d at %s", p.CurrentLeader.LeaderID, n.Host)
 	}
@@ -199,14 +199,15 @@ func (m *shareMember) fetch(edits ...shareEdit) string { return m.poll(edits...)
 // counts, and in brackets the offsets of its batches.
 func formatShareFetch(resp *kmsg.ShareFetchResponse) string {
 	if resp.ErrorCode != 0 {
-		return fmt.Sprint("error ", resp.ErrorCode)
+		return fmt.Sprint("error ", codeName(resp.ErrorCode))
 	}
 	var rows []string
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			row := fmt.Sprint("p", p.Partition)
 			if p.ErrorCode != 0 || p.AcknowledgeErrorCode != 0 {
-				row += fmt.Sprintf(" errors %d/%d", p.ErrorCode, p.AcknowledgeErrorCode)
+				row += fmt.Sprintf(" errors %v/%v", codeName(p.ErrorCode),
+					codeName(p.AcknowledgeErrorCode))
 			}
 			for _, n := range resp.NodeEndpoints {
 				row += fmt.Sprintf(" leader %d at %s", p.CurrentLeader.LeaderID, n.Host)

@@ -19,20 +19,20 @@ func TestShareSessionEpochs(t *testing.T) {
 	queueTest(t, nil, func(q *queue) {
 		q.fill(4)
 		m := q.member("m")
-		q.is(m.ack(""), "error 123")
-		q.is(m.ack(""), "error 122")
+		q.is(m.ack(""), "error INVALID_SHARE_SESSION_EPOCH")
+		q.is(m.ack(""), "error SHARE_SESSION_NOT_FOUND")
 		q.is(m.at(0).fetch(), "p0 0-3x1 [0-3]")
 		q.is(m.ack(""), "0")
-		q.is(m.at(1).ack(""), "error 123")
-		q.is(m.at(5).fetch(), "error 123")
-		q.is(m.at(0).fetch(withAcks("0-0:1")), "error 42")
+		q.is(m.at(1).ack(""), "error INVALID_SHARE_SESSION_EPOCH")
+		q.is(m.at(5).fetch(), "error INVALID_SHARE_SESSION_EPOCH")
+		q.is(m.at(0).fetch(withAcks("0-0:1")), "error INVALID_REQUEST")
 		q.is(m.at(2).ack("0-0:1"), "0")
 		// A session that is opened again keeps its locks.
 		q.is(m.at(0).fetch(), "p0")
 		q.is(m.ack("1-1:1"), "0")
 		q.is(m.at(-1).fetch(withAcks("2-2:1")), "p0")
-		q.is(m.at(3).ack(""), "error 122")
-		q.is(m.at(-1).fetch(), "error 122")
+		q.is(m.at(3).ack(""), "error SHARE_SESSION_NOT_FOUND")
+		q.is(m.at(-1).fetch(), "error SHARE_SESSION_NOT_FOUND")
 		q.is(q.member("other").fetch(), "p0 3-3x2 [0-3]")
 	})
 }
@@ -52,7 +52,7 @@ func TestShareFetchRejectsMalformedRequests(t *testing.T) {
 				}
 			},
 		} {
-			q.is(q.member("m").fetch(edit), "error 42")
+			q.is(q.member("m").fetch(edit), "error INVALID_REQUEST")
 		}
 		q.is(q.member(strings.Repeat("é", 36)).fetch(), "p0")
 	})
@@ -64,11 +64,11 @@ func TestShareSessionsAreLimitedAndEndWithTheirConnection(t *testing.T) {
 		a, b := q.member("a"), q.member("b")
 		q.is(a.fetch(), "p0 0-3x1 [0-3]")
 		q.is(b.fetch(), "p0")
-		q.after(5*time.Second, q.member("c").poll(), "error 133")
+		q.after(5*time.Second, q.member("c").poll(), "error SHARE_SESSION_LIMIT_REACHED")
 		waiting := b.poll()
 		a.conn.Close()
 		q.after(0, waiting, "p0 0-3x2 [0-3]")
-		q.is(q.member("a").at(1).ack("0-3:1"), "error 122")
+		q.is(q.member("a").at(1).ack("0-3:1"), "error SHARE_SESSION_NOT_FOUND")
 		q.is(q.member("c").fetch(), "p0")
 	}, "group.share.max.share.sessions=2")
 }
@@ -79,13 +79,14 @@ func TestShareFetchListsWhatChanged(t *testing.T) {
 		m, stateless := q.member("m"), q.createTopic("u", 3)
 		q.is(m.fetch(withRecords(0)), "")
 		q.is(m.at(0).fetch(withPartition(q.id, 1), withPartition(q.id, 7),
-			withPartition([16]byte{9}, 8)), "p0 0-1x1 [0-1], p1, p7 errors 3/0, p8 errors 100/0")
+			withPartition([16]byte{9}, 8)), "p0 0-1x1 [0-1], p1, p7 errors "+
+			"UNKNOWN_TOPIC_OR_PARTITION/0, p8 errors UNKNOWN_TOPIC_ID/0")
 		q.after(5*time.Second, m.poll(withPartition(stateless, 2), func(r *kmsg.ShareFetchRequest) {
 			r.ForgottenTopicsData = []kmsg.ShareFetchRequestForgottenTopicsData{
 				{TopicID: q.id, Partitions: []int32{0, 7}},
 				{TopicID: [16]byte{9}, Partitions: []int32{8}},
 			}
-		}), "p2 errors 42/0")
+		}), "p2 errors INVALID_REQUEST/0")
 		q.is(m.ack("0-1:1"), "0")
 		q.id = stateless
 		q.initialize(2, 1, 0)
@@ -141,10 +142,10 @@ func TestShareFetchWaitsForRecords(t *testing.T) {
 		q.is(b.ack("1-1:1"), "0")
 
 		time.Sleep(10 * time.Second)
-		q.is(a.ack("0-0:4"), "42")
+		q.is(a.ack("0-0:4"), "INVALID_REQUEST")
 		q.is(a.ack("0-0:4", func(r *kmsg.ShareAcknowledgeRequest) { r.IsRenewAck = true }), "0")
 		q.after(15*time.Second, b.poll(withWait(30000)), "p0 0-0x2 [0-1]")
-		q.is(a.ack("0-0:1"), "121")
+		q.is(a.ack("0-0:1"), "INVALID_RECORD_STATE")
 
 		withMinBytes := func(r *kmsg.ShareFetchRequest) { r.MinBytes = 1000 }
 		q.fill(1)
@@ -156,8 +157,8 @@ func TestShareFetchWaitsForRecords(t *testing.T) {
 		waiting = a.poll()
 		do(q.client,
 			&kmsg.DeleteTopicsRequest{Version: 5, TimeoutMillis: 1000, TopicNames: []string{"t"}})
-		q.after(0, waiting, "p0 errors 3/0")
-		q.is(a.fetch(), "p0 errors 100/0")
+		q.after(0, waiting, "p0 errors UNKNOWN_TOPIC_OR_PARTITION/0")
+		q.is(a.fetch(), "p0 errors UNKNOWN_TOPIC_ID/0")
 	})
 }
 
@@ -171,8 +172,8 @@ func TestShareFetchRenewsWithoutFetching(t *testing.T) {
 		}
 		q.is(m.fetch(withAcks("0-1:41"), renew), "p0")
 		q.configure("share.renew.acknowledge.enable=false")
-		q.is(m.fetch(withAcks("0-0:4"), renew), "p0 errors 0/121")
-		q.is(m.fetch(withAcks("1-0:1")), "p0 errors 0/42 2-3x1 [2-3]")
+		q.is(m.fetch(withAcks("0-0:4"), renew), "p0 errors 0/INVALID_RECORD_STATE")
+		q.is(m.fetch(withAcks("1-0:1")), "p0 errors 0/INVALID_REQUEST 2-3x1 [2-3]")
 	})
 }
 
@@ -209,7 +210,7 @@ func TestShareStartFollowsTheLogAndTheStoredState(t *testing.T) {
 		q.is(m.ack("0-3:1"), "0")
 		// New offsets fence the partition in memory.
 		q.initialize(0, 2, 7)
-		q.is(m.ack("6-7:1"), "6 leader 1 at pipe")
+		q.is(m.ack("6-7:1"), "NOT_LEADER_FOR_PARTITION leader 1 at pipe")
 		q.is(m.fetch(), "p0 7-7x1 [4-7]")
 	})
 }
@@ -317,9 +318,9 @@ func TestShareVersionSwitchesDeliveryOff(t *testing.T) {
 		level(1, 2)
 		q.is(m.ack("0-0:3")+deadLetters(q.client, "dlq.g"), "0")
 		level(0, 2)
-		q.is(m.fetch()+", "+m.ack(""), "error 35, error 35")
+		q.is(m.fetch()+", "+m.ack(""), "error UNSUPPORTED_VERSION, error UNSUPPORTED_VERSION")
 		level(2, 1)
-		q.is(m.at(2).ack(""), "error 122")
+		q.is(m.at(2).ack(""), "error SHARE_SESSION_NOT_FOUND")
 		q.is(m.at(0).fetch(), "p0 1-1x2 [0-1]")
 	})
 }
@@ -336,8 +337,8 @@ func TestSharePartitionMovesWithItsLeader(t *testing.T) {
 		q.fill(12)
 		a := &shareMember{client: c.client(1), id: id, name: "a"}
 		b := &shareMember{c.client(2), id, "b", 0}
-		q.after(0, b.poll(), "p0 errors 6/0 leader 1 at 127.0.0.1")
-		q.is(b.ack("0-0:1"), "6 leader 1 at 127.0.0.1")
+		q.after(0, b.poll(), "p0 errors NOT_LEADER_FOR_PARTITION/0 leader 1 at 127.0.0.1")
+		q.is(b.ack("0-0:1"), "NOT_LEADER_FOR_PARTITION leader 1 at 127.0.0.1")
 		q.is(a.fetch(), "p0 0-11x1 [0-11]")
 		q.is(a.ack("0-1:1 4-5:2 6-6:3"), "0")
 		time.Sleep(time.Second)
@@ -347,7 +348,7 @@ func TestSharePartitionMovesWithItsLeader(t *testing.T) {
 		c.isolate(1)
 		c.await("a new leader", func() bool { return c.partition("t", 0).Leader == 2 })
 		q.is(b.fetch(withWait(30000)), "p0 2-3x1 4-5x2 7-11x1 [0-11]")
-		q.is(a.ack("2-3:1"), "15")
+		q.is(a.ack("2-3:1"), "COORDINATOR_NOT_AVAILABLE")
 		q.is(deadLetters(c.client(3), "dlq.g"), letter)
 		c.heal(1)
 	})
@@ -395,15 +396,15 @@ func TestQueueCountsNeedTheRightToDescribe(t *testing.T) {
 	grant(t, s, security.Anonymous, kmsg.ACLOperationCreate, "t")
 	m := &shareMember{client: dial(t, s), name: "m"}
 	m.id = m.createTopic("t", 1)
-	equal(t, "no right", m.ack("", protocol.AskQueueCounts), "error 30")
+	equal(t, "no right", m.ack("", protocol.AskQueueCounts), "error GROUP_AUTHORIZATION_FAILED")
 	acl := topicACL(security.Anonymous, kmsg.ACLOperationDescribe, "g")
 	acl.ResourceType = kmsg.ACLResourceTypeGroup
 	s.Request(t.Context(),
 		&kmsg.CreateACLsRequest{Version: 3, Creations: []kmsg.CreateACLsRequestCreation{acl}})
-	equal(t, "the group", m.ack("", protocol.AskQueueCounts), "29")
+	equal(t, "the group", m.ack("", protocol.AskQueueCounts), "TOPIC_AUTHORIZATION_FAILED")
 	grant(t, s, security.Anonymous, kmsg.ACLOperationDescribe, "t")
-	equal(t, "both, but no state", m.ack("", protocol.AskQueueCounts), "42")
-	equal(t, "no query", m.ack("0-0:1"), "error 30")
+	equal(t, "both, but no state", m.ack("", protocol.AskQueueCounts), "INVALID_REQUEST")
+	equal(t, "no query", m.ack("0-0:1"), "error GROUP_AUTHORIZATION_FAILED")
 }
 
 // Members come and go, so the share partition is dropped and loaded while others fetch.

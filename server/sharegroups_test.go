@@ -39,14 +39,14 @@ func (c *client) shareOffsets() string {
 		Version: 1, Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: "g"}},
 	}).Groups[0]
 	if g.ErrorCode != 0 {
-		return fmt.Sprint("!", g.ErrorCode)
+		return fmt.Sprint("!", codeName(g.ErrorCode))
 	}
 	var rows []string
 	for _, t := range g.Topics {
 		for _, p := range t.Partitions {
 			row := fmt.Sprintf("%s/%d=%d+%d", t.Topic, p.Partition, p.StartOffset, p.Lag)
 			if p.ErrorCode != 0 {
-				row = fmt.Sprintf("%s/%d!%d", t.Topic, p.Partition, p.ErrorCode)
+				row = fmt.Sprintf("%s/%d!%v", t.Topic, p.Partition, codeName(p.ErrorCode))
 			}
 			rows = append(rows, row)
 		}
@@ -65,10 +65,10 @@ func (c *client) alterShareOffsets(offsets ...int64) string {
 	resp := do(c, &kmsg.AlterShareGroupOffsetsRequest{
 		GroupID: "g", Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{t},
 	})
-	codes := []int16{resp.ErrorCode}
+	codes := []codeName{codeName(resp.ErrorCode)}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			codes = append(codes, p.ErrorCode)
+			codes = append(codes, codeName(p.ErrorCode))
 		}
 	}
 	return fmt.Sprint(codes)
@@ -209,7 +209,8 @@ func TestShareGroupSurvivesEveryNode(t *testing.T) {
 		deleted := do(client, &kmsg.DeleteGroupsRequest{Groups: []string{"g"}}).Groups[0]
 		s, err := c.nodes[1].coordinators.persister.Summary(t.Context(),
 			sharecoordinator.Key{Group: "g", TopicID: id, Partition: 2})
-		equal(t, "deleted", fmt.Sprint(deleted.ErrorCode, s.StartOffset, err), "0 -1 <nil>")
+		equal(t, "deleted", fmt.Sprint(codeName(deleted.ErrorCode), s.StartOffset, err),
+			"0 -1 <nil>")
 	})
 }
 
@@ -246,7 +247,8 @@ func TestShareStateLog(t *testing.T) {
 		c.findCoordinator()
 		equal(t, "restarted", c.shareOffsets(), "t/0=3+-3 t/1=0+0")
 		produced := do(c, produceRequest(9, shareStateTopic, 0, -1, batch(t, 1, 1)))
-		equal(t, "Produce", fmt.Sprint(produced.Topics[0].Partitions[0].ErrorCode), "17")
+		equal(t, "Produce", codeNames(produced.Topics[0].Partitions[0].ErrorCode),
+			"INVALID_TOPIC_EXCEPTION")
 		do(c, &kmsg.DeleteTopicsRequest{Version: 5, TopicNames: []string{"t"}, TimeoutMillis: 1000})
 		equal(t, "with tombstones", span(), "6 10")
 		c.createTopic("t", 2)
@@ -269,12 +271,14 @@ func TestShareGroupsNeedTheirFeature(t *testing.T) {
 			t.Fatalf("%+v", resp)
 		}
 	}
-	equal(t, "alter", c.alterShareOffsets(0, 0), "[0 0 3]")
+	equal(t, "alter", c.alterShareOffsets(0, 0), "[0 0 UNKNOWN_TOPIC_OR_PARTITION]")
 	setLevel(0)
 	described := do(c, &kmsg.ShareGroupDescribeRequest{Version: 1, GroupIDs: []string{"g"}})
 	deleted := do(c, &kmsg.DeleteShareGroupOffsetsRequest{GroupID: "g"})
-	equal(t, "disabled", fmt.Sprintln(c.shareHeartbeat(0).ErrorCode, described.Groups[0].ErrorCode,
-		c.shareOffsets(), c.alterShareOffsets(1), deleted.ErrorCode), "35 35 !35 [35] 35\n")
+	equal(t, "disabled", fmt.Sprintln(codeName(c.shareHeartbeat(0).ErrorCode),
+		codeName(described.Groups[0].ErrorCode),
+		c.shareOffsets(), c.alterShareOffsets(1), codeName(deleted.ErrorCode)),
+		fmt.Sprintf("%s %[1]s !%[1]s [%[1]s] %[1]s\n", "UNSUPPORTED_VERSION"))
 	setLevel(1)
 	equal(t, "enabled", c.shareOffsets(), "t/0=0+0")
 	missing := do(c, &kmsg.DescribeShareGroupOffsetsRequest{
@@ -284,5 +288,6 @@ func TestShareGroupsNeedTheirFeature(t *testing.T) {
 			},
 		}},
 	}).Groups[0].Topics[0].Partitions[0]
-	equal(t, "missing partition", fmt.Sprint(missing.ErrorCode, missing.StartOffset), "3 -1")
+	equal(t, "missing partition", fmt.Sprint(codeName(missing.ErrorCode), missing.StartOffset),
+		"UNKNOWN_TOPIC_OR_PARTITION -1")
 }

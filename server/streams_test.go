@@ -186,7 +186,8 @@ func TestRepeatedStreamsGroupIsMeasuredOnce(t *testing.T) {
 	names := slices.Repeat([]string{routedID}, 4000)
 	groups := do(c, &kmsg.StreamsGroupDescribeRequest{Groups: names}).Groups
 	runtime.ReadMemStats(&after)
-	equal(t, "errors", fmt.Sprint(groups[1].ErrorCode, groups[len(names)-1].ErrorCode), "0 42")
+	equal(t, "errors", codeNames(groups[1].ErrorCode,
+		groups[len(names)-1].ErrorCode), "0 INVALID_REQUEST")
 	if n := after.TotalAlloc - before.TotalAlloc; n > 1<<30 {
 		t.Errorf("allocated %d MiB", n>>20)
 	}

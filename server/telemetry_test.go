@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/protocol"
@@ -62,21 +63,18 @@ func TestTelemetryWithoutSubscriptions(t *testing.T) {
 	got := []int16{
 		again(a), c.pushCode(a, sub+1, false, 0, garbage), c.pushCode(a, sub, false, 0, garbage),
 	}
-	if want := []int16{89, 117, 89}; !slices.Equal(got, want) {
-		t.Errorf("wrong subscription: %v", got)
-	}
+	equal(t, "wrong subscription", codeNames(got...),
+		"THROTTLING_QUOTA_EXCEEDED UNKNOWN_SUBSCRIPTION_ID THROTTLING_QUOTA_EXCEEDED")
 	a, sub = get()
 	c.pushCode(a, sub+1, false, 0, garbage)
-	if got := []int16{again(a), again(a)}; !slices.Equal(got, []int16{0, 89}) {
-		t.Errorf("subscribing after a wrong subscription: %v", got)
-	}
+	equal(t, "subscribing after a wrong subscription", codeNames(again(a), again(a)),
+		"0 THROTTLING_QUOTA_EXCEEDED")
 	a, sub = get()
 	got = []int16{c.pushCode(a, sub, false, 0, garbage), c.pushCode(a, sub, false, 0, garbage),
 		c.pushCode(a, sub, true, 0, garbage),
 		c.pushCode(a, sub, false, 0, garbage), c.pushCode(a, sub, true, 0, garbage), again(a)}
-	if want := []int16{0, 89, 0, 42, 0, 89}; !slices.Equal(got, want) {
-		t.Errorf("the last push: %v", got)
-	}
+	equal(t, "the last push", codeNames(got...),
+		"0 THROTTLING_QUOTA_EXCEEDED 0 INVALID_REQUEST 0 THROTTLING_QUOTA_EXCEEDED")
 	a, sub = get()
 	got = []int16{c.pushCode(a, sub, false, 9, garbage)}
 	a, sub = get()
@@ -90,10 +88,11 @@ func TestTelemetryWithoutSubscriptions(t *testing.T) {
 	a, sub = get()
 	got = append(got, c.pushCode(a, sub, false, 1, []byte{}))
 	got = append(got, c.pushCode(100, 0, false, 0, nil), c.pushCode(101, 0, true, 0, nil))
-	if want := []int16{76, 76, 118, 0, 87, 0, 117, 117}; !slices.Equal(got, want) {
-		t.Errorf("invalid pushes: %v", got)
-	}
-	for last, want := range map[byte]int16{0: 42, 1: 42, 99: 42, 100: 117} {
+	equal(t, "invalid pushes", codeNames(got...), "UNSUPPORTED_COMPRESSION_TYPE "+
+		"UNSUPPORTED_COMPRESSION_TYPE TELEMETRY_TOO_LARGE 0 INVALID_RECORD 0 "+
+		"UNKNOWN_SUBSCRIPTION_ID UNKNOWN_SUBSCRIPTION_ID")
+	invalid, unknown := kerr.InvalidRequest.Code, kerr.UnknownSubscriptionID.Code
+	for last, want := range map[byte]int16{0: invalid, 1: invalid, 99: invalid, 100: unknown} {
 		req := kmsg.NewPtrPushTelemetryRequest()
 		req.ClientInstanceID[15] = last
 		if got := do(c, req).ErrorCode; got != want {
@@ -114,7 +113,8 @@ func TestTelemetrySubscriptions(t *testing.T) {
 	}
 	wanted := func(id byte) string {
 		resp := do(c, subscribeRequest(id))
-		return fmt.Sprint(resp.ErrorCode, " ", resp.PushIntervalMillis, " ", resp.RequestedMetrics)
+		return fmt.Sprint(codeName(resp.ErrorCode), " ", resp.PushIntervalMillis, " ",
+			resp.RequestedMetrics)
 	}
 	c.alter(metricsResource, "a", "interval.ms=1000")
 	if listed() {

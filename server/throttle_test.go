@@ -104,13 +104,14 @@ func TestMutationQuota(t *testing.T) {
 					Topic: name, NumPartitions: 3, ReplicationFactor: 1,
 				})
 			}
-			resp, codes := do(c, req), []int16(nil)
+			resp, codes := do(c, req), []codeName(nil)
 			for _, topic := range resp.Topics {
-				codes = append(codes, topic.ErrorCode)
+				codes = append(codes, codeName(topic.ErrorCode))
 			}
 			return fmt.Sprint(codes, resp.ThrottleMillis, c.muted())
 		}
-		equal(t, "strict", create(6, "a", "b", "t"), "[0 89 36] 1000 1000")
+		equal(t, "strict", create(6, "a", "b", "t"),
+			"[0 THROTTLING_QUOTA_EXCEEDED TOPIC_ALREADY_EXISTS] 1000 1000")
 		equal(t, "permissive", create(5, "a", "b"), "[0 0] 24000 24000")
 		equal(t, "overdraft", create(7, "a"), "[0] 0 0")
 
@@ -122,18 +123,20 @@ func TestMutationQuota(t *testing.T) {
 			do(c, lookup)
 			synctest.Wait()
 			defer synctest.Wait()
-			return fmt.Sprint(do(c, lookup).Topics[0].ErrorCode)
+			return codeNames(do(c, lookup).Topics[0].ErrorCode)
 		}
-		equal(t, "automatic creation", autoCreate(), "3")
+		equal(t, "automatic creation", autoCreate(), "UNKNOWN_TOPIC_OR_PARTITION")
 		grown := do(c, &kmsg.CreatePartitionsRequest{
 			Version: 3, TimeoutMillis: 1000,
 			Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "t", Count: 3}},
 		})
-		equal(t, "grow", fmt.Sprint(grown.Topics[0].ErrorCode, grown.ThrottleMillis), "89 12000")
+		equal(t, "grow", fmt.Sprint(codeName(grown.Topics[0].ErrorCode), grown.ThrottleMillis),
+			"THROTTLING_QUOTA_EXCEEDED 12000")
 		gone := do(other, &kmsg.DeleteTopicsRequest{
 			Version: 5, TimeoutMillis: 1000, TopicNames: []string{"t"},
 		})
-		equal(t, "delete", fmt.Sprint(gone.Topics[0].ErrorCode, gone.ThrottleMillis), "89 12000")
+		equal(t, "delete", fmt.Sprint(codeName(gone.Topics[0].ErrorCode), gone.ThrottleMillis),
+			"THROTTLING_QUOTA_EXCEEDED 12000")
 		equal(t, "automatic creation after the pause", autoCreate(), "0")
 	})
 }

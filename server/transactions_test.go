@@ -100,13 +100,15 @@ func (c txnClient) add(
 	var rows []string
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			rows = append(rows, fmt.Sprintf("%s-%d=%d", t.Topic, p.Partition, p.ErrorCode))
+			rows = append(rows,
+				fmt.Sprintf("%s-%d=%v", t.Topic, p.Partition, codeName(p.ErrorCode)))
 		}
 	}
 	for _, txn := range resp.Transactions {
 		for _, t := range txn.Topics {
 			for _, p := range t.Partitions {
-				rows = append(rows, fmt.Sprintf("%s-%d=%d", t.Topic, p.Partition, p.ErrorCode))
+				rows = append(rows,
+					fmt.Sprintf("%s-%d=%v", t.Topic, p.Partition, codeName(p.ErrorCode)))
 			}
 		}
 	}
@@ -139,7 +141,8 @@ func (c txnClient) describe(id string) string {
 	req := kmsg.NewPtrDescribeTransactionsRequest()
 	req.TransactionalIDs = []string{id}
 	row := do(c.client, req).TransactionStates[0]
-	text := fmt.Sprintf("%d %s %d/%d", row.ErrorCode, row.State, row.ProducerID, row.ProducerEpoch)
+	text := fmt.Sprintf("%v %s %d/%d", codeName(row.ErrorCode), row.State, row.ProducerID,
+		row.ProducerEpoch)
 	for _, t := range row.Topics {
 		text += fmt.Sprintf(" %s%v", t.Topic, t.Partitions)
 	}
@@ -151,9 +154,9 @@ func TestTransactionsOfBothProtocols(t *testing.T) {
 	_, c := startTxns(t)
 	p := c.mustInit("a")
 	for version, want := range map[int16]string{
-		9:  "t-0 48@-1 Partition was not added to the transaction",
-		10: "t-0 48@-1 Partition was not added to the transaction",
-		11: "t-0 120@-1",
+		9:  "t-0 INVALID_TXN_STATE@-1 Partition was not added to the transaction",
+		10: "t-0 INVALID_TXN_STATE@-1 Partition was not added to the transaction",
+		11: "t-0 TRANSACTION_ABORTABLE@-1",
 	} {
 		if got := c.write(version, "a", p, 0, 0); got != want {
 			t.Errorf("v%d: %s", version, got)
@@ -181,7 +184,7 @@ func TestTransactionsOfBothProtocols(t *testing.T) {
 	if code != 0 || next.Epoch != 1 {
 		t.Error(code, next)
 	}
-	if got := c.write(12, "a", p, 0, 2); got != "t-0 47@-1" {
+	if got := c.write(12, "a", p, 0, 2); got != "t-0 INVALID_PRODUCER_EPOCH@-1" {
 		t.Error(got)
 	}
 	if got, want := c.describe("a"), fmt.Sprintf("0 CompleteAbort %d/1", p.ID); got != want {
@@ -195,37 +198,34 @@ func TestFencedCodes(t *testing.T) {
 	old := c.mustInit("a")
 	c.mustInit("a")
 	c.mustInit("a")
+	initID := func(v int16) int16 { _, code := c.init(v, "a", old); return code }
+	endTxn := func(v int16) int16 { code, _ := c.end(v, "a", old, true); return code }
 	for _, row := range []struct {
 		name    string
 		version int16
 		want    int16
 		request func(version int16) int16
 	}{
-		{"InitProducerId", 3, 47, func(v int16) int16 {
-			_, code := c.init(v, "a", old)
-			return code
-		}},
-		{"InitProducerId", 4, 90, func(v int16) int16 {
-			_, code := c.init(v, "a", old)
-			return code
-		}},
-		{"EndTxn", 1, 47, func(v int16) int16 { code, _ := c.end(v, "a", old, true); return code }},
-		{"EndTxn", 2, 90, func(v int16) int16 { code, _ := c.end(v, "a", old, true); return code }},
-		{"EndTxn", 5, 90, func(v int16) int16 { code, _ := c.end(v, "a", old, true); return code }},
-		{"AddOffsetsToTxn", 1, 47, c.addOffsets(old)},
-		{"AddOffsetsToTxn", 2, 90, c.addOffsets(old)},
+		{"InitProducerId", 3, kerr.InvalidProducerEpoch.Code, initID},
+		{"InitProducerId", 4, kerr.ProducerFenced.Code, initID},
+		{"EndTxn", 1, kerr.InvalidProducerEpoch.Code, endTxn},
+		{"EndTxn", 2, kerr.ProducerFenced.Code, endTxn},
+		{"EndTxn", 5, kerr.ProducerFenced.Code, endTxn},
+		{"AddOffsetsToTxn", 1, kerr.InvalidProducerEpoch.Code, c.addOffsets(old)},
+		{"AddOffsetsToTxn", 2, kerr.ProducerFenced.Code, c.addOffsets(old)},
 	} {
 		if got := row.request(row.version); got != row.want {
 			t.Errorf("%s v%d: %d", row.name, row.version, got)
 		}
 	}
-	for version, want := range map[int16]string{1: "t-0=47", 2: "t-0=90", 5: "t-0=90"} {
+	for version, want := range map[int16]string{1: "t-0=INVALID_PRODUCER_EPOCH",
+		2: "t-0=PRODUCER_FENCED", 5: "t-0=PRODUCER_FENCED"} {
 		if got := c.add(version, "a", old, "t-0"); got != want {
 			t.Errorf("AddPartitionsToTxn v%d: %s", version, got)
 		}
 	}
 	for _, version := range []int16{9, 11, 12} {
-		if got := c.write(version, "a", old, 0, 0); got != "t-0 47@-1" {
+		if got := c.write(version, "a", old, 0, 0); got != "t-0 INVALID_PRODUCER_EPOCH@-1" {
 			t.Errorf("Produce v%d: %s", version, got)
 		}
 	}
@@ -251,10 +251,12 @@ func TestAddIsAllOrNothing(t *testing.T) {
 		partitions []string
 		want       string
 	}{
-		{3, []string{"t-0", "t-7"}, "t-0=55 t-7=3"},
-		{3, []string{"t-0", "nope-0"}, "nope-0=3 t-0=55"},
-		{3, []string{"t-0", "__consumer_offsets-0"}, "__consumer_offsets-0=29 t-0=55"},
-		{5, []string{"t-0", "t-7"}, "t-0=55 t-7=3"},
+		{3, []string{"t-0", "t-7"}, "t-0=OPERATION_NOT_ATTEMPTED t-7=UNKNOWN_TOPIC_OR_PARTITION"},
+		{3, []string{"t-0", "nope-0"},
+			"nope-0=UNKNOWN_TOPIC_OR_PARTITION t-0=OPERATION_NOT_ATTEMPTED"},
+		{3, []string{"t-0", "__consumer_offsets-0"},
+			"__consumer_offsets-0=TOPIC_AUTHORIZATION_FAILED t-0=OPERATION_NOT_ATTEMPTED"},
+		{5, []string{"t-0", "t-7"}, "t-0=OPERATION_NOT_ATTEMPTED t-7=UNKNOWN_TOPIC_OR_PARTITION"},
 	} {
 		if got := c.add(row.version, "a", p, row.partitions...); got != row.want {
 			t.Errorf("v%d %v: %s", row.version, row.partitions, got)
@@ -303,7 +305,7 @@ func testTransactionTimesOut(t *testing.T) {
 	if got := c.describe("a"); !strings.Contains(got, "CompleteAbort") {
 		t.Fatal(got)
 	}
-	if got := c.write(12, "a", p, 0, 1); got != "t-0 47@-1" {
+	if got := c.write(12, "a", p, 0, 1); got != "t-0 INVALID_PRODUCER_EPOCH@-1" {
 		t.Error(got)
 	}
 	if got, code := c.init(5, "a", p); code != 0 || got.Epoch != p.Epoch+1 {
@@ -343,7 +345,7 @@ func TestListTransactions(t *testing.T) {
 			rows = append(rows, row.TransactionalID)
 		}
 		slices.Sort(rows)
-		return fmt.Sprint(resp.ErrorCode, resp.UnknownStateFilters, rows)
+		return fmt.Sprint(codeName(resp.ErrorCode), resp.UnknownStateFilters, rows)
 	}
 	for _, row := range []struct {
 		req  kmsg.ListTransactionsRequest
@@ -363,7 +365,7 @@ func TestListTransactions(t *testing.T) {
 			TransactionalIDPattern: kmsg.StringPtr("")}, "0 [] [ab abc x]"},
 		{kmsg.ListTransactionsRequest{
 			Version: 2, DurationFilterMillis: -1, TransactionalIDPattern: kmsg.StringPtr("a)(b"),
-		}, "128 [] []"},
+		}, "INVALID_REGULAR_EXPRESSION [] []"},
 	} {
 		if got := list(row.req); got != row.want {
 			t.Errorf("%+v: %s, want %s", row.req, got, row.want)

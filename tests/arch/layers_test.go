@@ -256,3 +256,21 @@ func TestNewPackagesAreInternal(t *testing.T) {
 		}
 	}
 }
+
+func TestArchitectureMatchesTheTree(t *testing.T) {
+	data, err := os.ReadFile("../../ARCHITECTURE.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	wings := strings.Fields(strings.Split(string(data), "```")[1])
+	for dir := range layers {
+		if top, _, _ := strings.Cut(dir, "/"); !slices.Contains(wings, top) {
+			t.Errorf("%s is in none of the wings", top)
+		}
+	}
+	for _, name := range regexp.MustCompile("`(\\w+/[\\w/.]+)`").FindAllSubmatch(data, -1) {
+		if _, err := os.Stat("../../" + string(name[1])); err != nil {
+			t.Error(err)
+		}
+	}
+}

@@ -22,6 +22,7 @@ shells() { install zsh zsh && install fish fish; } # for the commands that are p
 
 step_test() { shells && limit 15m go test ./...; }
 step_exhaustive() { shells && limit 30m env ONCELOG_EXHAUSTIVE=1 go test -tags interop ./...; }
+step_manual() { limit 15m go test -count=1 -tags interop ./tests/docs; }
 step_compat() { limit 15m go test -C tests/compat -count=1 ./...; }
 
 # Debug information takes time to compile, and the reports do not need it. By default, every process

@@ -54,9 +54,7 @@
 //		}
 //	}
 //
-// The module oncelog cannot be downloaded by its path, so point your module at a clone:
-//
-//	go mod edit -replace oncelog=../oncelog && go mod tidy
+// Your module needs a replace directive for oncelog; see "Use the Go libraries" in docs/install.md.
 //
 // Start the program any number of times; the processes share the work. They connect to
 // $TOPOLOGY_BROKERS or localhost:9092, wait until the input exists, and read it from the start.

@@ -36,9 +36,9 @@ func TestManualShowsTestedCode(t *testing.T) {
 	code := excerpts(t, "example_test.go", all)[0] + excerpts(t, "example_run_test.go", all)[0]
 	code = indent.ReplaceAllString(code, "")
 	for path, pattern := range map[string]string{
-		"../README.md": fenced,
-		manualPage:     fenced,
-		"doc.go":       `(\n//\t(?:type|func) .*\n(?://\t.*\n|//\n)*)`,
+		"../docs/start.md": fenced,
+		manualPage:         fenced,
+		"doc.go":           `(\n//\t(?:type|func) .*\n(?://\t.*\n|//\n)*)`,
 	} {
 		for _, block := range excerpts(t, path, pattern) {
 			if !strings.Contains(code, indent.ReplaceAllString(block, "")) {

@@ -60,7 +60,7 @@ func TestManualReadmeCountsByKey(t *testing.T) {
 	t.Setenv("TOPOLOGY_BROKERS", listener.Addr().String())
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	site, err := readmeProgram(ctx)
+	site, err := tutorialProgram(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,6 @@
 package topology_test
 
-// This file holds the programs of README.md, docs/topologies.md and the package comment.
+// This file holds the programs of docs/start.md, docs/topologies.md and the package comment.
 
 import (
 	"cmp"
@@ -67,8 +67,8 @@ func main() {
 
 var _ = main // needs a broker, so it is only compiled
 
-// readmeProgram also returns its topology, so that a test can run it without a broker.
-func readmeProgram(ctx context.Context) (*topology.Topology, error) {
+// tutorialProgram also returns its topology, so that a test can run it without a broker.
+func tutorialProgram(ctx context.Context) (*topology.Topology, error) {
 	t := topology.New("site", topology.Options{})
 	clicks := topology.Topic[string]("clicks")
 	topology.Stage(t, "counts", clicks, topology.Whole,

@@ -9,24 +9,6 @@ import (
 	"testing"
 )
 
-// read returns a file, given its path from the root of the repository.
-func read(t *testing.T, name string) string {
-	t.Helper()
-	text, err := os.ReadFile(filepath.Join(root, name))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
-}
-
-// matches returns the first group of each match of pattern.
-func matches(pattern, text string) (groups []string) {
-	for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(text, -1) {
-		groups = append(groups, m[1])
-	}
-	return groups
-}
-
 // The first entry of the changelog is the version in the source. Each of the others has its commit
 // in the table of releases.
 func TestChangelogMatchesVersions(t *testing.T) {

@@ -174,7 +174,7 @@ func TestWaitingVoterIsAliveButNotReady(t *testing.T) {
 	await(url+"/metrics", "200 # HELP")
 }
 
-// The README's advice for running one node of such a file, also after it has waited for the others.
+// The manual's advice for running one node of such a file, also after it has waited for the others.
 func TestOneVoterMakesASingleNode(t *testing.T) {
 	takeTurn(t)
 	r := placeholders(t)

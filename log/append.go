@@ -3,13 +3,10 @@ package log
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"math"
-	"os"
 	"slices"
 	"time"
 
-	"oncelog/internal/vfs"
 	"oncelog/protocol"
 )
 
@@ -32,7 +29,7 @@ func (l *Log) Append(b protocol.Batch, now time.Time) (Appended, error) {
 // leading batches that belong in one segment with one system call, and returns their size. Segments
 // and indexes end up as if each batch had been appended alone.
 func (l *Log) AppendRun(run []byte, now time.Time) (done Appended, n int, err error) {
-	if err := l.writable(); err != nil {
+	if err := l.dir.writable(); err != nil {
 		return done, 0, err
 	}
 	hdr := protocol.Batch(run).Header()
@@ -47,7 +44,7 @@ func (l *Log) AppendRun(run []byte, now time.Time) (done Appended, n int, err er
 	if err := s.loadAppendState(); err != nil {
 		return done, 0, err
 	}
-	if l.shouldRoll(s, s.fillLevel(), &hdr, now) {
+	if s.shouldRoll(&l.settings, s.fillLevel(), &hdr, now) {
 		if s, err = l.roll(s, max(l.end.Load(), hdr.BaseOffset), now); err != nil {
 			return done, 0, err
 		}
@@ -55,7 +52,7 @@ func (l *Log) AppendRun(run []byte, now time.Time) (done Appended, n int, err er
 	}
 	e := s.extent()
 	done.Segment, done.Position = s.base, e.size
-	n, entries := s.measureRun(run, hdr, now)
+	n, entries := s.measureRun(&l.settings, run, hdr, now)
 	if err := s.reserveEntries(entries); err != nil {
 		return done, 0, err
 	}
@@ -78,14 +75,15 @@ func (l *Log) AppendRun(run []byte, now time.Time) (done Appended, n int, err er
 
 // measureRun returns the size of the leading batches of run that need no roll, and the number of
 // index entries to reserve for them. hdr is the header of the first batch, which always counts.
-func (s *segment) measureRun(run []byte, hdr protocol.BatchHeader, now time.Time) (n, entries int) {
-	l := s.log
+func (s *segment) measureRun(
+	cfg *Settings, run []byte, hdr protocol.BatchHeader, now time.Time,
+) (n, entries int) {
 	f, sinceEntry := s.fillLevel(), s.sinceEntry
 	if f.size == 0 {
 		f.firstTime = hdr.MaxTimestamp
 	}
 	for {
-		if sinceEntry > int64(l.settings.IndexIntervalBytes) {
+		if sinceEntry > int64(cfg.IndexIntervalBytes) {
 			// The time index may get no entry. Counting one only ends the run early.
 			entries, f.offsets, f.times, sinceEntry = entries+1, f.offsets+1, f.times+1, 0
 		}
@@ -95,7 +93,7 @@ func (s *segment) measureRun(run []byte, hdr protocol.BatchHeader, now time.Time
 		if n == len(run) || entries == maxTailEntries {
 			return n, entries
 		}
-		if hdr = protocol.Batch(run[n:]).Header(); l.shouldRoll(s, f, &hdr, now) {
+		if hdr = protocol.Batch(run[n:]).Header(); s.shouldRoll(cfg, f, &hdr, now) {
 			return n, entries
 		}
 	}
@@ -113,7 +111,7 @@ func (s *segment) write(b []byte, pos int64) error {
 		return nil
 	}
 	if cutErr := h.Truncate(pos); cutErr != nil {
-		return s.log.fail("truncation after a failed write", errors.Join(err, cutErr))
+		return s.dir.fail("truncation after a failed write", errors.Join(err, cutErr))
 	}
 	return err
 }
@@ -132,7 +130,9 @@ func (s *segment) fillLevel() fillLevel {
 // shouldRoll reports whether the batch needs a new segment when s is filled to f. It does if it
 // would exceed segment.bytes, the segment is too old, an index is full, or its last offset relative
 // to the segment's base overflows an int32. An empty segment rolls only for the last reason.
-func (l *Log) shouldRoll(s *segment, f fillLevel, hdr *protocol.BatchHeader, now time.Time) bool {
+func (s *segment) shouldRoll(
+	cfg *Settings, f fillLevel, hdr *protocol.BatchHeader, now time.Time,
+) bool {
 	if hdr.LastOffset()-s.base > math.MaxInt32 {
 		return true
 	}
@@ -144,16 +144,16 @@ func (l *Log) shouldRoll(s *segment, f fillLevel, hdr *protocol.BatchHeader, now
 	if f.firstTime < 0 {
 		age = now.UnixMilli() - s.created
 	}
-	indexBytes := int(l.settings.SegmentIndexBytes)
-	return f.size > int64(l.settings.SegmentBytes)-int64(hdr.Size) ||
-		age > l.settings.SegmentMs-s.jitter ||
+	indexBytes := int(cfg.SegmentIndexBytes)
+	return f.size > int64(cfg.SegmentBytes)-int64(hdr.Size) ||
+		age > cfg.SegmentMs-s.jitter ||
 		f.offsets >= indexBytes/offsetEntryLen || f.times >= indexBytes/timeEntryLen-1
 }
 
 // Roll starts a new segment at the end of the log, unless the active segment is empty. It returns
 // the base offset of the segment that is active afterwards.
 func (l *Log) Roll(now time.Time) (base int64, rolled bool, err error) {
-	if err := l.writable(); err != nil {
+	if err := l.dir.writable(); err != nil {
 		return 0, false, err
 	}
 	s := l.active()
@@ -188,8 +188,8 @@ func (l *Log) roll(old *segment, base int64, now time.Time) (*segment, error) {
 			return nil, err
 		}
 	}
-	s := newSegment(l, base, now.UnixMilli())
-	if err := l.createSegment(s); err != nil {
+	s := l.newSegment(base, now.UnixMilli())
+	if err := l.dir.createSegment(s); err != nil {
 		return nil, err
 	}
 	// A follower may append after an offset gap. The old segment extends to the new base, so its
@@ -199,25 +199,4 @@ func (l *Log) roll(old *segment, base int64, now time.Time) (*segment, error) {
 	old.publish(e)
 	l.updateSegments(func(segs []*segment) []*segment { return append(slices.Clip(segs), s) })
 	return s, nil
-}
-
-// createEmpty creates an empty .log. It reuses an existing empty file, which a failed roll can
-// leave.
-func createEmpty(fsys vfs.FS, name string) (vfs.File, error) {
-	f, err := fsys.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o644)
-	if !errors.Is(err, fs.ErrExist) {
-		return f, err
-	}
-	if f, err = fsys.OpenFile(name, os.O_RDWR, 0); err != nil {
-		return nil, err
-	}
-	st, err := f.Stat()
-	if err == nil && st.Size() != 0 {
-		err = fmt.Errorf("%s exists and has %d bytes: %w", name, st.Size(), ErrCorrupt)
-	}
-	if err != nil {
-		f.Close()
-		return nil, err
-	}
-	return f, nil
 }

@@ -76,7 +76,7 @@ func TestRollJitter(t *testing.T) {
 	l, _ := mustOpen(t, newMem(t), Settings{SegmentMs: 1000, SegmentJitterMs: 5000}, Recovery{})
 	seen := map[int64]bool{}
 	for base := range int64(50) {
-		j := l.jitterOf(base)
+		j := l.newSegment(base, 0).jitter
 		if j < 0 || j >= 1000 {
 			t.Fatalf("jitter %d", j)
 		}

@@ -17,7 +17,7 @@ import (
 // from may be below the log start, so that the owner can rebuild its state from everything on disk.
 // The first error ends the iteration. It is ErrOutOfRange if from is below First or above End, and
 // ErrCorrupt for bad framing.
-func (l *Log) Batches(from int64) iter.Seq2[protocol.Batch, error] {
+func (l *segmentList) Batches(from int64) iter.Seq2[protocol.Batch, error] {
 	return func(yield func(protocol.Batch, error) bool) {
 		end := l.end.Load()
 		if from > end || from < l.First() {
@@ -26,7 +26,7 @@ func (l *Log) Batches(from int64) iter.Seq2[protocol.Batch, error] {
 		}
 		pooled := copyPool.Get().(*[copyLen]byte)
 		defer copyPool.Put(pooled)
-		r := batchReader{log: l, next: from, end: end, buf: pooled[:]}
+		r := batchReader{list: l, next: from, end: end, buf: pooled[:]}
 		defer r.close()
 		for {
 			b, err := r.read()
@@ -58,7 +58,7 @@ func Gap(l *Log, offset int64) (from, to int64, err error) {
 
 // A batchReader reads batches sequentially across segments. It is owned by one goroutine.
 type batchReader struct {
-	log       *Log
+	list      *segmentList
 	next, end int64 // the offsets in [next, end) remain to be read
 
 	segment *segment // nil between segments
@@ -120,7 +120,7 @@ func (r *batchReader) open() error {
 	if r.next >= r.end {
 		return io.EOF
 	}
-	segs := *r.log.segments.Load()
+	segs := *r.list.segments.Load()
 	i := max(0, floorSegment(segs, r.next))
 	for ; i < len(segs); i++ {
 		if e := segs[i].extent(); e.size > 0 && e.next > r.next {

@@ -433,7 +433,7 @@ func runWithFault(h *history, m *vfs.Mem, what func() string) {
 	h.trimmed = 0
 	for range 50 {
 		err := h.step()
-		if h.log.closed.Load() {
+		if h.log.dir.closed.Load() {
 			break // Close or the following Open failed
 		}
 		failed := h.log.Failed()

@@ -61,8 +61,8 @@
 // whose segment is replaced or removed retries with the current list. A [Slice] keeps its file open
 // until it is released.
 //
-// The lock order is Log.replaceMu, Log.syncMu, sidecars.mu, and then at most one of Log.dirSyncMu,
-// Log.renameMu, Log.maxTimeMu, handle.syncMu and FileCache.mu.
+// The lock order is segmentList.replaceMu, syncer.syncMu, sidecars.mu, and then at most one of a
+// directory's locks, handle.syncMu and FileCache.mu.
 //
 // The logs of a log directory share a [FileCache]. An idle log has no open files and uses little
 // memory. The cache never closes a file with unsynced writes, because that could lose a writeback

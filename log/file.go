@@ -60,16 +60,16 @@ const (
 var stageSuffixes = [...]string{stageFinal: "", stageSwap: SuffixSwap, stageCleaned: SuffixCleaned}
 
 func (x *file) path() string {
-	return x.segment.log.path(x.segment.base, x.ext) + stageSuffixes[x.stage.Load()]
+	return x.segment.dir.path(x.segment.base, x.ext) + stageSuffixes[x.stage.Load()]
 }
 
 // move renames the file to its name in another stage.
 func (x *file) move(stage uint32) error {
-	l := x.segment.log
-	l.renameMu.Lock()
-	defer l.renameMu.Unlock()
+	d := x.segment.dir
+	d.renameMu.Lock()
+	defer d.renameMu.Unlock()
 	from := x.path()
-	if err := l.fs.Rename(from, l.path(x.segment.base, x.ext)+stageSuffixes[stage]); err != nil {
+	if err := d.fs.Rename(from, d.path(x.segment.base, x.ext)+stageSuffixes[stage]); err != nil {
 		return err
 	}
 	x.stage.Store(stage)
@@ -85,13 +85,13 @@ func (x *file) acquire(flag int) (*handle, error) {
 		}
 		return h, nil
 	}
-	return x.segment.log.files.open(x, flag)
+	return x.segment.dir.files.open(x, flag)
 }
 
 // drop removes the file from the cache without syncing it, so the file must be clean, removed or
 // abandoned. It is closed when its last reference is released.
 func (x *file) drop() {
-	c := x.segment.log.files
+	c := x.segment.dir.files
 	c.mu.Lock()
 	h := x.current.Load()
 	if h != nil {
@@ -105,9 +105,9 @@ func (x *file) drop() {
 
 // stablePath waits for a concurrent move and returns the file's path.
 func (x *file) stablePath() string {
-	l := x.segment.log
-	l.renameMu.Lock()
-	defer l.renameMu.Unlock()
+	d := x.segment.dir
+	d.renameMu.Lock()
+	defer d.renameMu.Unlock()
 	return x.path()
 }
 
@@ -136,12 +136,12 @@ func (x *file) syncOrFail() error {
 	if err == nil || x.segment.removed.Load() {
 		return nil
 	}
-	return x.segment.log.fail("fsync of "+x.path(), err)
+	return x.segment.dir.fail("fsync of "+x.path(), err)
 }
 
 // syncIfOpen syncs the file unless the cache has synced and closed it already.
 func (x *file) syncIfOpen() error {
-	c := x.segment.log.files
+	c := x.segment.dir.files
 	c.mu.Lock() // tryAcquire may fail spuriously during tryClose
 	h := x.current.Load()
 	open := h != nil && h.tryAcquire()

@@ -70,7 +70,7 @@ func (c *FileCache) add(x *file, f vfs.File) *handle {
 		f.Close()
 		return cur
 	}
-	if x.segment.removed.Load() || x.segment.log.closed.Load() {
+	if x.segment.removed.Load() || x.segment.dir.closed.Load() {
 		// The file will not be dropped again, so caching it would leak it.
 		c.mu.Unlock()
 		h.refs.Store(1)

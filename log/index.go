@@ -140,7 +140,7 @@ func (x *index) write() error {
 		return nil
 	}
 	if !x.exists {
-		x.segment.log.dirDirty.Store(true)
+		x.segment.dir.dirty.Store(true)
 	}
 	h, err := x.acquire(os.O_CREATE)
 	if err != nil {

@@ -35,7 +35,7 @@ func (o *opener) checkManifest() error {
 	}
 	for i, s := range segments {
 		size, err := o.logSize(s.Base)
-		switch path := o.log.path(s.Base, ExtLog); {
+		switch path := o.dir.path(s.Base, ExtLog); {
 		case err != nil:
 			return err
 		case size < 0 && s.Size > 0:
@@ -56,7 +56,7 @@ func (o *opener) checkManifest() error {
 		})
 		if !known && size > 0 {
 			return fmt.Errorf("%s has %d bytes, and wasn't there when the log was closed: %w",
-				o.log.path(base, ExtLog), size, ErrLost)
+				o.dir.path(base, ExtLog), size, ErrLost)
 		}
 	}
 	return nil

@@ -25,7 +25,7 @@ import (
 // data is unreadable, and ErrLost if it is missing. In these cases the log is unchanged.
 func Open(fsys vfs.FS, dir string, o Options, r Recovery, now time.Time) (*Log, Report, error) {
 	l := newLog(fsys, dir, o)
-	op := opener{log: l, recovery: r, now: now}
+	op := opener{log: l, dir: l.dir, recovery: r, now: now}
 	if err := op.open(); err != nil {
 		l.Abandon()
 		return nil, op.report, fmt.Errorf("open %s: %w", dir, err)
@@ -36,6 +36,7 @@ func Open(fsys vfs.FS, dir string, o Options, r Recovery, now time.Time) (*Log, 
 // An opener holds the state of one call to Open.
 type opener struct {
 	log      *Log
+	dir      *directory
 	recovery Recovery
 	now      time.Time
 	report   Report
@@ -52,8 +53,7 @@ type segmentFiles struct{ log, index, times fs.DirEntry }
 
 func (o *opener) open() error {
 	l := o.log
-	empty := []*segment{}
-	l.segments.Store(&empty)
+	l.setSegments(nil)
 	if err := o.list(); err != nil {
 		return err
 	}
@@ -84,13 +84,13 @@ func (o *opener) open() error {
 			last.indexed = end
 		}
 		if last.size.Load() == 0 {
-			l.markSegmentsDirty() // the directory of an empty log may never have been synced
+			l.dir.markSegmentsDirty() // the directory of an empty log may never have been synced
 		}
 		l.setSyncPoints(end)
 		l.recoveryPoint.Store(last.safeRecoveryPoint(end))
 	} else {
 		l.setSyncPoints(max(0, min(o.recovery.RecoveryPoint, end)))
-		l.markSegmentsDirty() // the previous process may have died before syncing the directory
+		l.dir.markSegmentsDirty() // the previous process may have died before syncing the directory
 	}
 	return nil
 }
@@ -121,7 +121,7 @@ func (o *opener) beforeCut() {
 
 // list reads the directory, and completes or rolls back interrupted deletions and compactions.
 func (o *opener) list() error {
-	entries, err := o.log.fs.ReadDir(o.log.dir)
+	entries, err := o.dir.fs.ReadDir(o.dir.name)
 	if err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ func (o *opener) list() error {
 	if err := o.finishSwaps(entries); err != nil {
 		return err
 	}
-	if entries, err = o.log.fs.ReadDir(o.log.dir); err != nil {
+	if entries, err = o.dir.fs.ReadDir(o.dir.name); err != nil {
 		return err
 	}
 	o.classify(entries)
@@ -161,8 +161,8 @@ func (o *opener) classify(entries []fs.DirEntry) {
 		case suffix == "":
 			o.addFile(base, "."+main, e)
 		case "."+suffix == SuffixDeleted:
-			if o.log.fs.Remove(filepath.Join(o.log.dir, name)) == nil {
-				o.log.dirDirty.Store(true)
+			if o.dir.fs.Remove(filepath.Join(o.dir.name, name)) == nil {
+				o.dir.dirty.Store(true)
 			}
 		case "."+suffix == SuffixSwap:
 			o.swaps = append(o.swaps, name)
@@ -232,16 +232,16 @@ func (o *opener) removeOrphans(base int64, f *segmentFiles) error {
 		if e == nil {
 			continue
 		}
-		if err := o.log.fs.Remove(o.log.path(base, ext)); err != nil {
+		if err := o.dir.fs.Remove(o.dir.path(base, ext)); err != nil {
 			return err
 		}
-		o.log.dirDirty.Store(true)
+		o.dir.dirty.Store(true)
 	}
 	return nil
 }
 
 func (o *opener) loadSegment(base int64, f *segmentFiles) (*segment, error) {
-	s := newSegment(o.log, base, o.now.UnixMilli())
+	s := o.log.newSegment(base, o.now.UnixMilli())
 	st, err := f.log.Info()
 	if err != nil {
 		return nil, err

@@ -47,7 +47,7 @@ func TestCreate(t *testing.T) {
 	if got := fmt.Sprint(list(t, m)); got != "[00000000000000000000.log]" {
 		t.Errorf("files %s", got)
 	}
-	if l.files.Open() != 0 {
+	if l.dir.files.Open() != 0 {
 		t.Error("a new log holds a file open")
 	}
 	if err := l.Close(); err != nil {
@@ -96,7 +96,7 @@ func TestCleanOpenTouchesLittle(t *testing.T) {
 	if len(ops) != 0 {
 		t.Errorf("closing an untouched log did %v", ops)
 	}
-	if l.files.Open() != 0 {
+	if l.dir.files.Open() != 0 {
 		t.Error("a file stayed open")
 	}
 }

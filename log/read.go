@@ -113,7 +113,7 @@ var errStale = errors.New("segment was replaced")
 const maxStaleRetries = 16
 
 // retryStale calls read until it returns something other than errStale.
-func (l *Log) retryStale(read func() error) error {
+func (l *segmentList) retryStale(read func() error) error {
 	for range maxStaleRetries {
 		if err := read(); err != errStale {
 			return err
@@ -130,8 +130,8 @@ func (l *Log) retryStale(read func() error) error {
 // exceeds maxBytes, Read returns that whole batch if minOne is set, and an empty slice otherwise.
 //
 // Read returns ErrOutOfRange if from is below the log start or above the log end.
-func (l *Log) Read(from int64, maxBytes int, minOne bool, upTo int64) (Slice, error) {
-	if l.closed.Load() {
+func (l *segmentList) Read(from int64, maxBytes int, minOne bool, upTo int64) (Slice, error) {
+	if l.dir.closed.Load() {
 		return Slice{}, fmt.Errorf("%s: %w", l.dir, ErrClosed)
 	}
 	for range maxStaleRetries {
@@ -143,7 +143,7 @@ func (l *Log) Read(from int64, maxBytes int, minOne bool, upTo int64) (Slice, er
 	return Slice{}, fmt.Errorf("%s: %w too often", l.dir, errStale)
 }
 
-func (l *Log) read(from int64, maxBytes int, minOne bool, upTo int64) (Slice, error) {
+func (l *segmentList) read(from int64, maxBytes int, minOne bool, upTo int64) (Slice, error) {
 	// Load the end before the segments, so that they cover every offset below it.
 	if end := l.end.Load(); from > end || from < l.start.Load() {
 		return Slice{}, l.outOfRange(from)
@@ -216,16 +216,15 @@ func (s *segment) read(
 
 // Distance returns the number of bytes from the batch that contains offset from up to the batch
 // that contains offset to. A long poll compares it with the fetch's minimum size.
-func (l *Log) Distance(from, to int64) (int64, error) {
-	var n int64
-	err := l.retryStale(func() (err error) {
+func (l *segmentList) Distance(from, to int64) (n int64, err error) {
+	err = l.retryStale(func() (err error) {
 		n, err = l.distance(from, to)
 		return err
 	})
 	return n, err
 }
 
-func (l *Log) distance(from, to int64) (int64, error) {
+func (l *segmentList) distance(from, to int64) (int64, error) {
 	if end := l.end.Load(); from > end || from < l.start.Load() {
 		return 0, l.outOfRange(from)
 	}

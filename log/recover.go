@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 
 	"oncelog/internal/vfs"
 	"oncelog/protocol"
@@ -78,15 +79,18 @@ func (o *opener) truncateAt(segs []*segment, i int, found extent, cause error) e
 		o.report.Cut.Cause = fmt.Errorf("offsets from %d to %d are missing: %w",
 			found.next, segs[i+1].base, ErrCorrupt)
 	}
-	if err := o.salvageTail(s, found, o.report.Cut); err != nil {
+	if err := o.dir.salvageTail(s, found, o.report.Cut); err != nil {
 		return err
 	}
 	o.log.setSegments(segs[: i+1 : i+1])
-	removed, err := o.salvageSegments(segs[i+1:], o.report.Cut)
+	removed, err := o.dir.retireAll(segs[i+1:], func(s *segment) (Removed, error) {
+		return o.dir.salvageSegment(s, o.report.Cut)
+	})
 	o.report.Removed = append(o.report.Removed, removed...)
 	if err != nil {
 		return err
 	}
+	slices.Sort(o.report.Cut.Kept)
 	h, err := s.data.acquire(0)
 	if err != nil {
 		return err
@@ -115,25 +119,14 @@ func (o *opener) recoverSegment(
 ) (found extent, cause, err error) {
 	found = s.extent()
 	indexed := found.size == 0 || s.offsets.exists && s.times.exists
-	if !scan && indexed && !first && !last {
-		return found, nil, nil
-	}
 	if scan {
 		o.report.Scanned = append(o.report.Scanned, s.base)
+	} else if indexed && !first && !last {
+		return found, nil, nil
 	}
 	if found.size == 0 {
 		found.next = s.base
-		if scan {
-			if err := o.beginReplay(s, found); err != nil {
-				return found, nil, err
-			}
-		}
-		s.loaded, s.lastTime = true, noTime
-		if s.offsets.needsTrim || s.times.needsTrim || s.offsets.entries() > 0 ||
-			s.times.entries() > 0 {
-			s.startReindex()
-		}
-		return found, nil, nil
+		return found, nil, o.recoverEmpty(s, found, scan)
 	}
 	f, err := s.data.acquire(0)
 	if err != nil {
@@ -144,44 +137,62 @@ func (o *opener) recoverSegment(
 	if err := s.checkMagic(f); err != nil {
 		return found, nil, err
 	}
-	if !scan && indexed {
-		if !last {
-			return found, nil, nil
-		}
-		end, err := s.readEnd(f)
-		if err == nil || !isBadData(err) {
-			return end, nil, err
+	if scan {
+		return o.recoverUntrusted(s, f)
+	}
+	return o.recoverTrusted(s, f, indexed, last)
+}
+
+// recoverEmpty prepares a segment without batches. Its index entries, if any, are stale.
+func (o *opener) recoverEmpty(s *segment, e extent, scan bool) error {
+	if scan {
+		if err := o.beginReplay(s, e); err != nil {
+			return err
 		}
 	}
-	if !scan {
-		o.report.Scanned = append(o.report.Scanned, s.base)
-	}
-	from := s.emptyExtent()
-	if !scan {
+	s.loaded, s.lastTime = true, noTime
+	if s.offsets.needsTrim || s.times.needsTrim || s.offsets.entries()+s.times.entries() > 0 {
 		s.startReindex()
-	} else {
-		if from, err = o.trustedPrefix(s, f, from); err != nil {
-			return found, nil, err
-		}
-		if err = o.beginReplay(s, from); err != nil {
-			return found, nil, err
-		}
 	}
-	var visit batchVisitor
-	if scan && o.recovery.Replay != nil {
-		visit = func(h *protocol.BatchHeader, b protocol.Batch) error {
-			return o.recovery.Replay.Batch(s.base, h, b)
-		}
+	return nil
+}
+
+// recoverUntrusted scans s from the recovery point and replays its batches.
+func (o *opener) recoverUntrusted(s *segment, f *handle) (found extent, cause, err error) {
+	if found, err = o.trustedPrefix(s, f, s.emptyExtent()); err == nil {
+		err = o.beginReplay(s, found)
 	}
-	found, cause, err = s.scan(f, from, int64(o.log.settings.IndexIntervalBytes), visit)
-	if scan && found.next > o.recovery.RecoveryPoint {
+	if err != nil {
+		return found, nil, err
+	}
+	interval := int64(o.log.settings.IndexIntervalBytes)
+	found, cause, err = s.scan(f, found, interval, o.recovery.Replay)
+	if found.next > o.recovery.RecoveryPoint {
 		f.dirty.Store(true) // the writes of a killed process may still await writeback
 	}
-	if err == nil && cause != nil && !scan && !last {
-		err = fmt.Errorf("%s below the recovery point: %w", s.data.path(), cause)
+	return found, cause, err
+}
+
+// recoverTrusted finds the end of a durable segment, and scans it only if its indexes are unusable.
+// Damage is an error, except in the last segment.
+func (o *opener) recoverTrusted(
+	s *segment, f *handle, indexed, last bool,
+) (found extent, cause, err error) {
+	if indexed && !last {
+		return s.extent(), nil, nil
 	}
-	if err == nil && cause == nil && !scan {
+	if indexed {
+		if found, err = s.readEnd(f); !isBadData(err) {
+			return found, nil, err
+		}
+	}
+	o.report.Scanned = append(o.report.Scanned, s.base)
+	s.startReindex()
+	found, cause, err = s.scan(f, s.emptyExtent(), int64(o.log.settings.IndexIntervalBytes), nil)
+	if err == nil && cause == nil {
 		o.report.Rebuilt = append(o.report.Rebuilt, o.rebuildReason(s, indexed))
+	} else if err == nil && !last {
+		err = fmt.Errorf("%s below the recovery point: %w", s.data.path(), cause)
 	}
 	return found, cause, err
 }
@@ -232,20 +243,17 @@ func (s *segment) readEnd(f vfs.File) (extent, error) {
 	}
 }
 
-// A batchVisitor receives a scanned batch. b is nil if the batch exceeds the scan buffer.
-type batchVisitor func(h *protocol.BatchHeader, b protocol.Batch) error
-
-// scan validates and indexes the batches that follow the extent from, and passes each to visit,
+// scan validates and indexes the batches that follow the extent from, and passes each to replay,
 // which may be nil. It returns the valid extent and the defect that ended the scan. cause is nil if
 // the scan reached the end of the file.
 func (s *segment) scan(
-	f vfs.File, from extent, interval int64, visit batchVisitor,
+	f vfs.File, from extent, interval int64, replay Replay,
 ) (found extent, cause, err error) {
 	buf := copyPool.Get().(*[copyLen]byte)
 	defer copyPool.Put(buf)
 	w := walker{f: f, pos: from.size, end: s.size.Load(), buf: buf[:]}
 	found = from
-	var hdr protocol.BatchHeader // escapes through visit, so allocate it once
+	var hdr protocol.BatchHeader // escapes through replay, so allocate it once
 	for {
 		var b protocol.Batch
 		hdr, b, err = w.checkNext()
@@ -268,8 +276,8 @@ func (s *segment) scan(
 		if err := s.reserve(interval); err != nil {
 			return found, nil, err
 		}
-		if visit != nil {
-			if err := visit(&hdr, b); err != nil {
+		if replay != nil {
+			if err := replay.Batch(s.base, &hdr, b); err != nil {
 				return found, nil, err
 			}
 		}
@@ -286,11 +294,11 @@ func (o *opener) writeIndexes(s *segment, trusted bool) error {
 	defer s.closeClean()
 	if trusted && s.offsets.exists {
 		s.offsets.drop()
-		if err := o.log.fs.Remove(s.offsets.path()); err != nil {
+		if err := o.dir.fs.Remove(s.offsets.path()); err != nil {
 			return err
 		}
 		s.offsets.exists = false
-		if err := o.log.syncDir(); err != nil {
+		if err := o.dir.sync(); err != nil {
 			return err
 		}
 	}
@@ -300,5 +308,5 @@ func (o *opener) writeIndexes(s *segment, trusted bool) error {
 	if err := s.syncIndexes(); err != nil {
 		return err
 	}
-	return o.log.syncDir()
+	return o.dir.sync()
 }

@@ -20,8 +20,8 @@ func (o *opener) trustedPrefix(s *segment, f vfs.File, empty extent) (extent, er
 	var last, newest entry
 	var err error
 	if indexed {
-		if offsets, last, err = s.offsets.entriesBelow(o.log.fs, point); err == nil {
-			times, newest, err = s.times.entriesBelow(o.log.fs, point)
+		if offsets, last, err = s.offsets.entriesBelow(o.dir.fs, point); err == nil {
+			times, newest, err = s.times.entriesBelow(o.dir.fs, point)
 		}
 	}
 	s.startReindex()

@@ -48,8 +48,8 @@ type RewriteResult struct {
 // Any error but ErrFailed leaves the log unchanged. Rewrite returns ErrReplaced if retention or a
 // truncation removed a source, and ErrCorrupt if a batch is damaged. Other errors come from the
 // file system or the callbacks.
-func (l *Log) Rewrite(w RewriteOptions) (RewriteResult, error) {
-	r := rewriter{RewriteOptions: w, log: l}
+func (l *segmentList) Rewrite(w RewriteOptions) (RewriteResult, error) {
+	r := rewriter{RewriteOptions: w, list: l}
 	defer r.close()
 	err := r.prepare()
 	for i := 0; err == nil && i < len(r.sources); i++ {
@@ -67,7 +67,7 @@ func (l *Log) Rewrite(w RewriteOptions) (RewriteResult, error) {
 // A rewriter holds the state of one call to Rewrite. It is owned by one goroutine.
 type rewriter struct {
 	RewriteOptions
-	log      *Log
+	list     *segmentList
 	sources  []*segment
 	out      *segment
 	extent   extent // of out
@@ -85,21 +85,21 @@ type rewriter struct {
 
 // prepare finds the source segments and sets up the output.
 func (r *rewriter) prepare() error {
-	for i, segs := 0, *r.log.segments.Load(); i < len(segs)-1; i++ {
+	for i, segs := 0, *r.list.segments.Load(); i < len(segs)-1; i++ {
 		if s := segs[i]; s.base >= r.From && s.base < r.To {
 			r.sources = append(r.sources, s)
 			r.extent.next = segs[i+1].base
 		}
 	}
-	if err := r.log.writable(); err != nil {
+	if err := r.list.dir.writable(); err != nil {
 		return err
 	}
 	n := len(r.sources)
 	if n == 0 || r.sources[0].base != r.From || r.extent.next != r.To {
-		return fmt.Errorf("%s: [%d, %d): %w", r.log.dir, r.From, r.To, ErrReplaced)
+		return fmt.Errorf("%s: [%d, %d): %w", r.list.dir, r.From, r.To, ErrReplaced)
 	}
 	last := r.sources[n-1]
-	st, err := r.log.fs.Stat(last.data.path())
+	st, err := r.list.dir.fs.Stat(last.data.path())
 	if err != nil {
 		return last.rewriteError(err)
 	}
@@ -107,7 +107,7 @@ func (r *rewriter) prepare() error {
 	if r.BufferBytes <= 0 {
 		r.BufferBytes = copyLen
 	}
-	r.out = bareSegment(r.log, r.From, last.created)
+	r.out = newSegment(r.list.dir, r.From, last.created)
 	r.out.startReindex()
 	r.extent.maxTime, r.extent.maxTimeOffset = noTime, r.From
 	for _, f := range r.out.files() {
@@ -121,21 +121,21 @@ func (r *rewriter) prepare() error {
 
 // rewriteError replaces err with ErrReplaced if the segment was removed or the log was closed.
 func (s *segment) rewriteError(err error) error {
-	if s.removed.Load() || s.log.closed.Load() {
-		return fmt.Errorf("%s, segment %d: %w", s.log.dir, s.base, ErrReplaced)
+	if s.removed.Load() || s.dir.closed.Load() {
+		return fmt.Errorf("%s, segment %d: %w", s.dir, s.base, ErrReplaced)
 	}
 	return err
 }
 
 // create creates the output .log.
 func (r *rewriter) create() error {
-	l := r.log
+	l := r.list
 	l.replaceMu.Lock() // excludes Close, after which another log may reuse the directory name
 	defer l.replaceMu.Unlock()
-	if err := l.writable(); err != nil {
+	if err := l.dir.writable(); err != nil {
 		return err
 	}
-	l.dirDirty.Store(true)
+	l.dir.dirty.Store(true)
 	r.created = true
 	h, err := r.out.data.acquire(os.O_CREATE | os.O_TRUNC)
 	r.handle = h
@@ -151,7 +151,7 @@ func (r *rewriter) copySegment(s *segment) error {
 	}
 	pooled := copyPool.Get().(*[copyLen]byte)
 	defer copyPool.Put(pooled)
-	in := batchReader{log: r.log, segment: s, handle: h, extent: e, buf: pooled[:]}
+	in := batchReader{list: r.list, segment: s, handle: h, extent: e, buf: pooled[:]}
 	defer in.close()
 	next := s.base
 	for in.pos < e.size {
@@ -215,7 +215,7 @@ func (r *rewriter) emit(source *handle, b, kept protocol.Batch) error {
 	h := kept.Header()
 	if r.extent.size+int64(len(kept)) > math.MaxInt32 || h.LastOffset()-r.From > math.MaxInt32 {
 		return fmt.Errorf("%s: segment %d: batch %d at %d: segment too large",
-			r.log.dir, r.From, h.BaseOffset, r.extent.size)
+			r.list.dir, r.From, h.BaseOffset, r.extent.size)
 	}
 	if err := r.out.reserve(int64(r.IndexIntervalBytes)); err != nil {
 		return err

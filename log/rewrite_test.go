@@ -288,7 +288,7 @@ func TestRewriteAbortsOnConflict(t *testing.T) {
 		l, _ := mustOpen(t, m, rewriteSettings, Recovery{})
 		batches := fill(t, l, seeded(1), 20, 300)
 		segs := l.Segments()
-		before, truncations := l.files.Open(), l.Truncations()
+		before, truncations := l.dir.files.Open(), l.Truncations()
 		_, err := l.Rewrite(RewriteOptions{From: 0, To: segs[2].Base,
 			Pace: func(n int) error {
 				if n == 0 && l.Truncations() != truncations && tt.want == errTruncated {
@@ -320,7 +320,7 @@ func TestRewriteAbortsOnConflict(t *testing.T) {
 			t.Errorf("%s: truncated to %d, %v", tt.name, offset, ok)
 		}
 		mustAppend(t, l, makeBatch(t, l.End(), 1, 1, 80))
-		if open := l.files.Open(); open > before+3 {
+		if open := l.dir.files.Open(); open > before+3 {
 			t.Errorf("%s: %d files are open, %d were", tt.name, open, before)
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 
 	"oncelog/internal/vfs"
@@ -25,43 +24,43 @@ const maxSalvageFiles = 1000
 
 // salvageTail durably copies the data after the valid part of s to a .cut file, if it contains
 // valid batches.
-func (o *opener) salvageTail(s *segment, good extent, cut *Cut) error {
+func (d *directory) salvageTail(s *segment, good extent, cut *Cut) error {
 	size := s.size.Load()
 	if good.size == size {
 		return nil
 	}
-	f, err := o.log.fs.OpenFile(s.data.path(), os.O_RDONLY, 0)
+	f, err := d.fs.OpenFile(s.data.path(), os.O_RDONLY, 0)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	found, err := searchBatches(f, good.size, size, good.next, s.base)
-	if err != nil || found.batches == 0 {
+	batches, records, err := SearchBatches(f, good.size, size, good.next, s.base)
+	if err != nil || batches == 0 {
 		return err
 	}
-	name, err := o.copyToCutFile(f, good.size, size, o.log.path(good.next, ExtLog))
+	name, err := d.copyToCutFile(f, good.size, size, d.path(good.next, ExtLog))
 	if err != nil {
 		return err
 	}
-	cut.addFile(name, found)
+	cut.addFile(name, batches, records)
 	return nil
 }
 
-func (c *Cut) addFile(name string, found batchCount) {
+func (c *Cut) addFile(name string, batches, records int64) {
 	c.Kept = append(c.Kept, filepath.Base(name))
-	c.Batches += found.batches
-	c.Records += found.records
+	c.Batches += batches
+	c.Records += records
 }
 
 // copyToCutFile copies f[from:to] to a new .cut file and returns its name. It reuses an identical
 // copy left by an interrupted recovery.
-func (o *opener) copyToCutFile(f io.ReaderAt, from, to int64, path string) (string, error) {
+func (d *directory) copyToCutFile(f io.ReaderAt, from, to int64, path string) (string, error) {
 	for i := range maxSalvageFiles {
 		name := cutName(path, i)
-		existing, err := o.log.fs.OpenFile(name, os.O_RDONLY, 0)
+		existing, err := d.fs.OpenFile(name, os.O_RDONLY, 0)
 		switch {
 		case isNotExist(err):
-			return name, o.copyTo(name, f, from, to)
+			return name, d.copyTo(name, f, from, to)
 		case err != nil:
 			return name, err
 		}
@@ -83,8 +82,8 @@ func cutName(path string, i int) string {
 }
 
 // copyTo atomically and durably creates a file with the contents of f[from:to].
-func (o *opener) copyTo(name string, f io.ReaderAt, from, to int64) error {
-	fsys, tmp := o.log.fs, name+".tmp"
+func (d *directory) copyTo(name string, f io.ReaderAt, from, to int64) error {
+	fsys, tmp := d.fs, name+".tmp"
 	out, err := fsys.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
 	if err != nil {
 		return err
@@ -110,7 +109,7 @@ func (o *opener) copyTo(name string, f io.ReaderAt, from, to int64) error {
 	if err := fsys.Rename(tmp, name); err != nil {
 		return err
 	}
-	return o.log.syncDir()
+	return d.sync()
 }
 
 func sameContent(a vfs.File, b *io.SectionReader) (bool, error) {
@@ -134,56 +133,35 @@ func sameContent(a vfs.File, b *io.SectionReader) (bool, error) {
 	return true, nil
 }
 
-// salvageSegments is like retireAll, but renames each .log that contains valid batches to a .cut
-// file.
-func (o *opener) salvageSegments(segs []*segment, cut *Cut) (removed []Removed, err error) {
-	for _, s := range slices.Backward(segs) {
-		r, err := o.salvageSegment(s, cut)
-		removed = append(removed, r)
-		if err == nil {
-			err = o.log.syncDir()
-		}
-		if err != nil {
-			return removed, err
-		}
-	}
-	slices.Reverse(removed)
-	slices.Sort(cut.Kept)
-	return removed, nil
-}
-
-func (o *opener) salvageSegment(s *segment, cut *Cut) (Removed, error) {
-	found, err := o.searchSegment(s)
+// salvageSegment retires s. If its .log contains valid batches, that becomes a .cut file.
+func (d *directory) salvageSegment(s *segment, cut *Cut) (Removed, error) {
+	f, err := d.fs.OpenFile(s.data.path(), os.O_RDONLY, 0)
 	if err != nil {
 		return Removed{}, err
 	}
-	if found.batches > 0 {
-		name, err := o.unusedCutName(s.data.path())
+	batches, records, err := SearchBatches(f, 0, s.size.Load(), s.base, s.base)
+	f.Close()
+	if err != nil {
+		return Removed{}, err
+	}
+	if batches > 0 {
+		name, err := d.unusedCutName(s.data.path())
 		if err == nil {
-			err = o.log.fs.Rename(s.data.path(), name)
+			err = d.fs.Rename(s.data.path(), name)
 		}
 		if err != nil {
 			return Removed{}, err
 		}
-		cut.addFile(name, found)
+		cut.addFile(name, batches, records)
 	}
 	return s.retire()
 }
 
-func (o *opener) searchSegment(s *segment) (batchCount, error) {
-	f, err := o.log.fs.OpenFile(s.data.path(), os.O_RDONLY, 0)
-	if err != nil {
-		return batchCount{}, err
-	}
-	defer f.Close()
-	return searchBatches(f, 0, s.size.Load(), s.base, s.base)
-}
-
 // unusedCutName returns the first .cut name for path that does not exist.
-func (o *opener) unusedCutName(path string) (string, error) {
+func (d *directory) unusedCutName(path string) (string, error) {
 	for i := range maxSalvageFiles {
 		name := cutName(path, i)
-		if _, err := o.log.fs.Stat(name); isNotExist(err) {
+		if _, err := d.fs.Stat(name); isNotExist(err) {
 			return name, nil
 		} else if err != nil {
 			return "", err
@@ -193,31 +171,30 @@ func (o *opener) unusedCutName(path string) (string, error) {
 		cutName(path, 0), maxSalvageFiles)
 }
 
-// batchCount counts valid batches and their records, excluding control records.
-type batchCount struct{ batches, records int64 }
-
-// searchBatches implements SearchBatches.
-func searchBatches(f io.ReaderAt, from, to, next, base int64) (found batchCount, err error) {
+// SearchBatches counts the batches that recovery would salvage from f[from:to], where f is the .log
+// of the segment at base. A batch may start at any byte. It counts if its CRC is valid and its
+// offsets ascend from next. The record count excludes control records.
+func SearchBatches(f io.ReaderAt, from, to, next, base int64) (batches, records int64, err error) {
 	buf := copyPool.Get().(*[copyLen]byte)
 	defer copyPool.Put(buf)
 	w := walker{f: f, pos: from, end: to, buf: buf[:]}
 	for {
 		if w.pos, err = nextCandidate(f, w.pos, to, next, base); err != nil || w.pos < 0 {
-			return found, err
+			return batches, records, err
 		}
 		pos := w.pos
 		hdr, _, err := w.checkNext()
 		switch {
 		case err == nil:
-			found.batches++
+			batches++
 			if !hdr.Control() {
-				found.records += int64(hdr.NumRecords)
+				records += int64(hdr.NumRecords)
 			}
 			next = hdr.LastOffset() + 1
 		case isBadData(err) || err == io.EOF:
 			w.pos = pos + 1
 		default:
-			return found, err
+			return batches, records, err
 		}
 	}
 }
@@ -247,12 +224,4 @@ func nextCandidate(f io.ReaderAt, pos, end, next, base int64) (int64, error) {
 		pos += int64(last) + 1
 	}
 	return -1, nil
-}
-
-// SearchBatches counts the batches that recovery would salvage from f[from:to], where f is the .log
-// of the segment at base. A batch may start at any byte. It counts if its CRC is valid and its
-// offsets ascend from next. The record count excludes control records.
-func SearchBatches(f io.ReaderAt, from, to, next, base int64) (batches, records int64, err error) {
-	found, err := searchBatches(f, from, to, next, base)
-	return found.batches, found.records, err
 }

@@ -19,16 +19,16 @@ const (
 // extent and the index bodies, and may retain it indefinitely. Once removed is set, they must
 // discard what they read and retry with the current segment list.
 type segment struct {
-	log      *Log
+	dir      *directory
 	base     int64
 	data     file // .log
 	offsets  index
 	times    index
 	removed  atomic.Bool
 	badIndex atomic.Bool // a read found a wrong entry in the offset index
-	synced   bool        // the segment and its indexes are durable; guarded by Log.syncMu
-	indexed  int64       // index entries below this offset are durable; guarded by Log.syncMu
-	written  int64       // position that WriteOut has reached; guarded by Log.syncMu
+	synced   bool        // the segment and its indexes are durable; guarded by syncer.syncMu
+	indexed  int64       // index entries below this offset are durable; guarded by syncer.syncMu
+	written  int64       // position that WriteOut has reached; guarded by syncer.syncMu
 
 	// The current extent, protected by a sequence lock.
 	version                            atomic.Uint32 // odd during an update
@@ -39,7 +39,7 @@ type segment struct {
 	created    int64 // Unix milliseconds
 	firstTime  int64 // MaxTimestamp of the first batch; unknownTime if not loaded or empty
 	sinceEntry int64 // bytes appended since the last index entry or since Open
-	jitter     int64 // milliseconds
+	jitter     int64 // how many milliseconds early the segment rolls by age
 	lastTime   int64 // timestamp of the last time index entry; valid once loaded
 	loaded     bool  // the state that appends need is in memory
 }
@@ -54,15 +54,8 @@ type extent struct {
 	tailSize      int64 // size of the last batch; 0 if tail is unknown
 }
 
-func newSegment(l *Log, base, now int64) *segment {
-	s := bareSegment(l, base, now)
-	s.jitter = l.jitterOf(base)
-	return s
-}
-
-// bareSegment returns a segment without roll jitter. It does not read the writer's settings.
-func bareSegment(l *Log, base, now int64) *segment {
-	s := &segment{log: l, base: base, created: now, firstTime: unknownTime, indexed: base}
+func newSegment(d *directory, base, now int64) *segment {
+	s := &segment{dir: d, base: base, created: now, firstTime: unknownTime, indexed: base}
 	s.data = file{segment: s, ext: ExtLog}
 	s.offsets = index{file: file{segment: s, ext: ExtIndex}, width: offsetEntryLen}
 	s.times = index{file: file{segment: s, ext: ExtTimeIndex}, width: timeEntryLen}
@@ -113,7 +106,7 @@ func (s *segment) drop() {
 func (s *segment) closeClean() {
 	for _, f := range s.files() {
 		if h := f.current.Load(); h != nil {
-			s.log.files.tryClose(h)
+			s.dir.files.tryClose(h)
 		}
 	}
 }
@@ -184,8 +177,15 @@ func (s *segment) findFrom(
 	}
 }
 
+// A boundary caches the position of an offset in a segment's .log. Many readers share an upper
+// bound such as the high watermark, and only the first has to search for it.
+type boundary struct {
+	segment          *segment
+	offset, position int64
+}
+
 // position returns the position of the first batch that ends at or above offset, or the size of the
-// segment. It caches the result in Log.bound.
+// segment. It caches the result in directory.bound.
 func (s *segment) position(h *handle, offset int64, e extent) (int64, error) {
 	switch {
 	case offset <= s.base:
@@ -193,7 +193,7 @@ func (s *segment) position(h *handle, offset int64, e extent) (int64, error) {
 	case offset >= e.next:
 		return e.size, nil
 	}
-	if b := s.log.bound.Load(); b != nil && b.segment == s && b.offset == offset {
+	if b := s.dir.bound.Load(); b != nil && b.segment == s && b.offset == offset {
 		return b.position, nil
 	}
 	pos, _, ok, err := s.locate(h, offset, e)
@@ -203,7 +203,7 @@ func (s *segment) position(h *handle, offset int64, e extent) (int64, error) {
 	if !ok {
 		return e.size, nil
 	}
-	s.log.bound.Store(&boundary{segment: s, offset: offset, position: pos})
+	s.dir.bound.Store(&boundary{segment: s, offset: offset, position: pos})
 	return pos, nil
 }
 
@@ -269,8 +269,8 @@ func (s *segment) loadMaxTime() (extent, error) {
 	case ok:
 		found.maxTime, found.maxTimeOffset = last.time, last.offset
 	}
-	s.log.maxTimeMu.Lock()
-	defer s.log.maxTimeMu.Unlock()
+	s.dir.maxTimeMu.Lock()
+	defer s.dir.maxTimeMu.Unlock()
 	if e = s.extent(); e.maxTime == unknownTime {
 		e.maxTime, e.maxTimeOffset = found.maxTime, found.maxTimeOffset
 		s.publish(e)
@@ -379,15 +379,14 @@ func (s *segment) startReindex() {
 
 // retire renames the segment's files to .deleted. The segment must no longer be in the list.
 func (s *segment) retire() (Removed, error) {
-	l := s.log
 	e := s.extent()
 	r := Removed{Base: s.base, Next: e.next, Size: e.size}
 	s.removed.Store(true)
 	defer s.drop()
-	l.markSegmentsDirty()
+	s.dir.markSegmentsDirty()
 	for _, f := range s.files() {
 		name := f.path()
-		switch err := l.fs.Rename(name, name+SuffixDeleted); {
+		switch err := s.dir.fs.Rename(name, name+SuffixDeleted); {
 		case err == nil:
 			r.Files = append(r.Files, name+SuffixDeleted)
 		case !isNotExist(err):
@@ -405,8 +404,8 @@ func (s *segment) readError(err error) error {
 		return nil
 	case s.removed.Load():
 		return errStale
-	case s.log.closed.Load():
-		return fmt.Errorf("%s: %w", s.log.dir, ErrClosed)
+	case s.dir.closed.Load():
+		return fmt.Errorf("%s: %w", s.dir, ErrClosed)
 	}
 	return err
 }

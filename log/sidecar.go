@@ -31,17 +31,17 @@ func (s *sidecars) take() []*file {
 // WriteSidecar opens or creates one of the owner's files, such as a snapshot, and passes it to
 // write, which must not close or retain it. The file is synced before the recovery point next
 // moves, and a writeback error fails the log. The caller must hold the owner's lock.
-func (l *Log) WriteSidecar(offset int64, ext string, write func(vfs.File) error) error {
-	if err := l.writable(); err != nil {
+func (y *syncer) WriteSidecar(offset int64, ext string, write func(vfs.File) error) error {
+	if err := y.dir.writable(); err != nil {
 		return err
 	}
-	s := &l.sidecars
+	s := &y.sidecars
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	i := s.findLocked(offset, ext)
 	if i < 0 {
 		i = len(s.files)
-		s.files = append(s.files, &file{segment: &segment{log: l, base: offset}, ext: ext})
+		s.files = append(s.files, &file{segment: &segment{dir: y.dir, base: offset}, ext: ext})
 	}
 	h, err := s.files[i].acquire(os.O_CREATE)
 	if err != nil {
@@ -53,8 +53,8 @@ func (l *Log) WriteSidecar(offset int64, ext string, write func(vfs.File) error)
 
 // ForgetSidecar closes a file of WriteSidecar without syncing it. The owner calls it when it
 // removes or replaces the file, so that later writes do not go to the old one.
-func (l *Log) ForgetSidecar(offset int64, ext string) {
-	s := &l.sidecars
+func (y *syncer) ForgetSidecar(offset int64, ext string) {
+	s := &y.sidecars
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if i := s.findLocked(offset, ext); i >= 0 {
@@ -65,13 +65,13 @@ func (l *Log) ForgetSidecar(offset int64, ext string) {
 
 // syncSidecars syncs and closes the sidecars. The caller must hold syncMu and sync the directory
 // afterwards.
-func (l *Log) syncSidecars() error {
-	err := l.writable()
-	for _, x := range l.sidecars.take() {
-		l.dirDirty.Store(true)
+func (y *syncer) syncSidecars() error {
+	err := y.dir.writable()
+	for _, x := range y.sidecars.take() {
+		y.dir.dirty.Store(true)
 		if err == nil {
 			if err = x.syncIfOpen(); err != nil {
-				err = l.fail("fsync of "+x.path(), err)
+				err = y.dir.fail("fsync of "+x.path(), err)
 			}
 		}
 		x.drop()

@@ -10,10 +10,10 @@ import (
 // replace commits the output and removes the sources. The package comment lists the steps. An error
 // before the commit point leaves the log unchanged.
 func (r *rewriter) replace() error {
-	l := r.log
+	l := r.list
 	l.replaceMu.Lock()
 	defer l.replaceMu.Unlock()
-	if err := l.writable(); err != nil {
+	if err := l.dir.writable(); err != nil {
 		return err
 	}
 	segs := *l.segments.Load()
@@ -28,7 +28,7 @@ func (r *rewriter) replace() error {
 	if err := r.writeIndexes(); err != nil {
 		return err
 	}
-	if err := l.syncDir(); err != nil {
+	if err := l.dir.sync(); err != nil {
 		return err
 	}
 	r.renamed = true
@@ -37,12 +37,12 @@ func (r *rewriter) replace() error {
 			return err
 		}
 	}
-	if err := l.syncDir(); err != nil {
+	if err := l.dir.sync(); err != nil {
 		return err
 	}
 	r.publish()
 	if err := r.finishSwap(); err != nil {
-		return l.fail("replace segments", err)
+		return l.dir.fail("replace segments", err)
 	}
 	return nil
 }
@@ -85,7 +85,7 @@ func (r *rewriter) writeIndexes() error {
 				return err
 			}
 		}
-		if err := r.log.fs.SetModTime(f.path(), r.modTime); err != nil {
+		if err := r.list.dir.fs.SetModTime(f.path(), r.modTime); err != nil {
 			return err
 		}
 	}
@@ -95,38 +95,38 @@ func (r *rewriter) writeIndexes() error {
 // publish replaces the sources with the output in the segment list.
 func (r *rewriter) publish() {
 	r.published = true
-	r.log.updateSegments(func(segs []*segment) []*segment {
+	r.list.updateSegments(func(segs []*segment) []*segment {
 		i := slices.Index(segs, r.sources[0])
 		return slices.Concat(segs[:i], []*segment{r.out}, segs[i+len(r.sources):])
 	})
 	for _, s := range r.sources {
 		s.removed.Store(true)
 	}
-	r.log.bound.Store(nil)
+	r.list.dir.bound.Store(nil)
 }
 
 // finishSwap removes the source files and renames the output to its final names. Each step is
 // durable before the next. After a crash, an old .log therefore never reappears next to the final
 // new one, or without its .txnindex.
 func (r *rewriter) finishSwap() error {
-	l := r.log
-	l.markSegmentsDirty()
+	d := r.list.dir
+	d.markSegmentsDirty()
 	var errs []error
 	for _, s := range r.sources[1:] {
-		errs = append(errs, l.removeIfExists(s.data.path()))
+		errs = append(errs, d.removeIfExists(s.data.path()))
 	}
 	if r.txnFile == nil {
-		errs = append(errs, l.removeIfExists(l.path(r.From, ExtTxnIndex)))
+		errs = append(errs, d.removeIfExists(d.path(r.From, ExtTxnIndex)))
 	}
-	if err := errors.Join(append(errs, l.syncDir())...); err != nil {
+	if err := errors.Join(append(errs, d.sync())...); err != nil {
 		return err
 	}
-	if err := errors.Join(r.out.data.move(stageFinal), l.syncDir()); err != nil {
+	if err := errors.Join(r.out.data.move(stageFinal), d.sync()); err != nil {
 		return err
 	}
 	for _, s := range r.sources[1:] {
-		errs = append(errs, l.removeIfExists(s.offsets.path()), l.removeIfExists(s.times.path()),
-			l.removeIfExists(l.path(s.base, ExtTxnIndex)))
+		errs = append(errs, d.removeIfExists(s.offsets.path()), d.removeIfExists(s.times.path()),
+			d.removeIfExists(d.path(s.base, ExtTxnIndex)))
 	}
 	for _, f := range r.files() {
 		if f != &r.out.data {
@@ -136,14 +136,14 @@ func (r *rewriter) finishSwap() error {
 	for _, s := range r.sources {
 		s.drop()
 	}
-	return errors.Join(append(errs, l.syncDir())...)
+	return errors.Join(append(errs, d.sync())...)
 }
 
 // discard removes unpublished output. If it cannot, it fails the log, because recovery could
 // mistake the files for a committed rewrite. If the log is closed, the next Open cleans up.
 func (r *rewriter) discard() error {
 	r.close()
-	l := r.log
+	l := r.list
 	if r.out == nil || r.published {
 		return nil
 	}
@@ -151,30 +151,23 @@ func (r *rewriter) discard() error {
 	defer l.replaceMu.Unlock()
 	r.out.removed.Store(true)
 	r.out.drop()
-	if !r.created || l.writable() != nil {
+	if !r.created || l.dir.writable() != nil {
 		return nil
 	}
 	var errs []error
 	for _, suffix := range []string{SuffixSwap, SuffixCleaned} {
 		for _, ext := range []string{ExtTxnIndex, ExtTimeIndex, ExtIndex, ExtLog} {
-			errs = append(errs, l.removeIfExists(l.path(r.From, ext)+suffix))
+			errs = append(errs, l.dir.removeIfExists(l.dir.path(r.From, ext)+suffix))
 		}
 		if err := errors.Join(errs...); err != nil {
-			return l.fail("cleanup after a failed rewrite", err)
+			return l.dir.fail("cleanup after a failed rewrite", err)
 		}
 		// A .cleaned file marks the .swap files as uncommitted, so it must outlive them.
 		if suffix == SuffixSwap && r.renamed {
-			if err := l.syncDir(); err != nil {
+			if err := l.dir.sync(); err != nil {
 				return err
 			}
 		}
-	}
-	return nil
-}
-
-func (l *Log) removeIfExists(name string) error {
-	if err := l.fs.Remove(name); err != nil && !isNotExist(err) {
-		return err
 	}
 	return nil
 }

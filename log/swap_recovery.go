@@ -22,12 +22,12 @@ func (o *opener) removeCleaned(entries []fs.DirEntry) error {
 			if !ok || !strings.HasSuffix(ext, suffix) || base < o.cleaned {
 				continue
 			}
-			if err := o.log.fs.Remove(filepath.Join(o.log.dir, e.Name())); err != nil {
+			if err := o.dir.fs.Remove(filepath.Join(o.dir.name, e.Name())); err != nil {
 				return err
 			}
 			o.swaps = slices.DeleteFunc(o.swaps, func(name string) bool { return name == e.Name() })
 		}
-		if err := o.log.syncDir(); err != nil {
+		if err := o.dir.sync(); err != nil {
 			return err
 		}
 	}
@@ -44,7 +44,7 @@ func (o *opener) finishSwaps(entries []fs.DirEntry) error {
 	o.report.Swapped = true
 	from, to, err := o.swapRange()
 	if err == nil {
-		err = o.log.syncDir()
+		err = o.dir.sync()
 	}
 	if err != nil {
 		return err
@@ -56,7 +56,7 @@ func (o *opener) finishSwaps(entries []fs.DirEntry) error {
 		for _, e := range entries {
 			base, ext, ok := ParseFileName(e.Name())
 			if ok && isSegmentExt(ext) && base >= from && base < to && which(base, ext) {
-				if err := o.log.removeIfExists(filepath.Join(o.log.dir, e.Name())); err != nil {
+				if err := o.dir.removeIfExists(filepath.Join(o.dir.name, e.Name())); err != nil {
 					return err
 				}
 			}
@@ -68,8 +68,8 @@ func (o *opener) finishSwaps(entries []fs.DirEntry) error {
 			if logs != strings.HasSuffix(name, ExtLog+SuffixSwap) {
 				continue
 			}
-			path := filepath.Join(o.log.dir, name)
-			if err := o.log.fs.Rename(path, strings.TrimSuffix(path, SuffixSwap)); err != nil {
+			path := filepath.Join(o.dir.name, name)
+			if err := o.dir.fs.Rename(path, strings.TrimSuffix(path, SuffixSwap)); err != nil {
 				return err
 			}
 		}
@@ -89,7 +89,7 @@ func (o *opener) finishSwaps(entries []fs.DirEntry) error {
 			return errors.Join(err, rename(false))
 		},
 	} {
-		if err := errors.Join(step(), o.log.syncDir()); err != nil {
+		if err := errors.Join(step(), o.dir.sync()); err != nil {
 			return err
 		}
 	}
@@ -103,7 +103,7 @@ func (o *opener) swapRange() (from, to int64, err error) {
 		if ext != ExtLog+SuffixSwap {
 			continue
 		}
-		next, err := o.nextOffset(filepath.Join(o.log.dir, name), base)
+		next, err := o.nextOffset(filepath.Join(o.dir.name, name), base)
 		if err != nil {
 			return 0, 0, err
 		}
@@ -117,7 +117,7 @@ func (o *opener) swapRange() (from, to int64, err error) {
 
 // nextOffset returns the offset after the last complete batch of a file, or base if it has none.
 func (o *opener) nextOffset(name string, base int64) (int64, error) {
-	f, err := o.log.fs.OpenFile(name, os.O_RDONLY, 0)
+	f, err := o.dir.fs.OpenFile(name, os.O_RDONLY, 0)
 	if err != nil {
 		return 0, err
 	}

@@ -1,9 +1,61 @@
 package log
 
 import (
-	"errors"
-	"fmt"
+	"sync"
+	"sync/atomic"
 )
+
+// A syncer makes the files of a log durable and tracks how far they are. It runs concurrently with
+// the writer and with readers.
+type syncer struct {
+	dir      *directory
+	list     *segmentList
+	sidecars sidecars
+	syncMu   sync.Mutex // held by Sync and by operations that exclude it
+
+	// All offsets below durable are synced. recoveryPoint is the value for the owner's checkpoint.
+	// Invariant: recoveryPoint <= durable <= the log end.
+	durable, recoveryPoint atomic.Int64
+}
+
+// Durable returns the offset below which everything is synced.
+func (y *syncer) Durable() int64 { return y.durable.Load() }
+
+// RecoveryPoint returns the value that the owner should checkpoint for Recovery.RecoveryPoint.
+//
+// It is at most Durable. It stays below the end of a non-empty active segment, whose indexes are
+// incomplete and must be rebuilt after a crash. It may be below the log start, because a crash can
+// undo an increase of the start.
+func (y *syncer) RecoveryPoint() int64 { return y.recoveryPoint.Load() }
+
+// setSyncPoints sets the durable offset and the recovery point. Sync must not be running.
+func (y *syncer) setSyncPoints(offset int64) {
+	y.recoveryPoint.Store(offset)
+	y.durable.Store(offset)
+}
+
+// lowerSyncPoints caps the durable offset and the recovery point at offset. Sync must not be
+// running.
+func (y *syncer) lowerSyncPoints(offset int64) {
+	y.recoveryPoint.Store(min(y.recoveryPoint.Load(), offset))
+	y.durable.Store(min(y.durable.Load(), offset))
+}
+
+// storeMax atomically raises *to to offset.
+func storeMax(to *atomic.Int64, offset int64) {
+	for {
+		at := to.Load()
+		if at >= offset || to.CompareAndSwap(at, offset) {
+			return
+		}
+	}
+}
+
+// LowerRecoveryPoint caps the recovery point at offset. An owner that checkpoints the result before
+// it truncates has no stale checkpoint after a crash. It must exclude Sync until it has truncated.
+func (y *syncer) LowerRecoveryPoint(offset int64) {
+	y.recoveryPoint.Store(min(y.recoveryPoint.Load(), offset))
+}
 
 // Sync makes all offsets below upTo durable and advances the recovery point. upTo is capped at the
 // log end. Sync may run concurrently with appends and does not block them. An error fails the log,
@@ -11,16 +63,16 @@ import (
 //
 // Sync skips the indexes of the active segment, so the recovery point stays below their first
 // unsynced entry. AdvanceRecoveryPoint moves it further.
-func (l *Log) Sync(upTo int64) error { return l.syncTo(upTo, skipIndexes) }
+func (y *syncer) Sync(upTo int64) error { return y.syncTo(upTo, skipIndexes) }
 
 // AdvanceRecoveryPoint is like Sync, but also syncs the indexes of the active segment, so that
 // recovery can skip the data below upTo. It must follow WriteIndexes: upTo is the log end at that
 // call, and written is its result.
-func (l *Log) AdvanceRecoveryPoint(upTo int64, written bool) error {
+func (y *syncer) AdvanceRecoveryPoint(upTo int64, written bool) error {
 	if written {
-		return l.syncTo(upTo, syncIndexes)
+		return y.syncTo(upTo, syncIndexes)
 	}
-	return l.syncTo(upTo, emptyIndexes)
+	return y.syncTo(upTo, emptyIndexes)
 }
 
 // indexSync selects how a sync treats the indexes of the active segment.
@@ -32,30 +84,17 @@ const (
 	emptyIndexes           // there are no entries below upTo
 )
 
-func (l *Log) syncTo(upTo int64, indexes indexSync) error {
-	l.syncMu.Lock()
-	defer l.syncMu.Unlock()
-	if err := l.syncSidecars(); err != nil {
+func (y *syncer) syncTo(upTo int64, indexes indexSync) error {
+	y.syncMu.Lock()
+	defer y.syncMu.Unlock()
+	if err := y.syncSidecars(); err != nil {
 		return err
 	}
-	point, err := l.flush(upTo, indexes)
+	point, err := y.flush(upTo, indexes)
 	if err == nil {
-		storeMax(&l.recoveryPoint, point)
+		storeMax(&y.recoveryPoint, point)
 	}
 	return err
-}
-
-// WriteIndexes writes the active segment's in-memory index entries to their files. written is false
-// if its offset index is empty. The caller must hold the owner's lock.
-func (l *Log) WriteIndexes() (written bool, err error) {
-	if err := l.writable(); err != nil {
-		return false, err
-	}
-	s := l.active()
-	if s.offsets.entries() == 0 {
-		return false, nil // recovery reads the segment from its start anyway
-	}
-	return true, errors.Join(s.offsets.write(), s.times.write())
 }
 
 // writeOutTail is the number of trailing bytes that WriteOut skips to avoid blocking the writer.
@@ -65,13 +104,13 @@ const writeOutTail = 2 << 20
 // WriteOut writes back most of the data appended to the active segment since the last call. This
 // shortens the next Sync. A long fsync can stall Append, probably on the last page of the file. An
 // error fails the log.
-func (l *Log) WriteOut() error {
-	l.syncMu.Lock()
-	defer l.syncMu.Unlock()
-	if err := l.writable(); err != nil {
+func (y *syncer) WriteOut() error {
+	y.syncMu.Lock()
+	defer y.syncMu.Unlock()
+	if err := y.dir.writable(); err != nil {
 		return err
 	}
-	s := l.active()
+	s := y.list.active()
 	to := s.size.Load() - writeOutTail
 	if to <= s.written {
 		return nil
@@ -82,7 +121,7 @@ func (l *Log) WriteOut() error {
 		h.release()
 	}
 	if err != nil && !s.removed.Load() {
-		return l.fail("write out "+s.data.path(), err)
+		return y.dir.fail("write out "+s.data.path(), err)
 	}
 	s.written = to
 	return nil
@@ -90,21 +129,21 @@ func (l *Log) WriteOut() error {
 
 // Flush is like Sync, but does not move the recovery point. The owner uses it while it has
 // unwritten state that the recovery point would cover.
-func (l *Log) Flush(upTo int64) error {
-	l.syncMu.Lock()
-	defer l.syncMu.Unlock()
-	_, err := l.flush(upTo, skipIndexes)
+func (y *syncer) Flush(upTo int64) error {
+	y.syncMu.Lock()
+	defer y.syncMu.Unlock()
+	_, err := y.flush(upTo, skipIndexes)
 	return err
 }
 
 // flush makes all offsets below upTo durable and returns the recovery point that this permits. The
 // caller must hold syncMu.
-func (l *Log) flush(upTo int64, indexes indexSync) (point int64, err error) {
-	if err := l.writable(); err != nil {
+func (y *syncer) flush(upTo int64, indexes indexSync) (point int64, err error) {
+	if err := y.dir.writable(); err != nil {
 		return 0, err
 	}
-	upTo = min(upTo, l.end.Load())
-	segs := *l.segments.Load()
+	upTo = min(upTo, y.list.end.Load())
+	segs := *y.list.segments.Load()
 	active := segs[len(segs)-1]
 	switch {
 	case active.indexed >= upTo:
@@ -112,8 +151,8 @@ func (l *Log) flush(upTo int64, indexes indexSync) (point int64, err error) {
 	case indexes == emptyIndexes:
 		active.indexed = upTo
 	}
-	if indexes != syncIndexes && upTo <= l.durable.Load() && !l.dirIsDirty() &&
-		(upTo > active.base || upTo <= l.recoveryPoint.Load()) {
+	if indexes != syncIndexes && upTo <= y.durable.Load() && !y.dir.isDirty() &&
+		(upTo > active.base || upTo <= y.recoveryPoint.Load()) {
 		return active.safeRecoveryPoint(upTo), nil
 	}
 	for i, s := range segs {
@@ -128,7 +167,7 @@ func (l *Log) flush(upTo int64, indexes indexSync) (point int64, err error) {
 			n = 1
 		}
 		for k, f := range files[:n] {
-			if k == 0 && last && upTo <= l.durable.Load() {
+			if k == 0 && last && upTo <= y.durable.Load() {
 				continue
 			}
 			if err := f.syncOrFail(); err != nil {
@@ -140,12 +179,12 @@ func (l *Log) flush(upTo int64, indexes indexSync) (point int64, err error) {
 			s.indexed = max(s.indexed, upTo)
 		}
 	}
-	if l.dirIsDirty() {
-		if err := l.syncDir(); err != nil {
+	if y.dir.isDirty() {
+		if err := y.dir.sync(); err != nil {
 			return 0, err
 		}
 	}
-	storeMax(&l.durable, upTo)
+	storeMax(&y.durable, upTo)
 	return active.safeRecoveryPoint(upTo), nil
 }
 
@@ -161,58 +200,4 @@ func (s *segment) safeRecoveryPoint(durable int64) int64 {
 		durable = min(durable, s.indexed)
 	}
 	return max(s.base, durable-1)
-}
-
-// Quiesce flushes the indexes of the active segment and frees the memory that an idle log does not
-// need. FileCache.CloseIdle closes its files.
-func (l *Log) Quiesce() error {
-	if err := l.writable(); err != nil {
-		return err
-	}
-	l.bound.Store(nil)
-	s := l.active()
-	if s.offsets.body.Load().tail == nil && s.times.body.Load().tail == nil {
-		return nil
-	}
-	return errors.Join(s.offsets.flush(), s.times.flush())
-}
-
-// Close prepares the log for a clean shutdown. It seals the indexes and syncs everything except an
-// empty index. Afterwards RecoveryPoint equals End. Slices stay readable until they are released.
-func (l *Log) Close() error {
-	if err := l.writable(); err != nil {
-		l.Abandon()
-		if errors.Is(err, ErrClosed) {
-			return err
-		}
-		return fmt.Errorf("closed without its indexes: %w", err)
-	}
-	end := l.end.Load()
-	err := l.active().sealIndexes()
-	if err == nil {
-		err = l.AdvanceRecoveryPoint(end, l.active().offsets.entries() > 0)
-	}
-	l.Abandon()
-	if err == nil {
-		l.recoveryPoint.Store(end)
-	}
-	return err
-}
-
-// Abandon closes the log without writing anything. It is for a directory that has failed or is
-// about to be removed.
-func (l *Log) Abandon() {
-	l.replaceMu.Lock()
-	defer l.replaceMu.Unlock()
-	l.syncMu.Lock()
-	defer l.syncMu.Unlock()
-	if l.closed.Swap(true) {
-		return
-	}
-	for _, s := range *l.segments.Load() {
-		s.drop()
-	}
-	for _, x := range l.sidecars.take() {
-		x.drop()
-	}
 }

@@ -12,19 +12,29 @@ import (
 // LargestTimestamp returns the greatest timestamp in the segment at base, in milliseconds, for
 // time-based retention. If the segment has no timestamps, it returns the modification time of the
 // .log. The error is ErrOutOfRange if there is no such segment.
-func (l *Log) LargestTimestamp(base int64) (int64, error) {
-	segs := *l.segments.Load()
-	i := floorSegment(segs, base)
-	if i < 0 || segs[i].base != base {
+func (l *segmentList) LargestTimestamp(base int64) (int64, error) {
+	s := l.segmentAt(base)
+	if s == nil {
 		return 0, l.outOfRange(base)
 	}
-	return segs[i].largestTimestamp()
+	e, err := s.loadMaxTime()
+	if err != nil {
+		return 0, s.readError(err)
+	}
+	if e.maxTime >= 0 {
+		return e.maxTime, nil
+	}
+	st, err := s.dir.fs.Stat(s.data.path())
+	if err != nil {
+		return 0, s.readError(err)
+	}
+	return st.ModTime().UnixMilli(), nil
 }
 
 // LargestKnownTimestamp returns the greatest timestamp, or -1, and the base of its segment. It does
 // no I/O, so it covers only the segments that were written, recovered or asked for their largest
 // timestamp since the log was opened.
-func (l *Log) LargestKnownTimestamp() (timestamp, base int64) {
+func (l *segmentList) LargestKnownTimestamp() (timestamp, base int64) {
 	timestamp = noTime
 	for _, s := range *l.segments.Load() {
 		if t := s.maxTime.Load(); t > timestamp {
@@ -37,13 +47,11 @@ func (l *Log) LargestKnownTimestamp() (timestamp, base int64) {
 // FirstTimestamp returns the greatest timestamp of the first batch in the segment at base, in
 // milliseconds, or -1 if there is none. Time-based compaction uses it. The error is ErrOutOfRange
 // if there is no such segment.
-func (l *Log) FirstTimestamp(base int64) (int64, error) {
-	segs := *l.segments.Load()
-	i := floorSegment(segs, base)
-	if i < 0 || segs[i].base != base {
+func (l *segmentList) FirstTimestamp(base int64) (int64, error) {
+	s := l.segmentAt(base)
+	if s == nil {
 		return 0, l.outOfRange(base)
 	}
-	s := segs[i]
 	e := s.extent()
 	if e.size == 0 {
 		return noTime, nil
@@ -60,25 +68,10 @@ func (l *Log) FirstTimestamp(base int64) (int64, error) {
 	return hdr.MaxTimestamp, nil
 }
 
-func (s *segment) largestTimestamp() (int64, error) {
-	e, err := s.loadMaxTime()
-	if err != nil {
-		return 0, s.readError(err)
-	}
-	if e.maxTime >= 0 {
-		return e.maxTime, nil
-	}
-	st, err := s.log.fs.Stat(s.data.path())
-	if err != nil {
-		return 0, s.readError(err)
-	}
-	return st.ModTime().UnixMilli(), nil
-}
-
 // MaxTimestamp returns the first record with the greatest timestamp in the log. ok is false if the
 // log has no records. As in Kafka, records below the log start count while their segment exists,
 // and a log without timestamps yields its first record with timestamp -1.
-func (l *Log) MaxTimestamp() (found TimestampOffset, ok bool, err error) {
+func (l *segmentList) MaxTimestamp() (found TimestampOffset, ok bool, err error) {
 	err = l.retryStale(func() (err error) {
 		found, ok, err = l.maxTimestamp()
 		return err
@@ -86,7 +79,7 @@ func (l *Log) MaxTimestamp() (found TimestampOffset, ok bool, err error) {
 	return found, ok, err
 }
 
-func (l *Log) maxTimestamp() (TimestampOffset, bool, error) {
+func (l *segmentList) maxTimestamp() (TimestampOffset, bool, error) {
 	var best *segment
 	var bestExtent extent
 	for _, s := range *l.segments.Load() {
@@ -108,7 +101,7 @@ func (l *Log) maxTimestamp() (TimestampOffset, bool, error) {
 // OffsetAt returns the first record at or above the log start whose timestamp is at least ts
 // milliseconds. ok is false if there is none. The caller must check that the record is visible to
 // the consumer.
-func (l *Log) OffsetAt(ts int64) (found TimestampOffset, ok bool, err error) {
+func (l *segmentList) OffsetAt(ts int64) (found TimestampOffset, ok bool, err error) {
 	err = l.retryStale(func() (err error) {
 		found, ok, err = l.offsetAt(ts)
 		return err
@@ -116,7 +109,7 @@ func (l *Log) OffsetAt(ts int64) (found TimestampOffset, ok bool, err error) {
 	return found, ok, err
 }
 
-func (l *Log) offsetAt(ts int64) (TimestampOffset, bool, error) {
+func (l *segmentList) offsetAt(ts int64) (TimestampOffset, bool, error) {
 	segs := *l.segments.Load()
 	start := l.start.Load()
 	for i := max(0, floorSegment(segs, start)); i < len(segs); i++ {

@@ -13,7 +13,7 @@ import (
 //
 // Any error but ErrClosed leaves the log failed.
 func (l *Log) TruncateTo(offset int64, now time.Time) ([]Removed, error) {
-	if err := l.writable(); err != nil {
+	if err := l.dir.writable(); err != nil {
 		return nil, err
 	}
 	if offset >= l.end.Load() {
@@ -30,72 +30,21 @@ func (l *Log) TruncateTo(offset int64, now time.Time) ([]Removed, error) {
 	l.syncMu.Lock()
 	defer l.syncMu.Unlock()
 	if err := segs[i].loadAppendState(); err != nil {
-		return nil, l.fail("truncate", err)
+		return nil, l.dir.fail("truncate", err)
 	}
 	// Lower the end first, so that no new read starts above it.
 	l.end.Store(offset)
 	l.start.Store(min(l.start.Load(), offset))
 	l.lowerSyncPoints(offset)
 	l.setSegments(segs[: i+1 : i+1])
-	removed, err := l.retireAll(segs[i+1:])
+	removed, err := l.dir.retireAll(segs[i+1:], (*segment).retire)
 	if err == nil {
 		err = l.truncateActive(segs[i], offset, now)
 	}
 	if err != nil {
-		return removed, l.fail("truncate", err)
+		return removed, l.dir.fail("truncate", err)
 	}
 	*l.truncated = min(*l.truncated, l.end.Load())
-	return removed, nil
-}
-
-// LowerRecoveryPoint caps the recovery point at offset. An owner that checkpoints the result before
-// it truncates has no stale checkpoint after a crash. It must exclude Sync until it has truncated.
-func (l *Log) LowerRecoveryPoint(offset int64) {
-	l.recoveryPoint.Store(min(l.recoveryPoint.Load(), offset))
-}
-
-// countTruncation records a truncation for Truncations and TakeTruncated. The caller must hold
-// replaceMu.
-func (l *Log) countTruncation(offset int64) {
-	l.truncations.Add(1)
-	if l.truncated == nil || *l.truncated > offset {
-		l.truncated = &offset
-	}
-}
-
-// Truncations returns how often the log has been truncated or reset. A compaction must not commit
-// decisions based on truncated records, so it rechecks this count in the final call of
-// RewriteOptions.Pace.
-func (l *Log) Truncations() int64 { return l.truncations.Load() }
-
-// TakeTruncated returns the lowest offset that the log was truncated or reset to since the previous
-// call or since Open. ok is false if there was no truncation.
-func (l *Log) TakeTruncated() (offset int64, ok bool) {
-	l.replaceMu.Lock()
-	defer l.replaceMu.Unlock()
-	least := l.truncated
-	if l.truncated = nil; least == nil {
-		return 0, false
-	}
-	return *least, true
-}
-
-// retireAll retires segments that were removed from the end of the list, and returns them in
-// ascending order. It works backwards and syncs the directory after each, so that a crash leaves no
-// gap.
-func (l *Log) retireAll(segs []*segment) ([]Removed, error) {
-	var removed []Removed
-	for _, s := range slices.Backward(segs) {
-		r, err := s.retire()
-		removed = append(removed, r)
-		if err == nil {
-			err = l.syncDir()
-		}
-		if err != nil {
-			return removed, err
-		}
-	}
-	slices.Reverse(removed)
 	return removed, nil
 }
 
@@ -130,7 +79,7 @@ func (l *Log) truncateActive(old *segment, offset int64, now time.Time) error {
 			return err
 		}
 	}
-	s := newSegment(l, old.base, old.created)
+	s := l.newSegment(old.base, old.created)
 	s.firstTime, s.indexed = old.firstTime, min(old.indexed, e.next)
 	if e.size == 0 {
 		s.created, s.firstTime = now.UnixMilli(), unknownTime
@@ -191,7 +140,7 @@ func (s *segment) initTruncated(e extent) error {
 // ResetTo durably removes all segments. The log is then empty and starts at offset, which may be
 // above or below its old range.
 func (l *Log) ResetTo(offset int64, now time.Time) ([]Removed, error) {
-	if err := l.writable(); err != nil {
+	if err := l.dir.writable(); err != nil {
 		return nil, err
 	}
 	l.replaceMu.Lock()
@@ -207,17 +156,17 @@ func (l *Log) ResetTo(offset int64, now time.Time) ([]Removed, error) {
 	l.start.Store(offset)
 	l.end.Store(offset)
 	l.setSyncPoints(offset)
-	s := newSegment(l, offset, now.UnixMilli())
+	s := l.newSegment(offset, now.UnixMilli())
 	l.setSegments([]*segment{s})
-	removed, err := l.retireAll(segs)
+	removed, err := l.dir.retireAll(segs, (*segment).retire)
 	if err == nil {
-		err = l.createSegment(s)
+		err = l.dir.createSegment(s)
 	}
 	if err == nil {
-		err = l.syncDir()
+		err = l.dir.sync()
 	}
 	if err != nil {
-		return removed, l.fail("reset", err)
+		return removed, l.dir.fail("reset", err)
 	}
 	return removed, nil
 }
@@ -226,7 +175,7 @@ func (l *Log) ResetTo(offset int64, now time.Time) ([]Removed, error) {
 // has no effect. The segments stay until RemoveBefore, and the owner's checkpoint makes the new
 // start durable.
 func (l *Log) TrimTo(offset int64) error {
-	if err := l.writable(); err != nil {
+	if err := l.dir.writable(); err != nil {
 		return err
 	}
 	if offset > l.end.Load() {
@@ -243,7 +192,7 @@ func (l *Log) TrimTo(offset int64) error {
 // It returns the removed segments for the owner to unlink, even after a partial failure. The error
 // is ErrOutOfRange if no segment starts at base.
 func (l *Log) RemoveBefore(base int64) ([]Removed, error) {
-	if err := l.writable(); err != nil {
+	if err := l.dir.writable(); err != nil {
 		return nil, err
 	}
 	l.replaceMu.Lock()
@@ -255,7 +204,7 @@ func (l *Log) RemoveBefore(base int64) ([]Removed, error) {
 	}
 	var removed []Removed
 	for i := range n {
-		if err := l.syncSegmentChanges(); err != nil {
+		if err := l.dir.syncSegmentChanges(); err != nil {
 			return removed, err
 		}
 		l.start.Store(max(l.start.Load(), segs[i+1].base))
@@ -263,7 +212,7 @@ func (l *Log) RemoveBefore(base int64) ([]Removed, error) {
 		r, err := segs[i].retire()
 		removed = append(removed, r)
 		if err != nil {
-			return removed, l.fail("rename of a removed segment", err)
+			return removed, l.dir.fail("rename of a removed segment", err)
 		}
 	}
 	return removed, nil

@@ -28,7 +28,7 @@ func (h *handle) Truncate(size int64) error {
 func (h *handle) Sync() error {
 	return h.writeBack(func() error {
 		h.dirty.Store(false)
-		if observe := h.file.segment.log.files.observeSync; observe != nil {
+		if observe := h.file.segment.dir.files.observeSync; observe != nil {
 			defer func(began time.Time) { observe(time.Since(began)) }(time.Now())
 		}
 		return h.File.Sync()
@@ -115,11 +115,11 @@ func (c *FileCache) acquireKept(limit int) *handle {
 func (c *FileCache) syncAndClose(h *handle) bool {
 	if h.mustSync() {
 		// The output of a rewrite is not part of the log yet; its own sync returns the error.
-		x, l := h.file, h.file.segment.log
+		x, d := h.file, h.file.segment.dir
 		err := h.Sync()
 		if err != nil && x.stage.Load() == stageFinal && !x.segment.removed.Load() {
-			if err = l.fail("fsync of "+x.path(), err); l.onFailure != nil {
-				l.onFailure(err)
+			if err = d.fail("fsync of "+x.path(), err); d.onFailure != nil {
+				d.onFailure(err)
 			}
 		}
 	}

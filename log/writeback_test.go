@@ -77,7 +77,7 @@ func TestSyncReportsLossWhileFilesAreClosed(t *testing.T) {
 				}
 				files.CloseIdle()
 			}
-			lost := m.FailWriteback(l.path(0, ExtLog))
+			lost := m.FailWriteback(l.dir.path(0, ExtLog))
 			files.CloseIdle()
 			if err := l.Sync(l.End()); errors.Is(err, syscall.EIO) != lost {
 				t.Errorf("lost: %v, Sync: %v", lost, err)
@@ -93,7 +93,7 @@ func TestTruncateReportsLostIndexEntries(t *testing.T) {
 	for offset := range int64(5) {
 		mustAppend(t, l, makeBatch(t, offset, 1, 1000, 100))
 	}
-	if _, err := l.WriteIndexes(); err != nil || !m.FailWriteback(l.path(0, ExtIndex)) {
+	if _, err := l.WriteIndexes(); err != nil || !m.FailWriteback(l.dir.path(0, ExtIndex)) {
 		t.Fatal("nothing was lost", err)
 	}
 	if _, err := l.TruncateTo(3, clock); !errors.Is(err, syscall.EIO) {

@@ -3,14 +3,13 @@ package partition
 import (
 	"errors"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"oncelog/config"
 	"oncelog/controlmarkers"
-	"oncelog/idempotence"
+	"oncelog/log"
 	"oncelog/protocol"
 )
 
@@ -52,7 +51,7 @@ func (p *Partition) Append(r AppendRequest) (a Appended, err error) {
 		scratch := p.env.scratch()
 		defer p.env.scratchPool.Put(scratch)
 		v := batchValidator{
-			key: p.key(), cfg: cfg, now: r.Now.UnixMilli(),
+			key: p.key, cfg: cfg, now: r.Now.UnixMilli(),
 			maxBytes: p.env.maxDecompressedBytes.Load(),
 		}
 		op.batch, err = v.validate(r.Batch, scratch)
@@ -66,7 +65,7 @@ func (p *Partition) Append(r AppendRequest) (a Appended, err error) {
 	if err != nil {
 		err = p.explainLimit(err, r.Now)
 	} else if a.Flush > 0 && !a.Duplicate {
-		a.SyncedHere = p.syncAppended(r.SyncHere)
+		a.SyncedHere = p.syncs.runOrRequest(r.SyncHere)
 		if a.SyncedHere && p.log.Durable() >= a.Flush {
 			a.Flush = 0
 		}
@@ -121,7 +120,7 @@ func (p *Partition) commit(op *appendOp, a *Appended) error {
 	end := p.log.End()
 	op.batch.SetBase(end, o.LeaderEpoch)
 	op.header.BaseOffset, op.header.LeaderEpoch = end, o.LeaderEpoch
-	verdict, err := op.checkProducer(p)
+	verdict, err := p.producers.check(op)
 	if err != nil {
 		return producerError(err)
 	}
@@ -140,27 +139,10 @@ func (p *Partition) commit(op *appendOp, a *Appended) error {
 	if op.header.LogAppendTime() {
 		a.LogAppendTime = op.header.MaxTimestamp
 	}
-	a.Flush = p.flushTargetLocked(end, p.log.End(), p.cfg.Load())
+	a.Flush = p.syncs.flushTargetLocked(end, p.log.End())
 	p.publishLocked()
-	p.scheduleFlushLocked()
+	p.syncs.afterChange()
 	return nil
-}
-
-// checkProducer checks the batch's epoch, sequence number and transaction against the producer
-// state.
-func (op *appendOp) checkProducer(p *Partition) (idempotence.Verdict, error) {
-	h, table, e := &op.header, p.mu.producers, p.env
-	if h.ProducerID < 0 {
-		return idempotence.Verdict{}, nil
-	}
-	if op.isMarker {
-		return idempotence.Verdict{}, table.CheckMarker(h.ProducerID, h.ProducerEpoch,
-			op.marker.CoordinatorEpoch, op.req.TransactionVersion)
-	}
-	return table.Check(h, idempotence.Check{
-		Origin: idempotence.Origin(op.req.Origin), Guard: op.req.Guard, Trimmed: p.log.Start() > 0,
-		Unverified: e.skipVerification.Load(), MaxProducers: e.maxProducerIDs.Load(),
-	})
 }
 
 // writeLocked writes the batch to the log and applies it to the producer state.
@@ -172,54 +154,28 @@ func (p *Partition) writeLocked(op *appendOp) error {
 		return p.storageErrorLocked(err)
 	}
 	at, err := p.log.Append(op.batch, op.req.Now)
-	if at.Rolled {
-		p.afterRollLocked(at.Segment)
-		p.requestSync()
+	if err := p.afterAppendLocked(at, len(op.batch), err); err != nil {
+		return err
 	}
-	if err != nil {
-		return p.storageErrorLocked(err)
-	}
-	p.mu.noSpaceLogged, p.mu.active = false, true
-	p.mu.replayBytes += int64(len(op.batch))
-	p.env.flusher.add(int64(len(op.batch)))
-	return p.applyLocked(op, at.Segment)
-}
-
-// applyLocked applies an appended batch to the producer state and the transaction index. On a full
-// disk the index entry stays in memory until a later flush; recovery can derive it from the log.
-func (p *Partition) applyLocked(op *appendOp, segment int64) error {
-	if op.header.ProducerID < 0 {
-		return nil
-	}
-	now := op.req.Now.UnixMilli()
-	if !op.isMarker {
-		p.mu.producers.Apply(&op.header, now)
-		return nil
-	}
-	ended, ok := p.mu.producers.ApplyMarker(&op.header, op.marker, now)
-	if !ok || ended.Commit {
-		return nil
-	}
-	if err := p.txns.add(segment, ended.Aborted); err != nil && !isNoSpace(err) {
+	if err := p.producers.apply(op, at.Segment); err != nil {
 		return p.fail(err)
 	}
 	return nil
 }
 
-// scheduleFlushLocked schedules the checkpoints and the flush.ms sync that follow a change.
-func (p *Partition) scheduleFlushLocked() {
-	p.env.scheduleCheckpoints()
-	ms := p.cfg.Load().FlushMs
-	if ms == math.MaxInt64 || p.mu.flushScheduled {
-		return
+// afterAppendLocked handles the result of writing n bytes to the log.
+func (p *Partition) afterAppendLocked(at log.Appended, n int, err error) error {
+	if at.Rolled {
+		p.afterRollLocked(at.Segment)
+		p.syncs.request()
 	}
-	p.mu.flushScheduled = true
-	p.env.scheduler.After(millis(ms), func(time.Time) {
-		p.mu.Lock()
-		p.mu.flushScheduled = false
-		p.mu.Unlock()
-		p.requestSync()
-	})
+	if err != nil {
+		return p.storageErrorLocked(err)
+	}
+	p.noSpaceLogged, p.mu.active = false, true
+	p.mu.replayBytes += int64(n)
+	p.env.flusher.add(int64(n))
+	return nil
 }
 
 // Verify starts the verification of a transactional append (KIP-890). If needed is true, the caller
@@ -239,7 +195,8 @@ func (p *Partition) Verify(
 	if err := p.loadProducersLocked(); err != nil {
 		return 0, false, err
 	}
-	g, needed, err = p.mu.producers.Verify(producerID, epoch, firstSequence, tv2, now.UnixMilli())
+	table := p.producers.table
+	g, needed, err = table.Verify(producerID, epoch, firstSequence, tv2, now.UnixMilli())
 	if err != nil {
 		err = producerError(err)
 	}

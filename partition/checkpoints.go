@@ -74,7 +74,7 @@ func (s *LogDir) writeRecoveryPoints() error {
 	recovery, start := map[logdir.Key]int64{}, map[logdir.Key]int64{}
 	aborts := checkpoint.Aborts{}
 	for p := range s.All() {
-		k := p.key()
+		k := p.key
 		if p.log == nil {
 			copyEntry(recovery, s.checkpoints.initial.recovery, k)
 			copyEntry(start, s.checkpoints.initial.start, k)
@@ -82,8 +82,8 @@ func (s *LogDir) writeRecoveryPoints() error {
 			continue
 		}
 		recovery[k] = p.log.RecoveryPoint()
-		if p.txns != nil {
-			aborts[k] = p.txns.countsBelow(recovery[k])
+		if p.producers.txns != nil {
+			aborts[k] = p.producers.txns.countsBelow(recovery[k])
 		}
 		if segments := p.log.Segments(); len(segments) > 0 && p.log.Start() > segments[0].Base {
 			start[k] = p.log.Start()
@@ -106,10 +106,10 @@ func (s *LogDir) writeHighWatermarks() error {
 	offsets := map[logdir.Key]int64{}
 	for p := range s.All() {
 		if p.log == nil {
-			copyEntry(offsets, s.checkpoints.initial.highWatermark, p.key())
+			copyEntry(offsets, s.checkpoints.initial.highWatermark, p.key)
 			continue
 		}
-		offsets[p.key()] = p.view.highWatermark()
+		offsets[p.key] = p.view.highWatermark()
 	}
 	return s.writeCheckpoint(logdir.HighWatermarkFile, offsets)
 }
@@ -121,7 +121,7 @@ func (s *LogDir) writeCleaned() error {
 	offsets := map[logdir.Key]int64{}
 	for p := range s.All() {
 		if firstDirty, compacted := p.cleaning.checkpoint(); compacted {
-			offsets[p.key()] = firstDirty
+			offsets[p.key] = firstDirty
 		}
 	}
 	if len(offsets) == 0 && len(s.checkpoints.initial.cleaner) == 0 && !s.cleanerFileWritten {

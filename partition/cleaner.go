@@ -288,7 +288,8 @@ func (c *cleaner) newCompaction(
 	threads := max(1, b.Int("log.cleaner.threads"))
 	mapBytes := b.Int("log.cleaner.dedupe.buffer.size") / threads
 	return &compaction{
-		dirtyRange: d, p: p, ctx: ctx, cfg: p.cfg.Load(), now: nowMillis, pace: c.throttle.Wait,
+		dirtyRange: d, p: p, producers: &p.producers, ctx: ctx, cfg: p.cfg.Load(),
+		now: nowMillis, pace: c.throttle.Wait,
 		bufferBytes: int(b.Int("log.cleaner.io.buffer.size") / threads / 2),
 		keys:        offsetmap.New(mapBytes, b.Double("log.cleaner.io.buffer.load.factor")),
 	}
@@ -329,7 +330,7 @@ func (c *cleaner) handleError(p *Partition, err error) {
 		}
 		c.enqueueAfter(p, c.backoff())
 	default:
-		noteReadError(p, err)
+		p.noteReadError(err)
 		p.cleaning.markUncleanable()
 		p.logger().Error("log cannot be cleaned, skipping it until the next start", "err", err)
 	}

@@ -319,9 +319,9 @@ func (m *cleanerModel) restart() {
 		m.n.Abandon()
 		m.disk = m.disk.CrashClone(nil)
 		for range m.rng.IntN(3) {
-			if n := len(m.p.snapshots.offsets); n > 0 {
-				_ = m.disk.Remove(m.p.files().path(m.p.snapshots.offsets[n-1], log.ExtSnapshot))
-				m.p.snapshots.offsets = m.p.snapshots.offsets[:n-1]
+			if n := len(m.p.producers.snapshots.offsets); n > 0 {
+				_ = m.disk.Remove(m.p.path(m.p.producers.snapshots.offsets[n-1], log.ExtSnapshot))
+				m.p.producers.snapshots.offsets = m.p.producers.snapshots.offsets[:n-1]
 			}
 		}
 	}

@@ -94,7 +94,7 @@ func (c *cleanerState) status() (d dirtyRange, uncleanable bool) {
 
 // firstDirty returns the checkpointed first dirty offset, or the log start offset if there is no
 // valid one.
-func (c *cleanerState) firstDirty(f partitionFiles, cfg *config.Topic) int64 {
+func (c *cleanerState) firstDirty(f *storage, cfg *config.Topic) int64 {
 	offset, truncated := f.log.TakeTruncated()
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -37,6 +37,7 @@ var errMapFull = errors.New("offset map is full")
 type compaction struct {
 	dirtyRange
 	p           *Partition
+	producers   *producerState // of p
 	ctx         context.Context
 	cfg         *config.Topic
 	now         int64                                      // milliseconds
@@ -80,7 +81,7 @@ type lastRecord struct {
 // run compacts the log and returns the new first dirty offset.
 func (c *compaction) run() (end int64, err error) {
 	c.p.mu.Lock()
-	err = c.p.txns.flush()
+	err = c.producers.txns.flush()
 	c.p.mu.Unlock()
 	if err != nil {
 		return c.from, err
@@ -116,13 +117,13 @@ func (c *compaction) captureProducers() error {
 	if err := c.p.loadProducersLocked(); err != nil {
 		return err
 	}
-	n, _ := c.p.mu.producers.Len()
+	n, _ := c.producers.table.Len()
 	c.last, c.recent = make(map[int64]lastRecord, n), map[int64]*[5]int64{}
 	c.highWatermark = c.p.view.highWatermark()
-	for e := range c.p.mu.producers.Entries() {
+	for e := range c.producers.table.Entries() {
 		from := e.LastOffset
 		if clustered {
-			if from = c.p.mu.producers.WindowStart(e.ProducerID); from >= c.highWatermark {
+			if from = c.producers.table.WindowStart(e.ProducerID); from >= c.highWatermark {
 				from, c.recent[e.ProducerID] = 0, new([5]int64)
 			}
 		}
@@ -149,7 +150,7 @@ func (c *compaction) step(bytes int) error {
 
 // buildMap fills the offset map from the dirty range, until the range ends or the map is full.
 func (c *compaction) buildMap() error {
-	aborted, err := c.p.txns.collect(nil, c.from, c.to)
+	aborted, err := c.producers.txns.collect(nil, c.from, c.to)
 	if err != nil {
 		return err
 	}
@@ -245,7 +246,7 @@ func groupSegments(
 // rewrite compacts a group of segments into one.
 func (c *compaction) rewrite(group []log.Segment) error {
 	from, to := group[0].Base, group[len(group)-1].Next
-	aborted, err := c.p.txns.collect(nil, from, to)
+	aborted, err := c.producers.txns.collect(nil, from, to)
 	if err != nil {
 		return err
 	}
@@ -275,12 +276,12 @@ func (c *compaction) rewrite(group []log.Segment) error {
 	if !done.Changed {
 		return nil
 	}
-	c.p.txns.rewritten(from, to, len(c.txns.Index) > 0)
+	c.producers.txns.rewritten(from, to, len(c.txns.Index) > 0)
 	c.p.mu.Lock()
 	defer c.p.mu.Unlock()
 	var errs []error
 	for _, base := range done.Gone {
-		errs = append(errs, c.p.snapshots.remove(base))
+		errs = append(errs, c.producers.snapshots.remove(base))
 	}
 	return errors.Join(errs...)
 }
@@ -288,7 +289,7 @@ func (c *compaction) rewrite(group []log.Segment) error {
 // finish encodes the transaction index of the group's new segment, and updates the producer
 // snapshots and the removal horizon. It runs before the new segment replaces the group.
 func (c *compaction) finish(from, to int64) (index []byte, differs bool, err error) {
-	old, err := c.p.txns.entriesIn(from, to)
+	old, err := c.producers.txns.entriesIn(from, to)
 	if err != nil {
 		return nil, false, err
 	}
@@ -429,7 +430,7 @@ func (c *compaction) endTxnsInSnapshots() error {
 		if len(closed) == 0 {
 			continue
 		}
-		if err := c.p.snapshots.endTxns(offset, closed); err != nil {
+		if err := c.producers.snapshots.endTxns(offset, closed); err != nil {
 			return err
 		}
 		c.openTxns[offset] = slices.DeleteFunc(producers, func(id int64) bool {
@@ -445,14 +446,14 @@ func (c *compaction) loadOpenTxns() {
 		return
 	}
 	c.p.mu.Lock()
-	offsets := slices.Clone(c.p.snapshots.offsets)
+	offsets := slices.Clone(c.producers.snapshots.offsets)
 	c.p.mu.Unlock()
 	c.openTxns = map[int64][]int64{}
 	for _, offset := range offsets {
 		if offset > c.to {
 			break
 		}
-		entries, _, err := c.p.snapshots.read(offset)
+		entries, _, err := c.producers.snapshots.read(offset)
 		if entries == nil && isNotExist(err) {
 			continue // removed by retention
 		}

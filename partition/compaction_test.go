@@ -83,7 +83,7 @@ func TestMarkersOfExpiredProducersAreRemoved(t *testing.T) {
 			mustProduce(t, p, spec{keys: []string{"key"}})
 		}
 		p.mu.Lock()
-		p.mu.producers.Expire(start.UnixMilli()+1, 1)
+		p.producers.table.Expire(start.UnixMilli()+1, 1)
 		p.mu.Unlock()
 		for i := range 4 {
 			n.clean(p, start.Add(time.Duration(i)*time.Second))
@@ -95,11 +95,11 @@ func TestMarkersOfExpiredProducersAreRemoved(t *testing.T) {
 			}
 		}
 		n.close()
-		if p.snapshots.offsets[0] > marker {
-			t.Fatalf("no snapshot below the marker: %v", p.snapshots.offsets)
+		if p.producers.snapshots.offsets[0] > marker {
+			t.Fatalf("no snapshot below the marker: %v", p.producers.snapshots.offsets)
 		}
-		for _, offset := range p.snapshots.offsets[1:] {
-			must(t, disk.Remove(p.files().path(offset, log.ExtSnapshot)))
+		for _, offset := range p.producers.snapshots.offsets[1:] {
+			must(t, disk.Remove(p.path(offset, log.ExtSnapshot)))
 		}
 		n = open(t, disk, n.topic)
 		p = n.lead()

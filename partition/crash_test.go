@@ -51,7 +51,7 @@ func (sc *scenario) verify(disk *vfs.Mem, promised guarantees, powerLost bool) e
 	}
 	for p := range n.All() {
 		if err := sc.compare(p, powerLost); err != nil {
-			return fmt.Errorf("%s: %w\n%s", p.topic, err, n.logs)
+			return fmt.Errorf("%s: %w\n%s", p.key.Topic, err, n.logs)
 		}
 	}
 	return sc.checkUsable(n, disk)
@@ -62,7 +62,7 @@ func (sc *scenario) verify(disk *vfs.Mem, promised guarantees, powerLost bool) e
 // offset.
 func (sc *scenario) compare(p *Partition, exact bool) error {
 	v := sc.all[p.id]
-	if v == nil || v.topic != p.topic {
+	if v == nil || v.topic != p.key.Topic {
 		return fmt.Errorf("unexpected partition %x", p.id)
 	}
 	o := p.Offsets()
@@ -108,7 +108,7 @@ func (sc *scenario) compare(p *Partition, exact bool) error {
 		}
 	}
 	for _, a := range aborted {
-		found, err := p.txns.collect(nil, a.First, a.Last+1)
+		found, err := p.producers.txns.collect(nil, a.First, a.Last+1)
 		if err != nil || !slices.ContainsFunc(found, func(f controlmarkers.Aborted) bool {
 			return f.ProducerID == a.ProducerID && f.First <= a.First && f.Last == a.Last
 		}) {
@@ -125,7 +125,7 @@ func (sc *scenario) compare(p *Partition, exact bool) error {
 			return fmt.Sprint(entries, err)
 		}
 	}
-	if got, want := show(p.mu.producers), show(table); got != want {
+	if got, want := show(p.producers.table), show(table); got != want {
 		return fmt.Errorf("producers\n%s\nwant\n%s", got, want)
 	}
 	return nil
@@ -142,7 +142,7 @@ func (sc *scenario) checkUsable(n *node, disk *vfs.Mem) error {
 		if err != nil {
 			return fmt.Errorf("append after the start: %w", err)
 		}
-		ends[p.topic] = a.LastOffset + 1
+		ends[p.key.Topic] = a.LastOffset + 1
 	}
 	if err := n.Close(); err != nil {
 		return err
@@ -154,7 +154,7 @@ func (sc *scenario) checkUsable(n *node, disk *vfs.Mem) error {
 	defer again.Abandon()
 	got := map[string]int64{}
 	for p := range again.All() {
-		got[p.topic] = p.Offsets().End
+		got[p.key.Topic] = p.Offsets().End
 	}
 	if !maps.Equal(got, ends) {
 		return fmt.Errorf("after a clean stop the ends are %v, were %v\n%s", got, ends, again.logs)

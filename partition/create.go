@@ -12,7 +12,6 @@ import (
 	"oncelog/idempotence"
 	"oncelog/log"
 	"oncelog/logdir"
-	"oncelog/protocol"
 )
 
 // Create creates a replica, or returns the existing one. It retries loading a replica that failed
@@ -43,17 +42,16 @@ func (s *LogDir) Create(
 			return nil, err
 		}
 	}
-	if err := s.purgeCheckpoints(logdir.Key{Topic: topic, Index: index}); err != nil {
+	key := logdir.Key{Topic: topic, Index: index}
+	if err := s.purgeCheckpoints(key); err != nil {
 		return nil, fmt.Errorf("%w: %w", kerr.KafkaStorageError, err)
 	}
-	p := s.newPartition(topic, id, index, cfg)
-	p.setLog(log.New(s.env.fsys, p.dir, p.logOptions(), 0, now))
-	p.txns = &txnIndex{partitionFiles: p.files(), snapshots: &p.snapshots}
+	p := s.newPartition(key, id, cfg)
+	p.log = log.New(s.env.fsys, p.dir, p.logOptions(), 0, now)
+	_ = p.producers.open(nil, -1) // without files, neither this nor install can fail
 	// There is no producer state to load, so readers need not wait for mu while the files are
 	// created.
-	p.mu.producers = idempotence.New()
-	p.mu.producers.StartJournal(0)
-	p.producersLoaded.Store(true)
+	_ = p.producers.install(idempotence.New(), 0)
 	s.register(p)
 	s.env.createPool.Add(p.createFiles)
 	return p, nil
@@ -68,7 +66,7 @@ func (p *Partition) createFiles() {
 	if p.Err() != nil {
 		return
 	}
-	if err := p.mu.dir.create(p.files(), p.id); err != nil {
+	if err := p.mu.dir.create(&p.storage); err != nil {
 		_ = p.storageErrorLocked(err) // on a full disk, the first append retries
 	}
 }
@@ -78,7 +76,7 @@ func (p *Partition) syncNewFilesLocked() error {
 	if p.mu.dir.durable {
 		return nil
 	}
-	if err := p.mu.dir.create(p.files(), p.id); err != nil {
+	if err := p.mu.dir.create(&p.storage); err != nil {
 		return p.storageErrorLocked(err)
 	}
 	if err := logdir.SyncTopicID(p.env.fsys, p.dir, p.id); err != nil {
@@ -103,17 +101,17 @@ type dirState struct {
 }
 
 // create creates the directory, partition.metadata and the first segment, once.
-func (d *dirState) create(f partitionFiles, topicID protocol.UUID) error {
+func (d *dirState) create(f *storage) error {
 	if d.created {
 		return nil
 	}
-	if err := f.renamePredecessor(topicID); err != nil {
+	if err := f.renamePredecessor(); err != nil {
 		return err
 	}
-	if err := f.env.fsys.MkdirAll(f.log.Dir(), 0o755); err != nil {
+	if err := f.env.fsys.MkdirAll(f.dir, 0o755); err != nil {
 		return err
 	}
-	if err := logdir.WriteTopicID(f.env.fsys, f.log.Dir(), topicID); err != nil {
+	if err := logdir.WriteTopicID(f.env.fsys, f.dir, f.id); err != nil {
 		return err
 	}
 	if err := f.log.CreateFirstSegment(); err != nil {
@@ -124,19 +122,18 @@ func (d *dirState) create(f partitionFiles, topicID protocol.UUID) error {
 }
 
 // renamePredecessor renames a leftover directory of an earlier partition with the same name to a
-// stray, so that its records do not appear in the partition with the given topic ID.
-func (f partitionFiles) renamePredecessor(topicID protocol.UUID) error {
-	dir := f.log.Dir()
-	id, err := logdir.ReadTopicID(f.env.fsys, dir)
+// stray, so that its records do not appear in this one.
+func (f *storage) renamePredecessor() error {
+	id, err := logdir.ReadTopicID(f.env.fsys, f.dir)
 	switch {
-	case isNotExist(err), errors.Is(err, logdir.ErrMetadata), err == nil && id == topicID:
+	case isNotExist(err), errors.Is(err, logdir.ErrMetadata), err == nil && id == f.id:
 		// An interrupted creation leaves no records. If there are any, CreateFirstSegment fails.
 		return nil
 	case err != nil:
 		return err
 	}
-	renamed := logdir.SuffixedName(f.key.Topic, f.key.Index, logdir.StraySuffix)
-	if err := f.env.fsys.Rename(dir, filepath.Join(filepath.Dir(dir), renamed)); err != nil {
+	renamed := f.suffixedName(logdir.StraySuffix)
+	if err := f.env.fsys.Rename(f.dir, filepath.Join(filepath.Dir(f.dir), renamed)); err != nil {
 		return err
 	}
 	f.logger().Warn("renamed the directory of an earlier partition", "dir", renamed)

@@ -52,7 +52,7 @@ func (p *Partition) findDirty(now time.Time) (d dirtyRange, recheck time.Duratio
 	if len(segments) == 1 {
 		return d, 0, nil
 	}
-	from := p.cleaning.firstDirty(p.files(), cfg)
+	from := p.cleaning.firstDirty(&p.storage, cfg)
 	dirtySegments := segments[:len(segments)-1]
 	for len(dirtySegments) > 0 && dirtySegments[0].Next <= from {
 		dirtySegments = dirtySegments[1:]

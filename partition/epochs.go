@@ -97,7 +97,7 @@ func (e epochs) diverging(r ReadRequest, o Offsets) (*EpochEnd, error) {
 // divergingInGap cuts a follower back to the start of a gap between two epochs in which it ends.
 // Epochs that were derived from a compacted log may begin too late, so nothing vouches for its
 // records there. It lacks the committed batch after the gap, so it is neither in sync nor eligible.
-func divergingInGap(p *Partition, r *ReadRequest, o Offsets) (*EpochEnd, error) {
+func (p *Partition) divergingInGap(r *ReadRequest, o Offsets) (*EpochEnd, error) {
 	e := p.epochs.get()
 	exact := e.at(e.end(r.LastFetchedEpoch, o.End).EndOffset) == o.LeaderEpoch // it began that one
 	if _, compacted := p.cleaning.checkpoint(); !compacted || exact || r.Offset <= o.Start {
@@ -114,6 +114,7 @@ func divergingInGap(p *Partition, r *ReadRequest, o Offsets) (*EpochEnd, error) 
 
 // epochCache holds a partition's leader epochs and keeps leader-epoch-checkpoint up to date.
 type epochCache struct {
+	*storage
 	current atomic.Pointer[epochs] // replaced under Partition.mu; read without a lock
 	saved   epochs                 // the file's content; guarded by Partition.syncMu
 }
@@ -139,39 +140,39 @@ func (c *epochCache) truncate(end int64) {
 func (c *epochCache) trim(start int64) { c.set(c.get().trim(start)) }
 
 // load reads leader-epoch-checkpoint. If that is invalid, it rebuilds the epochs from the log.
-func (c *epochCache) load(f partitionFiles) error {
+func (c *epochCache) load() error {
 	var e epochs
-	e, err := logdir.ReadLeaderEpochs(f.env.fsys, f.log.Dir())
+	e, err := logdir.ReadLeaderEpochs(c.env.fsys, c.dir)
 	if err == nil {
 		c.saved = e
 	}
 	// Epochs are saved before their records become durable. Recovery derives the later ones.
-	if err == nil && len(e) == 0 && f.log.Size() > 0 && f.log.Durable() > f.log.Start() {
+	if err == nil && len(e) == 0 && c.log.Size() > 0 && c.log.Durable() > c.log.Start() {
 		err = fmt.Errorf("no epochs in %s: %w", logdir.LeaderEpochsFile, logdir.ErrCheckpoint)
 	}
 	if errors.Is(err, logdir.ErrCheckpoint) {
-		f.logger().Warn("rebuilding leader epochs", "err", err)
-		e, err = epochsOfLog(f.log)
+		c.logger().Warn("rebuilding leader epochs", "err", err)
+		e, err = epochsOfLog(c.log)
 	}
 	if err != nil {
 		return err
 	}
-	c.set(e.truncate(f.log.End()).trim(f.log.Start()))
+	c.set(e.truncate(c.log.End()).trim(c.log.Start()))
 	return nil
 }
 
 // save writes leader-epoch-checkpoint if it is out of date for the records below end. The caller's
 // next sync of the log makes it durable before the recovery point moves. The caller must hold
 // Partition.syncMu or have exclusive use of the partition.
-func (c *epochCache) save(f partitionFiles, end int64) error {
+func (c *epochCache) save(end int64) error {
 	e := c.get()
 	if slices.Equal(e.truncate(end), c.saved.truncate(end)) {
 		return nil
 	}
-	if err := logdir.WriteLeaderEpochs(f.env.fsys, f.log.Dir(), e); err != nil {
+	if err := logdir.WriteLeaderEpochs(c.env.fsys, c.dir, e); err != nil {
 		return err
 	}
-	f.log.DirChanged()
+	c.log.DirChanged()
 	c.saved = e
 	return nil
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"oncelog/idempotence"
-	"oncelog/log"
 	"oncelog/protocol"
 )
 
@@ -57,14 +56,6 @@ func showsLogStart(err error) bool {
 		return true
 	}
 	return false
-}
-
-// readError adds the protocol error code to an error from reading the log.
-func readError(err error) error {
-	if errors.Is(err, log.ErrOutOfRange) {
-		return fmt.Errorf("%w: %w", kerr.OffsetOutOfRange, err)
-	}
-	return fmt.Errorf("%w: %w", kerr.KafkaStorageError, err)
 }
 
 // isNoSpace reports whether err means a full disk or quota, which an operator can fix without a

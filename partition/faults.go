@@ -3,7 +3,9 @@ package partition
 import (
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"slices"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -42,15 +44,87 @@ func (d *LogDirs) Fault(p *Partition) Fault {
 	return Failed
 }
 
-// noteReadError marks p as Unreadable if err, which may be nil, shows a fault of this copy. Records
-// that do not decode are the same in every copy.
-func noteReadError(p *Partition, err error) {
+// health decides what a storage error means for a replica, and takes the replica offline by closing
+// its view. It is safe for concurrent use.
+type health struct {
+	*storage
+	view *view
+
+	// retryLoad is set if loading failed on a full disk, so that Create retries it. damaged is set
+	// if it failed because records are corrupt or missing. Both are fixed before registration.
+	retryLoad, damaged bool
+	noSpaceLogged      bool        // the last write hit a full disk; guarded by Partition.mu
+	unreadable         atomic.Bool // see Unreadable
+}
+
+// Err returns an error if the replica is offline, deleted or closed.
+func (h *health) Err() error {
+	h.view.Lock()
+	defer h.view.Unlock()
+	return h.view.err
+}
+
+// fail takes the partition offline permanently and logs the first cause. It returns the error that
+// all further calls return.
+func (h *health) fail(cause error, attrs ...any) error {
+	err := fmt.Errorf("%s is offline: %w: %w", h.key, kerr.KafkaStorageError, cause)
+	if h.view.close(err) {
+		h.logger().With("err", cause).Error("partition is offline", attrs...)
+		h.env.reportError(cause)
+		// Create returns the outcome of a retried load. A report would make its caller spin.
+		if h.env.onReplicaFailure != nil && !h.retryLoad {
+			h.env.onReplicaFailure(h.key.Topic, h.key.Index)
+		}
+	}
+	return h.Err()
+}
+
+// storageErrorLocked handles a failed write. A full disk fails only this write. Any other error
+// takes the partition offline.
+func (h *health) storageErrorLocked(err error) error {
+	if !isNoSpace(err) || h.log.Failed() != nil {
+		return h.fail(err)
+	}
+	if !h.noSpaceLogged {
+		h.noSpaceLogged = true
+		h.logger().Error("no space left, rejecting appends", "err", err)
+	}
+	return fmt.Errorf("%w: %w", kerr.KafkaStorageError, err)
+}
+
+// failOnPanic recovers from a panic and takes the partition offline. Defer it before deferring any
+// unlock, so that it runs without locks.
+func (h *health) failOnPanic(err *error) {
+	if v := recover(); v != nil {
+		*err = h.fail(fmt.Errorf("panic: %v", v), "stack", string(debug.Stack()))
+	}
+}
+
+// readError adds the protocol error code to an error from reading the log. Only corruption takes
+// the partition offline.
+func (h *health) readError(err error) error {
+	if failed := h.Err(); failed != nil {
+		return failed
+	}
+	if errors.Is(err, log.ErrCorrupt) {
+		return h.fail(err)
+	}
+	h.noteReadError(err)
+	if errors.Is(err, log.ErrOutOfRange) {
+		return fmt.Errorf("%w: %w", kerr.OffsetOutOfRange, err)
+	}
+	return fmt.Errorf("%w: %w", kerr.KafkaStorageError, err)
+}
+
+// noteReadError marks the replica as Unreadable if err, which may be nil, shows a fault of this
+// copy. Records that do not decode are the same in every copy.
+func (h *health) noteReadError(err error) {
 	damaged := (errors.Is(err, log.ErrCorrupt) || errors.Is(err, protocol.ErrCorrupt)) &&
 		!errors.Is(err, errUndecodable)
-	if (damaged || errors.Is(err, syscall.EIO)) && p.Err() == nil && !p.unreadable.Swap(true) {
-		p.logger().Warn("replica has unreadable records", "err", err)
-		if p.env.onReplicaFailure != nil {
-			p.env.onReplicaFailure(p.topic, p.index)
+	if (damaged || errors.Is(err, syscall.EIO)) && h.Err() == nil && !h.unreadable.Swap(true) {
+		h.logger().Warn("replica has unreadable records", "err", err)
+		if h.env.onReplicaFailure != nil {
+			h.env.onReplicaFailure(h.key.Topic, h.key.Index)
 		}
 	}
 }
@@ -61,12 +135,12 @@ var errUndecodable = fmt.Errorf("%w: invalid records", log.ErrCorrupt)
 // Failed reports an error from reading Slice to its replica.
 func (r *ReadResult) Failed(err error) {
 	if r.p != nil && !r.Truncated() {
-		noteReadError(r.p, err)
+		r.p.noteReadError(err)
 	}
 }
 
 // checkBatchLater verifies the CRC of the batch at offset, which a fetch sends unchecked.
-func checkBatchLater(p *Partition, offset int64) {
+func (p *Partition) checkBatchLater(offset int64) {
 	p.env.scheduler.After(0, func(time.Time) {
 		for range p.Batches(offset) {
 			break
@@ -86,10 +160,10 @@ func (d *LogDirs) Discard(p *Partition, keep bool) error {
 	}
 	s.changeMu.Lock()
 	defer s.changeMu.Unlock()
-	if s.Get(p.topic, p.index) != p {
+	if s.Get(p.Topic(), p.Index()) != p {
 		return errReplicaRemoved
 	}
-	p.view.close(fmt.Errorf("%s was discarded: %w", p.key(), kerr.KafkaStorageError))
+	p.view.close(fmt.Errorf("%s was discarded: %w", p.key, kerr.KafkaStorageError))
 	if err := s.retire(p, suffix); err != nil {
 		s.register(p) // a new replica must not start among the old files
 		return err

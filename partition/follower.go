@@ -185,9 +185,9 @@ func (f *Follower) Append(r Fetched, now time.Time) (end int64, err error) {
 	f.end = p.log.End()
 	p.mu.following.highWatermark = max(p.mu.following.highWatermark, min(r.HW, f.end))
 	p.publishLocked()
-	p.scheduleFlushLocked()
-	if p.flushTargetLocked(before, f.end, p.cfg.Load()) > 0 {
-		p.requestSync()
+	p.syncs.afterChange()
+	if p.syncs.flushTargetLocked(before, f.end) > 0 {
+		p.syncs.request()
 	}
 	start := min(r.LogStart, p.mu.following.highWatermark)
 	if err == nil && start > p.log.Start() {
@@ -226,16 +226,9 @@ func (f *Follower) writeLocked(run fetchedRun, horizon int64, now time.Time) err
 	p.epochs.truncate(f.end) // epochs in which this replica led without appending
 	for rest := run.batches; len(rest) > 0; {
 		at, n, err := p.log.AppendRun(rest, now)
-		if at.Rolled {
-			p.afterRollLocked(at.Segment)
-			p.requestSync()
+		if err := p.afterAppendLocked(at, n, err); err != nil {
+			return err
 		}
-		if err != nil {
-			return p.storageErrorLocked(err)
-		}
-		p.mu.noSpaceLogged, p.mu.active = false, true
-		p.mu.replayBytes += int64(n)
-		p.env.flusher.add(int64(n))
 		if err := f.applyLocked(rest[:n], at.Segment, now); err != nil {
 			return err
 		}
@@ -256,8 +249,8 @@ func (f *Follower) applyLocked(batches []byte, segment int64, now time.Time) err
 				continue // emptied by compaction
 			}
 		}
-		if err := f.p.applyLocked(&op, segment); err != nil {
-			return err
+		if err := f.p.producers.apply(&op, segment); err != nil {
+			return f.p.fail(err)
 		}
 	}
 	return nil

@@ -129,7 +129,7 @@ func (r *replicaOnDisk) checkDerived(t testing.TB, whole bool, what string) {
 			fail("batch %d has epoch %d: %v", h.BaseOffset, h.LeaderEpoch, r.epochs.get())
 		}
 	}
-	index, err := r.txns.entriesIn(0, math.MaxInt64)
+	index, err := r.producers.txns.entriesIn(0, math.MaxInt64)
 	must(t, err)
 	for _, a := range index {
 		if abortMarkers[a.Last] != a.ProducerID {
@@ -143,7 +143,7 @@ func (r *replicaOnDisk) checkDerived(t testing.TB, whole bool, what string) {
 		fail("aborted %v, want %v", index, aborted)
 	}
 	r.mu.Lock()
-	got := dump(r.mu.producers)
+	got := dump(r.producers.table)
 	r.mu.Unlock()
 	if want := dump(table); got != want {
 		fail("producers\n%s\nwant\n%s", got, want)

@@ -76,7 +76,7 @@ func TestFollowerKeepsProducersAfterAJumpOfTheClock(t *testing.T) {
 	b.SetBase(0, 1)
 	mustCopy(t, follow(t, r.Partition, 1), b, 1)
 	r.Partition.env.dir.expireProducersAt(clock.At(start))
-	if !r.mu.producers.Has(5) {
+	if !r.producers.table.Has(5) {
 		t.Error("the producer has expired at once")
 	}
 }
@@ -202,7 +202,7 @@ func TestCutOnAFullDisk(t *testing.T) {
 	r.faults.set(nil)
 	must(t, f.Truncate(30, start))
 	points, err := logdir.ReadOffsets(r.disk, "/data/"+logdir.RecoveryPointFile)
-	if must(t, err); points[r.key()] >= r.Offsets().End {
+	if must(t, err); points[r.key] >= r.Offsets().End {
 		t.Errorf("recovery points %v at %+v", points, r.Offsets())
 	}
 	r.checkDerived(t, true, "cut")

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"oncelog/config"
-	"oncelog/log"
 )
 
 // clockSkewMillis is how far a timestamp may be ahead of the broker's clock without a warning.
@@ -12,11 +11,11 @@ const clockSkewMillis = 60_000
 
 // futureMillis returns how far the log's largest known timestamp is ahead of now, or 0, and the
 // segment that contains it.
-func futureMillis(l *log.Log, now time.Time) (ahead, segment int64) {
-	if l == nil {
+func (f *storage) futureMillis(now time.Time) (ahead, segment int64) {
+	if f.log == nil {
 		return 0, 0
 	}
-	timestamp, segment := l.LargestKnownTimestamp()
+	timestamp, segment := f.log.LargestKnownTimestamp()
 	return max(0, timestamp-now.UnixMilli()), segment
 }
 
@@ -25,8 +24,8 @@ type futureWarning struct{ logged bool }
 
 // check warns of a timestamp that delays time-based retention. Kafka warns at every
 // retention check. We warn again only after the condition has cleared.
-func (w *futureWarning) check(f partitionFiles, cfg *config.Topic, now time.Time) {
-	switch ahead, segment := futureMillis(f.log, now); {
+func (w *futureWarning) check(f *storage, cfg *config.Topic, now time.Time) {
+	switch ahead, segment := f.futureMillis(now); {
 	case ahead == 0 || !cfg.CleanupDelete || cfg.RetentionMs < 0:
 		w.logged = false
 	case ahead > clockSkewMillis && !w.logged:

@@ -159,7 +159,7 @@ func checkTxnIndex(
 	want []struct{ ProducerID, FirstOffset, LastOffset, LastStableOffset int64 },
 ) {
 	t.Helper()
-	got, err := p.txns.load(base)
+	got, err := p.producers.txns.load(base)
 	if err != nil && !isNotExist(err) {
 		t.Fatal(err)
 	}

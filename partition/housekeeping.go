@@ -42,8 +42,8 @@ func (s *LogDir) expireProducersAt(now time.Time) {
 	expiration := s.brokerConfig().Int("producer.id.expiration.ms")
 	for p := range s.All() {
 		p.mu.Lock()
-		if p.mu.producers != nil {
-			p.mu.producers.Expire(now.UnixMilli(), expiration)
+		if p.producers.table != nil {
+			p.producers.table.Expire(now.UnixMilli(), expiration)
 		}
 		p.mu.Unlock()
 	}
@@ -63,10 +63,10 @@ func (p *Partition) quiesce() {
 		return
 	}
 	if p.mu.replayBytes > maxCheapReplayBytes {
-		p.syncState.advanceNext.Store(true)
+		p.syncs.advanceNext.Store(true)
 	}
 	if p.log.Durable() < p.log.End() || p.mu.replayBytes > maxCheapReplayBytes {
-		p.requestSync() // cheap, since writeback has finished by now; shortens recovery
+		p.syncs.request() // cheap, since writeback has finished by now; shortens recovery
 	}
 }
 

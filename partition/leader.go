@@ -92,7 +92,7 @@ func (l Leader) Assign(a Assignment, now time.Time) (err error) {
 	p.epochs.begin(a.LeaderEpoch, end)
 	v.lead(&a, p.env.nodeID, end, now)
 	p.publishLocked()
-	p.syncBacklogLocked()
+	p.syncs.requestForBacklog()
 	return nil
 }
 
@@ -142,7 +142,7 @@ func (l Leader) Fetched(r Progress) (standing Standing, err error) {
 		}
 		if r.Offset == f.end && f.end < f.leaderEnd && f.checked != f.end+1 {
 			f.checked = f.end + 1 // the follower may have rejected the batch
-			checkBatchLater(l.p, f.end)
+			l.p.checkBatchLater(f.end)
 		}
 		keepsPace := f.record(&r, o.End)
 		switch {

@@ -98,11 +98,11 @@ func TestHighWatermarkWaitsForTheLeadersOwnSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newLeaderRig(t, []int32{1, 2}, "flush.messages", "1")
 		synctest.Wait()
-		r.p.syncState.tryAcquire() // as if a sync were running
+		r.p.syncs.state.CompareAndSwap(syncIdle, syncRunning) // as if a sync were running
 		r.produce(1)
 		r.fetch(2, 1)
 		r.wantHW(0)
-		r.p.runSync()
+		r.p.syncs.run()
 		r.wantHW(1)
 	})
 }

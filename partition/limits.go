@@ -38,9 +38,9 @@ func (p *Partition) CheckProducerLimit(producerID int64, now time.Time) (err err
 	if err := p.loadProducersLocked(); err != nil {
 		return err
 	}
-	n, _ := p.mu.producers.Len()
+	n, _ := p.producers.table.Len()
 	limit := p.env.maxProducerIDs.Load()
-	if limit == 0 || int64(n) < limit || p.mu.producers.Has(producerID) {
+	if limit == 0 || int64(n) < limit || p.producers.table.Has(producerID) {
 		return nil
 	}
 	return p.explainLimit(idempotence.ErrTooManyProducers, now)
@@ -48,16 +48,16 @@ func (p *Partition) CheckProducerLimit(producerID int64, now time.Time) (err err
 
 // explainLimit replaces the error of an append that exceeded a limit with one that names the
 // setting. It also logs the message, because Produce has none before version 8.
-func (p *Partition) explainLimit(err error, now time.Time) error {
+func (f *storage) explainLimit(err error, now time.Time) error {
 	var limit *appendLimit
 	var refusal *RecordErrors
 	switch {
 	case errors.Is(err, idempotence.ErrTooManyProducers):
-		limit = &p.env.maxProducerIDs
+		limit = &f.env.maxProducerIDs
 		refusal = &RecordErrors{Err: kerr.PolicyViolation, Message: fmt.Sprintf(
 			"The partition has too many producer ids; %s is %d.", maxProducerIDs, limit.Load())}
 	case errors.Is(err, protocol.ErrDecompressedSize):
-		limit = &p.env.maxDecompressedBytes
+		limit = &f.env.maxDecompressedBytes
 		refusal = &RecordErrors{Err: kerr.MessageTooLarge, Message: fmt.Sprintf(
 			"The decompressed batch is too large; %s is %d.", maxDecompressedBytes, limit.Load())}
 	default:
@@ -65,7 +65,7 @@ func (p *Partition) explainLimit(err error, now time.Time) error {
 	}
 	if last := limit.logged.Load(); last == nil || now.Sub(*last) >= limitLogInterval {
 		limit.logged.Store(new(now))
-		p.env.loggerFor(p.key()).Warn("batch refused", "reason", refusal.Message)
+		f.logger().Warn("batch refused", "reason", refusal.Message)
 	}
 	return refusal
 }

@@ -8,7 +8,6 @@ import (
 	"iter"
 	"log/slog"
 	"maps"
-	"math"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -163,24 +162,24 @@ func (s *LogDir) brokerConfig() *config.Broker {
 func (s *LogDir) register(p *Partition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mu.names[p.key()] = p
-	s.mu.ids[idKey{p.id, p.index}] = p
-	s.mu.topics[p.topic] = append(s.mu.topics[p.topic], p)
+	s.mu.names[p.key] = p
+	s.mu.ids[idKey{p.id, p.key.Index}] = p
+	s.mu.topics[p.key.Topic] = append(s.mu.topics[p.key.Topic], p)
 }
 
 func (s *LogDir) unregister(p *Partition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.mu.names, p.key())
-	delete(s.mu.ids, idKey{p.id, p.index})
-	siblings := s.mu.topics[p.topic]
+	delete(s.mu.names, p.key)
+	delete(s.mu.ids, idKey{p.id, p.key.Index})
+	siblings := s.mu.topics[p.key.Topic]
 	i, last := slices.Index(siblings, p), len(siblings)-1
 	if i < 0 {
 		return
 	}
 	siblings[i], siblings[last] = siblings[last], nil
-	if s.mu.topics[p.topic] = siblings[:last]; last == 0 {
-		delete(s.mu.topics, p.topic)
+	if s.mu.topics[p.key.Topic] = siblings[:last]; last == 0 {
+		delete(s.mu.topics, p.key.Topic)
 	}
 }
 
@@ -205,21 +204,6 @@ func (s *LogDir) SetBrokerConfig(cfg *config.Broker) {
 	s.env.maxProducerIDs.Store(cfg.Int(maxProducerIDs))
 	s.env.maxDecompressedBytes.Store(cfg.Int(maxDecompressedBytes))
 	s.env.cleaner.configure(cfg)
-}
-
-func (s *LogDir) newPartition(
-	topic string, id protocol.UUID, index int32, cfg *config.Topic,
-) *Partition {
-	p := &Partition{
-		env: s.env, topic: topic, index: index, id: id,
-		dir: filepath.Join(s.dir, logdir.DirName(topic, index)),
-	}
-	p.cfg.Store(cfg)
-	p.epochs.set(nil)
-	p.horizon.Init(s.env.fsys, p.dir)
-	p.view.offsets.LeaderEpoch = -1
-	p.cleaning.enqueueAt = math.MaxInt64
-	return p
 }
 
 // Delete deletes a replica. It renames the directory immediately and removes it after
@@ -247,16 +231,16 @@ func (s *LogDir) Stray(topic string, index int32) error {
 // retire closes a replica and renames its directory to end in suffix.
 func (s *LogDir) retire(p *Partition, suffix string) error {
 	s.unregister(p)
-	s.markCheckpointsStale(p.key())
+	s.markCheckpointsStale(p.key)
 	p.syncMu.Lock() // a running sync could write into a successor's directory
 	p.mu.Lock()
-	p.view.close(fmt.Errorf("%s was removed: %w", p.key(), kerr.UnknownTopicOrPartition))
+	p.view.close(fmt.Errorf("%s was removed: %w", p.key, kerr.UnknownTopicOrPartition))
 	if p.log != nil {
 		p.log.Abandon()
 	}
 	p.mu.Unlock()
 	p.syncMu.Unlock()
-	renamed := filepath.Join(s.dir, logdir.SuffixedName(p.topic, p.index, suffix))
+	renamed := filepath.Join(s.dir, p.suffixedName(suffix))
 	if err := s.env.fsys.Rename(p.dir, renamed); err != nil && !isNotExist(err) {
 		return fmt.Errorf("%w: %w", kerr.KafkaStorageError, err)
 	}
@@ -265,7 +249,7 @@ func (s *LogDir) retire(p *Partition, suffix string) error {
 		level = slog.LevelDebug
 	}
 	s.env.logger.Log(context.Background(), level, "renamed the directory of a removed partition",
-		"topic", p.topic, "partition", p.index, "dir", filepath.Base(renamed))
+		"topic", p.key.Topic, "partition", p.key.Index, "dir", filepath.Base(renamed))
 	s.env.scheduleCheckpoints()
 	if _, compacted := p.cleaning.checkpoint(); compacted {
 		s.env.cleanerCheckpoint.Trigger(s.env.scheduler)

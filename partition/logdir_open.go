@@ -206,7 +206,7 @@ func (s *LogDir) loadPartition(
 		}
 		return
 	}
-	p := s.newPartition(e.Topic, id, e.Index, cfg)
+	p := s.newPartition(e.Key, id, cfg)
 	cleaned, compacted := initial.cleaner[e.Key]
 	p.cleaning.setCheckpoint(cleaned, compacted)
 	if err == nil {
@@ -231,8 +231,8 @@ func (s *LogDir) loadPartition(
 // reload retries loading a partition that failed to load on a full disk.
 func (s *LogDir) reload(p *Partition, cfg *config.Topic, now time.Time) *Partition {
 	s.unregister(p)
-	s.loadPartition(loadEntry{Key: p.key()}, cfg, s.checkpoints.initial, now)
-	return s.Get(p.topic, p.index)
+	s.loadPartition(loadEntry{Key: p.key}, cfg, s.checkpoints.initial, now)
+	return s.Get(p.Topic(), p.Index())
 }
 
 // removeIfEmpty removes a partition directory without a topic ID if it has no records, and reports
@@ -260,7 +260,7 @@ func (s *LogDir) removeIfEmpty(k logdir.Key, dir string, cause error) bool {
 // quarantineUnidentified registers a partition without a readable topic ID, by name only. It stays
 // offline until restoreMetadata or Stray is called.
 func (s *LogDir) quarantineUnidentified(k logdir.Key, cfg *config.Topic, cause error) {
-	p := s.newPartition(k.Topic, protocol.UUID{}, k.Index, cfg)
+	p := s.newPartition(k, protocol.UUID{}, cfg)
 	_ = p.fail(fmt.Errorf("load: %s: %w", filepath.Join(p.dir, logdir.MetadataFile), cause))
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -276,6 +276,6 @@ func (s *LogDir) restoreMetadata(
 		return nil, err
 	}
 	p.logger().Warn("restored partition.metadata from the cluster metadata", "id", id)
-	s.loadPartition(loadEntry{Key: p.key()}, cfg, s.checkpoints.initial, now)
-	return s.Get(p.topic, p.index), nil
+	s.loadPartition(loadEntry{Key: p.key}, cfg, s.checkpoints.initial, now)
+	return s.Get(p.Topic(), p.Index()), nil
 }

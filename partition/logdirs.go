@@ -377,7 +377,7 @@ func (d *LogDirs) Stray(p *Partition) error {
 	d.placementMu.RLock()
 	defer d.placementMu.RUnlock()
 	if s := d.logDirOf(p); s != nil {
-		return s.Stray(p.topic, p.index)
+		return s.Stray(p.key.Topic, p.key.Index)
 	}
 	return nil
 }

@@ -51,8 +51,8 @@ type shutdownManifest struct {
 func (s *LogDir) writeManifest() error {
 	var rows []string
 	for p := range s.All() {
-		if p.log != nil && p.txns != nil {
-			rows = append(rows, manifestRows(p.key(), p.log, p.txns)...)
+		if p.log != nil && p.producers.txns != nil {
+			rows = append(rows, manifestRows(p.key, p.log, p.producers.txns)...)
 		}
 	}
 	slices.Sort(rows)

@@ -5,6 +5,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
+
+	"oncelog/logdir"
 )
 
 var partitionLabels = []string{"topic", "partition"}
@@ -50,7 +52,7 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	c.s.env.cleaner.collect(to, c.s.All(), now)
 	for p := range c.s.All() {
 		o := p.Offsets()
-		labels := metricLabels(p)
+		labels := metricLabels(&p.key)
 		gauge := func(d *prometheus.Desc, v float64) {
 			to <- &gauge{d, labels, dto.Gauge{Value: &v}}
 		}
@@ -64,7 +66,7 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 		open, oldest := p.OpenTransactions(now)
 		gauge(openDesc, float64(open))
 		gauge(oldestDesc, oldest.Seconds())
-		ahead, _ := futureMillis(p.log, now)
+		ahead, _ := p.futureMillis(now)
 		gauge(futureDesc, float64(ahead)/1000)
 	}
 }
@@ -85,10 +87,11 @@ func (g *gauge) Write(to *dto.Metric) error {
 }
 
 // metricLabels returns a partition's labels, sorted by name.
-func metricLabels(p *Partition) []*dto.LabelPair {
-	index := strconv.Itoa(int(p.index))
+func metricLabels(k *logdir.Key) []*dto.LabelPair {
+	index := strconv.Itoa(int(k.Index))
 	return []*dto.LabelPair{
-		{Name: &partitionLabels[1], Value: &index}, {Name: &partitionLabels[0], Value: &p.topic},
+		{Name: &partitionLabels[1], Value: &index},
+		{Name: &partitionLabels[0], Value: &k.Topic},
 	}
 }
 

@@ -123,7 +123,7 @@ func (m *model) check(p *Partition) {
 		m.t.Fatalf("last stable offset %d of %+v, unstable %d", o.LSO, o, table.FirstUnstable(o.HW))
 	}
 	p.mu.Lock()
-	got, want := dump(p.mu.producers), dump(table)
+	got, want := dump(p.producers.table), dump(table)
 	p.mu.Unlock()
 	if got != want {
 		m.t.Fatalf("producers\n%s\nwant\n%s\n%s", got, want, m.n.logs)

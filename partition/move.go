@@ -92,7 +92,7 @@ func (d *LogDirs) Move(
 	if err != nil {
 		return nil, err
 	}
-	if from == nil || from.Get(p.topic, p.index) != p {
+	if from == nil || from.Get(p.Topic(), p.Index()) != p {
 		return nil, errReplicaRemoved
 	}
 	if from == to {
@@ -100,7 +100,7 @@ func (d *LogDirs) Move(
 	}
 	m := &move{
 		p: p, to: to,
-		dir:   filepath.Join(to.dir, logdir.SuffixedName(p.topic, p.index, logdir.FutureSuffix)),
+		dir:   filepath.Join(to.dir, p.suffixedName(logdir.FutureSuffix)),
 		files: map[string]fileVersion{},
 	}
 	d.mu.Lock()
@@ -111,7 +111,7 @@ func (d *LogDirs) Move(
 	delete(d.moving, m)
 	d.mu.Unlock()
 	if err != nil {
-		err = errors.Join(fmt.Errorf("move %s to %s: %w", p.key(), to.dir, err),
+		err = errors.Join(fmt.Errorf("move %s to %s: %w", p.key, to.dir, err),
 			to.env.fsys.RemoveAll(m.dir))
 	}
 	return moved, err
@@ -134,7 +134,7 @@ func (m *move) run(
 	}
 	d.placementMu.Lock() // Create and Delete must not see the replica in neither directory
 	defer d.placementMu.Unlock()
-	if from.Get(m.p.topic, m.p.index) != m.p {
+	if from.Get(m.p.Topic(), m.p.Index()) != m.p {
 		return nil, errReplicaRemoved
 	}
 	return m.swap(from, now)
@@ -145,7 +145,7 @@ func (m *move) createDirs() error {
 	m.p.mu.Lock()
 	err := m.p.Err()
 	if err == nil {
-		err = m.p.mu.dir.create(m.p.files(), m.p.id)
+		err = m.p.mu.dir.create(&m.p.storage)
 	}
 	m.p.mu.Unlock()
 	if err != nil {
@@ -182,14 +182,14 @@ func (m *move) swap(from *LogDir, now time.Time) (*Partition, error) {
 	if err != nil {
 		return m.reopen(from, highWatermark, now), err
 	}
-	old := filepath.Join(from.dir, logdir.SuffixedName(p.topic, p.index, logdir.DeleteSuffix))
+	old := filepath.Join(from.dir, p.suffixedName(logdir.DeleteSuffix))
 	if err = from.env.fsys.Rename(p.dir, old); err == nil {
 		err = from.env.dirSync.sync(from.env.dirSync.changed())
 	}
 	if err != nil {
 		return moved, moved.fail(fmt.Errorf("rename old directory %s: %w", p.dir, err))
 	}
-	from.markCheckpointsStale(p.key())
+	from.markCheckpointsStale(p.key)
 	from.env.scheduleCheckpoints()
 	from.removeLater(old, p.cfg.Load().FileDeleteDelayMs)
 	p.logger().Info("partition has moved", "from", from.dir, "to", m.to.dir)
@@ -198,8 +198,8 @@ func (m *move) swap(from *LogDir, now time.Time) (*Partition, error) {
 
 // install renames the copy and opens it as a replica of the target log directory.
 func (m *move) install(highWatermark int64, now time.Time) (*Partition, error) {
-	fsys, name := m.to.env.fsys, filepath.Join(m.to.dir, logdir.DirName(m.p.topic, m.p.index))
-	if err := m.to.purgeCheckpoints(m.p.key()); err != nil {
+	fsys, name := m.to.env.fsys, filepath.Join(m.to.dir, m.p.key.String())
+	if err := m.to.purgeCheckpoints(m.p.key); err != nil {
 		return nil, err
 	}
 	if err := fsys.SyncDir(m.dir); err != nil {
@@ -251,7 +251,7 @@ func (m *move) afterFailedClose(
 // successor returns an unopened partition in s that will replace the replica.
 func (m *move) successor(s *LogDir) *Partition {
 	old := m.p
-	p := s.newPartition(old.topic, old.id, old.index, old.cfg.Load())
+	p := s.newPartition(old.key, old.id, old.cfg.Load())
 	p.cleaning.setCheckpoint(old.cleaning.checkpoint())
 	old.view.Lock()
 	defer old.view.Unlock()
@@ -266,7 +266,7 @@ func (m *move) open(s *LogDir, highWatermark int64, now time.Time) *Partition {
 		Clean: m.clean, RecoveryPoint: old.log.RecoveryPoint(), LogStart: old.log.Start(),
 		AllowGaps: true,
 	}
-	aborts := old.txns.countsBelow(r.RecoveryPoint)
+	aborts := old.producers.txns.countsBelow(r.RecoveryPoint)
 	if err := p.open(r, highWatermark, aborts, nil, now); err != nil {
 		_ = p.fail(fmt.Errorf("load: %w", err))
 	}

@@ -45,23 +45,23 @@ func (p *Partition) open(
 	}()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	rec := newRecovery(p, r.RecoveryPoint)
+	rec := newRecovery(&p.producers, r.RecoveryPoint)
 	r.Replay, rec.task = rec, task
 	l, report, err := log.Open(p.env.fsys, p.dir, p.logOptions(), r, now)
 	if err != nil {
 		return err
 	}
-	p.setLog(l)
+	p.log = l
 	opened = true
-	logOpenReport(p.files(), report, r, highWatermark)
+	p.logOpenReport(report, r, highWatermark)
 	task.opened(report)
 	for _, removed := range report.Removed {
-		p.files().unlinkLater(removed, p.cfg.Load())
+		p.unlinkLater(removed)
 	}
 	if err := p.openDerivedState(report, rec); err != nil {
 		return err
 	}
-	p.txns.mu.durable = aborts
+	p.producers.txns.mu.durable = aborts
 	if !r.Clean {
 		from := max(l.Start(), min(l.RecoveryPoint(), l.End()))
 		if p.mu.replayBytes, err = l.Distance(from, l.End()); err != nil {
@@ -71,8 +71,8 @@ func (p *Partition) open(
 	p.view.offsets.HW = min(max(highWatermark, l.Start()), l.End())
 	p.publishLocked()
 	if l.End() == 0 {
-		p.mu.producers = nil  // of an unfinished recovery; loaded on first use
-		return p.txns.drop(0) // a crash may have kept the index of removed records
+		p.producers.table = nil         // of an unfinished recovery; loaded on first use
+		return p.producers.txns.drop(0) // a crash may have kept the index of removed records
 	}
 	if base, ok := recoveredFrom(report); ok && rec.base < 0 {
 		// The log needed recovery despite a clean shutdown. Make finish replay it.
@@ -81,7 +81,11 @@ func (p *Partition) open(
 	if rec.base < 0 {
 		return nil
 	}
-	return rec.finish()
+	_, compacted := p.cleaning.checkpoint()
+	if err := rec.finish(&p.epochs, compacted); err != nil {
+		return err
+	}
+	return p.setProducersLocked(rec.table)
 }
 
 // openDerivedState opens the snapshots, the transaction index and the leader epochs, and removes
@@ -89,23 +93,20 @@ func (p *Partition) open(
 func (p *Partition) openDerivedState(r log.Report, rec *recovery) error {
 	resumed := rec.from
 	if rec.base < 0 { // no recovery has listed the snapshots
-		p.snapshots.offsets, resumed = offsetsOf(r.Others, log.ExtSnapshot), -1
+		p.producers.snapshots.offsets, resumed = offsetsOf(r.Others, log.ExtSnapshot), -1
 	}
-	p.txns = &txnIndex{partitionFiles: p.files(), snapshots: &p.snapshots}
 	p.mu.dir = dirState{change: p.env.dirSync.changed(), created: true, durable: p.log.End() > 0}
-	p.mu.unstableFloor = p.log.Start()
 	cleaned, _ := p.cleaning.checkpoint()
 	return errors.Join(
 		p.horizon.Load(slices.Contains(r.Others, logdir.HorizonFile), min(cleaned, p.log.End())),
-		p.snapshots.removeOrphans(r.Others, resumed),
-		p.txns.adopt(r.Others),
-		p.epochs.load(p.files()),
+		p.producers.open(r.Others, resumed),
+		p.epochs.load(),
 	)
 }
 
 // logOpenReport logs the outcome of opening a log. The ordinary effects of a killed process are
 // logged at debug level; damage and the loss of checkpointed offsets at higher levels.
-func logOpenReport(f partitionFiles, r log.Report, known log.Recovery, highWatermark int64) {
+func (f *storage) logOpenReport(r log.Report, known log.Recovery, highWatermark int64) {
 	logger := f.logger()
 	for _, x := range r.Rebuilt {
 		logger.Warn("rebuilt index", "segment", x.Base, "cause", x.Cause)
@@ -120,7 +121,7 @@ func logOpenReport(f partitionFiles, r log.Report, known log.Recovery, highWater
 		logger.Error("truncated the log and saved the intact batches after the damage",
 			"offset", c.Offset, "cause", cmp.Or(c.Cause, incomplete), "records", c.Records,
 			"batches", c.Batches,
-			"files", c.Kept, "dir", f.log.Dir())
+			"files", c.Kept, "dir", f.dir)
 	case c != nil && c.Cause == nil && !known.Clean && c.Offset >= reached:
 		logger.Debug("truncated the log", "offset", c.Offset, "bytes", c.Bytes)
 	case c != nil:
@@ -142,11 +143,8 @@ func logOpenReport(f partitionFiles, r log.Report, known log.Recovery, highWater
 // just to rebuild its indexes. It reports false if there is none.
 func recoveredFrom(r log.Report) (base int64, ok bool) {
 	for _, scanned := range r.Scanned {
-		rebuilt := false
-		for _, x := range r.Rebuilt {
-			rebuilt = rebuilt || x.Base == scanned
-		}
-		if !rebuilt && (!ok || scanned < base) {
+		rebuilt := func(x log.Rebuilt) bool { return x.Base == scanned }
+		if !slices.ContainsFunc(r.Rebuilt, rebuilt) && (!ok || scanned < base) {
 			base, ok = scanned, true
 		}
 	}
@@ -162,22 +160,22 @@ func (p *Partition) close() (clean bool, err error) {
 		p.mu.Unlock()
 		return false, nil
 	}
-	if p.mu.producers != nil {
-		if err := p.txns.flush(); err != nil {
+	if p.producers.table != nil {
+		if err := p.producers.txns.flush(); err != nil {
 			p.mu.Unlock()
 			return false, err
 		}
-		p.snapshots.writeAtShutdown(p.mu.producers)
+		p.producers.snapshots.writeAtShutdown(p.producers.table)
 	}
 	end := p.log.End()
 	p.mu.Unlock()
-	if err = p.epochs.save(p.files(), end); err == nil {
+	if err = p.epochs.save(end); err == nil {
 		err = p.log.Close() // syncs the log
 	} else {
 		p.log.Abandon() // the recovery point must not pass the unsaved epochs
 	}
 	if err != nil {
-		return false, fmt.Errorf("close %s: %w", p.key(), err)
+		return false, fmt.Errorf("close %s: %w", p.key, err)
 	}
 	return true, nil
 }

@@ -1,7 +1,6 @@
 package partition
 
 import (
-	"errors"
 	"fmt"
 	"iter"
 	"math"
@@ -26,7 +25,7 @@ func (p *Partition) Read(r ReadRequest) (res ReadResult, err error) {
 			if res.Slice.Len > 0 {
 				res.p, res.truncations = p, truncations
 				if r.Isolation == ReadLogEnd {
-					res.Removals = removalsSince(p, version)
+					res.Removals = p.removalsSince(version)
 				}
 			}
 			return res, err
@@ -46,7 +45,7 @@ func (p *Partition) read(r *ReadRequest) (res ReadResult, err error) {
 	if r.LastFetchedEpoch >= 0 {
 		res.Diverging, err = p.epochs.get().diverging(*r, o)
 		if err == nil && res.Diverging == nil && r.Isolation == ReadLogEnd {
-			res.Diverging, err = divergingInGap(p, r, o)
+			res.Diverging, err = p.divergingInGap(r, o)
 		}
 		if err != nil || res.Diverging != nil {
 			return res, err
@@ -101,7 +100,7 @@ func (o Offsets) bound(i Isolation) int64 {
 // abortedTxns returns the aborted transactions that the reader of a slice must skip. As in Kafka,
 // the range has the granularity of the offset index, so some may start after the slice.
 func (p *Partition) abortedTxns(from int64, res ReadResult) ([]AbortedTxn, error) {
-	if !p.txns.mayHaveAbortFrom(from) {
+	if !p.producers.txns.mayHaveAbortFrom(from) {
 		return res.Aborted, nil
 	}
 	to, err := res.Slice.UpperBound()
@@ -118,19 +117,6 @@ func (p *Partition) abortedTxns(from int64, res ReadResult) ([]AbortedTxn, error
 		list = append(list, AbortedTxn{a.ProducerID, a.First})
 	}
 	return list, nil
-}
-
-// readError adds the protocol error code to an error from reading the log. Only corruption takes
-// the partition offline.
-func (p *Partition) readError(err error) error {
-	if failed := p.Err(); failed != nil {
-		return failed
-	}
-	if errors.Is(err, log.ErrCorrupt) {
-		return p.fail(err)
-	}
-	noteReadError(p, err)
-	return readError(err)
 }
 
 // Readable returns the number of bytes between offset and the isolation level's bound.

@@ -16,12 +16,12 @@ import (
 // starts from the newest snapshot that is known to be durable. The log passes it the batches of its
 // own recovery scan, so nothing is read twice.
 type recovery struct {
-	p     *Partition
+	*producerState
 	task  *loadTask
-	point int64 // the checkpointed recovery point
-	table *idempotence.Table
-	base  int64 // base offset of the first scanned segment; -1 before Begin
-	from  int64 // the table already covers the batches below this offset
+	point int64              // the checkpointed recovery point
+	table *idempotence.Table // becomes that of the producerState
+	base  int64              // base offset of the first scanned segment; -1 before Begin
+	from  int64              // the table already covers the batches below this offset
 
 	// abortAtPoint is set if the batch at the recovery point is an abort marker that the table
 	// already covers.
@@ -41,15 +41,14 @@ type recoveredSegment struct {
 	aborted controlmarkers.Index // only markers at or above recovery.from
 }
 
-func newRecovery(p *Partition, point int64) *recovery {
-	return &recovery{p: p, point: point, base: -1, latestEpoch: -1, pendingSnapshot: -1}
+func newRecovery(s *producerState, point int64) *recovery {
+	return &recovery{producerState: s, point: point, base: -1, latestEpoch: -1, pendingSnapshot: -1}
 }
 
 // Begin restores the producer state at the start of the scan and removes newer snapshots.
 func (r *recovery) Begin(l *log.Log, others []string, from int64) error {
-	p := r.p
-	p.setLog(l)
-	p.snapshots.offsets = offsetsOf(others, log.ExtSnapshot)
+	r.log = l
+	r.snapshots.offsets = offsetsOf(others, log.ExtSnapshot)
 	base := floorBase(l, from)
 	for _, s := range l.Segments() {
 		if s.Base == base {
@@ -60,7 +59,7 @@ func (r *recovery) Begin(l *log.Log, others []string, from int64) error {
 		hasWindow := slices.Contains(offsetsOf(others, logdir.ExtWindow), next)
 		complete, err := r.snapshotComplete(next, hasWindow)
 		if err == nil && !complete {
-			err = p.snapshots.remove(next)
+			err = r.snapshots.remove(next)
 		}
 		if err != nil {
 			return err
@@ -73,10 +72,10 @@ func (r *recovery) Begin(l *log.Log, others []string, from int64) error {
 // durable if it was written to advance the recovery point. If a roll after a restart wrote it, the
 // crash may have lost its window file, and read would not treat that as an error.
 func (r *recovery) snapshotComplete(offset int64, hasWindow bool) (bool, error) {
-	if hasWindow || !slices.Contains(r.p.snapshots.offsets, offset) {
+	if hasWindow || !slices.Contains(r.snapshots.offsets, offset) {
 		return true, nil
 	}
-	st, err := r.p.env.fsys.Stat(r.p.files().path(offset, log.ExtSnapshot))
+	st, err := r.env.fsys.Stat(r.path(offset, log.ExtSnapshot))
 	if err != nil {
 		return false, err
 	}
@@ -86,12 +85,11 @@ func (r *recovery) snapshotComplete(offset int64, hasWindow bool) (bool, error) 
 
 // snapshotEmpty reports whether a snapshot file is empty, as after a kill between create and write.
 func (r *recovery) snapshotEmpty(offset int64) bool {
-	st, err := r.p.env.fsys.Stat(r.p.files().path(offset, log.ExtSnapshot))
+	st, err := r.env.fsys.Stat(r.path(offset, log.ExtSnapshot))
 	return err == nil && st.Size() == 0
 }
 
 func (r *recovery) restoreProducers(base, from int64) error {
-	p := r.p
 	r.base, r.from = base, from
 	// The batch at the recovery point is scanned although it is durable. A snapshot directly after
 	// it is valid if the scan confirms the batch.
@@ -99,23 +97,23 @@ func (r *recovery) restoreProducers(base, from int64) error {
 	if from > base {
 		newest = max(from, r.point+1)
 	}
-	for _, offset := range slices.Clone(p.snapshots.offsets) {
+	for _, offset := range slices.Clone(r.snapshots.offsets) {
 		if offset > newest || offset >= r.point && r.snapshotEmpty(offset) {
-			if err := p.snapshots.remove(offset); err != nil {
+			if err := r.snapshots.remove(offset); err != nil {
 				return err
 			}
 		}
 	}
 	r.table = idempotence.New()
-	at, err := p.snapshots.loadNewest(r.table, newest, p.env.openedAt.UnixMilli())
+	at, err := r.snapshots.loadNewest(r.table, newest, r.env.openedAt.UnixMilli())
 	if err != nil {
 		return err
 	}
 	if at < from {
-		err = p.files().replay(r.table, at, from, nil)
+		err = r.replay(r.table, at, from, nil)
 	}
 	r.from = max(at, from)
-	p.mu.producers = r.table
+	r.producerState.table = r.table
 	return err
 }
 
@@ -123,7 +121,7 @@ func (r *recovery) restoreProducers(base, from int64) error {
 func (r *recovery) Batch(segment int64, h *protocol.BatchHeader, b protocol.Batch) error {
 	r.task.scan(int64(h.Size))
 	if r.pendingSnapshot >= 0 {
-		r.p.snapshots.write(r.table, r.pendingSnapshot)
+		r.snapshots.write(r.table, r.pendingSnapshot)
 		r.pendingSnapshot = -1
 	}
 	n := len(r.segments)
@@ -146,7 +144,7 @@ func (r *recovery) Batch(segment int64, h *protocol.BatchHeader, b protocol.Batc
 		return fmt.Errorf("control batch at %d has %d bytes: %w",
 			h.BaseOffset, h.Size, log.ErrCorrupt)
 	}
-	now := r.p.env.openedAt.UnixMilli()
+	now := r.env.openedAt.UnixMilli()
 	return replayBatch(r.table, b, h, now, addAbortedTo(&r.segments[n-1].aborted))
 }
 
@@ -156,35 +154,34 @@ func (r *recovery) End(s log.Segment) error {
 		r.segments = append(r.segments, recoveredSegment{base: s.Base})
 	}
 	if producers, _ := r.table.Len(); producers > 0 && s.Next >= r.from {
-		r.p.snapshots.write(r.table, s.Next)
+		r.snapshots.write(r.table, s.Next)
 	} else {
 		r.pendingSnapshot = s.Next
 	}
 	return nil
 }
 
-// finish installs the rebuilt state in the partition. It must run after openDerivedState.
-func (r *recovery) finish() error {
-	p := r.p
-	if r.from > p.log.End() || floorBase(p.log, r.base) != r.base {
+// finish updates the transaction index and the epochs. It must run after openDerivedState.
+func (r *recovery) finish(epochs *epochCache, compacted bool) error {
+	if r.from > r.log.End() || floorBase(r.log, r.base) != r.base {
 		// The log lacks data that the restored state depends on.
 		if err := r.restart(); err != nil {
 			return err
 		}
 	}
 	level := slog.LevelWarn
-	if _, compacted := p.cleaning.checkpoint(); compacted {
+	if compacted {
 		level = slog.LevelInfo // compaction may have removed entries since their checkpoint
 	}
-	if err := p.txns.repairShort(level); err != nil {
+	if err := r.txns.repairShort(level); err != nil {
 		return err
 	}
 	for _, s := range r.segments {
 		var err error
 		if s.base < r.from {
-			err = p.txns.resumeOrRepair(s.base, r.from, s.aborted)
+			err = r.txns.resumeOrRepair(s.base, r.from, s.aborted)
 		} else {
-			err = p.txns.replace(s.base, s.aborted)
+			err = r.txns.replace(s.base, s.aborted)
 		}
 		if err != nil {
 			return err
@@ -194,16 +191,16 @@ func (r *recovery) finish() error {
 		return err
 	}
 	if len(r.epochs) > 0 { // the checkpoint may predate a truncation
-		p.epochs.truncate(r.epochs[0].Start)
+		epochs.truncate(r.epochs[0].Start)
 	}
 	for _, e := range r.epochs {
-		if e.Start <= p.log.Start() {
-			p.epochs.set(nil) // deleted records may have diverged in an unclean election
+		if e.Start <= r.log.Start() {
+			epochs.set(nil) // deleted records may have diverged in an unclean election
 		}
-		p.epochs.begin(e.Epoch, e.Start)
+		epochs.begin(e.Epoch, e.Start)
 	}
-	p.epochs.trim(p.log.Start())
-	return p.setProducersLocked(r.table)
+	epochs.trim(r.log.Start())
+	return nil
 }
 
 // indexAbortAtPoint restores the index entry of an abort marker that was not replayed. A roll or an
@@ -212,26 +209,25 @@ func (r *recovery) indexAbortAtPoint() error {
 	if !r.abortAtPoint {
 		return nil
 	}
-	found, err := r.p.txns.collect(nil, r.point, r.point+1)
+	found, err := r.txns.collect(nil, r.point, r.point+1)
 	if err != nil || len(found) > 0 && found[0].Last == r.point {
 		return err
 	}
-	return r.p.txns.rebuild(r.base)
+	return r.txns.rebuild(r.base)
 }
 
 // restart discards the rebuilt state and replays the opened log from a segment base.
 func (r *recovery) restart() error {
-	p := r.p
-	base := floorBase(p.log, min(r.base, p.log.End()))
-	*r = *newRecovery(p, 0)
+	base := floorBase(r.log, min(r.base, r.log.End()))
+	*r = *newRecovery(r.producerState, 0)
 	if err := r.restoreProducers(base, base); err != nil {
 		return err
 	}
-	for _, s := range p.log.Segments() {
+	for _, s := range r.log.Segments() {
 		if s.Base < base {
 			continue
 		}
-		for b, err := range p.log.Batches(s.Base) {
+		for b, err := range r.log.Batches(s.Base) {
 			if err != nil {
 				return err
 			}

@@ -64,9 +64,9 @@ func TestProducersLoadAfterRecoveryOfAnEmptyLog(t *testing.T) {
 	p := n.lead()
 	mustProduce(t, p, spec{})
 	n.Abandon()
-	overwrite(t, n.fsys, p.files().path(0, ".log"), []byte("torn"))
+	overwrite(t, n.fsys, p.path(0, ".log"), []byte("torn"))
 	p = open(t, n.fsys, n.topic).Get("t", 0)
-	if p.Offsets(); !p.producersLoaded.Load() {
+	if p.Offsets(); !p.producers.loaded.Load() {
 		t.Fatal("the producer state is not loaded")
 	}
 }

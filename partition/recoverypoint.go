@@ -154,5 +154,5 @@ func (p *Partition) prepareAdvanceLocked(end int64) (written bool, err error) {
 		return written, err
 	}
 	p.mu.replayBytes = 0
-	return written, p.snapshots.writeMidSegment(p.mu.producers, end)
+	return written, p.producers.snapshots.writeMidSegment(p.producers.table, end)
 }

@@ -69,16 +69,17 @@ func TestRecoveryIsBounded(t *testing.T) {
 			t.Errorf("after %d: read %d bytes, want at most %d", i, r.bytes, limit/2)
 		}
 		for _, p := range all {
-			q := again.Get(p.topic, 0)
+			q := again.Get(p.key.Topic, 0)
 			mustLead(t, q, 9)
 			if q.Err() != nil || q.Offsets().End != p.Offsets().End ||
-				dump(q.mu.producers) != dump(p.mu.producers) {
+				dump(q.producers.table) != dump(p.producers.table) {
 				t.Errorf("%s: %+v, %v, producers\n%s\nwere\n%s",
-					p.topic, q.Offsets(), q.Err(), dump(q.mu.producers), dump(p.mu.producers))
+					p.key.Topic, q.Offsets(), q.Err(),
+					dump(q.producers.table), dump(p.producers.table))
 			}
 			got, want := abortedFrom(t, q, 0), abortedFrom(t, p, 0)
 			if !slices.Equal(got, want) || len(want) < 2 {
-				t.Errorf("%s: aborted %v, want %v", p.topic, got, want)
+				t.Errorf("%s: aborted %v, want %v", p.key.Topic, got, want)
 			}
 		}
 		again.Abandon()
@@ -232,13 +233,14 @@ func TestAdvanceKeepsTwoSnapshots(t *testing.T) {
 	for _, s := range p.log.Segments() {
 		bases = append(bases, s.Base)
 	}
-	within := slices.DeleteFunc(slices.Clone(p.snapshots.offsets), func(offset int64) bool {
+	offsets := slices.Clone(p.producers.snapshots.offsets)
+	within := slices.DeleteFunc(offsets, func(offset int64) bool {
 		return slices.Contains(bases, offset)
 	})
-	if len(within) != 2 || len(p.snapshots.offsets) != len(bases)-1+2 {
-		t.Errorf("snapshots %v, segments %v", p.snapshots.offsets, bases)
+	if len(within) != 2 || len(p.producers.snapshots.offsets) != len(bases)-1+2 {
+		t.Errorf("snapshots %v, segments %v", p.producers.snapshots.offsets, bases)
 	}
-	for _, offset := range p.snapshots.offsets {
-		readFile(t, disk, p.files().path(offset, log.ExtSnapshot))
+	for _, offset := range p.producers.snapshots.offsets {
+		readFile(t, disk, p.path(offset, log.ExtSnapshot))
 	}
 }

@@ -34,7 +34,7 @@ type copySource struct {
 }
 
 // removalsSince returns what a follower needs to know about a read that began at version.
-func removalsSince(p *Partition, version int64) protocol.Removals {
+func (p *Partition) removalsSince(version int64) protocol.Removals {
 	r := p.horizon.Since(version)
 	if _, compacted := p.cleaning.checkpoint(); !compacted && r.Horizon == 0 {
 		return protocol.Removals{}
@@ -75,7 +75,7 @@ func (f *Follower) missedRemovals(r protocol.Removals) (bool, error) {
 		return false, err
 	}
 	source := copySource{r.Version != protocol.RemovalInProgress, f.epoch, r.Version}
-	if open, _ := p.mu.producers.Open(); open == 0 && p.log.Start() == f.end {
+	if open, _ := p.producers.table.Open(); open == 0 && p.log.Start() == f.end {
 		p.mu.following.source = source
 		return false, nil
 	}

@@ -192,7 +192,7 @@ func TestLeaderPostponesRemovalsForAFollowerThatCatchesUp(t *testing.T) {
 			}
 			leader.compactFully(t, start)
 			leader.compactFully(t, start.Add(c.later))
-			if r := removalsSince(leader.Partition, 0); (r.Horizon == 2) != c.removed {
+			if r := leader.removalsSince(0); (r.Horizon == 2) != c.removed {
 				t.Errorf("%s: %+v", name, r)
 			}
 		})
@@ -226,7 +226,7 @@ func TestPowerFailureAroundARemoval(t *testing.T) {
 		for _, disk := range crashes(leader, func() { leader.compactFully(t, start) }) {
 			r := openReplica(t, disk, leader.node.topic)
 			next := protocol.Batch(logBytes(t, r.Partition, 2)).Header().BaseOffset
-			if next > 2 && removalsSince(r.Partition, 0).Horizon < 3 {
+			if next > 2 && r.removalsSince(0).Horizon < 3 {
 				t.Fatal("the tombstone is gone, but the horizon is below it")
 			}
 			r.node.Abandon()
@@ -234,8 +234,8 @@ func TestPowerFailureAroundARemoval(t *testing.T) {
 		for _, disk := range crashes(away, func() { away.catchUp(t, leader.Partition) }) {
 			r := openReplica(t, disk, leader.node.topic)
 			r.catchUp(t, leader.Partition)
-			if removalsSince(r.Partition, 0).Horizon != 3 {
-				t.Fatalf("the copy has %+v", removalsSince(r.Partition, 0))
+			if r.removalsSince(0).Horizon != 3 {
+				t.Fatalf("the copy has %+v", r.removalsSince(0))
 			}
 			r.node.Abandon()
 		}
@@ -249,7 +249,7 @@ func TestHorizonOfAPartialCopyEndsWithItsLog(t *testing.T) {
 		missRemoval(t, leader, away)
 		partial.fetchFrom(t, leader.Partition, 1)
 		leadWithISR(t, partial.Partition, 2, 1)
-		if r := removalsSince(partial.crash(t, nil).Partition, 0); r.Horizon != 1 {
+		if r := partial.crash(t, nil).removalsSince(0); r.Horizon != 1 {
 			t.Errorf("%+v", r)
 		}
 	})
@@ -264,8 +264,8 @@ func TestMoveKeepsTheHorizon(t *testing.T) {
 	}, start)
 	must(t, err)
 	moved, err := d.Move(context.Background(), p, d.IDs()[1], start)
-	if must(t, err); removalsSince(moved, 0).Horizon != 3 {
-		t.Errorf("%+v", removalsSince(moved, 0))
+	if must(t, err); moved.removalsSince(0).Horizon != 3 {
+		t.Errorf("%+v", moved.removalsSince(0))
 	}
 }
 

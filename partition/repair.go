@@ -39,7 +39,7 @@ func (p *Partition) repairIndexes() {
 func (p *Partition) collectAborted(
 	dst []controlmarkers.Aborted, from, to int64,
 ) ([]controlmarkers.Aborted, error) {
-	found, err := p.txns.collect(dst, from, to)
+	found, err := p.producers.txns.collect(dst, from, to)
 	if !errors.Is(err, controlmarkers.ErrIndex) && !errors.Is(err, io.EOF) {
 		return found, err
 	}
@@ -48,12 +48,12 @@ func (p *Partition) collectAborted(
 	if err := p.Err(); err != nil {
 		return nil, err
 	}
-	bad, err := p.txns.unreadable()
+	bad, err := p.producers.txns.unreadable()
 	if err == nil {
-		err = p.txns.repair(slog.LevelWarn, bad...)
+		err = p.producers.txns.repair(slog.LevelWarn, bad...)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return p.txns.collect(dst[:0], from, to)
+	return p.producers.txns.collect(dst[:0], from, to)
 }

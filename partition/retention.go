@@ -19,7 +19,7 @@ func (p *Partition) applyRetention(now time.Time) (err error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	defer p.mu.future.check(p.files(), p.cfg.Load(), now)
+	defer p.mu.future.check(&p.storage, p.cfg.Load(), now)
 	segments := p.log.Segments()
 	n, err := countExpired(p.log, segments, p.cfg.Load(), p.view.highWatermark(), now)
 	if err != nil || n == 0 {
@@ -33,7 +33,7 @@ func (p *Partition) applyRetention(now time.Time) (err error) {
 	}
 	removed, err := p.removeBeforeLocked(base)
 	for _, r := range removed {
-		p.files().unlinkLater(r, p.cfg.Load())
+		p.unlinkLater(r)
 	}
 	if err == nil {
 		p.logger().Info("retention removed segments", "segments", len(removed), "start", base)
@@ -54,9 +54,9 @@ func (p *Partition) removeBeforeLocked(base int64) ([]log.Removed, error) {
 		return nil, p.fail(err)
 	}
 	for _, r := range removed {
-		err := p.snapshots.removeBelow(r.Next)
+		err := p.producers.snapshots.removeBelow(r.Next)
 		if err == nil {
-			err = p.txns.drop(r.Base)
+			err = p.producers.txns.drop(r.Base)
 		}
 		if err != nil {
 			return removed, p.fail(err)
@@ -142,12 +142,12 @@ func (p *Partition) DeleteRecords(offset int64) (low int64, err error) {
 }
 
 // afterTrimLocked updates the derived state and the view after the log start offset has advanced.
-func (p *Partition) afterTrimLocked() (err error) {
+func (p *Partition) afterTrimLocked() error {
 	p.epochs.trim(p.log.Start())
-	if p.mu.unstableFloor, err = firstBatchBase(p.log); err != nil {
+	if err := p.producers.findUnstableFloor(); err != nil {
 		return p.storageErrorLocked(err)
 	}
 	p.publishLocked()
-	p.scheduleFlushLocked()
+	p.syncs.afterChange()
 	return nil
 }

@@ -20,7 +20,7 @@ func (p *Partition) rollLocked(now time.Time) error {
 // afterRollLocked snapshots the producer state at the base of a new segment and arranges for the
 // cleaner to evaluate the previous one.
 func (p *Partition) afterRollLocked(base int64) {
-	p.snapshots.write(p.mu.producers, base)
+	p.producers.snapshots.write(p.producers.table, base)
 	if p.cfg.Load().CleanupCompact {
 		p.cleaning.enqueueAt = min(p.cleaning.enqueueAt, base)
 	}
@@ -41,7 +41,7 @@ func (p *Partition) rollEarlyLocked(now time.Time) error {
 	}
 	err := p.rollLocked(now)
 	if err == nil {
-		p.requestSync()
+		p.syncs.request()
 	}
 	return err
 }

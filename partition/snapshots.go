@@ -25,7 +25,7 @@ const maxMidSegmentSnapshots = 2
 // snapshotStore manages a partition's producer snapshots and their window files. It is guarded by
 // Partition.mu, except that read and endTxns use only the files and need no lock.
 type snapshotStore struct {
-	partitionFiles
+	*storage
 	offsets    []int64 // of all snapshots, sorted
 	midSegment []int64 // of those written for a recovery point, sorted
 }

@@ -98,7 +98,7 @@ func (s Space) Roll(base int64, now time.Time) error {
 		if err := s.p.rollLocked(s.p.env.clock.At(now)); err != nil {
 			return s.p.storageErrorLocked(err)
 		}
-		s.p.requestSync()
+		s.p.syncs.request()
 		return nil
 	})
 }

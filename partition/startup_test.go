@@ -72,7 +72,7 @@ func TestLossOfAcknowledgedRecordsWarns(t *testing.T) {
 		mustProduce(t, p, spec{})
 		must(t, n.checkpointHighWatermarks())
 		n.Abandon()
-		name := p.files().path(0, log.ExtLog)
+		name := p.path(0, log.ExtLog)
 		overwrite(t, disk, name, cutBy(lost)(readFile(t, disk, name)))
 		if logs := open(t, disk, n.topic).logs.String(); strings.Count(logs, "level=WARN") != 1 {
 			t.Errorf("%d bytes lost, logged:\n%s", lost, logs)

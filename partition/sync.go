@@ -25,88 +25,91 @@ const (
 	syncAgain   // running, and another sync has been requested since
 )
 
-// syncState implements group commit for one partition: it merges sync requests so that at most one
-// sync is queued or running. It is safe for concurrent use.
-type syncState struct {
+// A syncScheduler decides when a partition is synced. It implements group commit: it merges
+// requests so that at most one sync is queued or running. It is safe for concurrent use.
+type syncScheduler struct {
+	*storage
+	sync func(advance bool) error // logs its error
+
 	state       atomic.Int32
 	advanceNext atomic.Bool // the next sync also advances the recovery point
+	timerSet    atomic.Bool // a flush.ms sync is scheduled
+	flushMark   int64       // log end when flush.messages was last reached; guarded by Partition.mu
 }
 
-// request records a sync request and reports whether the caller must queue a sync.
-func (s *syncState) request() bool {
+// request schedules a background sync. All requests made before it starts share it.
+func (s *syncScheduler) request() {
 	for {
 		switch s.state.Load() {
 		case syncIdle:
 			if s.state.CompareAndSwap(syncIdle, syncQueued) {
-				return true
+				s.env.syncPool.Add(s.run)
+				return
 			}
 		case syncRunning:
 			if s.state.CompareAndSwap(syncRunning, syncAgain) {
-				return false
+				return
 			}
 		default:
-			return false
+			return
 		}
 	}
 }
 
-// tryAcquire reports whether no sync was pending. If so, the caller must run one.
-func (s *syncState) tryAcquire() bool { return s.state.CompareAndSwap(syncIdle, syncRunning) }
-
-// start marks the sync as running and reports whether it must advance the recovery point.
-func (s *syncState) start() (advance bool) {
+// run performs one sync, and queues another if that was requested in the meantime.
+func (s *syncScheduler) run() {
 	s.state.Store(syncRunning)
-	return s.advanceNext.Swap(false)
-}
-
-// finish ends the running sync and reports whether the caller must queue another.
-func (s *syncState) finish() (again bool) {
-	if s.state.CompareAndSwap(syncRunning, syncIdle) {
-		return false
+	began, advance := time.Now(), s.advanceNext.Swap(false)
+	_ = s.sync(advance)
+	if s.env.observeFlush != nil && !advance && syncsEveryAppend(s.cfg.Load()) {
+		s.env.observeFlush(time.Since(began))
 	}
-	s.state.Store(syncQueued)
-	return true
-}
-
-// requestSync schedules a background sync. All requests made before it starts share it.
-func (p *Partition) requestSync() {
-	if p.syncState.request() {
-		p.env.syncPool.Add(p.runSync)
+	if !s.state.CompareAndSwap(syncRunning, syncIdle) {
+		s.state.Store(syncQueued)
+		s.env.syncPool.Add(s.run)
 	}
 }
 
-func (p *Partition) runSync() {
-	began, advance := time.Now(), p.syncState.start()
-	_ = p.sync(advance) // sync logs its error
-	if p.env.observeFlush != nil && !advance && syncsEveryAppend(p.cfg.Load()) {
-		p.env.observeFlush(time.Since(began))
-	}
-	if p.syncState.finish() {
-		p.env.syncPool.Add(p.runSync)
-	}
-}
-
-// syncAppended syncs on the calling goroutine if inline is set and no sync is pending, which saves
+// runOrRequest syncs on the calling goroutine if inline is set and no sync is pending, which saves
 // two goroutine handoffs. Otherwise it requests a background sync. It reports whether it synced.
-func (p *Partition) syncAppended(inline bool) (done bool) {
-	if inline && p.syncState.tryAcquire() {
-		p.runSync()
+func (s *syncScheduler) runOrRequest(inline bool) (done bool) {
+	if inline && s.state.CompareAndSwap(syncIdle, syncRunning) {
+		s.run()
 		return true
 	}
-	p.requestSync()
+	s.request()
 	return false
+}
+
+// afterChange schedules the checkpoints and the flush.ms sync that follow a change of the log.
+func (s *syncScheduler) afterChange() {
+	s.env.scheduleCheckpoints()
+	if ms := s.cfg.Load().FlushMs; ms != math.MaxInt64 && s.timerSet.CompareAndSwap(false, true) {
+		s.env.scheduler.After(millis(ms), func(time.Time) {
+			s.timerSet.Store(false)
+			s.request()
+		})
+	}
 }
 
 // flushTargetLocked applies flush.messages to the append of [before, end). It returns the offset
 // that must be durable before the acknowledgement, or 0. As in Kafka, only the append that reaches
 // the count waits.
-func (p *Partition) flushTargetLocked(before, end int64, cfg *config.Topic) int64 {
-	if cfg.FlushMessages == math.MaxInt64 ||
-		end-max(p.log.Durable(), min(p.mu.flushMark, before)) < cfg.FlushMessages {
+func (s *syncScheduler) flushTargetLocked(before, end int64) int64 {
+	count := s.cfg.Load().FlushMessages
+	if count == math.MaxInt64 || end-max(s.log.Durable(), min(s.flushMark, before)) < count {
 		return 0
 	}
-	p.mu.flushMark = end
+	s.flushMark = end
 	return end
+}
+
+// requestForBacklog requests a sync if the high watermark is waiting for records that were
+// recovered or were appended under other settings.
+func (s *syncScheduler) requestForBacklog() {
+	if syncsEveryAppend(s.cfg.Load()) && s.log.Durable() < s.log.End() {
+		s.request()
+	}
 }
 
 // syncsEveryAppend reports whether records must be durable before they are committed.
@@ -118,14 +121,6 @@ func committable(l *log.Log, cfg *config.Topic) int64 {
 		return min(l.Durable(), l.End())
 	}
 	return l.End()
-}
-
-// syncBacklogLocked requests a sync if the high watermark is waiting for records that were
-// recovered or were appended under other settings.
-func (p *Partition) syncBacklogLocked() {
-	if syncsEveryAppend(p.cfg.Load()) && p.log.Durable() < p.log.End() {
-		p.requestSync()
-	}
 }
 
 // Sync makes all appended records durable and moves the recovery point. On a full disk, the
@@ -143,14 +138,14 @@ func (p *Partition) sync(advance bool) (err error) {
 		return err
 	}
 	p.mu.Lock()
-	end, replayBytes, err := p.log.End(), p.mu.replayBytes, p.txns.flush()
+	end, replayBytes, err := p.log.End(), p.mu.replayBytes, p.producers.txns.flush()
 	written := false
 	if err == nil && advance {
 		written, err = p.prepareAdvanceLocked(end)
 	}
 	p.mu.Unlock()
 	if err == nil {
-		err = p.epochs.save(p.files(), end)
+		err = p.epochs.save(end)
 	}
 	full := isNoSpace(err)
 	switch {

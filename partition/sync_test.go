@@ -301,7 +301,7 @@ func TestAcknowledgedSurvives(t *testing.T) {
 						return
 					}
 					mu.Lock()
-					acked[p.topic] = max(acked[p.topic], a.LastOffset+1)
+					acked[p.key.Topic] = max(acked[p.key.Topic], a.LastOffset+1)
 					mu.Unlock()
 				}
 			})

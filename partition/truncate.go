@@ -101,15 +101,15 @@ func (f *Follower) cut(committed bool, remove func() error) (err error) {
 		return err
 	}
 	// Pending writes come first, so that a full disk fails the call before anything has changed.
-	if err = errors.Join(p.txns.flush(), p.log.Quiesce()); err == nil {
+	if err = errors.Join(p.producers.txns.flush(), p.log.Quiesce()); err == nil {
 		err = remove()
 	}
 	if err != nil {
 		return p.storageErrorLocked(err)
 	}
 	f.end = p.log.End()
-	p.scheduleFlushLocked()
-	if err := p.setProducersLocked(p.mu.producers); err != nil {
+	p.syncs.afterChange()
+	if err := p.setProducersLocked(p.producers.table); err != nil {
 		return p.fail(err)
 	}
 	return nil
@@ -124,18 +124,18 @@ func (f *Follower) truncateLocked(offset int64, now time.Time) error {
 	if err := f.lowerCheckpointsLocked(offset); err != nil {
 		return err
 	}
-	if err := p.snapshots.removeFrom(offset + 1); err != nil {
+	if err := p.producers.snapshots.removeFrom(offset + 1); err != nil {
 		return err
 	}
 	removed, err := p.log.TruncateTo(offset, now)
 	if err == nil {
 		err = errors.Join(f.dropSegmentsLocked(removed),
-			p.txns.resumeOrRepair(floorBase(p.log, offset), offset, nil))
+			p.producers.txns.resumeOrRepair(floorBase(p.log, offset), offset, nil))
 	}
 	p.epochs.truncate(offset)
-	if err == nil && !p.mu.producers.Rollback(offset) {
-		p.mu.producers.Reset()
-		err = p.snapshots.restoreAt(now.UnixMilli(), p.mu.producers, offset)
+	if err == nil && !p.producers.table.Rollback(offset) {
+		p.producers.table.Reset()
+		err = p.producers.snapshots.restoreAt(now.UnixMilli(), p.producers.table, offset)
 	}
 	if err != nil {
 		return p.fail(err)
@@ -156,9 +156,9 @@ func (f *Follower) restartLocked(offset int64, now time.Time) error {
 	// The epoch checkpoint is emptied first, because recovery keeps its entries below the new log.
 	known := p.epochs.get()
 	p.epochs.set(nil)
-	err := p.epochs.save(p.files(), math.MaxInt64)
+	err := p.epochs.save(math.MaxInt64)
 	if err == nil {
-		err = p.snapshots.removeFrom(offset)
+		err = p.producers.snapshots.removeFrom(offset)
 	}
 	if err != nil {
 		p.epochs.set(known)
@@ -166,10 +166,10 @@ func (f *Follower) restartLocked(offset int64, now time.Time) error {
 	}
 	removed, err := p.log.ResetTo(offset, now)
 	if err == nil {
-		err = errors.Join(f.dropSegmentsLocked(removed), p.snapshots.removeFrom(0))
+		err = errors.Join(f.dropSegmentsLocked(removed), p.producers.snapshots.removeFrom(0))
 	}
-	p.mu.producers.Reset()
-	p.mu.unstableFloor, p.mu.replayBytes = offset, 0
+	p.producers.table.Reset()
+	p.producers.unstableFloor, p.mu.replayBytes = offset, 0
 	if err == nil && offset < start {
 		p.publishLocked()
 		err = p.env.dir.checkpointAll() // the old log start offset would hide new records
@@ -211,7 +211,7 @@ func (f *Follower) lowerCheckpointsLocked(offset int64) error {
 func (f *Follower) dropSegmentsLocked(removed []log.Removed) (err error) {
 	p := f.p
 	for _, r := range removed {
-		err = errors.Join(err, r.Unlink(p.env.fsys), p.txns.drop(r.Base))
+		err = errors.Join(err, r.Unlink(p.env.fsys), p.producers.txns.drop(r.Base))
 	}
 	if p.mu.dir.created {
 		p.log.DirChanged()

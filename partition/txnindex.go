@@ -25,7 +25,7 @@ const maxTxnIndexBytes = math.MaxInt32
 //
 // Writers must hold Partition.mu. Readers may run concurrently.
 type txnIndex struct {
-	partitionFiles
+	*storage
 	snapshots *snapshotStore // the starting points for rebuilding an index
 
 	mu struct {

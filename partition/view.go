@@ -41,6 +41,24 @@ func (v *view) highWatermark() int64 {
 	return v.offsets.HW
 }
 
+// announceLocked records the durable offset, and wakes the followers, watchers and waiters that are
+// affected by the change from before.
+func (v *view) announceLocked(before Offsets, durable int64) {
+	o, synced := &v.offsets, durable != v.durable
+	v.durable = durable
+	if *o != before {
+		v.replicas.notify(o.End != before.End)
+		if before.End = o.End; *o == before {
+			v.wakeLogEndLocked()
+		} else {
+			v.wakeLocked(o.HW != before.HW)
+		}
+	}
+	if synced || o.HW != before.HW {
+		v.releaseLocked()
+	}
+}
+
 // wakeLocked notifies the watchers without blocking.
 func (v *view) wakeLocked(highWatermarkMoved bool) {
 	for _, w := range v.watchers {

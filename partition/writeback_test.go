@@ -44,8 +44,8 @@ func TestWritebackErrorIsNeverLost(t *testing.T) {
 				for step := range strings.FieldsSeq(steps) {
 					switch step {
 					case "fail":
-						lost = disk.FailWriteback(p.files().path(0, ext)) ||
-							disk.FailWriteback(p.files().path(2, ext))
+						lost = disk.FailWriteback(p.path(0, ext)) ||
+							disk.FailWriteback(p.path(2, ext))
 						continue
 					case "kill":
 						n.Abandon()
@@ -97,7 +97,7 @@ func TestMoveDoesNotHideWritebackError(t *testing.T) {
 	d := mustOpenDirs(t, disk, "/a", "/b")
 	p := d.leadIn(t, 0, "t", 0)
 	mustProduce(t, p, spec{})
-	disk.FailWriteback(p.files().path(0, log.ExtLog))
+	disk.FailWriteback(p.path(0, log.ExtLog))
 	if _, err := d.Move(t.Context(), p, d.IDs()[1], start); !errors.Is(err, syscall.EIO) {
 		t.Error(err)
 	}

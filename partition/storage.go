@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"oncelog/config"
@@ -14,26 +15,52 @@ import (
 	"oncelog/internal/vfs"
 	"oncelog/log"
 	"oncelog/logdir"
+	"oncelog/protocol"
 )
 
-// partitionFiles provides access to a partition's log and directory. It is immutable. The types
-// that manage derived state use it instead of the Partition.
-type partitionFiles struct {
+// storage is what all parts of a partition share: its name, its settings, and its log. Once the
+// partition is registered, only cfg changes.
+type storage struct {
 	env *env
 	key logdir.Key
-	log *log.Log
+	id  protocol.UUID
+	dir string
+	cfg atomic.Pointer[config.Topic]
+	log *log.Log // nil if opening failed; the partition is then offline
 }
 
-func (f partitionFiles) logger() *slog.Logger { return f.env.loggerFor(f.key) }
+// Topic returns the topic's name.
+func (f *storage) Topic() string { return f.key.Topic }
 
-func (f partitionFiles) path(offset int64, ext string) string {
-	return filepath.Join(f.log.Dir(), log.FileName(offset, ext))
+// TopicID returns the topic's ID.
+func (f *storage) TopicID() [16]byte { return f.id }
+
+// Index returns the partition's index within its topic.
+func (f *storage) Index() int32 { return f.key.Index }
+
+// Size returns the total size of the segments in bytes.
+func (f *storage) Size() int64 {
+	if f.log == nil {
+		return 0
+	}
+	return f.log.Size()
+}
+
+func (f *storage) logger() *slog.Logger { return f.env.loggerFor(f.key) }
+
+// suffixedName returns a unique name for the partition's directory that ends in suffix.
+func (f *storage) suffixedName(suffix string) string {
+	return logdir.SuffixedName(f.key.Topic, f.key.Index, suffix)
+}
+
+func (f *storage) path(offset int64, ext string) string {
+	return filepath.Join(f.dir, log.FileName(offset, ext))
 }
 
 // unlinkLater deletes the files of a removed segment after file.delete.delay.ms. If the broker
 // stops first, the next start deletes them.
-func (f partitionFiles) unlinkLater(r log.Removed, cfg *config.Topic) {
-	f.env.scheduler.After(millis(cfg.FileDeleteDelayMs), func(time.Time) {
+func (f *storage) unlinkLater(r log.Removed) {
+	f.env.scheduler.After(millis(f.cfg.Load().FileDeleteDelayMs), func(time.Time) {
 		if err := r.Unlink(f.env.fsys); err != nil {
 			f.logger().Warn("cannot remove segment", "segment", r.Base, "err", err)
 		}
@@ -79,14 +106,14 @@ func isBase(segments []log.Segment, offset int64) bool {
 
 // replay applies the batches in [from, end) to a table. If onEnd is not nil, it is called for each
 // transaction that a marker ends.
-func (f partitionFiles) replay(
+func (f *storage) replay(
 	table *idempotence.Table, from, end int64, onEnd func(idempotence.Ended) error,
 ) error {
 	return f.replayAt(f.env.openedAt.UnixMilli(), table, from, end, onEnd)
 }
 
 // replayAt is like replay, with now as the append time of the batches.
-func (f partitionFiles) replayAt(
+func (f *storage) replayAt(
 	now int64, table *idempotence.Table, from, end int64, onEnd func(idempotence.Ended) error,
 ) error {
 	if from >= end {

@@ -3,6 +3,7 @@ package groupcoordinator
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -58,7 +59,7 @@ func (m *Machine) describe(id string, version int16) *kmsg.DescribeGroupsRespons
 func (m *Machine) ListGroups(to coordinator.Token, states, types []string) coordinator.Output {
 	rows := []kmsg.ListGroupsResponseGroup{}
 	stateMatches, typeMatches := map[string]bool{}, map[string]bool{}
-	for _, id := range m.groupIDs() {
+	for _, id := range sortedKeys(m.groups) {
 		g := m.groups[id]
 		row := kmsg.NewListGroupsResponseGroup()
 		row.Group, row.GroupState, row.GroupType = id, g.stateName(), g.kind.String()
@@ -127,8 +128,9 @@ func (m *Machine) DeleteGroup(to coordinator.Token, id string) coordinator.Outpu
 		row.ErrorCode = err.Code
 		return to.Reply(row)
 	}
-	if g, ok := findModern[*shareGroup](m, id); ok && g.hasState() {
-		return g.deleteWithState(to)
+	if g, ok := findModern[*shareGroup](m.groups, id); ok && g.hasState() {
+		again := func(time.Time) coordinator.Output { return m.DeleteGroup(to, id) }
+		return g.deleteWithState(to, again)
 	}
 	records := m.groups[id].offsetTombstones(func(string) bool { return true }, [16]byte{})
 	m.metrics.deleted(len(records))

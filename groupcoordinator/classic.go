@@ -34,8 +34,7 @@ func (s state) String() string {
 	return [...]string{"Empty", "PreparingRebalance", "CompletingRebalance", "Stable"}[s]
 }
 
-// classic is the soft state of a classic group. An empty group is the zero value with since set to
-// noTimestamp.
+// classic is a group of the classic protocol. Its state is soft, except for stored.
 //
 // Invariants:
 //   - A group without members is in stateEmpty or statePreparingRebalance.
@@ -43,6 +42,9 @@ func (s state) String() string {
 //   - members and order hold the same members.
 //   - joining is the number of members with a parked JoinGroup.
 type classic struct {
+	*groupBase
+	stored *storedGroup // hard state: the last record, or nil
+
 	state    state
 	previous state // the state before this one
 	since    int64 // Unix milliseconds of the last state change, or noTimestamp
@@ -210,12 +212,12 @@ func (g *classic) expectedSyncs() int {
 }
 
 // addMember adds mem to the group. The first member becomes the leader.
-func (m *Machine) addMember(g *group, mem *member) {
+func (g *classic) addMember(mem *member) {
 	if g.members == nil {
 		g.members = map[string]*member{}
 	}
 	if t, ok := g.pendingJoin[mem.id]; ok {
-		m.timers.Stop(t)
+		g.env.timers.Stop(t)
 		delete(g.pendingJoin, mem.id)
 	}
 	g.members[mem.id] = mem
@@ -230,16 +232,16 @@ func (m *Machine) addMember(g *group, mem *member) {
 		g.leader = mem.id
 	}
 	mem.session.Value = func(now time.Time, out *coordinator.Output) {
-		m.onSessionTimeout(g, mem, now, out)
+		g.onSessionTimeout(mem, now, out)
 	}
 }
 
 // removeMember removes mem from the group. Its parked requests fail with UNKNOWN_MEMBER_ID, so that
 // a live client rejoins as a new member.
-func (m *Machine) removeMember(g *group, mem *member, out *coordinator.Output) {
+func (g *classic) removeMember(mem *member, out *coordinator.Output) {
 	g.respondJoin(mem, joinError("", kerr.UnknownMemberID), out)
 	respondSync(mem, syncError(kerr.UnknownMemberID), out)
-	m.timers.Stop(&mem.session)
+	g.env.timers.Stop(&mem.session)
 	delete(g.members, mem.id)
 	g.order = slices.DeleteFunc(g.order, func(other *member) bool { return other == mem })
 	if mem.instanceID != nil && g.instances[*mem.instanceID] == mem {
@@ -254,19 +256,19 @@ func (m *Machine) removeMember(g *group, mem *member, out *coordinator.Output) {
 }
 
 // stopTimers stops all timers of a group and its members.
-func (m *Machine) stopTimers(g *group) {
+func (g *group) stopTimers() {
 	if g.modern != nil {
 		for _, t := range g.modern.timers() {
-			m.timers.Stop(t)
+			g.env.timers.Stop(t)
 		}
 	}
-	m.timers.Stop(&g.joinTimer)
-	m.timers.Stop(&g.syncTimer)
+	g.env.timers.Stop(&g.joinTimer)
+	g.env.timers.Stop(&g.syncTimer)
 	for _, t := range g.pendingJoin {
-		m.timers.Stop(t)
+		g.env.timers.Stop(t)
 	}
 	for _, mem := range g.order {
-		m.timers.Stop(&mem.session)
+		g.env.timers.Stop(&mem.session)
 	}
 }
 
@@ -345,17 +347,19 @@ func (g *classic) toStored(assignment func(*member) []byte) *storedGroup {
 }
 
 // store appends the group's record to out.
-func (g *group) store(out *coordinator.Output, assignment func(*member) []byte) {
+func (g *classic) store(out *coordinator.Output, assignment func(*member) []byte) {
 	out.Batch.Records = append(out.Batch.Records, g.toStored(assignment).record(g.id))
 }
 
 func currentAssignment(mem *member) []byte { return mem.assignment }
 
-// recoverClassic rebuilds the soft state of a group from its record. A group with members becomes
+// recover rebuilds the soft state of a group from its record. A group with members becomes
 // Stable, and each member gets a full session timeout.
-func (m *Machine) recoverClassic(g *group, now time.Time, out *coordinator.Output) {
+func (g *classic) recover(now time.Time, out *coordinator.Output) {
 	s := g.stored
-	g.classic = classic{
+	*g = classic{
+		groupBase:    g.groupBase,
+		stored:       s,
 		since:        s.since,
 		protocolType: s.protocolType,
 		protocol:     s.protocol,
@@ -373,8 +377,8 @@ func (m *Machine) recoverClassic(g *group, now time.Time, out *coordinator.Outpu
 			protocols:              []groupProtocol{{stringOrEmpty(s.protocol), sm.subscription}},
 			assignment:             sm.assignment,
 		}
-		m.addMember(g, mem)
-		m.renewSession(now, mem)
+		g.addMember(mem)
+		g.renewSession(now, mem)
 	}
 	if len(g.order) > 0 {
 		g.state = stateStable
@@ -383,7 +387,7 @@ func (m *Machine) recoverClassic(g *group, now time.Time, out *coordinator.Outpu
 		}
 	}
 	g.updateSubscription()
-	if len(g.order) > int(m.settings.MaxSize) {
-		m.prepareRebalance(g, now, "group exceeds group.max.size", out)
+	if len(g.order) > int(g.env.settings.MaxSize) {
+		g.prepareRebalance(now, "group exceeds group.max.size", out)
 	}
 }

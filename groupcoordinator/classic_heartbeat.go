@@ -15,7 +15,7 @@ import (
 func (m *Machine) Heartbeat(
 	now time.Time, to coordinator.Token, r *kmsg.HeartbeatRequest,
 ) coordinator.Output {
-	if g, ok := findModern[*consumerGroup](m, r.Group); ok {
+	if g, ok := findModern[*consumerGroup](m.groups, r.Group); ok {
 		return g.heartbeatClassic(now, to, r)
 	}
 	resp := kmsg.NewPtrHeartbeatResponse()
@@ -25,7 +25,7 @@ func (m *Machine) Heartbeat(
 		resp.ErrorCode = err.Code
 		return to.Reply(resp)
 	}
-	m.renewSession(now, g.members[r.MemberID])
+	g.renewSession(now, g.members[r.MemberID])
 	if g.state == statePreparingRebalance {
 		resp.ErrorCode = kerr.RebalanceInProgress.Code
 	}
@@ -33,19 +33,19 @@ func (m *Machine) Heartbeat(
 }
 
 // renewSession restarts the session timer of a member.
-func (m *Machine) renewSession(now time.Time, mem *member) {
-	m.startTimer(&mem.session, now, int64(mem.sessionTimeoutMillis))
+func (g *classic) renewSession(now time.Time, mem *member) {
+	g.env.timers.start(&mem.session, now, int64(mem.sessionTimeoutMillis))
 }
 
 // onSessionTimeout removes a member whose session has expired. A member with a parked request is
 // kept, and its session restarts with the response. New members are the exception; see
 // newMemberJoinTimeoutMillis.
-func (m *Machine) onSessionTimeout(g *group, mem *member, now time.Time, out *coordinator.Output) {
+func (g *classic) onSessionTimeout(mem *member, now time.Time, out *coordinator.Output) {
 	if !mem.isNew && (mem.joinParked() || mem.syncParked()) {
 		return
 	}
-	m.log.Debug("removing a member whose session expired", "group", g.id, "member", mem.id)
+	g.env.log.Debug("removing a member whose session expired", "group", g.id, "member", mem.id)
 	g.note(now, report.SessionExpired, mem.id, mem.client(), "")
-	m.removeMember(g, mem, out)
-	m.rebalance(g, now, "member session expired", out)
+	g.removeMember(mem, out)
+	g.rebalance(now, "member session expired", out)
 }

@@ -35,7 +35,7 @@ func (m *Machine) JoinGroup(
 	for _, p := range r.Protocols {
 		j.protocols = append(j.protocols, groupProtocol{p.Name, p.Metadata})
 	}
-	if g, ok := findModern[*consumerGroup](m, r.Group); ok && !g.empty() {
+	if g, ok := findModern[*consumerGroup](m.groups, r.Group); ok && !g.empty() {
 		return g.joinClassic(now, j)
 	}
 	g := m.groups[r.Group]
@@ -43,7 +43,7 @@ func (m *Machine) JoinGroup(
 		return m.createAndJoin(now, j)
 	}
 	var out coordinator.Output
-	m.join(g, now, j, &out)
+	g.join(now, j, &out)
 	return out
 }
 
@@ -91,25 +91,25 @@ func (m *Machine) createAndJoin(now time.Time, j *joinRequest) coordinator.Outpu
 	if g := m.groups[j.Group]; g != nil {
 		records = g.modern.tombstones()
 	}
-	m.armSweep(now)
+	m.sweeper.arm(now)
 	return coordinator.Output{
 		Batch: coordinator.Batch{Records: append(records, fresh.record(j.Group))},
 		Next: []coordinator.Step{func(now time.Time) coordinator.Output {
 			var out coordinator.Output
-			m.join(m.groups[j.Group], now, j, &out)
+			m.groups[j.Group].join(now, j, &out)
 			return out
 		}},
 	}
 }
 
 // join dispatches on whether the sender is a new, pending or current member of g.
-func (m *Machine) join(g *group, now time.Time, j *joinRequest, out *coordinator.Output) {
+func (g *classic) join(now time.Time, j *joinRequest, out *coordinator.Output) {
 	reject := func(err *kerr.Error) { j.reply(joinError(j.MemberID, err), out) }
 	known := g.members[j.MemberID]
-	if g.full(known, m.settings.MaxSize) {
+	if g.full(known, g.env.settings.MaxSize) {
 		if known != nil {
-			m.removeMember(g, known, out)
-			m.maybeCompleteJoin(g, now, out)
+			g.removeMember(known, out)
+			g.maybeCompleteJoin(now, out)
 		}
 		// Only this error clears the member id.
 		j.reply(joinError("", kerr.GroupMaxSizeReached), out)
@@ -120,7 +120,7 @@ func (m *Machine) join(g *group, now time.Time, j *joinRequest, out *coordinator
 		return
 	}
 	if j.MemberID == "" {
-		m.joinNew(g, now, j, out)
+		g.joinNew(now, j, out)
 		return
 	}
 	if _, pending := g.pendingJoin[j.MemberID]; pending {
@@ -128,14 +128,14 @@ func (m *Machine) join(g *group, now time.Time, j *joinRequest, out *coordinator
 			reject(kerr.UnknownMemberID) // only dynamic members have pending ids
 			return
 		}
-		m.admit(g, now, j, j.MemberID, out)
+		g.admit(now, j, j.MemberID, out)
 		return
 	}
 	if err := g.checkMember(j.MemberID, j.InstanceID); err != nil {
 		reject(err)
 		return
 	}
-	m.rejoin(g, now, j, known, out)
+	g.rejoin(now, j, known, out)
 }
 
 // full reports whether the group has no room for the sender; known is nil for a new member. During
@@ -153,44 +153,42 @@ func (g *classic) full(known *member, limit int32) bool {
 }
 
 // joinNew handles a client without a member id.
-func (m *Machine) joinNew(g *group, now time.Time, j *joinRequest, out *coordinator.Output) {
+func (g *classic) joinNew(now time.Time, j *joinRequest, out *coordinator.Output) {
 	if j.InstanceID != nil {
-		id := *j.InstanceID + "-" + m.newUUID()
+		id := *j.InstanceID + "-" + g.env.newUUID()
 		if old := g.instances[*j.InstanceID]; old != nil {
-			m.rejoinStatic(g, now, j, old, id, out)
+			g.rejoinStatic(now, j, old, id, out)
 			return
 		}
-		m.admit(g, now, j, id, out)
+		g.admit(now, j, id, out)
 		return
 	}
-	id := j.client.ID + "-" + m.newUUID()
+	id := j.client.ID + "-" + g.env.newUUID()
 	if j.Version < 4 {
-		m.admit(g, now, j, id, out)
+		g.admit(now, j, id, out)
 		return
 	}
 	// A client that retried its first JoinGroup would become two members. So it only receives an id
 	// now, and becomes a member when it joins with that id (KIP-394).
 	t := &timer{Value: func(now time.Time, out *coordinator.Output) {
-		m.onPendingTimeout(g, id, now, out)
+		g.onPendingTimeout(id, now, out)
 	}}
 	if g.pendingJoin == nil {
 		g.pendingJoin = map[string]*timer{}
 	}
 	g.pendingJoin[id] = t
-	m.startTimer(t, now, int64(j.SessionTimeoutMillis))
+	g.env.timers.start(t, now, int64(j.SessionTimeoutMillis))
 	j.reply(joinError(id, kerr.MemberIDRequired), out)
 }
 
 // onPendingTimeout removes a pending member id that was not used in time.
-func (m *Machine) onPendingTimeout(g *group, id string, now time.Time, out *coordinator.Output) {
+func (g *classic) onPendingTimeout(id string, now time.Time, out *coordinator.Output) {
 	delete(g.pendingJoin, id)
-	m.maybeCompleteJoin(g, now, out)
+	g.maybeCompleteJoin(now, out)
 }
 
 // admit adds the sender as a member and parks its JoinGroup.
-func (m *Machine) admit(
-	g *group, now time.Time, j *joinRequest, id string, out *coordinator.Output,
-) {
+func (g *classic) admit(now time.Time, j *joinRequest, id string, out *coordinator.Output) {
 	mem := &member{
 		id:         id,
 		instanceID: j.InstanceID,
@@ -206,11 +204,11 @@ func (m *Machine) admit(
 	if g.state == statePreparingRebalance && g.previous == stateEmpty {
 		g.newMember = true
 	}
-	m.addMember(g, mem)
+	g.addMember(mem)
 	g.parkJoin(mem, j.to, out)
-	m.startTimer(&mem.session, now, newMemberJoinTimeoutMillis)
+	g.env.timers.start(&mem.session, now, newMemberJoinTimeoutMillis)
 	g.note(now, report.Joined, id, j.client, "")
-	m.rebalance(g, now, "member joined", out)
+	g.rebalance(now, "member joined", out)
 }
 
 // update copies the timeouts and protocols from a JoinGroup request.
@@ -224,9 +222,7 @@ func (mem *member) update(j *joinRequest) {
 }
 
 // rejoin handles a JoinGroup from a current member.
-func (m *Machine) rejoin(
-	g *group, now time.Time, j *joinRequest, mem *member, out *coordinator.Output,
-) {
+func (g *classic) rejoin(now time.Time, j *joinRequest, mem *member, out *coordinator.Output) {
 	same := sameProtocols(mem.protocols, j.protocols)
 	switch {
 	case g.state == stateEmpty:
@@ -242,41 +238,39 @@ func (m *Machine) rejoin(
 		}
 		mem.update(j)
 		g.parkJoin(mem, j.to, out)
-		m.rebalance(g, now, "member rejoined", out)
+		g.rebalance(now, "member rejoined", out)
 	}
 }
 
 // rejoinStatic handles the restart of a static member (KIP-345). The sender replaces the old
 // member, whose id is fenced. A stable group does not rebalance unless its selected protocol
 // changes.
-func (m *Machine) rejoinStatic(
-	g *group, now time.Time, j *joinRequest, old *member, id string, out *coordinator.Output,
+func (g *classic) rejoinStatic(
+	now time.Time, j *joinRequest, old *member, id string, out *coordinator.Output,
 ) {
 	g.note(now, report.Replaced, old.id, j.client, "")
 	oldLeader := g.leader
 	mem := *old
 	mem.id, mem.isNew = id, false
 	mem.join, mem.sync, mem.session = coordinator.Token{}, coordinator.Token{}, timer{}
-	m.replaceMember(g, old, &mem, kerr.FencedInstanceID, out)
-	m.renewSession(now, &mem)
+	g.replaceMember(old, &mem, kerr.FencedInstanceID, out)
+	g.renewSession(now, &mem)
 	mem.update(j)
 	if g.state == stateStable && g.protocol != nil && g.selectProtocol() == *g.protocol {
-		m.storeReplacement(g, now, j, old, &mem, oldLeader, out)
+		g.storeReplacement(now, j, old, &mem, oldLeader, out)
 		return
 	}
 	g.parkJoin(&mem, j.to, out)
-	m.rebalance(g, now, "static member restarted", out)
+	g.rebalance(now, "static member restarted", out)
 }
 
 // replaceMember replaces old with mem, and fails the parked requests of old with err.
-func (m *Machine) replaceMember(
-	g *group, old, mem *member, err *kerr.Error, out *coordinator.Output,
-) {
+func (g *classic) replaceMember(old, mem *member, err *kerr.Error, out *coordinator.Output) {
 	g.respondJoin(old, joinError(old.id, err), out)
 	respondSync(old, syncError(err), out)
-	m.timers.Stop(&old.session)
+	g.env.timers.Stop(&old.session)
 	mem.session.Value = func(now time.Time, out *coordinator.Output) {
-		m.onSessionTimeout(g, mem, now, out)
+		g.onSessionTimeout(mem, now, out)
 	}
 	delete(g.members, old.id)
 	g.members[mem.id] = mem
@@ -292,8 +286,8 @@ func (m *Machine) replaceMember(
 }
 
 // storeReplacement persists a replaced static member and responds with the current generation.
-func (m *Machine) storeReplacement(
-	g *group, now time.Time, j *joinRequest, old, mem *member, oldLeader string,
+func (g *classic) storeReplacement(
+	now time.Time, j *joinRequest, old, mem *member, oldLeader string,
 	out *coordinator.Output,
 ) {
 	resp := g.joinResponse(mem)
@@ -311,8 +305,8 @@ func (m *Machine) storeReplacement(
 	out.Failed = func(err error) []coordinator.Reply {
 		// The replacement was not stored, so restore the old member.
 		var ignored coordinator.Output
-		m.replaceMember(g, mem, old, kerr.FencedInstanceID, &ignored)
-		m.renewSession(now, old)
+		g.replaceMember(mem, old, kerr.FencedInstanceID, &ignored)
+		g.renewSession(now, old)
 		for i := range replies {
 			if replies[i].To == j.to {
 				replies[i] = coordinator.Reply{To: j.to, Err: err}
@@ -331,90 +325,88 @@ func (g *classic) parkJoin(mem *member, to coordinator.Token, out *coordinator.O
 }
 
 // rebalance starts the join phase. If it has already started, rebalance tries to complete it.
-func (m *Machine) rebalance(g *group, now time.Time, reason string, out *coordinator.Output) {
+func (g *classic) rebalance(now time.Time, reason string, out *coordinator.Output) {
 	if g.state == statePreparingRebalance {
-		m.maybeCompleteJoin(g, now, out)
+		g.maybeCompleteJoin(now, out)
 		return
 	}
-	m.prepareRebalance(g, now, reason, out)
+	g.prepareRebalance(now, reason, out)
 }
 
 // prepareRebalance starts the join phase. An empty group waits for the initial delay, so that
 // members that start together cause only one rebalance.
-func (m *Machine) prepareRebalance(
-	g *group, now time.Time, reason string, out *coordinator.Output,
-) {
+func (g *classic) prepareRebalance(now time.Time, reason string, out *coordinator.Output) {
 	if g.state == stateCompletingRebalance {
-		m.resetAssignments(g, now, kerr.RebalanceInProgress, out)
+		g.resetAssignments(now, kerr.RebalanceInProgress, out)
 	}
-	m.timers.Stop(&g.syncTimer)
+	g.env.timers.Stop(&g.syncTimer)
 	for _, mem := range g.order {
 		mem.syncExpected = false
 	}
 	first := g.state == stateEmpty
 	g.setState(statePreparingRebalance, now)
-	m.log.Debug("preparing to rebalance a group",
+	g.env.log.Debug("preparing to rebalance a group",
 		"group", g.id, "generation", g.generation, "members", len(g.order), "reason", reason)
 	g.joinTimer.Value = func(now time.Time, out *coordinator.Output) {
-		m.onJoinTimeout(g, now, out)
+		g.onJoinTimeout(now, out)
 	}
 	g.extendable, g.newMember = first, false
 	if first {
-		delay := int64(m.settings.InitialRebalanceDelayMillis)
+		delay := int64(g.env.settings.InitialRebalanceDelayMillis)
 		g.delayLeft = max(g.rebalanceTimeoutMillis()-delay, 0)
-		m.startTimer(&g.joinTimer, now, delay)
+		g.env.timers.start(&g.joinTimer, now, delay)
 		return
 	}
 	if g.allJoined() {
-		m.completeJoin(g, now, out)
+		g.completeJoin(now, out)
 		return
 	}
-	m.startTimer(&g.joinTimer, now, g.rebalanceTimeoutMillis())
+	g.env.timers.start(&g.joinTimer, now, g.rebalanceTimeoutMillis())
 }
 
 // maybeCompleteJoin ends the join phase if all members have joined. It never shortens the initial
 // delay.
-func (m *Machine) maybeCompleteJoin(g *group, now time.Time, out *coordinator.Output) {
+func (g *classic) maybeCompleteJoin(now time.Time, out *coordinator.Output) {
 	if g.state == statePreparingRebalance && g.previous != stateEmpty && g.allJoined() {
-		m.completeJoin(g, now, out)
+		g.completeJoin(now, out)
 	}
 }
 
 // onJoinTimeout ends the join phase, or extends the initial delay if members joined during it.
-func (m *Machine) onJoinTimeout(g *group, now time.Time, out *coordinator.Output) {
+func (g *classic) onJoinTimeout(now time.Time, out *coordinator.Output) {
 	if g.extendable && g.newMember && g.delayLeft > 0 {
-		delay := min(int64(m.settings.InitialRebalanceDelayMillis), g.delayLeft)
+		delay := min(int64(g.env.settings.InitialRebalanceDelayMillis), g.delayLeft)
 		g.newMember = false
-		g.delayLeft = max(g.delayLeft-int64(m.settings.InitialRebalanceDelayMillis), 0)
-		m.startTimer(&g.joinTimer, now, delay)
+		g.delayLeft = max(g.delayLeft-int64(g.env.settings.InitialRebalanceDelayMillis), 0)
+		g.env.timers.start(&g.joinTimer, now, delay)
 		return
 	}
-	m.completeJoin(g, now, out)
+	g.completeJoin(now, out)
 }
 
 // completeJoin ends the join phase and starts a new generation. Dynamic members that did not rejoin
 // are removed; static members stay.
-func (m *Machine) completeJoin(g *group, now time.Time, out *coordinator.Output) {
-	m.timers.Stop(&g.joinTimer)
+func (g *classic) completeJoin(now time.Time, out *coordinator.Output) {
+	g.env.timers.Stop(&g.joinTimer)
 	for _, mem := range slices.Clone(g.order) {
 		if !mem.joinParked() && mem.instanceID == nil {
 			g.note(now, report.TooSlow, mem.id, mem.client(), "")
-			m.removeMember(g, mem, out)
+			g.removeMember(mem, out)
 		}
 	}
 	if !g.electLeader() {
 		// Only absent static members remain. Wait until they rejoin or their sessions expire.
-		m.startTimer(&g.joinTimer, now, max(g.rebalanceTimeoutMillis(), minJoinRetryMillis))
+		g.env.timers.start(&g.joinTimer, now, max(g.rebalanceTimeoutMillis(), minJoinRetryMillis))
 		g.extendable = false
 		return
 	}
 	g.generation++
-	m.metrics.rebalanced()
+	g.env.metrics.rebalanced()
 	if len(g.order) == 0 {
 		g.protocol = nil
 		g.updateSubscription()
 		g.setState(stateEmpty, now)
-		m.log.Debug("group is empty", "group", g.id, "generation", g.generation)
+		g.env.log.Debug("group is empty", "group", g.id, "generation", g.generation)
 		g.store(out, currentAssignment)
 		return
 	}
@@ -422,19 +414,19 @@ func (m *Machine) completeJoin(g *group, now time.Time, out *coordinator.Output)
 	g.protocol = &chosen
 	g.updateSubscription()
 	g.setState(stateCompletingRebalance, now)
-	m.log.Debug("group has a new generation",
+	g.env.log.Debug("group has a new generation",
 		"group", g.id, "generation", g.generation, "members", len(g.order), "protocol", chosen)
 	for _, mem := range g.order {
 		g.respondJoin(mem, g.joinResponse(mem), out)
-		m.renewSession(now, mem)
+		g.renewSession(now, mem)
 		mem.isNew = false
 		mem.syncExpected = true
 	}
 	generation := g.generation
 	g.syncTimer.Value = func(now time.Time, out *coordinator.Output) {
-		m.onSyncTimeout(g, generation, now, out)
+		g.onSyncTimeout(generation, now, out)
 	}
-	m.startTimer(&g.syncTimer, now, g.rebalanceTimeoutMillis())
+	g.env.timers.start(&g.syncTimer, now, g.rebalanceTimeoutMillis())
 }
 
 // electLeader replaces a leader that has not rejoined with the oldest member that has. It reports

@@ -18,19 +18,22 @@ func (m *Machine) LeaveGroup(
 		return to.Reply(
 			&kmsg.LeaveGroupResponse{Version: r.Version, ErrorCode: kerr.InvalidGroupID.Code})
 	}
-	if g, ok := findModern[*consumerGroup](m, r.Group); ok {
+	if g, ok := findModern[*consumerGroup](m.groups, r.Group); ok {
 		return g.leaveClassic(now, to, r)
 	}
 	var out coordinator.Output
 	g := m.groups[r.Group]
 	removed := false
 	resp := leaveResponse(r, func(l *kmsg.LeaveGroupRequestMember) *kerr.Error {
-		err := m.leave(g, now, l, &out)
+		if g == nil || g.kind != kindClassic {
+			return kerr.UnknownMemberID
+		}
+		err := g.leave(now, l, &out)
 		removed = removed || err == nil
 		return err
 	})
 	if removed && g.state != stateEmpty {
-		m.rebalance(g, now, "members left", &out)
+		g.rebalance(now, "members left", &out)
 	}
 	out.Replies = append(out.Replies, coordinator.Reply{To: to, Value: resp})
 	return out
@@ -63,31 +66,28 @@ func leaveResponse(
 
 // leave removes one member. An administrator removes a static member by its instance id alone, with
 // an empty member id.
-func (m *Machine) leave(
-	g *group, now time.Time, l *kmsg.LeaveGroupRequestMember, out *coordinator.Output,
+func (g *classic) leave(
+	now time.Time, l *kmsg.LeaveGroupRequestMember, out *coordinator.Output,
 ) *kerr.Error {
-	if g == nil || g.kind != kindClassic {
-		return kerr.UnknownMemberID
-	}
 	if l.MemberID == "" {
 		if l.InstanceID == nil || g.instances[*l.InstanceID] == nil {
 			return kerr.UnknownMemberID
 		}
-		m.removeMember(g, g.instances[*l.InstanceID], out)
+		g.removeMember(g.instances[*l.InstanceID], out)
 		return nil
 	}
 	if t, ok := g.pendingJoin[l.MemberID]; ok {
-		m.timers.Stop(t)
+		g.env.timers.Stop(t)
 		delete(g.pendingJoin, l.MemberID)
 		return nil
 	}
 	if err := g.checkMember(l.MemberID, l.InstanceID); err != nil {
 		return err
 	}
-	m.log.Debug("member is leaving the group",
+	g.env.log.Debug("member is leaving the group",
 		"group", g.id, "member", l.MemberID, "reason", stringOrEmpty(l.Reason))
 	mem := g.members[l.MemberID]
 	g.note(now, report.Left, mem.id, mem.client(), stringOrEmpty(l.Reason))
-	m.removeMember(g, mem, out)
+	g.removeMember(mem, out)
 	return nil
 }

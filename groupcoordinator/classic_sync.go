@@ -16,7 +16,7 @@ import (
 func (m *Machine) SyncGroup(
 	now time.Time, to coordinator.Token, r *kmsg.SyncGroupRequest,
 ) coordinator.Output {
-	if g, ok := findModern[*consumerGroup](m, r.Group); ok {
+	if g, ok := findModern[*consumerGroup](m.groups, r.Group); ok {
 		return to.Reply(g.syncClassic(now, r))
 	}
 	g, err := m.checkSync(r)
@@ -29,7 +29,7 @@ func (m *Machine) SyncGroup(
 		m.timers.Stop(&g.syncTimer)
 	}
 	if g.state == stateStable {
-		m.renewSession(now, mem)
+		g.renewSession(now, mem)
 		return to.Reply(g.syncResponse(mem))
 	}
 	var out coordinator.Output
@@ -37,7 +37,7 @@ func (m *Machine) SyncGroup(
 	respondSync(mem, syncError(kerr.RebalanceInProgress), &out)
 	mem.sync = to
 	if g.leader == mem.id {
-		m.assign(g, now, r, &out)
+		g.assign(now, r, &out)
 	}
 	return out
 }
@@ -78,9 +78,7 @@ func (m *Machine) checkSender(
 }
 
 // assign stores the leader's assignments. Members receive them only after the append succeeds.
-func (m *Machine) assign(
-	g *group, now time.Time, r *kmsg.SyncGroupRequest, out *coordinator.Output,
-) {
+func (g *classic) assign(now time.Time, r *kmsg.SyncGroupRequest, out *coordinator.Output) {
 	assignments := make(map[string][]byte, len(r.GroupAssignment))
 	for i := range r.GroupAssignment {
 		assignments[r.GroupAssignment[i].MemberID] = r.GroupAssignment[i].MemberAssignment
@@ -94,35 +92,35 @@ func (m *Machine) assign(
 	g.store(out, assignment)
 	out.Next = []coordinator.Step{func(now time.Time) coordinator.Output {
 		var stable coordinator.Output
-		m.becomeStable(g, now, &stable)
+		g.becomeStable(now, &stable)
 		return stable
 	}}
 	replies := out.Replies
 	out.Failed = func(err error) []coordinator.Reply {
-		return append(replies, m.assignFailed(g, now, err)...)
+		return append(replies, g.assignFailed(now, err)...)
 	}
 }
 
 // becomeStable sends the members the assignments that were just stored.
-func (m *Machine) becomeStable(g *group, now time.Time, out *coordinator.Output) {
+func (g *classic) becomeStable(now time.Time, out *coordinator.Output) {
 	g.setState(stateStable, now)
 	g.warned = false
-	m.log.Debug("group is stable",
+	g.env.log.Debug("group is stable",
 		"group", g.id, "generation", g.generation, "members", len(g.order))
 	for i, mem := range g.order {
 		mem.assignment = g.stored.members[i].assignment
 		if respondSync(mem, g.syncResponse(mem), out) {
-			m.renewSession(now, mem)
+			g.renewSession(now, mem)
 		}
 	}
 }
 
 // assignFailed fails the parked SyncGroup requests with err and starts a new rebalance.
-func (m *Machine) assignFailed(g *group, now time.Time, err error) []coordinator.Reply {
+func (g *classic) assignFailed(now time.Time, err error) []coordinator.Reply {
 	if !g.warned {
 		g.warned = true
-		m.log.Warn("group cannot store its assignments; check the disk, and max.message.bytes of "+
-			"__consumer_offsets",
+		g.env.log.Warn("group cannot store its assignments; check the disk, and "+
+			"max.message.bytes of __consumer_offsets",
 			"group", g.id, "members", len(g.order), "error", err)
 	}
 	var replies []coordinator.Reply
@@ -130,11 +128,11 @@ func (m *Machine) assignFailed(g *group, now time.Time, err error) []coordinator
 		if mem.syncParked() {
 			replies = append(replies, coordinator.Reply{To: mem.sync, Err: err})
 			mem.sync = coordinator.Token{}
-			m.renewSession(now, mem)
+			g.renewSession(now, mem)
 		}
 	}
 	var rest coordinator.Output
-	m.prepareRebalance(g, now, "the assignments could not be stored: "+err.Error(), &rest)
+	g.prepareRebalance(now, "the assignments could not be stored: "+err.Error(), &rest)
 	return append(replies, rest.Replies...)
 }
 
@@ -165,29 +163,25 @@ func respondSync(mem *member, resp *kmsg.SyncGroupResponse, out *coordinator.Out
 }
 
 // onSyncTimeout removes the members that have not sent SyncGroup in this generation.
-func (m *Machine) onSyncTimeout(
-	g *group, generation int32, now time.Time, out *coordinator.Output,
-) {
+func (g *classic) onSyncTimeout(generation int32, now time.Time, out *coordinator.Output) {
 	if g.generation != generation || g.expectedSyncs() == 0 {
 		return
 	}
 	for _, mem := range slices.Clone(g.order) {
 		if mem.syncExpected {
 			g.note(now, report.TooSlow, mem.id, mem.client(), "")
-			m.removeMember(g, mem, out)
+			g.removeMember(mem, out)
 		}
 	}
-	m.prepareRebalance(g, now, "members did not send SyncGroup in time", out)
+	g.prepareRebalance(now, "members did not send SyncGroup in time", out)
 }
 
 // resetAssignments clears all assignments and fails the parked SyncGroup requests with err.
-func (m *Machine) resetAssignments(
-	g *group, now time.Time, err *kerr.Error, out *coordinator.Output,
-) {
+func (g *classic) resetAssignments(now time.Time, err *kerr.Error, out *coordinator.Output) {
 	for _, mem := range g.order {
 		mem.assignment = []byte{}
 		if respondSync(mem, syncError(err), out) {
-			m.renewSession(now, mem)
+			g.renewSession(now, mem)
 		}
 	}
 }

@@ -58,14 +58,12 @@ type consumerDetails struct {
 func (d *consumerDetails) classic() bool { return len(d.protocols) > 0 }
 
 func (d *consumerDetails) equal(o *consumerDetails) bool {
-	return sameOptional(d.rackID, o.rackID) && sameOptional(d.assignor, o.assignor) &&
+	return equalPointees(d.rackID, o.rackID) && equalPointees(d.assignor, o.assignor) &&
 		d.clientID == o.clientID && d.clientHost == o.clientHost && d.regex == o.regex &&
 		d.rebalanceTimeoutMillis == o.rebalanceTimeoutMillis &&
 		d.sessionTimeoutMillis == o.sessionTimeoutMillis &&
 		slices.Equal(d.topics, o.topics) && sameProtocols(d.protocols, o.protocols)
 }
-
-func sameOptional(a, b *string) bool { return a == b || a != nil && b != nil && *a == *b }
 
 // consumerCurrent holds the partitions of a member.
 type consumerCurrent struct{ assigned, revoking holdings }
@@ -75,13 +73,13 @@ type partitionID struct {
 	partition int32
 }
 
-func newConsumerGroup(m *Machine, id string) *consumerGroup {
+func newConsumerGroup(t *groupTable, id string) *consumerGroup {
 	g := &consumerGroup{
 		resolved: map[string]resolvedRegex{}, lookups: map[string]*regexLookup{},
 		names: counts[string]{}, regexes: counts[string]{}, assignors: counts[string]{},
 		holders: counts[partitionID]{}, classicProtocols: counts[string]{},
 	}
-	g.roster = newRoster(m, id, &consumerTypes, g)
+	g.roster = newRoster(t, id, &consumerTypes, g)
 	return g
 }
 
@@ -149,8 +147,8 @@ func (g *consumerGroup) subscriptionRecords(
 
 // bumpRecord returns the record that raises the epoch of a group that subscribes to topics.
 func (g *consumerGroup) bumpRecord(v View, topics []string) coordinator.KeyValue {
-	g.m.metrics.consumerRebalanced()
-	return g.epochRecord(g.epoch+1, g.m.hashes.metadataHash(v, topics))
+	g.env.metrics.consumerRebalanced()
+	return g.epochRecord(g.epoch+1, g.env.hashes.metadataHash(v, topics))
 }
 
 // subscribes reports whether a member subscribes to an existing topic.
@@ -174,7 +172,7 @@ func (g *consumerGroup) subscribedTo(topic string) bool {
 }
 
 func (g *consumerGroup) recover(now time.Time) {
-	v := g.m.view()
+	v := g.env.view()
 	for _, mem := range g.sortedMembers() {
 		g.renewSession(now, v, mem)
 		if len(mem.current.revoking) > 0 {
@@ -188,11 +186,11 @@ func (g *consumerGroup) renewSession(now time.Time, v View, mem *consumerMember)
 	if !mem.details.classic() {
 		timeout = v.Config(g.id).Consumer.SessionTimeoutMs
 	}
-	g.m.startTimer(&mem.session, now, int64(timeout))
+	g.env.timers.start(&mem.session, now, int64(timeout))
 }
 
 func (g *consumerGroup) startRebalanceTimer(now time.Time, mem *consumerMember) {
-	g.m.startTimer(&mem.rebalance, now, int64(mem.details.rebalanceTimeoutMillis))
+	g.env.timers.start(&mem.rebalance, now, int64(mem.details.rebalanceTimeoutMillis))
 }
 
 func (g *consumerGroup) evict(now time.Time, mem *consumerMember) coordinator.Output {
@@ -204,7 +202,7 @@ func (g *consumerGroup) evict(now time.Time, mem *consumerMember) coordinator.Ou
 func (g *consumerGroup) remove(
 	now time.Time, to coordinator.Token, leaving []*consumerMember, next coordinator.Step,
 ) coordinator.Output {
-	v := g.m.view()
+	v := g.env.view()
 	if d := g.planDowngrade(now, v, leaving); d != nil {
 		return d.run(now, to, next)
 	}

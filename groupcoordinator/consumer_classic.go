@@ -60,7 +60,9 @@ func protocolNames(protocols []groupProtocol) (names []string) {
 
 // joinClassic handles a JoinGroup for a group that has members.
 func (g *consumerGroup) joinClassic(now time.Time, j *joinRequest) coordinator.Output {
-	u := &consumerUpdate{to: j.to, view: g.m.view(), memberID: j.MemberID, instanceID: j.InstanceID}
+	u := &consumerUpdate{
+		to: j.to, view: g.env.view(), memberID: j.MemberID, instanceID: j.InstanceID,
+	}
 	if u.memberID == "" {
 		u.memberID = g.newMemberID()
 	}
@@ -154,8 +156,8 @@ func (g *consumerGroup) syncClassic(
 		g.startRebalanceTimer(now, mem)
 		return syncError(kerr.RebalanceInProgress)
 	}
-	v := g.m.view()
-	g.m.timers.Stop(&mem.rebalance)
+	v := g.env.view()
+	g.env.timers.Stop(&mem.rebalance)
 	g.renewSession(now, v, mem)
 	resp := kmsg.NewPtrSyncGroupResponse()
 	resp.ProtocolType, resp.Protocol = r.ProtocolType, r.Protocol
@@ -173,7 +175,7 @@ func (g *consumerGroup) heartbeatClassic(
 		resp.ErrorCode = err.Code
 		return to.Reply(resp)
 	}
-	v := g.m.view()
+	v := g.env.view()
 	g.renewSession(now, v, mem)
 	return g.advance(now, to, v, assignor.Sender{}, func(now time.Time) coordinator.Output {
 		if mem.epoch < g.targetEpoch || mem.state == consumerUnrevoked ||
@@ -215,7 +217,7 @@ func (g *consumerGroup) leaveClassic(
 		}
 		leaving = append(leaving, mem)
 		c := Client{mem.details.clientID, mem.details.clientHost}
-		g.m.groups[g.id].note(now, report.Left, mem.id, c, stringOrEmpty(l.Reason))
+		g.groups[g.id].note(now, report.Left, mem.id, c, stringOrEmpty(l.Reason))
 		return nil
 	})
 	if len(leaving) == 0 {

@@ -14,7 +14,7 @@ import (
 func (m *Machine) ConsumerGroupDescribe(to coordinator.Token, id string) coordinator.Output {
 	row := new(kmsg.NewConsumerGroupDescribeResponseGroup())
 	row.Group = id
-	g, ok := findModern[*consumerGroup](m, id)
+	g, ok := findModern[*consumerGroup](m.groups, id)
 	if !ok {
 		why := m.notFound(id, kindConsumer)
 		row.ErrorCode, row.ErrorMessage = why.code.Code, &why.message

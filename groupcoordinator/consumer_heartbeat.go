@@ -89,7 +89,7 @@ func (m *Machine) ConsumerGroupHeartbeat(
 	now time.Time, to coordinator.Token, h ConsumerHeartbeat,
 ) coordinator.Output {
 	u := &consumerUpdate{to: to, view: m.view(), memberID: h.MemberID, owned: h.Topics}
-	g, exists := findModern[*consumerGroup](m, h.Group)
+	g, exists := findModern[*consumerGroup](m.groups, h.Group)
 	switch other := m.groups[h.Group]; {
 	case exists && h.MemberEpoch < joinEpoch:
 		return g.leave(now, to, h)
@@ -100,20 +100,20 @@ func (m *Machine) ConsumerGroupHeartbeat(
 	case h.MemberEpoch != joinEpoch:
 		return to.Reply(consumerError(m.notFound(h.Group, kindConsumer)))
 	case other != nil && other.kind == kindClassic && !other.empty():
-		return upgrade(m, other, now, u, h)
+		return m.upgrade(other, now, u, h)
 	default:
 		var why *refusal
 		if u.records, why = m.claimID(now, h.Group, kindConsumer); why != nil {
 			return to.Reply(consumerError(why))
 		}
-		g = newConsumerGroup(m, h.Group)
+		g = newConsumerGroup(&m.groupTable, h.Group)
 	}
 	return g.heartbeat(now, u, h)
 }
 
 // newMemberID returns an id in the format of Kafka's UUIDs: 22 characters of base64.
 func (g *consumerGroup) newMemberID() string {
-	id := xxh3.HashString128(g.m.newUUID()).Bytes()
+	id := xxh3.HashString128(g.env.newUUID()).Bytes()
 	id[0] &= 0x7f // a leading dash would look like an option to the tools
 	return base64.RawURLEncoding.EncodeToString(id[:])
 }
@@ -148,7 +148,7 @@ func (g *consumerGroup) heartbeat(
 	return g.update(now, u, func(now time.Time) coordinator.Output {
 		g, mem := u.group, u.member
 		if mem.state != consumerUnrevoked {
-			g.m.timers.Stop(&mem.rebalance)
+			g.env.timers.Stop(&mem.rebalance)
 		} else if u.progressed || !mem.rebalance.Running() {
 			g.startRebalanceTimer(now, mem)
 		}
@@ -226,7 +226,7 @@ func (g *consumerGroup) leave(
 	away.current = consumerCurrent{assigned: heldSince(mem.current.assigned.assignment(), 0)}
 	records := []coordinator.KeyValue{g.progressRecord(mem.id, away)}
 	return writeThen(now, to, records, func(time.Time) coordinator.Output {
-		g.m.timers.Stop(&mem.rebalance)
+		g.env.timers.Stop(&mem.rebalance)
 		return to.Reply(resp)
 	})
 }
@@ -267,7 +267,7 @@ func (g *consumerGroup) update(
 		return writeThen(now, u.to, records, respond)
 	}
 	return writeThen(now, u.to, u.records, func(now time.Time) coordinator.Output {
-		u.group, _ = findModern[*consumerGroup](g.m, g.id)
+		u.group, _ = findModern[*consumerGroup](g.groups, g.id)
 		u.member = u.group.members[u.memberID]
 		u.group.renewSession(now, u.view, u.member)
 		if u.old == nil {
@@ -287,7 +287,7 @@ func (g *consumerGroup) addMemberRecords(u *consumerUpdate) (resubscribed bool) 
 	}
 	if u.old != nil {
 		before, u.instanceID = &u.old.details, cmp.Or(u.instanceID, u.old.instanceID)
-		if before.equal(after) && sameOptional(u.instanceID, u.old.instanceID) && !u.bump {
+		if before.equal(after) && equalPointees(u.instanceID, u.old.instanceID) && !u.bump {
 			return false
 		}
 	}
@@ -306,7 +306,7 @@ func (g *consumerGroup) addMemberRecords(u *consumerUpdate) (resubscribed bool) 
 
 // changesAssignor reports whether a member's new vote changes the group's assignor.
 func (g *consumerGroup) changesAssignor(v View, before, after *string) bool {
-	if sameOptional(before, after) {
+	if equalPointees(before, after) {
 		return false
 	}
 	votes, configured := maps.Clone(g.assignors), v.Config(g.id).Consumer.Assignors

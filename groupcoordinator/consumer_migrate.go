@@ -14,10 +14,10 @@ import (
 // upgrade converts a classic group with members into a consumer group, in one batch, and then
 // handles the join that caused it. Each member keeps its partitions, and the generation becomes the
 // epoch of the group and of all members.
-func upgrade(
-	m *Machine, old *group, now time.Time, u *consumerUpdate, h ConsumerHeartbeat,
+func (m *Machine) upgrade(
+	old *group, now time.Time, u *consumerUpdate, h ConsumerHeartbeat,
 ) coordinator.Output {
-	records, why := upgradeRecords(newConsumerGroup(m, old.id), old, u.view, h)
+	records, why := upgradeRecords(newConsumerGroup(&m.groupTable, old.id), old, u.view, h)
 	if why != nil {
 		return u.to.Reply(consumerError(why))
 	}
@@ -30,7 +30,7 @@ func upgrade(
 				coordinator.Reply{To: mem.join, Value: joinError(mem.id, kerr.RebalanceInProgress)},
 				coordinator.Reply{To: mem.sync, Value: syncError(kerr.RebalanceInProgress)})
 		}
-		g, _ := findModern[*consumerGroup](m, old.id)
+		g, _ := findModern[*consumerGroup](m.groups, old.id)
 		g.recover(now)
 		out.Next = []coordinator.Step{func(now time.Time) coordinator.Output {
 			return g.heartbeat(now, u, h)
@@ -71,7 +71,7 @@ func upgradeRecords(
 		targets = append(targets, g.targetRecord(mem.id, assignor.Target{Assignment: a}))
 		currents = append(currents, g.progressRecord(mem.id, p))
 	}
-	members = append(members, g.epochRecord(epoch, g.m.hashes.metadataHash(v, g.topics())))
+	members = append(members, g.epochRecord(epoch, g.env.hashes.metadataHash(v, g.topics())))
 	targets = append(targets, g.targetEpochRecord(epoch, 0))
 	return slices.Concat(old.tombstones(), members, targets, currents), nil
 }
@@ -135,7 +135,7 @@ func (g *consumerGroup) planDowngrade(now time.Time, v View, leaving []*consumer
 			classicStaying--
 		}
 	}
-	if staying == 0 || staying != classicStaying || staying > int(g.m.settings.MaxSize) ||
+	if staying == 0 || staying != classicStaying || staying > int(g.env.settings.MaxSize) ||
 		!v.Config(g.id).Consumer.Downgrade {
 		return nil
 	}
@@ -159,7 +159,7 @@ func (g *consumerGroup) planDowngrade(now time.Time, v View, leaving []*consumer
 		// A load makes the group stable, which would leave partitions without an owner. So the
 		// record has one more member, whose session expires and restarts the rebalance.
 		stored.members = append(stored.members, storedMember{
-			id: g.newMemberID(), sessionTimeoutMillis: g.m.settings.SessionTimeoutMinMillis,
+			id: g.newMemberID(), sessionTimeoutMillis: g.env.settings.SessionTimeoutMinMillis,
 			subscription: stored.members[0].subscription, assignment: []byte{},
 		})
 	}
@@ -174,16 +174,15 @@ func (g *consumerGroup) planDowngrade(now time.Time, v View, leaving []*consumer
 func (d *downgrade) run(
 	now time.Time, to coordinator.Token, next coordinator.Step,
 ) coordinator.Output {
-	m := d.from.m
 	return writeThen(now, to, d.records, func(now time.Time) coordinator.Output {
-		g, out := m.groups[d.from.id], coordinator.Output{Next: []coordinator.Step{next}}
-		m.recoverClassic(g, now, &out)
+		g, out := d.from.groups[d.from.id], coordinator.Output{Next: []coordinator.Step{next}}
+		g.recover(now, &out)
 		for i, mem := range d.order {
 			g.order[i].protocols = mem.protocols // the record has only the selected one
 		}
 		if d.rebalance {
-			m.removeMember(g, g.order[len(d.order)], &out)
-			m.prepareRebalance(g, now, "only classic members remain", &out)
+			g.removeMember(g.order[len(d.order)], &out)
+			g.prepareRebalance(now, "only classic members remain", &out)
 		}
 		return out
 	})

@@ -33,7 +33,7 @@ func (g *consumerGroup) lookUpRegex(
 		return nil
 	}
 	if last := g.lookups[regex]; last != nil {
-		age := g.m.clock.Millis(now) - last.ended
+		age := g.env.timers.clock.Millis(now) - last.ended
 		if last.running || age < regexPauseMillis || last.version == v.Version() &&
 			age < int64(v.Config(g.id).Consumer.RegexRefreshMs) {
 			return nil
@@ -43,12 +43,12 @@ func (g *consumerGroup) lookUpRegex(
 	g.lookups[regex] = lookup
 	run := func(ctx context.Context) func(*Machine, time.Time) coordinator.Output {
 		topics, err := matchTopics(ctx, v, regex, visible)
-		return func(m *Machine, now time.Time) coordinator.Output {
-			if current, _ := findModern[*consumerGroup](m, g.id); current != g ||
+		return func(_ *Machine, now time.Time) coordinator.Output {
+			if current, _ := findModern[*consumerGroup](g.groups, g.id); current != g ||
 				g.lookups[regex] != lookup {
 				return coordinator.Output{} // nobody uses the expression any more
 			}
-			lookup.running, lookup.ended = false, m.clock.Millis(now)
+			lookup.running, lookup.ended = false, g.env.timers.clock.Millis(now)
 			if err != nil {
 				g.warnUnresolved(regex, err)
 				return coordinator.Output{}
@@ -95,7 +95,7 @@ func (g *consumerGroup) storeRegex(
 		resolved := maps.Clone(g.resolved)
 		resolved[regex] = result
 		out.Batch.Records = append(out.Batch.Records,
-			g.bumpRecord(g.m.view(), topicsOf(g.names, g.regexes, resolved)))
+			g.bumpRecord(g.env.view(), topicsOf(g.names, g.regexes, resolved)))
 	}
 	out.Failed = func(err error) []coordinator.Reply {
 		lookup.version = -1
@@ -106,6 +106,6 @@ func (g *consumerGroup) storeRegex(
 }
 
 func (g *consumerGroup) warnUnresolved(regex string, err error) {
-	g.m.log.Warn("group cannot resolve a regular expression; its topics stay as they are",
+	g.env.log.Warn("group cannot resolve a regular expression; its topics stay as they are",
 		"group", g.id, "regex", regex[:min(len(regex), 200)], "error", err)
 }

@@ -143,7 +143,7 @@ func describeConsumerProgress(p consumerProgress) string {
 
 // replayAlone returns a group that has replayed only one record.
 func replayAlone(keyType int16, group, name string, value []byte) *consumerGroup {
-	g := newConsumerGroup(New(0, 0, Options{}), group)
+	g := newConsumerGroup(&New(0, 0, Options{}).groupTable, group)
 	g.replay(keyType, name, &flex.Reader{Src: value})
 	return g
 }

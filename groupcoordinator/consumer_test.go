@@ -139,8 +139,9 @@ func (d *direct) compactAndLoad(random *rand.Rand) {
 	if got, want := d.hardState(d.m), d.hardState(old); got != want {
 		d.tb.Fatalf("after compaction:\n%s\nbefore:\n%s", got, want)
 	}
-	before, _ := findModern[*consumerGroup](old, "g")
-	if g, ok := findModern[*consumerGroup](d.m, "g"); ok && !maps.Equal(g.holders, before.holders) {
+	before, _ := findModern[*consumerGroup](old.groups, "g")
+	g, ok := findModern[*consumerGroup](d.m.groups, "g")
+	if ok && !maps.Equal(g.holders, before.holders) {
 		d.tb.Fatalf("holders %v became %v", before.holders, g.holders)
 	}
 }
@@ -266,7 +267,7 @@ func TestKafkasConsumerRecordsRoundTrip(t *testing.T) {
 		loadSegment(t, h, "testdata/consumer/"+name+".segment")
 		h.m.Recover(h.now)
 		h.check()
-		g := h.m.groups[h.m.groupIDs()[0]]
+		g := h.m.groups[sortedKeys(h.m.groups)[0]]
 		if got := fmt.Sprint(g.kind, " ", g.stateName()); got != want {
 			t.Errorf("%s: the group is %s, want %s", name, got, want)
 		}

@@ -14,7 +14,7 @@ import (
 // hardState formats the hard state of m.
 func (h *harness) hardState(m *Machine) string {
 	var b strings.Builder
-	for _, id := range m.groupIDs() {
+	for _, id := range sortedKeys(m.groups) {
 		g := m.groups[id]
 		fmt.Fprintf(&b, "group %q kind %d\n", id, g.kind)
 		if format := groupFormats[g.kind]; format != nil {
@@ -212,7 +212,7 @@ func describeOffsetsOrAdminReply(v any) string {
 // softState formats the soft state of the machine.
 func (h *harness) softState() string {
 	var b strings.Builder
-	for _, id := range h.m.groupIDs() {
+	for _, id := range sortedKeys(h.m.groups) {
 		g := h.m.groups[id]
 		fmt.Fprintf(&b, "group %s %v generation %d type %q protocol %s leader %s since %d\n",
 			id, g.state, g.generation, g.protocolType, quoted(g.protocol), g.leader,

@@ -241,7 +241,7 @@ func (m *Machine) check(tb testing.TB) {
 			owned++
 		}
 	}
-	own(&m.sweep)
+	own(&m.sweeper.timer)
 	for id, g := range m.groups {
 		if g.id != id {
 			tb.Fatalf("group %q under %q", g.id, id)

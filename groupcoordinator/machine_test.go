@@ -160,7 +160,7 @@ func TestLargeExpiryContinuesImmediately(t *testing.T) {
 	for p := range int32(offsets) {
 		h.m.replayForTest(t, group, p)
 	}
-	h.m.armSweep(h.now)
+	h.m.sweeper.arm(h.now)
 	ticks := 0
 	for h.now = h.m.Deadline(); len(h.m.groups) > 0 && ticks < 10; ticks++ {
 		if due := h.m.Deadline(); due.IsZero() || due.After(h.now) {

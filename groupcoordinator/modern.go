@@ -47,20 +47,6 @@ type commitFence func(topic string, id [16]byte, partition int32) *kerr.Error
 // String returns the group type, as ListGroups reports it.
 func (k kind) String() string { return [...]string{"classic", "consumer", "share", "streams"}[k] }
 
-// newModernGroup returns a group without records. It is not part of the machine.
-func newModernGroup(m *Machine, id string, k kind) modernGroup {
-	switch k {
-	case kindConsumer:
-		return newConsumerGroup(m, id)
-
-	case kindShare:
-		return newShareGroup(m, id)
-
-	default:
-		return newStreamsGroup(m, id)
-	}
-}
-
 // modernKey describes a key type of a modern group.
 type modernKey struct {
 	kind  kind
@@ -94,56 +80,61 @@ var modernKeys = map[int16]modernKey{
 // replayModern applies a record of a modern group. Compaction may have removed any earlier record.
 // So every value creates its group, in place of one of another kind, and a tombstone for something
 // absent has no effect.
-func (m *Machine) replayModern(t int16, k modernKey, r coordinator.Record) error {
+func (t *groupTable) replayModern(typ int16, k modernKey, r coordinator.Record) error {
 	key := flex.Reader{Src: r.Key[2:]}
 	id, name := key.KeyString(), ""
 	if k.named {
 		name = key.KeyString()
 	}
 	if key.Err != nil {
-		return fmt.Errorf("key of type %d: %w: %w", t, key.Err, errRecord)
+		return fmt.Errorf("key of type %d: %w: %w", typ, key.Err, errRecord)
 	}
-	g := m.groups[id]
+	g := t.groups[id]
 	if r.Value == nil {
 		switch {
 		case g == nil || g.kind != k.kind:
 		case k.root:
-			m.setKind(g, kindClassic)
-			m.removeIfUnused(g)
+			t.setKind(g, kindClassic)
+			t.removeIfUnused(g)
 		default:
-			g.modern.replay(t, name, nil)
+			g.modern.replay(typ, name, nil)
 		}
 		return nil
 	}
 	value := &flex.Reader{Src: r.Value}
 	if version := value.Int16(); version != 0 {
-		return fmt.Errorf("value of type %d and version %d: %w", t, version, errRecord)
+		return fmt.Errorf("value of type %d and version %d: %w", typ, version, errRecord)
 	}
 	if g == nil {
-		g = m.addGroup(id)
+		g = t.addGroup(id)
 	}
-	m.setKind(g, k.kind)
-	if g.modern.replay(t, name, value); value.Err != nil {
-		return fmt.Errorf("value of type %d: %w: %w", t, value.Err, errRecord)
+	t.setKind(g, k.kind)
+	if g.modern.replay(typ, name, value); value.Err != nil {
+		return fmt.Errorf("value of type %d: %w: %w", typ, value.Err, errRecord)
 	}
 	return nil
 }
 
 // setKind changes the protocol of g. It discards everything but the offsets.
-func (m *Machine) setKind(g *group, k kind) {
+func (t *groupTable) setKind(g *group, k kind) {
 	if g.kind == k {
 		return
 	}
-	m.stopTimers(g)
-	g.kind, g.stored, g.modern, g.classic = k, nil, nil, classic{since: noTimestamp}
-	if k != kindClassic {
-		g.modern = newModernGroup(m, g.id, k)
+	g.stopTimers()
+	g.kind, g.modern, g.classic = k, nil, classic{groupBase: &g.groupBase, since: noTimestamp}
+	switch k {
+	case kindConsumer:
+		g.modern = newConsumerGroup(t, g.id)
+	case kindShare:
+		g.modern = newShareGroup(t, g.id)
+	case kindStreams:
+		g.modern = newStreamsGroup(t, g.id)
 	}
 }
 
 // findModern returns the group with the given id if it has type G.
-func findModern[G modernGroup](m *Machine, id string) (found G, ok bool) {
-	if g := m.groups[id]; g != nil {
+func findModern[G modernGroup](groups groupMap, id string) (found G, ok bool) {
+	if g := groups[id]; g != nil {
 		found, ok = g.modern.(G)
 	}
 	return found, ok
@@ -157,7 +148,7 @@ func (m *Machine) claimID(now time.Time, id string, k kind) ([]coordinator.KeyVa
 	case g == nil && !m.hasRoom(id):
 		return nil, refuse(kerr.PolicyViolation, "The broker has reached max.groups.")
 	case g == nil:
-		m.armSweep(now)
+		m.sweeper.arm(now)
 		return nil, nil
 	case g.kind == kindClassic && g.state == stateEmpty && k != kindShare:
 		return []coordinator.KeyValue{groupTombstone(id)}, nil

@@ -12,15 +12,21 @@ import (
 	"oncelog/coordinator"
 )
 
+// offsetTable holds the offsets of a group. It is hard state.
+type offsetTable struct {
+	offsets map[string]map[int32]commit          // committed, by topic and partition
+	pending map[int64]map[topicPartition]*commit // in open transactions, by producer id
+}
+
 // putOffset sets the committed offset of a partition. It does not retain topic.
-func (g *group) putOffset(topic string, partition int32, c commit) {
-	partitions := g.offsets[topic]
+func (o *offsetTable) putOffset(topic string, partition int32, c commit) {
+	partitions := o.offsets[topic]
 	if partitions == nil {
-		if g.offsets == nil {
-			g.offsets = map[string]map[int32]commit{}
+		if o.offsets == nil {
+			o.offsets = map[string]map[int32]commit{}
 		}
 		partitions = map[int32]commit{}
-		g.offsets[strings.Clone(topic)] = partitions
+		o.offsets[strings.Clone(topic)] = partitions
 	}
 	c.moveTime = c.commitTime
 	if old, ok := partitions[partition]; ok && old.offset == c.offset {
@@ -30,7 +36,7 @@ func (g *group) putOffset(topic string, partition int32, c commit) {
 }
 
 // removeOffset removes the committed and pending offsets of a partition.
-func (m *Machine) removeOffset(g *group, topic string, partition int32) {
+func (t *groupTable) removeOffset(g *group, topic string, partition int32) {
 	if partitions := g.offsets[topic]; partitions != nil {
 		delete(partitions, partition)
 		if len(partitions) == 0 {
@@ -40,13 +46,13 @@ func (m *Machine) removeOffset(g *group, topic string, partition int32) {
 	for producer, offsets := range g.pending {
 		delete(offsets, topicPartition{topic, partition})
 		if len(offsets) == 0 {
-			m.dropPending(g, producer)
+			t.dropPending(g, producer)
 		}
 	}
 }
 
 // addPending holds c until the producer's next marker.
-func (m *Machine) addPending(g *group, producer int64, tp topicPartition, c commit) {
+func (t *groupTable) addPending(g *group, producer int64, tp topicPartition, c commit) {
 	offsets := g.pending[producer]
 	if offsets == nil {
 		offsets = map[topicPartition]*commit{}
@@ -54,10 +60,10 @@ func (m *Machine) addPending(g *group, producer int64, tp topicPartition, c comm
 			g.pending = map[int64]map[topicPartition]*commit{}
 		}
 		g.pending[producer] = offsets
-		groups := m.pendingGroups[producer]
+		groups := t.pendingGroups[producer]
 		if groups == nil {
 			groups = map[*group]struct{}{}
-			m.pendingGroups[producer] = groups
+			t.pendingGroups[producer] = groups
 		}
 		groups[g] = struct{}{}
 	}
@@ -65,18 +71,18 @@ func (m *Machine) addPending(g *group, producer int64, tp topicPartition, c comm
 }
 
 // dropPending removes a producer's pending offsets from a group.
-func (m *Machine) dropPending(g *group, producer int64) {
+func (t *groupTable) dropPending(g *group, producer int64) {
 	delete(g.pending, producer)
-	delete(m.pendingGroups[producer], g)
-	if len(m.pendingGroups[producer]) == 0 {
-		delete(m.pendingGroups, producer)
+	delete(t.pendingGroups[producer], g)
+	if len(t.pendingGroups[producer]) == 0 {
+		delete(t.pendingGroups, producer)
 	}
 }
 
 // endTransaction commits or discards the pending offsets of a producer. A pending offset never
 // overwrites one whose record is later in the log.
-func (m *Machine) endTransaction(producer int64, committed bool) {
-	for g := range m.pendingGroups[producer] {
+func (t *groupTable) endTransaction(producer int64, committed bool) {
+	for g := range t.pendingGroups[producer] {
 		if committed {
 			for tp, c := range g.pending[producer] {
 				old, ok := g.offsets[tp.topic][tp.partition]
@@ -85,13 +91,13 @@ func (m *Machine) endTransaction(producer int64, committed bool) {
 				}
 			}
 		}
-		m.dropPending(g, producer)
+		t.dropPending(g, producer)
 	}
 }
 
 // hasPending reports whether any open transaction holds an offset for a partition.
-func (g *group) hasPending(tp topicPartition) bool {
-	for _, offsets := range g.pending {
+func (o *offsetTable) hasPending(tp topicPartition) bool {
+	for _, offsets := range o.pending {
 		if _, ok := offsets[tp]; ok {
 			return true
 		}
@@ -102,10 +108,10 @@ func (g *group) hasPending(tp topicPartition) bool {
 // committed returns the committed offset of a partition. It omits that of a deleted topic, because
 // the deletion may have happened while no coordinator was loaded. An offset without a topic id
 // belongs to any topic of its name.
-func (g *group) committed(m *Machine, tp topicPartition) (commit, bool) {
+func (g *group) committed(tp topicPartition) (commit, bool) {
 	c, ok := g.offsets[tp.topic][tp.partition]
-	if ok && c.topicID != [16]byte{} && m.topicID != nil {
-		ok = c.topicID == m.topicID(tp.topic)
+	if ok && c.topicID != [16]byte{} && g.env.topicID != nil {
+		ok = c.topicID == g.env.topicID(tp.topic)
 	}
 	return c, ok
 }
@@ -129,7 +135,7 @@ func (m *Machine) OffsetFetch(
 	}
 	if r.Topics == nil {
 		if g != nil {
-			resp.Topics = g.fetchAll(m, requireStable)
+			resp.Topics = g.fetchAll(requireStable)
 		}
 		return to.Reply(&resp)
 	}
@@ -140,21 +146,21 @@ func (m *Machine) OffsetFetch(
 		t.Partitions = make([]kmsg.OffsetFetchResponseGroupTopicPartition,
 			len(r.Topics[i].Partitions))
 		for j, p := range r.Topics[i].Partitions {
-			t.Partitions[j] = g.fetch(m, topicPartition{t.Topic, p}, requireStable)
+			t.Partitions[j] = g.fetch(topicPartition{t.Topic, p}, requireStable)
 		}
 	}
 	return to.Reply(&resp)
 }
 
-func (g *group) fetchAll(m *Machine, requireStable bool) []kmsg.OffsetFetchResponseGroupTopic {
+func (g *group) fetchAll(requireStable bool) []kmsg.OffsetFetchResponseGroupTopic {
 	topics := make([]kmsg.OffsetFetchResponseGroupTopic, 0, len(g.offsets))
 	for _, name := range sortedKeys(g.offsets) {
 		t := kmsg.NewOffsetFetchResponseGroupTopic()
 		t.Topic = name
 		for _, p := range sortedKeys(g.offsets[name]) {
 			tp := topicPartition{name, p}
-			if _, ok := g.committed(m, tp); ok {
-				t.Partitions = append(t.Partitions, g.fetch(m, tp, requireStable))
+			if _, ok := g.committed(tp); ok {
+				t.Partitions = append(t.Partitions, g.fetch(tp, requireStable))
 			}
 		}
 		if len(t.Partitions) > 0 {
@@ -166,7 +172,7 @@ func (g *group) fetchAll(m *Machine, requireStable bool) []kmsg.OffsetFetchRespo
 
 // fetch returns the response row for one partition. g is nil if the group does not exist.
 func (g *group) fetch(
-	m *Machine, tp topicPartition, requireStable bool,
+	tp topicPartition, requireStable bool,
 ) kmsg.OffsetFetchResponseGroupTopicPartition {
 	row := kmsg.NewOffsetFetchResponseGroupTopicPartition()
 	row.Partition = tp.partition
@@ -179,7 +185,7 @@ func (g *group) fetch(
 		row.ErrorCode = kerr.UnstableOffsetCommit.Code
 		return row
 	}
-	if c, ok := g.committed(m, tp); ok {
+	if c, ok := g.committed(tp); ok {
 		row.Offset, row.LeaderEpoch = c.offset, c.leaderEpoch
 		if c.metadata != "" {
 			row.Metadata = kmsg.StringPtr(c.metadata)

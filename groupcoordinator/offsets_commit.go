@@ -26,7 +26,7 @@ func (m *Machine) OffsetCommit(
 			err = cmp.Or(err, fence(r.Topics[i].Topic, r.Topics[i].TopicID, p.Partition))
 		}
 	}
-	batch := commitBatch{group: r.Group, err: err}
+	batch := commitBatch{group: r.Group, err: err, maxMetadata: int(m.settings.MetadataMaxBytes)}
 	batch.preallocate(r)
 	c := commit{commitTime: millis(now), expireTime: noTimestamp}
 	if r.RetentionTimeMillis != -1 && r.Version >= 2 && r.Version <= 4 {
@@ -44,7 +44,7 @@ func (m *Machine) OffsetCommit(
 			c.offset, c.leaderEpoch = p.Offset, p.LeaderEpoch
 			c.metadata, c.topicID = stringOrEmpty(p.Metadata), t.TopicID
 			rows[j].Partition = p.Partition
-			rows[j].ErrorCode = m.addCommit(&batch, t.Topic, p.Partition, &c)
+			rows[j].ErrorCode = batch.add(t.Topic, p.Partition, &c)
 		}
 		resp.Topics[i] = kmsg.OffsetCommitResponseTopic{
 			Topic: t.Topic, TopicID: t.TopicID, Partitions: rows,
@@ -75,7 +75,7 @@ func (m *Machine) TxnOffsetCommit(
 	if err == kerr.StaleMemberEpoch && r.Version < 6 {
 		err = kerr.IllegalGeneration
 	}
-	batch := commitBatch{group: r.Group, err: err}
+	batch := commitBatch{group: r.Group, err: err, maxMetadata: int(m.settings.MetadataMaxBytes)}
 	c := commit{commitTime: millis(now), expireTime: noTimestamp}
 
 	resp := kmsg.NewPtrTxnOffsetCommitResponse()
@@ -89,7 +89,7 @@ func (m *Machine) TxnOffsetCommit(
 			c.offset, c.leaderEpoch = p.Offset, p.LeaderEpoch
 			c.metadata, c.topicID = stringOrEmpty(p.Metadata), t.TopicID
 			rows[j].Partition = p.Partition
-			rows[j].ErrorCode = m.addCommit(&batch, t.Topic, p.Partition, &c)
+			rows[j].ErrorCode = batch.add(t.Topic, p.Partition, &c)
 		}
 		resp.Topics[i] = kmsg.TxnOffsetCommitResponseTopic{
 			Topic: t.Topic, TopicID: t.TopicID, Partitions: rows,
@@ -175,16 +175,17 @@ func (m *Machine) checkClassicCommit(now time.Time, groupID string, from committ
 	case g.state == stateCompletingRebalance:
 		return kerr.RebalanceInProgress
 	}
-	m.renewSession(now, g.members[from.memberID])
+	g.renewSession(now, g.members[from.memberID])
 	return nil
 }
 
 // commitBatch collects the records of one commit request.
 type commitBatch struct {
-	group   string
-	err     *kerr.Error // if set, every partition is rejected with it
-	buffer  []byte      // backs the keys and values of records
-	records []coordinator.KeyValue
+	group       string
+	maxMetadata int         // offset.metadata.max.bytes
+	err         *kerr.Error // if set, every partition is rejected with it
+	buffer      []byte      // backs the keys and values of records
+	records     []coordinator.KeyValue
 }
 
 // preallocate makes room for all offsets of r.
@@ -200,12 +201,12 @@ func (b *commitBatch) preallocate(r *kmsg.OffsetCommitRequest) {
 	b.buffer, b.records = make([]byte, 0, size), make([]coordinator.KeyValue, 0, count)
 }
 
-// addCommit adds the record of c to b unless it is rejected. It returns the partition's error code.
-func (m *Machine) addCommit(b *commitBatch, topic string, partition int32, c *commit) int16 {
+// add adds the record of c unless it is rejected. It returns the partition's error code.
+func (b *commitBatch) add(topic string, partition int32, c *commit) int16 {
 	switch {
 	case b.err != nil:
 		return b.err.Code
-	case m.metadataTooLong(c.metadata):
+	case metadataTooLong(c.metadata, b.maxMetadata):
 		return kerr.OffsetMetadataTooLarge.Code
 	}
 	var record coordinator.KeyValue
@@ -216,8 +217,7 @@ func (m *Machine) addCommit(b *commitBatch, topic string, partition int32, c *co
 
 // metadataTooLong reports whether metadata exceeds offset.metadata.max.bytes. Like Kafka, it counts
 // UTF-16 code units.
-func (m *Machine) metadataTooLong(metadata string) bool {
-	limit := int(m.settings.MetadataMaxBytes)
+func metadataTooLong(metadata string, limit int) bool {
 	if len(metadata) <= limit {
 		return false
 	}
@@ -232,6 +232,6 @@ func (m *Machine) metadataTooLong(metadata string) bool {
 func (m *Machine) noteCommits(now time.Time, n int) {
 	if n > 0 {
 		m.metrics.committed(n)
-		m.armSweep(now)
+		m.sweeper.arm(now)
 	}
 }

@@ -63,9 +63,9 @@ func (m *Machine) checkOffsetDelete(id string) *kerr.Error {
 }
 
 // hasOffset reports whether a partition has a committed or pending offset.
-func (g *group) hasOffset(tp topicPartition) bool {
-	_, ok := g.offsets[tp.topic][tp.partition]
-	return ok || g.hasPending(tp)
+func (o *offsetTable) hasOffset(tp topicPartition) bool {
+	_, ok := o.offsets[tp.topic][tp.partition]
+	return ok || o.hasPending(tp)
 }
 
 // offsetTombstones returns tombstones for the committed and pending offsets of the wanted topics.
@@ -107,9 +107,9 @@ func (m *Machine) ForgetTopic(
 ) coordinator.Output {
 	isDeleted := func(t string) bool { return t == topic }
 	var records, shares []coordinator.KeyValue
-	for _, id := range m.groupIDs() {
+	for _, id := range sortedKeys(m.groups) {
 		records = append(records, m.groups[id].offsetTombstones(isDeleted, successor)...)
-		if g, ok := findModern[*shareGroup](m, id); ok {
+		if g, ok := findModern[*shareGroup](m.groups, id); ok {
 			shares = append(shares, g.forgetTopic(topic, successor)...)
 		}
 	}

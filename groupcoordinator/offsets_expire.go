@@ -6,41 +6,49 @@ import (
 	"oncelog/coordinator"
 )
 
-// armSweep schedules the next sweep for expired offsets, unless one is scheduled.
-func (m *Machine) armSweep(now time.Time) {
-	if !m.sweep.Running() {
-		m.startTimer(&m.sweep, now, m.settings.RetentionCheckMillis)
+// A sweeper periodically deletes expired offsets. Its state is soft.
+type sweeper struct {
+	env     *env
+	groups  groupMap
+	timer   timer            // runs while there are groups
+	expired []expiredOffsets // the latest ones, for reports
+}
+
+// arm schedules the next sweep for expired offsets, unless one is scheduled.
+func (s *sweeper) arm(now time.Time) {
+	if !s.timer.Running() {
+		s.env.timers.start(&s.timer, now, s.env.settings.RetentionCheckMillis)
 	}
 }
 
-// expireOffsets deletes expired offsets, and empty groups without offsets.
-func (m *Machine) expireOffsets(now time.Time, out *coordinator.Output) {
+// sweep deletes expired offsets, and empty groups without offsets.
+func (s *sweeper) sweep(now time.Time, out *coordinator.Output) {
 	room, offsets := maxBatchBytes, 0
-	for _, id := range m.groupIDs() {
-		g := m.groups[id]
+	for _, id := range sortedKeys(s.groups) {
+		g := s.groups[id]
 		before := len(out.Batch.Records)
-		all := g.expire(m, now, &room, out)
+		all := s.expire(g, now, &room, out)
 		offsets += len(out.Batch.Records) - before
 		if all && g.removable() {
 			tombstones := g.tombstones()
 			out.Batch.Records = append(out.Batch.Records, tombstones...)
 			room -= sizeOf(tombstones)
-			m.log.Debug("removing a group without offsets", "group", id)
+			s.env.log.Debug("removing a group without offsets", "group", id)
 		}
 		if room <= 0 {
-			m.startTimer(&m.sweep, now, 0) // continue in the next batch
+			s.env.timers.start(&s.timer, now, 0) // continue in the next batch
 			break
 		}
 	}
-	m.metrics.expired(offsets)
-	if len(m.groups) > 0 {
-		m.armSweep(now)
+	s.env.metrics.expired(offsets)
+	if len(s.groups) > 0 {
+		s.arm(now)
 	}
 }
 
 // expire appends tombstones for the group's expired offsets while room is positive, and deducts
 // their size from it. It reports whether the group will have no offsets left.
-func (g *group) expire(m *Machine, now time.Time, room *int, out *coordinator.Output) bool {
+func (s *sweeper) expire(g *group, now time.Time, room *int, out *coordinator.Output) bool {
 	if len(g.offsets) == 0 {
 		return len(g.pending) == 0
 	}
@@ -57,7 +65,7 @@ func (g *group) expire(m *Machine, now time.Time, room *int, out *coordinator.Ou
 		lost := map[int32]int64{}
 		for _, p := range sortedKeys(g.offsets[topic]) {
 			c := g.offsets[topic][p]
-			if *room <= 0 || !c.expired(millis(now), m.settings.RetentionMillis, since) ||
+			if *room <= 0 || !c.expired(millis(now), s.env.settings.RetentionMillis, since) ||
 				g.hasPending(topicPartition{topic, p}) {
 				all = false
 				continue
@@ -68,7 +76,7 @@ func (g *group) expire(m *Machine, now time.Time, room *int, out *coordinator.Ou
 			lost[p] = c.offset
 		}
 		if len(lost) > 0 {
-			m.expired = appendBounded(m.expired, maxExpired, g.lose(now, topic, lost))
+			s.expired = appendBounded(s.expired, maxExpired, g.lose(now, topic, lost))
 		}
 	}
 	return all
@@ -108,7 +116,7 @@ func (g *group) removable() bool {
 // SweepNow makes the check for expired offsets due, without waiting for its interval.
 func SweepNow(s *Shard) {
 	s.Tell(func(m *Machine, now time.Time) coordinator.Output {
-		m.startTimer(&m.sweep, now, 0)
+		m.timers.start(&m.sweeper.timer, now, 0)
 		return coordinator.Output{}
 	})
 }

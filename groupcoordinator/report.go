@@ -21,7 +21,9 @@ const (
 )
 
 // note adds an event to the group's history.
-func (g *group) note(now time.Time, change report.Change, member string, c Client, reason string) {
+func (g *groupBase) note(
+	now time.Time, change report.Change, member string, c Client, reason string,
+) {
 	cut := func(s string) string { return strings.Clone(s[:min(len(s), maxEventText)]) }
 	g.events = appendBounded(g.events, maxEvents, report.GroupEvent{
 		Time: now, Change: change, Member: cut(member), ClientID: cut(c.ID),
@@ -31,7 +33,7 @@ func (g *group) note(now time.Time, change report.Change, member string, c Clien
 
 func (g *roster[D, C, T]) note(now time.Time, change report.Change, mem *rosterMember[D, C]) {
 	c, _ := g.hooks.profile(mem)
-	g.m.groups[g.id].note(now, change, mem.id, Client{c.ClientID, c.Host}, "")
+	g.groups[g.id].note(now, change, mem.id, Client{c.ClientID, c.Host}, "")
 }
 
 func (mem *member) client() Client { return Client{mem.clientID, mem.clientHost} }
@@ -63,14 +65,14 @@ func (g *group) lose(now time.Time, topic string, lost map[int32]int64) expiredO
 // SubmitReport queues the report of a group on s. A group that does not exist has one too.
 func SubmitReport(s *Shard, id string) coordinator.Call[*report.Group] {
 	op := func(m *Machine, now time.Time, to coordinator.Token) coordinator.Output {
-		return to.Reply(reportGroup(m, now, id))
+		return to.Reply(m.reportGroup(now, id))
 	}
 	return coordinator.Submit[*report.Group](s, op)
 }
 
-func reportGroup(m *Machine, now time.Time, id string) *report.Group {
+func (m *Machine) reportGroup(now time.Time, id string) *report.Group {
 	r, hash := &report.Group{Now: now}, xxh3.HashString128(id)
-	for _, e := range m.expired {
+	for _, e := range m.sweeper.expired {
 		if e.group == hash {
 			r.Expired = append(r.Expired, e.ExpiredOffset)
 		}
@@ -87,7 +89,7 @@ func reportGroup(m *Machine, now time.Time, id string) *report.Group {
 	}
 	for _, topic := range sortedKeys(g.offsets) {
 		for _, p := range sortedKeys(g.offsets[topic]) {
-			c, ok := g.committed(m, topicPartition{topic, p})
+			c, ok := g.committed(topicPartition{topic, p})
 			if !ok {
 				continue
 			}
@@ -177,20 +179,20 @@ func (g *consumerGroup) profile(mem *consumerMember) (report.GroupMember, timeou
 		row.Owes = report.DutyJoin
 		return row, timeouts{d.sessionTimeoutMillis, d.rebalanceTimeoutMillis}
 	}
-	session := g.m.view().Config(g.id).Consumer.SessionTimeoutMs
+	session := g.env.view().Config(g.id).Consumer.SessionTimeoutMs
 	return row, timeouts{session, d.rebalanceTimeoutMillis}
 }
 
 func (g *shareGroup) profile(mem *shareMember) (report.GroupMember, timeouts) {
 	d := &mem.details
 	return report.GroupMember{ClientID: d.client.ID, Host: d.client.Host, Topics: d.topics},
-		timeouts{session: g.m.view().Config(g.id).Share.SessionTimeoutMs}
+		timeouts{session: g.env.view().Config(g.id).Share.SessionTimeoutMs}
 }
 
 func (g *streamsGroup) profile(mem *streamsMember) (report.GroupMember, timeouts) {
 	d := &mem.details
 	return report.GroupMember{ClientID: d.client.ID, Host: d.client.Host},
-		timeouts{g.m.view().Config(g.id).Streams.SessionTimeoutMs, d.rebalanceTimeoutMillis}
+		timeouts{g.env.view().Config(g.id).Streams.SessionTimeoutMs, d.rebalanceTimeoutMillis}
 }
 
 // report lists the source topics as the subscription of the first member.
@@ -205,7 +207,7 @@ func (g *streamsGroup) report(r *report.Group) {
 		sources = append(sources, t.Subtopologies[i].SourceTopics...)
 	}
 	r.Members[0].Topics = sortedSet(sources)
-	if g.replan(g.m.view(), t); g.plan.Problem != nil {
+	if g.replan(g.env.view(), t); g.plan.Problem != nil {
 		r.Problem = g.plan.Problem.StatusDetail
 	} else if g.shutdownBy != "" {
 		r.Problem = "Member " + g.shutdownBy + " has asked the whole application to shut down."

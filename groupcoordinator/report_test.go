@@ -10,7 +10,7 @@ import (
 
 func init() {
 	commands["report"] = func(h *harness, a args) {
-		r := reportGroup(h.m, h.now, a.text("g", "g"))
+		r := h.m.reportGroup(h.now, a.text("g", "g"))
 		at := func(t time.Time) string {
 			if t.IsZero() {
 				return "-"

@@ -26,10 +26,11 @@ const initialEpoch = 1
 // The group epoch rises when the target is out of date. The target epoch is the group epoch for
 // which the target was computed. A member's epoch is the target epoch that it has advanced to.
 type roster[D, C, T any] struct {
-	m     *Machine
-	id    string
-	types *rosterTypes
-	hooks rosterHooks[D, C, T]
+	env    *env
+	groups groupMap // to look up this id after a replay, which may replace the group
+	id     string
+	types  *rosterTypes
+	hooks  rosterHooks[D, C, T]
 
 	// Hard state.
 	epoch       int32
@@ -100,10 +101,10 @@ type progress[C any] struct {
 }
 
 func newRoster[D, C, T any](
-	m *Machine, id string, types *rosterTypes, hooks rosterHooks[D, C, T],
+	t *groupTable, id string, types *rosterTypes, hooks rosterHooks[D, C, T],
 ) roster[D, C, T] {
 	return roster[D, C, T]{
-		m: m, id: id, types: types, hooks: hooks,
+		env: t.env, groups: t.groups, id: id, types: types, hooks: hooks,
 		epoch: initialEpoch, targetEpoch: initialEpoch, checked: -1,
 		members:   map[string]*rosterMember[D, C]{},
 		instances: map[string]*rosterMember[D, C]{},
@@ -143,8 +144,8 @@ func (g *roster[D, C, T]) replayMember(id string, r *flex.Reader) {
 		g.reindex(mem)
 	} else if g.members[id] != nil {
 		mem := g.unindexed(id)
-		g.m.timers.Stop(&mem.session)
-		g.m.timers.Stop(&mem.rebalance)
+		g.env.timers.Stop(&mem.session)
+		g.env.timers.Stop(&mem.rebalance)
 		g.peak = max(g.peak, len(g.members))
 		delete(g.members, id)
 	}
@@ -176,13 +177,13 @@ func (g *roster[D, C, T]) unindexed(id string) *rosterMember[D, C] {
 		mem = &rosterMember[D, C]{id: id, progress: g.noProgress(), arrival: g.arrivals}
 		evict := func(why report.Change) coordinator.Step {
 			return func(now time.Time) coordinator.Output {
-				g.m.log.Debug("removing a member that timed out", "group", g.id, "member", id)
+				g.env.log.Debug("removing a member that timed out", "group", g.id, "member", id)
 				g.note(now, why, mem)
 				return g.hooks.evict(now, mem)
 			}
 		}
-		g.m.onExpiry(&mem.session, evict(report.SessionExpired))
-		g.m.onExpiry(&mem.rebalance, evict(report.TooSlow))
+		g.env.timers.onExpiry(&mem.session, evict(report.SessionExpired))
+		g.env.timers.onExpiry(&mem.rebalance, evict(report.TooSlow))
 		g.members[id] = mem
 		return mem
 	}

@@ -44,7 +44,7 @@ func (g *roster[D, C, T]) sortedMembers() []*rosterMember[D, C] {
 // hashStale reports whether the metadata hash of the group's topics differs from the stored one. It
 // calls topics, for their sorted names, only if the metadata has changed since the last call.
 func (g *roster[D, C, T]) hashStale(v View, topics func() []string) bool {
-	if g.checked != v.Version() && g.m.hashes.metadataHash(v, topics()) == g.hash {
+	if g.checked != v.Version() && g.env.hashes.metadataHash(v, topics()) == g.hash {
 		g.checked = v.Version()
 	}
 	return g.checked != v.Version()

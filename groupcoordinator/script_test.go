@@ -153,9 +153,9 @@ func (h *harness) applySettings(a args) {
 	s.RetentionCheckMillis = a.number("check", s.RetentionCheckMillis)
 	s.MetadataMaxBytes = int32(a.number("metadata", int64(s.MetadataMaxBytes)))
 	h.settings = *s
-	if h.m.sweep.Running() {
-		h.m.timers.Stop(&h.m.sweep)
-		h.m.armSweep(h.now)
+	if h.m.sweeper.timer.Running() {
+		h.m.timers.Stop(&h.m.sweeper.timer)
+		h.m.sweeper.arm(h.now)
 	}
 }
 

@@ -63,5 +63,5 @@ const (
 	maxBatchBytes = 512 << 10
 )
 
-// millis returns the timestamp for a record. Timers use Machine.clock instead.
+// millis returns the timestamp for a record. Timers use timerQueue.clock instead.
 func millis(now time.Time) int64 { return now.UnixMilli() }

@@ -43,13 +43,6 @@ type shareGroup struct {
 	waiting    []coordinator.Step // operations to repeat when it ends
 }
 
-// shareGroups holds the operations of a machine on its share groups.
-type shareGroups struct{ *Machine }
-
-func (m shareGroups) find(id string) (*shareGroup, bool) {
-	return findModern[*shareGroup](m.Machine, id)
-}
-
 type shareMember = rosterMember[shareDetails, assignor.Assignment]
 
 // shareDetails is what a member of a share group reports about itself.
@@ -59,9 +52,9 @@ type shareDetails struct {
 	topics []string // sorted and distinct
 }
 
-func newShareGroup(m *Machine, id string) *shareGroup {
+func newShareGroup(t *groupTable, id string) *shareGroup {
 	g := &shareGroup{subscribers: counts[string]{}, complete: -1}
-	g.roster = newRoster(m, id, &shareTypes, g)
+	g.roster = newRoster(t, id, &shareTypes, g)
 	return g
 }
 
@@ -78,7 +71,8 @@ func (g *shareGroup) replay(keyType int16, name string, r *flex.Reader) {
 func (g *shareGroup) recover(now time.Time) {
 	g.stateEpoch = g.epoch
 	for _, mem := range g.sortedMembers() {
-		g.m.startTimer(&mem.session, now, int64(g.m.view().Config(g.id).Share.SessionTimeoutMs))
+		timeout := g.env.view().Config(g.id).Share.SessionTimeoutMs
+		g.env.timers.start(&mem.session, now, int64(timeout))
 	}
 }
 
@@ -165,11 +159,11 @@ func (*shareGroup) writeTarget(w *flex.Writer, a assignor.Assignment) {
 	writeTarget(w, assignor.Target{Assignment: a})
 }
 
-// ShareGroupDescribe replies with the *kmsg.ShareGroupDescribeResponseGroup of a share group.
-func (m shareGroups) ShareGroupDescribe(to coordinator.Token, id string) coordinator.Output {
+// shareGroupDescribe replies with the *kmsg.ShareGroupDescribeResponseGroup of a share group.
+func (m *Machine) shareGroupDescribe(to coordinator.Token, id string) coordinator.Output {
 	row := new(kmsg.NewShareGroupDescribeResponseGroup())
 	row.GroupID = id
-	g, ok := m.find(id)
+	g, ok := findModern[*shareGroup](m.groups, id)
 	if !ok {
 		why := m.notFound(id, kindShare)
 		row.ErrorCode, row.ErrorMessage = why.code.Code, &why.message

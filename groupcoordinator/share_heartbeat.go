@@ -55,14 +55,14 @@ type shareBeat struct {
 	resubscribed bool // the member's topics have changed
 }
 
-// ShareGroupHeartbeat replies with a *kmsg.ShareGroupHeartbeatResponse. r must have passed
+// shareGroupHeartbeat replies with a *kmsg.ShareGroupHeartbeatResponse. r must have passed
 // [CheckShareGroupHeartbeat].
-func (m shareGroups) ShareGroupHeartbeat(
+func (m *Machine) shareGroupHeartbeat(
 	now time.Time, to coordinator.Token, c Client, r *kmsg.ShareGroupHeartbeatRequest,
 ) coordinator.Output {
 	b := &shareBeat{ShareGroupHeartbeatRequest: r, to: to, view: m.view()}
 	b.config = &b.view.Config(r.GroupID).Share
-	g, mem, why := m.sender(now, b)
+	g, mem, why := m.shareSender(now, b)
 	switch {
 	case why != nil:
 		return to.Reply(shareRefusal(why))
@@ -73,26 +73,26 @@ func (m shareGroups) ShareGroupHeartbeat(
 	}
 	joins := mem == nil
 	return writeThen(now, to, g.memberRecords(b, c, mem), func(now time.Time) coordinator.Output {
-		g, _ := m.find(r.GroupID)
+		g, _ := findModern[*shareGroup](m.groups, r.GroupID)
 		mem := g.members[r.MemberID]
 		if joins {
 			g.note(now, report.Joined, mem)
 		}
-		m.startTimer(&mem.session, now, int64(b.config.SessionTimeoutMs))
+		m.timers.start(&mem.session, now, int64(b.config.SessionTimeoutMs))
 		return writeAllThen(now, to, g.assign(now, b), func(now time.Time) coordinator.Output {
 			return g.answer(now, b, mem)
 		})
 	})
 }
 
-// sender returns the group and the member of a heartbeat. The member is nil if it is new, and
+// shareSender returns the group and the member of a heartbeat. The member is nil if it is new, and
 // a new group is not part of the machine yet.
-func (m shareGroups) sender(now time.Time, b *shareBeat) (*shareGroup, *shareMember, *refusal) {
-	g, ok := m.find(b.GroupID)
+func (m *Machine) shareSender(now time.Time, b *shareBeat) (*shareGroup, *shareMember, *refusal) {
+	g, ok := findModern[*shareGroup](m.groups, b.GroupID)
 	switch {
 	case !ok && b.MemberEpoch == joinEpoch:
 		_, why := m.claimID(now, b.GroupID, kindShare)
-		return newShareGroup(m.Machine, b.GroupID), nil, why
+		return newShareGroup(&m.groupTable, b.GroupID), nil, why
 	case !ok && b.MemberEpoch > joinEpoch && m.groups[b.GroupID] == nil:
 		return nil, nil, refuse(kerr.GroupIDNotFound, "Share group %s not found.", b.GroupID)
 	case !ok:
@@ -137,7 +137,7 @@ func (g *shareGroup) memberRecords(
 		records = append(records, g.memberRecord(b.MemberID, nil, d))
 	}
 	if b.resubscribed || g.hashStale(b.view, g.subscribed) || g.missesPartitions(b.view) {
-		hash := g.m.hashes.metadataHash(b.view, g.subscribedAfter(old.topics, d.topics))
+		hash := g.env.hashes.metadataHash(b.view, g.subscribedAfter(old.topics, d.topics))
 		records = append(records, g.epochRecord(g.epoch+1, hash))
 	}
 	return records
@@ -252,7 +252,7 @@ func (g *shareGroup) answer(now time.Time, b *shareBeat, mem *shareMember) coord
 
 // removalRecords returns the records that remove a member. An empty group's target is up to date.
 func (g *shareGroup) removalRecords(mem *shareMember) []coordinator.KeyValue {
-	hash := g.m.hashes.metadataHash(g.m.view(), g.subscribedAfter(mem.details.topics, nil))
+	hash := g.env.hashes.metadataHash(g.env.view(), g.subscribedAfter(mem.details.topics, nil))
 	records := append(g.memberTombstones(mem.id), g.epochRecord(g.epoch+1, hash))
 	if len(g.members) == 1 {
 		records = append(records, g.targetEpochRecord(g.epoch+1, 0))

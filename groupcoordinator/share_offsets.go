@@ -13,11 +13,11 @@ import (
 // shareAdminTimeout bounds how long an administrative request waits for the share coordinators.
 const shareAdminTimeout = 10 * time.Second
 
-// ShareOffsetTopics replies with the initialized partitions of a share group, as a
+// shareOffsetTopics replies with the initialized partitions of a share group, as a
 // []kmsg.DescribeShareGroupOffsetsRequestGroupTopic. Other groups have none.
-func (m shareGroups) ShareOffsetTopics(to coordinator.Token, id string) coordinator.Output {
+func (m *Machine) shareOffsetTopics(to coordinator.Token, id string) coordinator.Output {
 	var topics []kmsg.DescribeShareGroupOffsetsRequestGroupTopic
-	if g, ok := m.find(id); ok {
+	if g, ok := findModern[*shareGroup](m.groups, id); ok {
 		v := m.view()
 		for _, topic := range sortedTopicIDs(g.topics.initialized) {
 			if t, ok := v.TopicByID(topic); ok {
@@ -31,8 +31,8 @@ func (m shareGroups) ShareOffsetTopics(to coordinator.Token, id string) coordina
 }
 
 // emptyShareGroup returns a share group whose offsets may be changed.
-func (m shareGroups) emptyShareGroup(id string) (*shareGroup, *refusal) {
-	switch g, ok := m.find(id); {
+func (m *Machine) emptyShareGroup(id string) (*shareGroup, *refusal) {
+	switch g, ok := findModern[*shareGroup](m.groups, id); {
 	case !ok:
 		return nil, m.notFound(id, kindShare)
 	case !g.empty():
@@ -54,17 +54,17 @@ func outcome(err error) (int16, *string) {
 	return known.Code, &known.Description
 }
 
-// AlterShareGroupOffsets restarts partitions of an empty share group at new offsets. It creates a
+// alterShareGroupOffsets restarts partitions of an empty share group at new offsets. It creates a
 // group that does not exist, and replies with a *kmsg.AlterShareGroupOffsetsResponse.
-func (m shareGroups) AlterShareGroupOffsets(
+func (m *Machine) alterShareGroupOffsets(
 	now time.Time, to coordinator.Token, r *kmsg.AlterShareGroupOffsetsRequest,
 ) coordinator.Output {
-	again := func(now time.Time) coordinator.Output { return m.AlterShareGroupOffsets(now, to, r) }
+	again := func(now time.Time) coordinator.Output { return m.alterShareGroupOffsets(now, to, r) }
 	resp := &kmsg.AlterShareGroupOffsetsResponse{}
 	g, why := m.emptyShareGroup(r.GroupID)
 	if m.groups[r.GroupID] == nil {
 		if _, why = m.claimID(now, r.GroupID, kindShare); why == nil {
-			first := newShareGroup(m.Machine, r.GroupID).epochRecord(initialEpoch, 0)
+			first := newShareGroup(&m.groupTable, r.GroupID).epochRecord(initialEpoch, 0)
 			return writeThen(now, to, []coordinator.KeyValue{first}, again)
 		}
 	}
@@ -116,9 +116,9 @@ func requestedStarts(v View, r *kmsg.AlterShareGroupOffsetsRequest) (starts []to
 	return starts
 }
 
-// DeleteShareGroupOffsets deletes the state of topics from an empty share group, and replies with a
+// deleteShareGroupOffsets deletes the state of topics from an empty share group, and replies with a
 // *kmsg.DeleteShareGroupOffsetsResponse.
-func (m shareGroups) DeleteShareGroupOffsets(
+func (m *Machine) deleteShareGroupOffsets(
 	now time.Time, to coordinator.Token, r *kmsg.DeleteShareGroupOffsetsRequest,
 ) coordinator.Output {
 	resp := &kmsg.DeleteShareGroupOffsetsResponse{}
@@ -129,7 +129,7 @@ func (m shareGroups) DeleteShareGroupOffsets(
 		return to.Reply(resp)
 	case g.busy:
 		return g.await(to, func(now time.Time) coordinator.Output {
-			return m.DeleteShareGroupOffsets(now, to, r)
+			return m.deleteShareGroupOffsets(now, to, r)
 		})
 	}
 	c, v := &stateChange{to: to, timeout: shareAdminTimeout}, m.view()
@@ -157,9 +157,10 @@ func (m shareGroups) DeleteShareGroupOffsets(
 // hasState reports whether the group has state or is changing it.
 func (g *shareGroup) hasState() bool { return g.busy || len(g.topics.ids()) > 0 }
 
-// deleteWithState deletes all state of the group, and then repeats [Machine.DeleteGroup].
-func (g *shareGroup) deleteWithState(to coordinator.Token) coordinator.Output {
-	again := func(time.Time) coordinator.Output { return g.m.DeleteGroup(to, g.id) }
+// deleteWithState deletes all state of the group, and then runs again.
+func (g *shareGroup) deleteWithState(
+	to coordinator.Token, again coordinator.Step,
+) coordinator.Output {
 	if g.busy {
 		return g.await(to, again)
 	}

@@ -105,10 +105,10 @@ func (g *shareGroup) changeState(now time.Time, c *stateChange) coordinator.Outp
 		}
 		var doomed []Topic
 		for _, id := range sortedTopicIDs(t.deleting) {
-			topic, _ := g.m.view().TopicByID(id)
+			topic, _ := g.env.view().TopicByID(id)
 			doomed = append(doomed, Topic{ID: id, Partitions: topic.Partitions})
 		}
-		persister, group, epoch := g.m.persister, g.id, g.epoch
+		persister, group, epoch := g.env.persister, g.id, g.epoch
 		run := func(ctx context.Context) func(*Machine, time.Time) coordinator.Output {
 			ctx, cancel := context.WithTimeout(ctx, c.timeout)
 			defer cancel()
@@ -182,7 +182,7 @@ func (g *shareGroup) endChange(c *stateChange) coordinator.Output {
 			}
 		}
 		if failure != nil {
-			g.m.log.Warn("share partitions were not initialized",
+			g.env.log.Warn("share partitions were not initialized",
 				"group", g.id, "topic", s.Name, "error", failure)
 		}
 		pending, listed := t.initializing[s.ID] // not if the topic was deleted meanwhile

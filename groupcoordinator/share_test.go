@@ -67,13 +67,13 @@ func init() {
 			return to.Reply(invalid)
 		}
 		c := Client{a.text("client", "c"), "/h"}
-		return shareGroups{h.m}.ShareGroupHeartbeat(h.now, to, c, r)
+		return h.m.shareGroupHeartbeat(h.now, to, c, r)
 	})
 	share("share-describe", func(h *harness, to coordinator.Token, a args) coordinator.Output {
-		return shareGroups{h.m}.ShareGroupDescribe(to, a.text("g", "g"))
+		return h.m.shareGroupDescribe(to, a.text("g", "g"))
 	})
 	share("share-topics", func(h *harness, to coordinator.Token, a args) coordinator.Output {
-		return shareGroups{h.m}.ShareOffsetTopics(to, a.text("g", "g"))
+		return h.m.shareOffsetTopics(to, a.text("g", "g"))
 	})
 	share("share-alter", func(h *harness, to coordinator.Token, a args) coordinator.Output {
 		r := &kmsg.AlterShareGroupOffsetsRequest{GroupID: a.text("g", "g")}
@@ -84,14 +84,14 @@ func init() {
 				},
 			})
 		}
-		return shareGroups{h.m}.AlterShareGroupOffsets(h.now, to, r)
+		return h.m.alterShareGroupOffsets(h.now, to, r)
 	})
 	share("share-delete", func(h *harness, to coordinator.Token, a args) coordinator.Output {
 		r := &kmsg.DeleteShareGroupOffsetsRequest{GroupID: a.text("g", "g")}
 		for _, name := range a.list("topics") {
 			r.Topics = append(r.Topics, kmsg.DeleteShareGroupOffsetsRequestTopic{Topic: name})
 		}
-		return shareGroups{h.m}.DeleteShareGroupOffsets(h.now, to, r)
+		return h.m.deleteShareGroupOffsets(h.now, to, r)
 	})
 	// persist is like effects, but shows the persister's calls. Those in fail=t/0,... fail.
 	commands["persist"] = func(h *harness, a args) {
@@ -133,7 +133,7 @@ func (d shareDetails) String() string {
 }
 
 func formatShareRecord(keyType int16, name string, value []byte) string {
-	g := newShareGroup(New(0, 0, Options{}), "")
+	g := newShareGroup(&New(0, 0, Options{}).groupTable, "")
 	g.replay(keyType, name, &flex.Reader{Src: value})
 	switch mem := g.members[name]; keyType {
 	case shareTypes.member:
@@ -242,7 +242,7 @@ func TestShareRecordsAreKafkas(t *testing.T) {
 		}
 		key := flex.Reader{Src: r.Key}
 		keyType, id, member := key.Int16(), key.KeyString(), key.KeyString()
-		g, _ := shareGroups{m}.find(id)
+		g, _ := findModern[*shareGroup](m.groups, id)
 		kv := g.topicsRecord(g.topics)
 		switch types[keyType] = true; keyType {
 		case shareTypes.member:
@@ -261,7 +261,7 @@ func TestShareRecordsAreKafkas(t *testing.T) {
 		}
 	}
 	if len(types) != 6 || len(m.groups) != 1 {
-		t.Errorf("types %v, groups %v", types, m.groupIDs())
+		t.Errorf("types %v, groups %v", types, sortedKeys(m.groups))
 	}
 }
 
@@ -297,7 +297,7 @@ func FuzzShareReplay(f *testing.F) {
 		for id, g := range m.groups {
 			if g.kind == kindShare {
 				m.Recover(startTime)
-				shareGroups{m}.ShareGroupHeartbeat(startTime, coordinator.Token{}, Client{},
+				m.shareGroupHeartbeat(startTime, coordinator.Token{}, Client{},
 					&kmsg.ShareGroupHeartbeatRequest{
 						GroupID: id, MemberID: "a", SubscribedTopicNames: []string{"t"},
 					})

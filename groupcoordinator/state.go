@@ -1,6 +1,7 @@
 package groupcoordinator
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -8,65 +9,63 @@ import (
 	"time"
 
 	"oncelog/coordinator"
-	"oncelog/internal/timerheap"
 	"oncelog/protocol/report"
 )
 
 // Machine holds the groups of one partition of __consumer_offsets. Only its shard may call its
-// methods.
+// methods. They find a request's group and pass the request to it.
 type Machine struct {
-	partition, epoch int32
-	settings         Settings
-	newUUID          func() string
-	hasRoom          func(id string) bool
-	admitTasks       func(more int64) bool // may be nil
-	view             func() View
-	topicID          func(string) [16]byte
-	persister        SharePersister
-	log              *slog.Logger
-	metrics          *Metrics
-
-	// Hard state, written only by Replay.
-	groups map[string]*group
-	ids    coordinator.IDCount // of groups
-	tasks  atomic.Int64        // see CountTasks
-	// pendingGroups maps a producer id to the groups in which it has pending offsets. It is the
-	// inverse of group.pending.
-	pendingGroups map[int64]map[*group]struct{}
-
-	// Soft state.
-	clock  coordinator.Clock // started by Recover
-	timers timerheap.Heap[timerFunc]
-	hashes topicHashes
-	sweep  timer // deletes expired offsets; runs while there are groups
-
-	expired []expiredOffsets // the latest ones, for reports
+	partition int32
+	env
+	groupTable
+	sweeper sweeper
 }
+
+// env holds the settings and services that the groups of a machine share.
+type env struct {
+	settings   Settings
+	newUUID    func() string
+	hasRoom    func(id string) bool
+	admitTasks func(more int64) bool // may be nil
+	view       func() View
+	topicID    func(string) [16]byte // may be nil
+	persister  SharePersister
+	log        *slog.Logger
+	metrics    *Metrics
+
+	timers timerQueue
+	hashes topicHashes
+	tasks  atomic.Int64 // see CountTasks
+}
+
+// groupTable is the hard state of a machine. Only its replay methods add and remove groups.
+type groupTable struct {
+	env    *env
+	groups groupMap
+	ids    coordinator.IDCount // of groups
+	// pendingGroups maps a producer id to the groups in which it has pending offsets. It is the
+	// inverse of offsetTable.pending.
+	pendingGroups map[int64]map[*group]struct{}
+}
+
+// groupMap holds groups by id.
+type groupMap map[string]*group
 
 // New returns the empty machine for a partition that this node leads at epoch.
 func New(partition, epoch int32, o Options) *Machine {
-	m := &Machine{
-		partition:     partition,
-		epoch:         epoch,
-		settings:      o.Settings,
-		newUUID:       o.NewUUID,
-		hasRoom:       o.Admit,
-		admitTasks:    o.AdmitTasks,
-		view:          o.View,
-		topicID:       o.TopicID,
-		persister:     o.Persister,
-		log:           o.Logger,
-		metrics:       o.Metrics,
-		groups:        map[string]*group{},
-		pendingGroups: map[int64]map[*group]struct{}{},
-	}
-	if m.log == nil {
-		m.log = slog.Default()
-	}
+	m := &Machine{partition: partition, env: env{
+		settings: o.Settings, newUUID: o.NewUUID, hasRoom: o.Admit, admitTasks: o.AdmitTasks,
+		view: o.View, topicID: o.TopicID, persister: o.Persister, metrics: o.Metrics,
+		log: cmp.Or(o.Logger, slog.Default()),
+	}}
 	if m.hasRoom == nil {
 		m.hasRoom = func(string) bool { return true }
 	}
-	m.sweep.Value = m.expireOffsets
+	m.groupTable = groupTable{
+		env: &m.env, groups: groupMap{}, pendingGroups: map[int64]map[*group]struct{}{},
+	}
+	m.sweeper = sweeper{env: &m.env, groups: m.groups}
+	m.sweeper.timer.Value = m.sweeper.sweep
 	return m
 }
 
@@ -82,19 +81,18 @@ const (
 
 // group is the state of one group id. It exists from its first record until its tombstone.
 type group struct {
-	id string
-
-	// Hard state.
-	kind    kind
-	modern  modernGroup                          // nil if and only if kind is kindClassic
-	stored  *storedGroup                         // nil if the group has only offsets
-	offsets map[string]map[int32]commit          // committed, by topic and partition
-	pending map[int64]map[topicPartition]*commit // in open transactions, by producer id
-
-	events []report.GroupEvent // soft state: the latest changes of membership
-
-	// Soft state of the classic protocol.
+	groupBase
+	offsetTable
+	kind   kind
+	modern modernGroup // nil if and only if kind is kindClassic
 	classic
+}
+
+// groupBase is the part of a group that outlives a change of its protocol.
+type groupBase struct {
+	env    *env
+	id     string
+	events []report.GroupEvent // soft state: the latest changes of membership
 }
 
 type topicPartition struct {
@@ -127,14 +125,14 @@ func (m *Machine) Replay(offset int64, r coordinator.Record) error {
 	}
 }
 
-func (m *Machine) replayOffset(offset int64, r coordinator.Record) error {
+func (t *groupTable) replayOffset(offset int64, r coordinator.Record) error {
 	key, err := decodeOffsetKey(r.Key)
 	if err != nil {
 		return err
 	}
 	if r.Value == nil {
-		if g := m.groups[key.Group]; g != nil {
-			m.removeOffset(g, key.Topic, key.Partition)
+		if g := t.groups[key.Group]; g != nil {
+			t.removeOffset(g, key.Topic, key.Partition)
 		}
 		return nil
 	}
@@ -142,28 +140,28 @@ func (m *Machine) replayOffset(offset int64, r coordinator.Record) error {
 	if err != nil {
 		return err
 	}
-	g := m.groups[key.Group]
+	g := t.groups[key.Group]
 	if g == nil {
-		g = m.addGroup(strings.Clone(key.Group))
+		g = t.addGroup(strings.Clone(key.Group))
 	}
 	if r.Transactional {
-		m.addPending(g, r.ProducerID, topicPartition{strings.Clone(key.Topic), key.Partition}, c)
+		t.addPending(g, r.ProducerID, topicPartition{strings.Clone(key.Topic), key.Partition}, c)
 	} else {
 		g.putOffset(key.Topic, key.Partition, c)
 	}
 	return nil
 }
 
-func (m *Machine) replayGroup(r coordinator.Record) error {
+func (t *groupTable) replayGroup(r coordinator.Record) error {
 	id, err := groupOfKey(r.Key)
 	if err != nil {
 		return err
 	}
-	g := m.groups[id]
+	g := t.groups[id]
 	if r.Value == nil {
 		if g != nil {
 			g.stored = nil
-			m.removeIfUnused(g)
+			t.removeIfUnused(g)
 		}
 		return nil
 	}
@@ -172,9 +170,9 @@ func (m *Machine) replayGroup(r coordinator.Record) error {
 		return err
 	}
 	if g == nil {
-		g = m.addGroup(strings.Clone(id))
+		g = t.addGroup(strings.Clone(id))
 	}
-	m.setKind(g, kindClassic)
+	t.setKind(g, kindClassic)
 	if g.stored == nil && g.state == stateEmpty {
 		g.since = stored.since
 	}
@@ -182,22 +180,22 @@ func (m *Machine) replayGroup(r coordinator.Record) error {
 	return nil
 }
 
-func (m *Machine) addGroup(id string) *group {
-	g := &group{id: id}
-	g.classic.since = noTimestamp
-	m.groups[id] = g
-	m.ids.Add(id)
+func (t *groupTable) addGroup(id string) *group {
+	g := &group{groupBase: groupBase{env: t.env, id: id}}
+	g.classic = classic{groupBase: &g.groupBase, since: noTimestamp}
+	t.groups[id] = g
+	t.ids.Add(id)
 	return g
 }
 
 // removeIfUnused removes a group that has neither a group record nor offsets.
-func (m *Machine) removeIfUnused(g *group) {
+func (t *groupTable) removeIfUnused(g *group) {
 	if g.stored != nil || g.kind != kindClassic || len(g.offsets) > 0 || len(g.pending) > 0 {
 		return
 	}
-	m.stopTimers(g)
-	delete(m.groups, g.id)
-	m.ids.Remove(g.id)
+	g.stopTimers()
+	delete(t.groups, g.id)
+	t.ids.Remove(g.id)
 }
 
 // IDCount implements coordinator.CountingMachine.
@@ -205,17 +203,17 @@ func (m *Machine) IDCount() *coordinator.IDCount { return &m.ids }
 
 // Recover implements coordinator.Machine. It rebuilds the soft state of all groups.
 func (m *Machine) Recover(now time.Time) coordinator.Output {
-	m.clock = coordinator.StartClock(now)
+	m.timers.clock = coordinator.StartClock(now)
 	var out coordinator.Output
-	for _, id := range m.groupIDs() {
+	for _, id := range sortedKeys(m.groups) {
 		g := m.groups[id]
 		if g.stored != nil {
-			m.recoverClassic(g, now, &out)
+			g.recover(now, &out)
 		} else if g.modern != nil {
 			g.modern.recover(now)
 		}
 	}
-	m.armSweep(now)
+	m.sweeper.arm(now)
 	return out
 }
 
@@ -229,11 +227,6 @@ func sizeOf(records []coordinator.KeyValue) int {
 
 // recordSize returns an upper bound for the size of r in a batch.
 func recordSize(r coordinator.KeyValue) int { return len(r.Key) + len(r.Value) + 16 }
-
-// groupIDs returns all group ids, sorted to keep the machine deterministic.
-func (m *Machine) groupIDs() []string {
-	return sortedKeys(m.groups)
-}
 
 // String returns the name of the machine's partition.
 func (m *Machine) String() string { return fmt.Sprintf("__consumer_offsets-%d", m.partition) }

@@ -70,16 +70,16 @@ type streamsPlan struct {
 	version int64 // of the last view that matched hash
 }
 
-func newStreamsGroup(m *Machine, id string) *streamsGroup {
+func newStreamsGroup(t *groupTable, id string) *streamsGroup {
 	g := &streamsGroup{
 		basis:   streamsBasis{validated: -1, described: -1, undescribed: -1},
 		running: counts[assignor.Task]{},
 		holders: counts[taskHolder]{},
 		notes:   map[string]*streamsNotes{},
 	}
-	g.roster = newRoster(m, id, &streamsTypes, g)
-	m.onExpiry(&g.delay, func(now time.Time) coordinator.Output {
-		m.timers.Stop(&g.delay) // after a failed append, the next heartbeat assigns
+	g.roster = newRoster(t, id, &streamsTypes, g)
+	g.env.timers.onExpiry(&g.delay, func(now time.Time) coordinator.Output {
+		g.env.timers.Stop(&g.delay) // after a failed append, the next heartbeat assigns
 		if g.empty() || g.epoch <= g.targetEpoch {
 			return done(now)
 		}
@@ -87,7 +87,7 @@ func newStreamsGroup(m *Machine, id string) *streamsGroup {
 			g.admitPlan()
 			g.count(g.plan.Total)
 		}
-		records := g.assign(now, m.view().Config(id).Streams.StandbyReplicas)
+		records := g.assign(now, g.env.view().Config(id).Streams.StandbyReplicas)
 		return writeAllThen(now, coordinator.Token{}, records, done)
 	})
 	return g
@@ -138,9 +138,9 @@ func (g *streamsGroup) recover(now time.Time) {
 	// Members remember the endpoint epoch of the last coordinator. Counting from 0 again could
 	// reach that number and hide a change.
 	g.endpointEpoch = int32(millis(now) % (1 << 30))
-	session := g.m.view().Config(g.id).Streams.SessionTimeoutMs
+	session := g.env.view().Config(g.id).Streams.SessionTimeoutMs
 	for _, mem := range g.sortedMembers() {
-		g.m.startTimer(&mem.session, now, int64(session))
+		g.env.timers.start(&mem.session, now, int64(session))
 		g.awaitRevocation(now, mem)
 	}
 }
@@ -148,9 +148,9 @@ func (g *streamsGroup) recover(now time.Time) {
 // awaitRevocation restarts the rebalance timer if mem must revoke tasks, and stops it otherwise.
 func (g *streamsGroup) awaitRevocation(now time.Time, mem *streamsMember) {
 	if len(mem.current.revoking) > 0 {
-		g.m.startTimer(&mem.rebalance, now, int64(mem.details.rebalanceTimeoutMillis))
+		g.env.timers.start(&mem.rebalance, now, int64(mem.details.rebalanceTimeoutMillis))
 	} else {
-		g.m.timers.Stop(&mem.rebalance)
+		g.env.timers.Stop(&mem.rebalance)
 	}
 }
 
@@ -219,7 +219,7 @@ func (g *streamsGroup) replan(v View, t *streamstopology.Topology) {
 	if g.plan.of == t && g.plan.version == v.Version() {
 		return
 	}
-	hash := g.m.hashes.metadataHash(v, t.Topics)
+	hash := g.env.hashes.metadataHash(v, t.Topics)
 	if g.plan.of != t || g.plan.hash != hash {
 		g.plan = streamsPlan{of: t, hash: hash, Plan: t.Plan(func(name string) int32 {
 			topic, _ := v.Topic(name)

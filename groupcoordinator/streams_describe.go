@@ -18,13 +18,13 @@ func SubmitStreamsGroupDescribe(
 	s *Shard, id string,
 ) coordinator.Call[*kmsg.StreamsGroupDescribeResponseGroup] {
 	op := func(m *Machine, _ time.Time, to coordinator.Token) coordinator.Output {
-		return describeStreams(m, to, id)
+		return m.describeStreams(to, id)
 	}
 	return coordinator.Submit[*kmsg.StreamsGroupDescribeResponseGroup](s, op)
 }
 
-func describeStreams(m *Machine, to coordinator.Token, id string) coordinator.Output {
-	g, ok := findModern[*streamsGroup](m, id)
+func (m *Machine) describeStreams(to coordinator.Token, id string) coordinator.Output {
+	g, ok := findModern[*streamsGroup](m.groups, id)
 	if !ok {
 		return to.Fail(m.notFound(id, kindStreams))
 	}

@@ -33,7 +33,7 @@ func SubmitStreamsGroupHeartbeat(
 	s *Shard, c Client, r *kmsg.StreamsGroupHeartbeatRequest,
 ) coordinator.Call[StreamsHeartbeatResult] {
 	op := func(m *Machine, now time.Time, to coordinator.Token) coordinator.Output {
-		return heartbeatStreams(m, now, to, c, r)
+		return m.heartbeatStreams(now, to, c, r)
 	}
 	return coordinator.Submit[StreamsHeartbeatResult](s, op)
 }
@@ -96,7 +96,6 @@ func streamsHeartbeatFault(r *kmsg.StreamsGroupHeartbeatRequest) string {
 // streamsHeartbeat is a heartbeat in progress. Its steps are register, assign, reconcile and reply.
 type streamsHeartbeat struct {
 	*kmsg.StreamsGroupHeartbeatRequest
-	m      *Machine
 	to     coordinator.Token
 	client Client
 	view   View
@@ -112,21 +111,21 @@ type streamsHeartbeat struct {
 	delayed  string         // the setting that holds back the assignment, or ""
 }
 
-func heartbeatStreams(
-	m *Machine, now time.Time, to coordinator.Token, c Client, r *kmsg.StreamsGroupHeartbeatRequest,
+func (m *Machine) heartbeatStreams(
+	now time.Time, to coordinator.Token, c Client, r *kmsg.StreamsGroupHeartbeatRequest,
 ) coordinator.Output {
-	h := &streamsHeartbeat{StreamsGroupHeartbeatRequest: r, m: m, to: to, client: c, view: m.view()}
+	h := &streamsHeartbeat{StreamsGroupHeartbeatRequest: r, to: to, client: c, view: m.view()}
 	h.config = &h.view.Config(r.Group).Streams
 	h.owned = ownedTasks{r.ActiveTasks, r.StandbyTasks, r.WarmupTasks}
 	var records []coordinator.KeyValue
 	var why *refusal
-	switch h.g, _ = findModern[*streamsGroup](m, r.Group); {
+	switch h.g, _ = findModern[*streamsGroup](m.groups, r.Group); {
 	case h.g != nil && r.MemberEpoch < 0:
 		return h.leave(now)
 	case h.g != nil:
 	case r.MemberEpoch == joinEpoch:
 		records, why = m.claimID(now, r.Group, kindStreams)
-		h.g, h.created = newStreamsGroup(m, r.Group), true
+		h.g, h.created = newStreamsGroup(&m.groupTable, r.Group), true
 	case r.MemberEpoch > 0 && m.groups[r.Group] == nil:
 		why = refuse(kerr.GroupIDNotFound, "Streams group %s not found.", r.Group)
 	default:
@@ -313,7 +312,7 @@ func assignorConfigs(c *config.StreamsGroup) map[string]string {
 
 // assign updates the member's soft state, and writes a new target if one is due.
 func (h *streamsHeartbeat) assign(now time.Time) coordinator.Output {
-	g, _ := findModern[*streamsGroup](h.m, h.Group)
+	g, _ := findModern[*streamsGroup](h.g.groups, h.Group)
 	h.g, h.mem = g, g.members[h.MemberID]
 	if h.MemberEpoch == joinEpoch {
 		g.note(now, report.Joined, h.mem)
@@ -323,7 +322,7 @@ func (h *streamsHeartbeat) assign(now time.Time) coordinator.Output {
 		g.admitPlan()
 	}
 	g.count(g.plan.Total)
-	h.m.startTimer(&h.mem.session, now, int64(h.config.SessionTimeoutMs))
+	g.env.timers.start(&h.mem.session, now, int64(h.config.SessionTimeoutMs))
 	if h.ShutdownApplication {
 		g.shutdownBy = h.mem.id
 	}
@@ -334,7 +333,7 @@ func (h *streamsHeartbeat) assign(now time.Time) coordinator.Output {
 		g.notesOf(h.mem).endOffsets = g.knownOffsets(h.TaskEndOffsets)
 	}
 	if delay := h.config.InitialRebalanceDelayMs; h.first && delay > 0 && !g.delay.Running() {
-		h.m.startTimer(&g.delay, now, int64(delay))
+		g.env.timers.start(&g.delay, now, int64(delay))
 	}
 	switch {
 	case g.delay.Running():

@@ -18,7 +18,7 @@ func (g *streamsGroup) admitPlan() {
 		p.Plan, p.refused = p.refused, nil
 	}
 	running := !g.empty() && g.hash == p.hash && g.basis.validated == p.of.Epoch
-	admit := g.m.admitTasks
+	admit := g.env.admitTasks
 	if p.Total <= g.counted || running || admit == nil || admit(p.Total-g.counted) {
 		return
 	}
@@ -31,6 +31,6 @@ func (g *streamsGroup) admitPlan() {
 
 // count sets the group's share of [CountTasks].
 func (g *streamsGroup) count(tasks int64) {
-	g.m.tasks.Add(tasks - g.counted)
+	g.env.tasks.Add(tasks - g.counted)
 	g.counted = tasks
 }

@@ -19,15 +19,15 @@ func init() {
 			h.tb.Fatal(err)
 		}
 		client := Client{ID: a.text("client", "c"), Host: "/127.0.0.1"}
-		h.apply(heartbeatStreams(h.m, h.now, to, client, r), to)
+		h.apply(h.m.heartbeatStreams(h.now, to, client, r), to)
 	}
 	commands["streams-describe"] = func(h *harness, a args) {
 		to := h.token("describe")
-		h.apply(describeStreams(h.m, to, a.text("g", "g")), to)
+		h.apply(h.m.describeStreams(to, a.text("g", "g")), to)
 	}
 	// streams-state writes a member's record with a state that only a newer broker knows.
 	commands["streams-state"] = func(h *harness, a args) {
-		g, _ := findModern[*streamsGroup](h.m, "g")
+		g, _ := findModern[*streamsGroup](h.m.groups, "g")
 		p := g.members[a["member"]].progress
 		p.state = int8(a.number("state", 127))
 		records := []coordinator.KeyValue{g.progressRecord(a["member"], p)}
@@ -160,7 +160,7 @@ func formatStreamsProgress(mem *streamsMember) string {
 
 // decodeStreamsRecord returns a group that has only one record. value starts after the version.
 func decodeStreamsRecord(keyType int16, group, member string, value []byte) *streamsGroup {
-	g := newStreamsGroup(new(Machine), group)
+	g := newStreamsGroup(&New(0, 0, Options{}).groupTable, group)
 	g.replay(keyType, member, &flex.Reader{Src: value})
 	return g
 }

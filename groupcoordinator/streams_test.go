@@ -108,7 +108,7 @@ func FuzzStreamsRecord(f *testing.F) {
 			return
 		}
 		h.log = append(h.log, logEntry{h.end, r})
-		describeStreams(h.m, coordinator.Token{}, "g")
+		h.m.describeStreams(coordinator.Token{}, "g")
 		h.command("streams", args{"epoch": "2", "endpoints": "9"})
 		h.command("streams", args{"topology": "count"})
 		h.advance(time.Minute)
@@ -130,7 +130,7 @@ func (c *streamsClient) beat(h *harness, lost bool) {
 	})
 	r.ActiveTasks, r.StandbyTasks = c.runs.list(activeRole), c.runs.list(standbyRole)
 	r.WarmupTasks = []kmsg.TaskIDs{}
-	out := heartbeatStreams(h.m, h.now, coordinator.Token{}, Client{}, r)
+	out := h.m.heartbeatStreams(h.now, coordinator.Token{}, Client{}, r)
 	for ; ; out = out.Next[0](h.now) {
 		for _, kv := range out.Batch.Records {
 			record := coordinator.Record{Key: kv.Key, Value: kv.Value}
@@ -170,7 +170,7 @@ func settle(h *harness, clients []*streamsClient) {
 			c.beat(h, false)
 		}
 	}
-	g, _ := findModern[*streamsGroup](h.m, "g")
+	g, _ := findModern[*streamsGroup](h.m.groups, "g")
 	if tasks := 2 * int(h.view.topics["t"].Partitions); g.stateName() != "Stable" ||
 		len(g.running) != tasks {
 		h.tb.Fatalf("%d of %d tasks run:\n%s", len(g.running), tasks, formatStreamsGroup(g))
@@ -249,7 +249,7 @@ func TestWarmupTasksChangeRoles(t *testing.T) {
 		}
 		return s
 	}
-	g := newStreamsGroup(new(Machine), "g")
+	g := newStreamsGroup(&New(0, 0, Options{}).groupTable, "g")
 	mem := &streamsMember{id: "a", progress: progress[streamsTasks]{state: streamsStable}}
 	mem.current.assigned, g.targets["a"] = set(standby, warmup, warmup, active),
 		set(warmup, standby, active, warmup)

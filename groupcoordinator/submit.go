@@ -159,3 +159,54 @@ func SubmitConsumerGroupDescribe(
 	}
 	return coordinator.Submit[*kmsg.ConsumerGroupDescribeResponseGroup](s, op)
 }
+
+// SubmitShareGroupHeartbeat queues a heartbeat on s. r must have passed
+// [CheckShareGroupHeartbeat].
+func SubmitShareGroupHeartbeat(
+	s *Shard, c Client, r *kmsg.ShareGroupHeartbeatRequest,
+) coordinator.Call[*kmsg.ShareGroupHeartbeatResponse] {
+	op := func(m *Machine, now time.Time, to coordinator.Token) coordinator.Output {
+		return m.shareGroupHeartbeat(now, to, c, r)
+	}
+	return coordinator.Submit[*kmsg.ShareGroupHeartbeatResponse](s, op)
+}
+
+// SubmitShareGroupDescribe queues the description of a share group on s.
+func SubmitShareGroupDescribe(
+	s *Shard, id string,
+) coordinator.Call[*kmsg.ShareGroupDescribeResponseGroup] {
+	op := func(m *Machine, _ time.Time, to coordinator.Token) coordinator.Output {
+		return m.shareGroupDescribe(to, id)
+	}
+	return coordinator.Submit[*kmsg.ShareGroupDescribeResponseGroup](s, op)
+}
+
+// SubmitShareOffsetTopics queues a listing of the initialized partitions of a share group on s.
+func SubmitShareOffsetTopics(
+	s *Shard, id string,
+) coordinator.Call[[]kmsg.DescribeShareGroupOffsetsRequestGroupTopic] {
+	op := func(m *Machine, _ time.Time, to coordinator.Token) coordinator.Output {
+		return m.shareOffsetTopics(to, id)
+	}
+	return coordinator.Submit[[]kmsg.DescribeShareGroupOffsetsRequestGroupTopic](s, op)
+}
+
+// SubmitAlterShareGroupOffsets queues a reset of the start offsets of an empty share group on s.
+func SubmitAlterShareGroupOffsets(
+	s *Shard, r *kmsg.AlterShareGroupOffsetsRequest,
+) coordinator.Call[*kmsg.AlterShareGroupOffsetsResponse] {
+	op := func(m *Machine, now time.Time, to coordinator.Token) coordinator.Output {
+		return m.alterShareGroupOffsets(now, to, r)
+	}
+	return coordinator.Submit[*kmsg.AlterShareGroupOffsetsResponse](s, op)
+}
+
+// SubmitDeleteShareGroupOffsets queues the deletion of topics from an empty share group on s.
+func SubmitDeleteShareGroupOffsets(
+	s *Shard, r *kmsg.DeleteShareGroupOffsetsRequest,
+) coordinator.Call[*kmsg.DeleteShareGroupOffsetsResponse] {
+	op := func(m *Machine, now time.Time, to coordinator.Token) coordinator.Output {
+		return m.deleteShareGroupOffsets(now, to, r)
+	}
+	return coordinator.Submit[*kmsg.DeleteShareGroupOffsetsResponse](s, op)
+}

@@ -16,9 +16,15 @@ type timer = timerheap.Timer[timerFunc]
 // maxDelayMillis is about 35 years. It keeps deadlines within the range of a time.Duration.
 const maxDelayMillis = 1 << 40
 
-// startTimer starts or restarts t. Deadlines are whole milliseconds on the machine's clock.
-func (m *Machine) startTimer(t *timer, now time.Time, delayMillis int64) {
-	m.timers.Start(t, m.clock.Time(m.clock.Millis(now)+min(delayMillis, maxDelayMillis)))
+// A timerQueue holds the running timers of a machine.
+type timerQueue struct {
+	timerheap.Heap[timerFunc]
+	clock coordinator.Clock // started by Recover
+}
+
+// start starts or restarts t. Deadlines are whole milliseconds on the queue's clock.
+func (q *timerQueue) start(t *timer, now time.Time, delayMillis int64) {
+	q.Start(t, q.clock.Time(q.clock.Millis(now)+min(delayMillis, maxDelayMillis)))
 }
 
 // Deadline implements coordinator.Machine.
@@ -42,10 +48,10 @@ func (m *Machine) Tick(now time.Time) coordinator.Output {
 // onExpiry makes t run step, as an operation of its own that sees the records of earlier timers.
 // The timer fires again after retryMillis unless the step, or the replay of its records, stops it.
 // So a failed append is retried.
-func (m *Machine) onExpiry(t *timer, step coordinator.Step) {
+func (q *timerQueue) onExpiry(t *timer, step coordinator.Step) {
 	const retryMillis = 1000
 	t.Value = func(now time.Time, out *coordinator.Output) {
-		m.startTimer(t, now, retryMillis)
+		q.start(t, now, retryMillis)
 		out.Next = append(out.Next, func(now time.Time) coordinator.Output {
 			if !t.Running() {
 				return coordinator.Output{}

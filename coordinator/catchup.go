@@ -27,7 +27,8 @@ func (h *Host[M]) Loaded(ctx context.Context) ([]*Shard[M], error) {
 	}
 }
 
-// CatchUp follows a jump of the clock. It returns when the work that is due has been committed.
+// CatchUp runs the timers that a jump of the clock has made due, and blocks until their records are
+// committed.
 func (s *Shard[M]) CatchUp(ctx context.Context) error {
 	tick := func(m M, now time.Time, to Token) Output {
 		s.armed = time.Time{} // the timer was set before the jump

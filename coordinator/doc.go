@@ -17,8 +17,9 @@
 //   - A machine's hard state is the fold of its log: replaying the log reproduces it.
 //   - A failed append changes no hard state.
 //   - No reply or effect is delivered before the records that the operation could see are
-//     committed. This includes read-only operations, and the records that a load has replayed.
-//     With [Options.CommitTimeout], a caller that waits too long receives an error instead.
+//     committed. This includes read-only operations and loaded records, because a reply must not
+//     reveal state that a crash could undo. With [Options.CommitTimeout], a caller that waits too
+//     long receives an error instead.
 //   - When a shard's leader epoch ends, it drops its machine and fails all outstanding calls with
 //     NOT_COORDINATOR.
 //
@@ -34,9 +35,15 @@
 //
 // One goroutine at a time runs a shard, and operations run in the order they were queued. On an
 // idle shard the caller runs its own operation, which avoids a goroutine switch. A backlog is
-// handed to a new goroutine that exits when the queue is empty. An idle shard has no goroutine and
-// at most one timer.
+// handed to a new goroutine that exits when the queue is empty. A shard also has a goroutine while
+// it loads, and one while it waits for the high watermark. An idle shard has no goroutine and at
+// most one timer. The lock order is Host.mu, Shard.mu, call.mu. Shard.mu guards the queue, not the
+// machine.
 //
 // A panic in a machine is logged with its stack and stops that shard, as the end of its epoch
 // would. Other shards are unaffected.
+//
+// # Source files
+//
+// Start with machine.go and shard.go. host.go loads shards, and call.go holds typed results.
 package coordinator

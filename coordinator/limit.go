@@ -66,8 +66,8 @@ func LimitIDs[M CountingMachine](
 
 func countIDs[M CountingMachine](m M) int64 { return m.IDCount().n.Load() }
 
-// Sum adds up a number of the loaded machines. count runs beside their operations, so it may read
-// only an atomic value.
+// Sum returns the sum of count over the loaded machines. count runs concurrently with their
+// operations, so it may read only an atomic value.
 func Sum[M Machine](h *Host[M], count func(M) int64) (n int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

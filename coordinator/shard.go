@@ -300,8 +300,8 @@ func (s *Shard[M]) release() {
 		return
 	}
 	s.watching = true
-	patience := s.expire()
-	s.watchers.Go(func() { s.watch(moved, patience) })
+	timeout := s.expire()
+	s.watchers.Go(func() { s.watch(moved, timeout) })
 }
 
 // expire fails the replies that have waited too long for the high watermark, and returns when to
@@ -350,12 +350,12 @@ func (s *Shard[M]) leadershipLost(moved <-chan struct{}) bool {
 	return true
 }
 
-// watch wakes the shard when the high watermark advances, or after patience if that is positive.
+// watch wakes the shard when the high watermark advances, or after timeout if that is positive.
 // It returns early if the shard stops.
-func (s *Shard[M]) watch(moved <-chan struct{}, patience time.Duration) {
+func (s *Shard[M]) watch(moved <-chan struct{}, timeout time.Duration) {
 	var expired <-chan time.Time
-	if patience > 0 {
-		expired = time.After(patience)
+	if timeout > 0 {
+		expired = time.After(timeout)
 	}
 	select {
 	case <-moved:

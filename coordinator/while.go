@@ -3,7 +3,7 @@ package coordinator
 import "context"
 
 // While returns a context that is canceled once holds reports false. It calls holds now and after
-// each change that changed announces. The caller must call stop, which waits for the last call.
+// each notification from changed. The caller must call stop, which waits for the last call.
 //
 // A request to a paused or unreachable leader uses it to end as soon as the leader is replaced.
 func While(

@@ -37,11 +37,12 @@
 // The outcome of a transaction is final once its Prepare record is committed. Markers are effects
 // of that record, so none is sent earlier. The Complete record is written when every partition has
 // its marker. A coordinator that loads a completing transaction resends all its markers with a
-// higher coordinator epoch. A duplicate marker has no effect on a partition.
+// higher coordinator epoch. A duplicate marker has no effect on a partition. A partition without a
+// leader is retried. One that the metadata lacks counts as deleted only after a read barrier.
 //
 // # Late markers
 //
-// A request that was given up may still arrive after its transaction is complete. Before
+// A request that its sender abandoned may still arrive after its transaction is complete. Before
 // transaction version 2, its marker would end the producer's next transaction. Three checks reject
 // it, one for each way in which the marker can have been written meanwhile:
 //
@@ -64,4 +65,15 @@
 // as Kafka does.
 //
 // A failed append leaves no pending transition behind.
+//
+// # Concurrency
+//
+// A [Sender] starts goroutines on demand: up to 8 per remote broker, one per local batch that is
+// large or must wait, one per batch with an unknown topic, and one for retries. Gate.mu is acquired
+// before the locks of shards and partitions.
+//
+// # Source files
+//
+// Start with submit.go and state.go. init.go, add.go, end.go and expire.go hold the transitions.
+// sender.go, queue.go, retry.go and gate.go deliver markers.
 package txncoordinator

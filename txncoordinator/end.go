@@ -71,7 +71,7 @@ func (m *Machine) terminate(
 	return m.replyWhenComplete(t, out, coordinator.Reply{To: to, Value: NoProducer}, r.Wait)
 }
 
-// replyWhenComplete adds reply to out, which prepares the end of t. The reply leaves when t is
+// replyWhenComplete adds reply to out, which prepares the end of t. The reply is sent when t is
 // complete, or after wait at the latest.
 func (m *Machine) replyWhenComplete(
 	t *txn, out coordinator.Output, reply coordinator.Reply, wait time.Duration,

@@ -108,8 +108,8 @@ func SweepNow(s *Shard) {
 	})
 }
 
-// AwaitCompletions returns when the transactions that are completing now have all their markers.
-// It gives each of them up to wait.
+// AwaitCompletions blocks until the transactions that are completing now have all their markers.
+// wait is the timeout for each.
 func AwaitCompletions(ctx context.Context, s *Shard, wait time.Duration) error {
 	list := func(m *Machine, _ time.Time, to coordinator.Token) coordinator.Output {
 		return to.Reply(slices.DeleteFunc(m.sorted(), func(t *txn) bool { return !t.completing() }))

@@ -6,8 +6,8 @@ import (
 	"oncelog/protocol"
 )
 
-// A Gate rejects the marker requests that their sender has given up and repeated. The zero Gate is
-// ready for use, and safe for concurrent use.
+// A Gate fences marker requests: it rejects one that its sender has since abandoned and resent. The
+// zero Gate is ready for use, and safe for concurrent use.
 type Gate struct {
 	mu     sync.RWMutex                   // read-locked while admitted markers are appended
 	latest map[int32]protocol.MarkerStamp // by sender

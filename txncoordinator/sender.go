@@ -61,7 +61,7 @@ type SenderOptions struct {
 // next coordinator resends them.
 //
 // Small batches for this broker are written on the goroutine that calls Send. Those for other
-// brokers wait in a [lane].
+// brokers wait in queues; see [queueKey].
 type Sender struct {
 	opts   SenderOptions
 	logger *slog.Logger
@@ -70,12 +70,12 @@ type Sender struct {
 
 	mu         sync.Mutex // guards this group of fields
 	closed     bool
-	running    sync.WaitGroup        // added to only while closed is false
-	queues     map[lane]*markerQueue // a queue exists as long as one of its goroutines
-	unanswered map[int32]int64       // by broker; see protocol.MarkerStamp.Generation
-	parked     []markerBatch         // batches waiting for a retry
-	retrying   bool                  // retryLoop is running
-	wakeRetry  chan struct{}         // capacity 1; wakes retryLoop when parked grows
+	running    sync.WaitGroup            // added to only while closed is false
+	queues     map[queueKey]*markerQueue // a queue exists as long as one of its goroutines
+	unanswered map[int32]int64           // by broker; see protocol.MarkerStamp.Generation
+	parked     []markerBatch             // batches waiting for a retry
+	retrying   bool                      // retryLoop is running
+	wakeRetry  chan struct{}             // capacity 1; wakes retryLoop when parked grows
 }
 
 // markerBatch is the markers of one transaction for a subset of its partitions.
@@ -97,7 +97,7 @@ func NewSender(o SenderOptions) *Sender {
 	ctx, cancel := context.WithCancel(context.Background())
 	return &Sender{
 		opts: o, logger: o.Logger, ctx: ctx, cancel: cancel,
-		queues: make(map[lane]*markerQueue), unanswered: make(map[int32]int64),
+		queues: make(map[queueKey]*markerQueue), unanswered: make(map[int32]int64),
 		wakeRetry: make(chan struct{}, 1),
 	}
 }

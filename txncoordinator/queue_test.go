@@ -101,7 +101,7 @@ func TestStalledPartitionDelaysNoOthers(t *testing.T) {
 			s.expect("a", "CompleteCommit []", "t-0@2")
 		}
 		s.fail(nil, "slow-0")
-		time.Sleep(3 * lane{timeouts: lastLane}.wait())
+		time.Sleep(3 * queueKey{timeouts: lastQueue}.wait())
 		synctest.Wait()
 		if len(s.written) != 40 {
 			t.Errorf("%d markers written", len(s.written))

@@ -13,25 +13,25 @@ import (
 )
 
 const (
-	// maxInFlight limits the concurrent requests in a broker's first lane. The others have one.
+	// maxInFlight limits the concurrent requests of a broker's first queue. The others have one.
 	maxInFlight = 5
-	// firstWait is how long a broker waits for the markers of the first lane to commit. Each of the
-	// later lanes waits four times as long as the one before.
+	// firstWait is how long a broker waits for the markers of the first queue to commit. Each later
+	// queue waits four times as long as the one before.
 	firstWait = 500 * time.Millisecond
-	lastLane  = 3
+	lastQueue = 3
 	// responseGrace is how long a response may take beyond the broker's wait.
 	responseGrace = 2 * time.Second
 )
 
-// A lane holds the markers for one broker that have timed out there equally often. A response waits
-// for its slowest marker, so markers for a stalled partition move on to more patient lanes, where
-// they delay no others.
-type lane struct {
+// A queueKey selects the markers for one broker that have timed out there equally often. A response
+// waits for its slowest marker, so markers for a stalled partition move to a queue with a longer
+// timeout, where they delay no others.
+type queueKey struct {
 	broker   int32
 	timeouts int
 }
 
-func (l lane) wait() time.Duration { return firstWait << (2 * l.timeouts) }
+func (k queueKey) wait() time.Duration { return firstWait << (2 * k.timeouts) }
 
 type markerQueue struct {
 	batches []markerBatch
@@ -40,28 +40,28 @@ type markerQueue struct {
 
 // enqueue queues b for its remote broker.
 func (s *Sender) enqueue(b markerBatch) {
-	l := lane{b.broker, min(b.timeouts, lastLane)}
+	k := queueKey{b.broker, min(b.timeouts, lastQueue)}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		return
 	}
-	q := s.queues[l]
+	q := s.queues[k]
 	if q == nil {
 		q = &markerQueue{}
-		s.queues[l] = q
+		s.queues[k] = q
 	}
 	q.batches = append(q.batches, b)
-	if q.senders == 0 || l.timeouts == 0 && q.senders < maxInFlight {
+	if q.senders == 0 || k.timeouts == 0 && q.senders < maxInFlight {
 		q.senders++
-		s.running.Go(func() { s.sendLoop(l) })
+		s.running.Go(func() { s.sendLoop(k) })
 	}
 }
 
-// sendLoop sends requests until the queue of a lane is empty.
-func (s *Sender) sendLoop(l lane) {
+// sendLoop sends requests until a queue is empty.
+func (s *Sender) sendLoop(k queueKey) {
 	for {
-		batches := s.dequeue(l)
+		batches := s.dequeue(k)
 		if len(batches) == 0 {
 			return
 		}
@@ -73,18 +73,18 @@ func (s *Sender) sendLoop(l lane) {
 			return true
 		})
 		if len(batches) > 0 {
-			resp, err := s.request(l, batches)
+			resp, err := s.request(k, batches)
 			s.handleResponse(batches, resp, err)
 		}
 	}
 }
 
-// dequeue returns the batches for the next request of a lane. If there are none, sendLoop must
+// dequeue returns the batches for the next request of a queue. If there are none, sendLoop must
 // return.
-func (s *Sender) dequeue(l lane) []markerBatch {
+func (s *Sender) dequeue(k queueKey) []markerBatch {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	q := s.queues[l]
+	q := s.queues[k]
 	n, partitions := 0, 0
 	for n < len(q.batches) && (n == 0 || partitions < maxRequestPartitions) {
 		partitions += q.batches[n].partitions.Len()
@@ -92,7 +92,7 @@ func (s *Sender) dequeue(l lane) []markerBatch {
 	}
 	if n == 0 || s.closed {
 		if q.senders--; q.senders == 0 {
-			delete(s.queues, l)
+			delete(s.queues, k)
 		}
 		return nil
 	}
@@ -101,35 +101,35 @@ func (s *Sender) dequeue(l lane) []markerBatch {
 	return taken
 }
 
-// request sends batches to their broker. It gives up when one of their partitions moves.
-func (s *Sender) request(l lane, batches []markerBatch) (*kmsg.WriteTxnMarkersResponse, error) {
+// request sends batches to their broker. It is canceled when one of their partitions moves.
+func (s *Sender) request(k queueKey, batches []markerBatch) (*kmsg.WriteTxnMarkersResponse, error) {
 	req := newRequest(batches)
 	if s.opts.BrokerEpoch != nil {
-		s.stamp(l, req)
+		s.stamp(k, req)
 	}
-	ctx, cancel := context.WithTimeout(s.ctx, l.wait()+responseGrace)
+	ctx, cancel := context.WithTimeout(s.ctx, k.wait()+responseGrace)
 	defer cancel()
 	ctx, stop := coordinator.While(ctx, s.opts.Changed, func() bool {
 		return !slices.ContainsFunc(batches, s.moved)
 	})
 	defer stop()
-	resp, err := s.opts.Remote(ctx, l.broker, req)
+	resp, err := s.opts.Remote(ctx, k.broker, req)
 	if err == nil {
 		return resp, nil
 	}
 	s.mu.Lock()
-	s.unanswered[l.broker]++
+	s.unanswered[k.broker]++
 	s.mu.Unlock()
 	return nil, cmp.Or(ctx.Err(), err)
 }
 
-// stamp adds what the receiver needs to recognize a late request, or one for another topic.
-func (s *Sender) stamp(l lane, req *kmsg.WriteTxnMarkersRequest) {
+// stamp adds the fields by which the receiver detects a late request or a recreated topic.
+func (s *Sender) stamp(k queueKey, req *kmsg.WriteTxnMarkersRequest) {
 	stamp := protocol.MarkerStamp{
-		Node: s.opts.NodeID, BrokerEpoch: s.opts.BrokerEpoch(), Wait: l.wait(),
+		Node: s.opts.NodeID, BrokerEpoch: s.opts.BrokerEpoch(), Wait: k.wait(),
 	}
 	s.mu.Lock()
-	stamp.Generation = s.unanswered[l.broker]
+	stamp.Generation = s.unanswered[k.broker]
 	s.mu.Unlock()
 	stamp.Put(req)
 	for _, m := range req.Markers {

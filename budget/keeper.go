@@ -25,7 +25,7 @@ const (
 	idleInterval = time.Minute
 	// retryInterval is the age of a plan at which a refusal starts a pass.
 	retryInterval = time.Second
-	// logInterval is how long a stage must have been left before that is logged.
+	// logInterval is how long the stage must stay lower before the change is logged.
 	logInterval = time.Minute
 )
 
@@ -45,7 +45,7 @@ type Options struct {
 type Keeper struct {
 	opts    Options
 	metrics *metrics
-	// watch is false while no append before the next alarm needs admission.
+	// watch is false while appends may skip admission control, until the next alarm.
 	watch  atomic.Bool
 	state  atomic.Pointer[state]      // nil without a budget
 	shown  atomic.Pointer[writeTimes] // of the last report, which inspects more logs than a pass
@@ -65,9 +65,9 @@ type Keeper struct {
 
 // state is the immutable result of a pass.
 type state struct {
-	gates map[*partition.LogDir]*gate
-	times writeTimes
-	tight bool
+	admissions map[*partition.LogDir]*admission
+	times      writeTimes
+	tight      bool
 }
 
 type loggedStage struct {
@@ -116,8 +116,8 @@ func (k *Keeper) Tight() bool {
 	return s != nil && s.tight
 }
 
-// ring is the alarm of the log directories.
-func (k *Keeper) ring() {
+// onAlarm is the callback for LogDir.SetAlarm.
+func (k *Keeper) onAlarm() {
 	k.watch.Store(true)
 	k.wake()
 }
@@ -178,23 +178,24 @@ func (k *Keeper) pass() (next time.Duration) {
 		return busyInterval // the last allowance stays in force
 	}
 	k.failing = false
-	s := &state{gates: map[*partition.LogDir]*gate{}, times: writeTimes{}}
-	gates, plans, watch := make([]*gate, len(volumes)), make([]Plan, len(volumes)), false
+	s := &state{admissions: map[*partition.LogDir]*admission{}, times: writeTimes{}}
+	admissions := make([]*admission, len(volumes))
+	plans, watch := make([]Plan, len(volumes)), false
 	for i, v := range volumes {
-		pressed := v.Stage() >= Reclaiming
-		k.inspect(v, func(l *Log) bool { return pressed || l.Bytes >= v.Grain() }, nil, s.times)
+		reclaiming := v.Stage() >= Reclaiming
+		k.inspect(v, func(l *Log) bool { return reclaiming || l.Bytes >= v.Grain() }, nil, s.times)
 		plans[i] = Decide(&v.Disk)
-		g := newGate(v, &plans[i])
+		a := newAdmission(v, &plans[i])
 		for _, dir := range v.dirs {
-			s.gates[dir] = g
+			s.admissions[dir] = a
 			dir.LimitMerges(v.Grain())
 		}
-		if before := k.gateOf(v.dirs[0]); before == nil || before.spent() > 0 {
+		if before := k.admissionOf(v.dirs[0]); before == nil || before.spent() > 0 {
 			next = busyInterval
 		} else if next == 0 && (v.Used > v.Target() || v.Stage() >= Slowing) {
 			next = idleInterval
 		}
-		gates[i], watch = g, watch || g.Produce-g.step < g.SlowBelow
+		admissions[i], watch = a, watch || a.Produce-a.step < a.SlowBelow
 	}
 	for i := range plans {
 		s.tight = s.tight || plans[i].After.Stage() >= Slowing
@@ -202,14 +203,14 @@ func (k *Keeper) pass() (next time.Duration) {
 	k.state.Store(s)
 	k.watch.Store(watch || next != busyInterval)
 	for i, v := range volumes {
-		step := gates[i].step / int64(len(v.dirs))
+		step := admissions[i].step / int64(len(v.dirs))
 		if next != busyInterval {
 			step = 1
 		}
 		for j, dir := range v.dirs {
-			dir.SetAlarm(v.appended[j]+step, k.ring)
+			dir.SetAlarm(v.appended[j]+step, k.onAlarm)
 		}
-		k.logStage(v, &plans[i], gates[i].advice)
+		k.logStage(v, &plans[i], admissions[i].advice)
 	}
 	for i, v := range volumes {
 		if k.carryOut(cfg, v, &plans[i]) {
@@ -219,8 +220,8 @@ func (k *Keeper) pass() (next time.Duration) {
 	return next
 }
 
-// carryOut acts on a plan and reports whether it deleted anything. It gives up once the settings
-// are no longer cfg, so that a mistaken budget can be taken back.
+// carryOut executes a plan and reports whether it deleted anything. It stops when the settings
+// change, so that an operator can revert a mistaken budget.
 func (k *Keeper) carryOut(cfg *config.Broker, v *volume, p *Plan) (deleted bool) {
 	for _, l := range p.Roll {
 		_ = l.replica.Space().Roll(l.active().Base, v.Now) // the partition logs its errors
@@ -263,7 +264,7 @@ func (k *Keeper) delete(v *volume, victim Victim, expired bool) bool {
 	return deleted
 }
 
-// logStage logs a rise of the stage at once, and a fall once it has lasted.
+// logStage logs a higher stage immediately, and a lower one after logInterval.
 func (k *Keeper) logStage(v *volume, p *Plan, advice string) {
 	stage, last := p.After.Stage(), k.logged[v.dirs[0]]
 	if stage < last.stage && v.Now.Sub(last.seen) < logInterval {

@@ -21,7 +21,7 @@ const (
 	maxReserveBytes = 4 << 30
 	// grains is the number of segments that the budget is divided into, at least.
 	grains = 64
-	// A slowed connection may use up the allowance in slowHorizon.
+	// A throttled connection takes at least slowHorizon to use up the allowance.
 	slowHorizon = 10 * time.Second
 )
 
@@ -29,7 +29,7 @@ const (
 // within their timeouts.
 const MaxDelay = time.Second
 
-// A Stage is a degree of pressure. Its number is the value of the metric.
+// A Stage is a level of disk pressure. Its number is the value of the metric.
 type Stage int
 
 // The stages.
@@ -55,8 +55,8 @@ type Space struct {
 	LastingRoom int64
 }
 
-// Share returns the part of a budget for a disk of total bytes, on a node whose disks have all
-// bytes together. It never includes the reserve.
+// Share returns one disk's part of a budget. total is the size of that disk, and all the size of
+// all the node's disks. It never includes the reserve.
 func Share(b config.DiskBudget, total, all int64) int64 {
 	share := float64(total) * b.Percent / 100
 	if b.Bytes > 0 {
@@ -80,8 +80,8 @@ func (s Space) Target() int64 {
 	return percent(min(s.Budget, max(s.Budget/2, s.Room(), s.LastingRoom)), targetPercent)
 }
 
-// Grain returns the size at which segments are closed. It bounds what one deletion takes and what
-// one compaction needs.
+// Grain returns the size at which segments are closed. It bounds the size of one deletion and the
+// temporary space of one compaction.
 func (s Space) Grain() int64 { return max(1, s.Budget/grains) }
 
 // Stage returns the stage at the current usage.
@@ -112,7 +112,7 @@ type Allowance struct {
 
 // Delay returns how long a producer's connection pauses after a batch, when spent bytes have been
 // appended since the plan. ok is false if the batch is refused. The delay grows with the batch, so
-// a modest producer hardly notices it.
+// small producers are barely affected.
 func (a Allowance) Delay(spent, batch int64) (delay time.Duration, ok bool) {
 	left := a.Produce - spent
 	if left <= 0 || left >= a.SlowBelow {

@@ -15,7 +15,7 @@ import (
 )
 
 // settleTime is how long other files must hold their space before segments are deleted for them.
-// It outlasts temporary files, and file systems that free the space of a deletion late.
+// It covers temporary files, and file systems that free deleted space with a delay.
 const settleTime = time.Minute
 
 // A volume is one measurement of a disk.
@@ -26,8 +26,8 @@ type volume struct {
 	room     roomHistory
 }
 
-// A roomHistory follows a rise of a disk's room at once, and a fall after settleTime at the
-// earliest.
+// A roomHistory smooths a disk's room: an increase applies immediately, and a decrease only after
+// settleTime.
 type roomHistory struct {
 	lasting int64
 	since   time.Time // of the first measurement below lasting; zero if there is none
@@ -79,8 +79,8 @@ func (k *Keeper) measure(cfg *config.Broker, b config.DiskBudget) ([]*volume, er
 		}
 	}
 	for _, v := range volumes {
-		if g := k.gateOf(v.dirs[0]); g != nil {
-			v.room = g.room
+		if a := k.admissionOf(v.dirs[0]); a != nil {
+			v.room = a.room
 		}
 		v.room = v.room.with(v.Room(), now)
 		v.Budget, v.LastingRoom = Share(b, v.Total, all), v.room.lasting
@@ -125,9 +125,9 @@ func (k *Keeper) inspect(v *volume, want func(*Log) bool, cached, seen writeTime
 				written, ok = cached[key]
 			}
 			if !ok && deletable && s.Size > 0 {
-				// Timestamps of records are the producer's, so they do not tell how long a
-				// consumer has had to read them.
-				written = v.Now // it has just been removed, or cannot be judged
+				// Producers set record timestamps, so only the file's time shows how long consumers
+				// have had to read the records.
+				written = v.Now // if Stat fails, treat it as new
 				name := filepath.Join(f.Dir, log.FileName(s.Base, log.ExtLog))
 				if info, err := k.opts.FS.Stat(name); err == nil {
 					written, ok = info.ModTime(), true

@@ -57,7 +57,7 @@ func Kept(topic string, cfg *config.Topic) string {
 	return ""
 }
 
-// A Victim is a segment in the order of deletion.
+// A Victim is a segment that is a candidate for deletion.
 type Victim struct {
 	Segment
 	Log    *Log
@@ -66,7 +66,7 @@ type Victim struct {
 	Held   string // why it cannot be deleted yet, or ""
 
 	age   time.Time // the latest write up to this segment of its log
-	level int64     // the size of its topic when its turn comes
+	level int64     // the size of its topic just before it is deleted
 }
 
 // A Plan is what to do about a disk, in the order of its fields.
@@ -85,11 +85,11 @@ type Plan struct {
 // Decide plans for a disk. It does not modify d.
 func Decide(d *Disk) Plan {
 	var p Plan
-	pressed, freed, expired := d.Stage() >= Reclaiming, int64(0), int64(0)
+	reclaiming, freed, expired := d.Stage() >= Reclaiming, int64(0), int64(0)
 	for _, l := range d.Logs {
 		for i, s := range l.Segments[:l.Expired] {
 			expired += s.Bytes
-			if pressed {
+			if reclaiming {
 				freed += s.Bytes
 				p.Expired = append(p.Expired,
 					Victim{Segment: s, Log: l, Active: i == len(l.Segments)-1, Due: true})
@@ -109,13 +109,13 @@ func Decide(d *Disk) Plan {
 		p.Next = append(p.Next, *v)
 	}
 	p.After = d.without(freed)
-	if pressed {
+	if reclaiming {
 		p.Compact = d.compactions(p.After)
 	}
-	p.Roll = d.rolls(&p, pressed)
+	p.Roll = d.rolls(&p, reclaiming)
 	limit := p.After.Limit()
 	p.Allowance = Allowance{
-		// Space counts as free only once it is.
+		// Planned deletions do not count as free disk space yet.
 		Produce:   min(limit-p.After.Used, d.Free-d.reserve()),
 		SlowBelow: limit - percent(limit, slowPercent),
 		Copy:      d.Free - d.reserve()/2,
@@ -123,8 +123,8 @@ func Decide(d *Disk) Plan {
 	return p
 }
 
-// victims returns all deletable segments in the order in which the largest topic always loses its
-// oldest one. Within a topic, the segments that are held come last.
+// victims returns all deletable segments in deletion order: each is the oldest segment of the topic
+// that is then largest. Within a topic, held segments come last.
 func (d *Disk) victims() []*Victim {
 	var all []*Victim
 	sizes := map[string]int64{}
@@ -141,7 +141,7 @@ func (d *Disk) victims() []*Victim {
 			if s.Written.After(v.age) {
 				v.age = s.Written
 			}
-			v.Held = d.hold(&v)
+			v.Held = d.holdReason(&v)
 			sizes[l.Topic] += s.Bytes
 			all = append(all, new(v))
 		}
@@ -160,8 +160,8 @@ func (d *Disk) victims() []*Victim {
 	return all
 }
 
-// hold returns why a segment cannot be deleted yet. What holds it also holds the later ones.
-func (d *Disk) hold(v *Victim) string {
+// holdReason returns why a segment and its successors cannot be deleted yet, or "".
+func (d *Disk) holdReason(v *Victim) string {
 	switch l := v.Log; {
 	case v.Next > l.LastStable && l.LastStable < l.HighWatermark:
 		return report.HeldTransaction
@@ -196,13 +196,13 @@ func (d *Disk) compactions(after Space) (logs []*Log) {
 	return logs
 }
 
-// rolls returns the logs whose active segment has reached the grain or is in the plan's way.
-func (d *Disk) rolls(p *Plan, pressed bool) (logs []*Log) {
+// rolls returns the logs whose active segment has reached the grain or must be closed for the plan.
+func (d *Disk) rolls(p *Plan, reclaiming bool) (logs []*Log) {
 	needed := map[*Log]bool{}
 	for _, v := range slices.Concat(p.Expired, p.Next) {
 		// A segment must be closed some time before it is due, to reach the minimum age. Waiting
 		// until it is half of its log bounds the number of small segments.
-		if v.Active && pressed && (v.Due && v.Held == "" || 2*v.Bytes >= v.Log.Bytes) {
+		if v.Active && reclaiming && (v.Due && v.Held == "" || 2*v.Bytes >= v.Log.Bytes) {
 			needed[v.Log] = true
 		}
 	}

@@ -112,7 +112,7 @@ func TestShareOfADisk(t *testing.T) {
 	}
 }
 
-func TestRoomFallsOnlyOnceItHasLasted(t *testing.T) {
+func TestRoomDecreasesOnlyAfterSettleTime(t *testing.T) {
 	var h roomHistory
 	for _, step := range [][3]int64{ // second, room, lasting
 		{0, 100, 100}, {1000, 10, 100}, {1030, 100, 100}, {1070, 20, 100}, {1100, 50, 100},

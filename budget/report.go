@@ -14,8 +14,8 @@ import (
 // maxListed bounds the topics and the segments of one disk in a report.
 const maxListed = 1000
 
-// Report returns the use of the disks and the plan for them. If preview is not empty, it stands in
-// for log.disk.budget. Report changes nothing.
+// Report returns the use of the disks and the plan for them. If preview is not empty, it replaces
+// log.disk.budget. Report changes nothing.
 func (k *Keeper) Report(preview string) (report.DiskUsage, error) {
 	cfg := k.opts.Config()
 	r := report.DiskUsage{

@@ -11,8 +11,8 @@ import (
 	"oncelog/protocol/report"
 )
 
-// A gate admits the appends to one disk until the next pass. It is immutable.
-type gate struct {
+// An admission is the state of admission control for one disk until the next pass. It is immutable.
+type admission struct {
 	Allowance
 	dirs     []*partition.LogDir
 	appended int64 // to dirs, before the measurement
@@ -22,36 +22,36 @@ type gate struct {
 	advice   string
 }
 
-func newGate(v *volume, p *Plan) *gate {
-	g := &gate{
+func newAdmission(v *volume, p *Plan) *admission {
+	a := &admission{
 		Allowance: p.Allowance, dirs: v.dirs, measured: v.Now, room: v.room,
 		step: min(v.Budget, max(v.Limit(), v.reserve())) / grains / 2, advice: advise(&v.Disk, p),
 	}
 	for _, n := range v.appended {
-		g.appended += n
+		a.appended += n
 	}
-	return g
+	return a
 }
 
 // spent returns the bytes appended since the measurement.
-func (g *gate) spent() int64 {
-	n := -g.appended
-	for _, dir := range g.dirs {
+func (a *admission) spent() int64 {
+	n := -a.appended
+	for _, dir := range a.dirs {
 		n += dir.Appended()
 	}
 	return n
 }
 
-func (k *Keeper) gateOf(dir *partition.LogDir) *gate {
+func (k *Keeper) admissionOf(dir *partition.LogDir) *admission {
 	if s := k.state.Load(); s != nil {
-		return s.gates[dir]
+		return s.admissions[dir]
 	}
 	return nil
 }
 
 // Admit decides on a producer's batch. It returns how long the connection should pause, or an error
-// with a message for the client. KAFKA_STORAGE_ERROR is what a full disk gives: clients retry it
-// until their delivery timeout, and it ends neither a transaction nor a sequence.
+// with a message for the client. The code is KAFKA_STORAGE_ERROR, as for a full disk: clients retry
+// until their delivery timeout, and keep their transaction and sequence numbers.
 func (k *Keeper) Admit(p *partition.Partition, bytes int) (time.Duration, error) {
 	if !k.watch.Load() {
 		return 0, nil
@@ -59,26 +59,27 @@ func (k *Keeper) Admit(p *partition.Partition, bytes int) (time.Duration, error)
 	return k.admit(p, bytes)
 }
 
-// gateFor returns the gate of a replica that is about to grow, and starts a pass if it is stale.
-// The alarm is not enough: if others have filled an idle disk, the append fails.
-func (k *Keeper) gateFor(p *partition.Partition) *gate {
-	g := k.gateOf(p.Space().Dir())
-	if g != nil && time.Since(g.measured) > busyInterval {
+// admissionFor returns the admission for an append to p, and starts a pass if it is stale. The
+// alarm does not cover this: it needs a successful append, and other files may have filled the
+// disk.
+func (k *Keeper) admissionFor(p *partition.Partition) *admission {
+	a := k.admissionOf(p.Space().Dir())
+	if a != nil && time.Since(a.measured) > busyInterval {
 		k.wake()
 	}
-	return g
+	return a
 }
 
 func (k *Keeper) admit(p *partition.Partition, bytes int) (time.Duration, error) {
-	g := k.gateFor(p)
-	if g == nil {
+	a := k.admissionFor(p)
+	if a == nil {
 		return 0, nil
 	}
-	spent := g.spent()
-	if p.Space().Config().DeadLetterQueue && spent < g.Copy {
-		return 0, nil // a share group gives up a letter that is refused
+	spent := a.spent()
+	if p.Space().Config().DeadLetterQueue && spent < a.Copy {
+		return 0, nil // a share group drops a dead-letter record that is refused
 	}
-	delay, ok := g.Delay(spent, int64(bytes))
+	delay, ok := a.Delay(spent, int64(bytes))
 	if ok {
 		if delay > 0 {
 			k.metrics.throttled.Add(delay.Seconds())
@@ -86,34 +87,35 @@ func (k *Keeper) admit(p *partition.Partition, bytes int) (time.Duration, error)
 		return delay, nil
 	}
 	k.metrics.refused.Inc()
-	return 0, k.refusal(g)
+	return 0, k.refusal(a)
 }
 
-// AdmitCopy returns an error if a follower must stop copying. Its leader does not know this node's
-// disk, and a pause costs a replica in sync. So it goes on beyond the budget, into the reserve.
+// AdmitCopy returns an error if a follower must stop copying. A follower may exceed the budget and
+// use part of the reserve, because its leader does not throttle for this disk, and a paused
+// follower drops out of the ISR.
 func (k *Keeper) AdmitCopy(p *partition.Partition, bytes int) error {
 	if !k.watch.Load() || cluster.IsInternal(p.Topic()) {
 		return nil
 	}
-	g := k.gateFor(p)
-	if g == nil || g.spent()+int64(bytes) <= g.Copy {
+	a := k.admissionFor(p)
+	if a == nil || a.spent()+int64(bytes) <= a.Copy {
 		return nil
 	}
 	k.metrics.paused.Inc()
-	return k.refusal(g)
+	return k.refusal(a)
 }
 
-func (k *Keeper) refusal(g *gate) error {
-	if time.Since(g.measured) >= retryInterval {
+func (k *Keeper) refusal(a *admission) error {
+	if time.Since(a.measured) >= retryInterval {
 		k.wake()
 	}
 	return &partition.RecordErrors{Err: kerr.KafkaStorageError, Message: fmt.Sprintf(
 		"Node %d has reached its disk budget; writes resume once there is room. %s "+
-			"See `oncelog disk`.", k.opts.NodeID, g.advice)}
+			"See `oncelog disk`.", k.opts.NodeID, a.advice)}
 }
 
-// advise returns why a plan frees too little, and what to do. Any producer may read it, so it
-// names no topic.
+// advise explains why a plan frees too little space, and how to fix that. Any producer may read it,
+// so it names no topic.
 func advise(v *Disk, p *Plan) string {
 	held := map[string]int64{}
 	var due int64

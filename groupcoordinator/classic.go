@@ -353,8 +353,8 @@ func (g *classic) store(out *coordinator.Output, assignment func(*member) []byte
 
 func currentAssignment(mem *member) []byte { return mem.assignment }
 
-// recover rebuilds the soft state of a group from its record. A group with members becomes
-// Stable, and each member gets a full session timeout.
+// recover rebuilds the soft state of a group from its record. A group with members becomes Stable,
+// and each member gets a full session timeout.
 func (g *classic) recover(now time.Time, out *coordinator.Output) {
 	s := g.stored
 	*g = classic{

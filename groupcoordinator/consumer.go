@@ -23,7 +23,7 @@ const (
 //
 // Invariant: a member receives a partition only while no other member holds it.
 type consumerGroup struct {
-	roster[consumerDetails, consumerCurrent, assignor.Target]
+	memberSet[consumerDetails, consumerCurrent, assignor.Target]
 
 	// Hard state.
 	resolved map[string]resolvedRegex // by expression
@@ -39,7 +39,7 @@ type consumerGroup struct {
 	lookups map[string]*regexLookup // by expression
 }
 
-type consumerMember = rosterMember[consumerDetails, consumerCurrent]
+type consumerMember = modernMember[consumerDetails, consumerCurrent]
 
 // consumerDetails is what a member reports about itself.
 type consumerDetails struct {
@@ -79,7 +79,7 @@ func newConsumerGroup(t *groupTable, id string) *consumerGroup {
 		names: counts[string]{}, regexes: counts[string]{}, assignors: counts[string]{},
 		holders: counts[partitionID]{}, classicProtocols: counts[string]{},
 	}
-	g.roster = newRoster(t, id, &consumerTypes, g)
+	g.memberSet = newMemberSet(t, id, &consumerTypes, g)
 	return g
 }
 
@@ -125,8 +125,8 @@ func topicsOf(names, regexes counts[string], resolved map[string]resolvedRegex) 
 }
 
 // subscriptionRecords returns the records that follow those of changed members, whose details are
-// before and after. They delete the expressions that nobody uses any more. They raise the group
-// epoch if bump is set.
+// before and after. They delete the expressions that are no longer used. They raise the group epoch
+// if bump is set.
 func (g *consumerGroup) subscriptionRecords(
 	v View, before, after []*consumerDetails, bump bool,
 ) (records []coordinator.KeyValue) {
@@ -244,7 +244,7 @@ func (g *consumerGroup) checkCommit(from committer) (commitFence, *kerr.Error) {
 }
 
 func (g *consumerGroup) checkFetch(memberID string, epoch int32) *kerr.Error {
-	err := g.roster.checkFetch(memberID, epoch)
+	err := g.memberSet.checkFetch(memberID, epoch)
 	if err == kerr.StaleMemberEpoch && g.members[memberID].details.classic() {
 		return kerr.IllegalGeneration
 	}

@@ -40,7 +40,7 @@ func (h ConsumerHeartbeat) Check(assignors []string) *kmsg.ConsumerGroupHeartbea
 	}
 	if regex := stringOrEmpty(h.SubscribedTopicRegex); regex != "" && h.MemberEpoch >= joinEpoch {
 		if _, err := config.CompilePattern(regex); err != nil {
-			// Kafka names the fault without quoting its place.
+			// Kafka's message names the error but does not quote the expression.
 			fault := strings.TrimPrefix(err.Error(), "invalid regular expression: ")
 			fault, _, _ = strings.Cut(fault, `: "`)
 			return consumerError(refuse(kerr.InvalidRegularExpression,
@@ -231,7 +231,7 @@ func (g *consumerGroup) leave(
 	})
 }
 
-// consumerUpdate is a heartbeat or a classic join on its way through the group.
+// consumerUpdate is a heartbeat or a classic join in progress.
 type consumerUpdate struct {
 	to         coordinator.Token
 	view       View

@@ -15,7 +15,7 @@ type holdings map[[16]byte][]holding
 // holding is a partition with the member epoch at which its holder received it (KIP-1251).
 type holding struct{ partition, epoch int32 }
 
-// ownedPartitions is what a member reports to be consuming. It is nil if the member did not say.
+// ownedPartitions is what a member reports to be consuming. It is nil if the request omits it.
 type ownedPartitions = []kmsg.ConsumerGroupHeartbeatRequestTopic
 
 func (h *holdings) put(id [16]byte, partitions []holding) {
@@ -85,7 +85,7 @@ func heldSince(a assignor.Assignment, epoch int32) (h holdings) {
 type consumerProgress = progress[consumerCurrent]
 
 // reconcile returns the member's next step towards its target, and whether that changes anything.
-// A member first gives up what it must, at its old epoch. It then advances to the target epoch, and
+// A member first revokes partitions, at its old epoch. It then advances to the target epoch, and
 // receives each new partition once the previous holder has released it.
 func (g *consumerGroup) reconcile(
 	v View, mem *consumerMember, owned ownedPartitions, resubscribed bool,

@@ -14,7 +14,7 @@ const (
 	keyConsumerRegex      = 16
 )
 
-var consumerTypes = rosterTypes{
+var consumerTypes = recordTypes{
 	kind: kindConsumer, epoch: 3, member: 5, targetEpoch: 6, target: 7, current: 8,
 	stable: consumerStable,
 }
@@ -24,7 +24,7 @@ var consumerTypes = rosterTypes{
 const unknownEpoch = -1
 
 func (g *consumerGroup) replay(keyType int16, name string, r *flex.Reader) {
-	g.roster.replay(keyType, name, r)
+	g.memberSet.replay(keyType, name, r)
 	switch {
 	case keyType == keyConsumerRegex && r == nil:
 		delete(g.resolved, name)

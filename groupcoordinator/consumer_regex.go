@@ -46,7 +46,7 @@ func (g *consumerGroup) lookUpRegex(
 		return func(_ *Machine, now time.Time) coordinator.Output {
 			if current, _ := findModern[*consumerGroup](g.groups, g.id); current != g ||
 				g.lookups[regex] != lookup {
-				return coordinator.Output{} // nobody uses the expression any more
+				return coordinator.Output{} // the expression is no longer used
 			}
 			lookup.running, lookup.ended = false, g.env.timers.clock.Millis(now)
 			if err != nil {

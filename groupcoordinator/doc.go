@@ -44,7 +44,7 @@
 // # Consumer, share and streams groups
 //
 // The broker assigns for these groups. Their members, epochs and assignments are hard state, in a
-// roster; only their timers are soft. An operation is a chain of appends, each of which leaves a
+// memberSet; only their timers are soft. An operation is a chain of appends, each of which leaves a
 // valid state. A heartbeat that changes nothing appends nothing, and its cost does not depend on
 // the size of the group. Work that may take long runs on a [Background] and returns as an
 // operation.
@@ -60,4 +60,15 @@
 // A Machine has no goroutines or locks and never reads the system clock; its shard serializes all
 // calls. It never modifies a reply after returning it. A JoinGroup or SyncGroup that must wait is
 // parked: the member stores the caller's token, and a later operation or timer replies to it.
+//
+// # Source files
+//
+// Start with submit.go and state.go. A Machine finds a request's group in its groupTable and passes
+// the request on. Groups share only an env: settings, timers and metrics.
+//
+//	classic*.go                           the classic protocol
+//	modern.go, memberset*.go              the common part of the other protocols
+//	consumer*.go, share*.go, streams*.go  those protocols
+//	offsets*.go                           commits, fetches, deletion and expiry
+//	view.go, admin.go, records.go         cluster metadata, admin requests, record formats
 package groupcoordinator

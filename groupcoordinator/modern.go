@@ -141,8 +141,8 @@ func findModern[G modernGroup](groups groupMap, id string) (found G, ok bool) {
 }
 
 // claimID checks that a join may create a group of kind k, which does not exist yet. It returns the
-// records that must precede the group's first ones. An empty classic group gives way, except to a
-// share group, and its offsets stay.
+// records that must precede the group's first ones. A consumer or streams group replaces an empty
+// classic group and keeps its offsets.
 func (m *Machine) claimID(now time.Time, id string, k kind) ([]coordinator.KeyValue, *refusal) {
 	switch g := m.groups[id]; {
 	case g == nil && !m.hasRoom(id):

@@ -76,7 +76,7 @@ func (s *sweeper) expire(g *group, now time.Time, room *int, out *coordinator.Ou
 			lost[p] = c.offset
 		}
 		if len(lost) > 0 {
-			s.expired = appendBounded(s.expired, maxExpired, g.lose(now, topic, lost))
+			s.expired = appendBounded(s.expired, maxExpired, g.recordExpiry(now, topic, lost))
 		}
 	}
 	return all

@@ -31,7 +31,7 @@ func (g *groupBase) note(
 	})
 }
 
-func (g *roster[D, C, T]) note(now time.Time, change report.Change, mem *rosterMember[D, C]) {
+func (g *memberSet[D, C, T]) note(now time.Time, change report.Change, mem *modernMember[D, C]) {
 	c, _ := g.hooks.profile(mem)
 	g.groups[g.id].note(now, change, mem.id, Client{c.ClientID, c.Host}, "")
 }
@@ -52,8 +52,8 @@ type expiredOffsets struct {
 	report.ExpiredOffset
 }
 
-// lose returns the memory of offsets that are about to be deleted.
-func (g *group) lose(now time.Time, topic string, lost map[int32]int64) expiredOffsets {
+// recordExpiry returns the history entry for offsets that are about to be deleted.
+func (g *group) recordExpiry(now time.Time, topic string, lost map[int32]int64) expiredOffsets {
 	if len(lost) > maxExpiredPartitions {
 		lost = nil
 	}
@@ -151,7 +151,7 @@ func (g *classic) report(r *report.Group) {
 // timeouts are those of a member, in milliseconds.
 type timeouts struct{ session, rebalance int32 }
 
-func (g *roster[D, C, T]) report(r *report.Group) {
+func (g *memberSet[D, C, T]) report(r *report.Group) {
 	for _, mem := range g.sortedMembers() {
 		row, limits := g.hooks.profile(mem)
 		row.ID, row.InstanceID = mem.id, stringOrEmpty(mem.instanceID)
@@ -197,7 +197,7 @@ func (g *streamsGroup) profile(mem *streamsMember) (report.GroupMember, timeouts
 
 // report lists the source topics as the subscription of the first member.
 func (g *streamsGroup) report(r *report.Group) {
-	g.roster.report(r)
+	g.memberSet.report(r)
 	t := g.topology
 	if t == nil || t.Err != nil || g.empty() {
 		return

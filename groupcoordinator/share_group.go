@@ -14,7 +14,7 @@ import (
 )
 
 // shareTypes holds the key types of a share group's membership.
-var shareTypes = rosterTypes{
+var shareTypes = recordTypes{
 	kind: kindShare, member: 10, epoch: 11, targetEpoch: 12, target: 13, current: 14,
 }
 
@@ -25,7 +25,7 @@ const keyShareTopics = 15
 // at once. It has no offsets: the share coordinators hold the state of its partitions, and the
 // group only records which partitions have state.
 type shareGroup struct {
-	roster[shareDetails, assignor.Assignment, assignor.Assignment]
+	memberSet[shareDetails, assignor.Assignment, assignor.Assignment]
 
 	// Hard state.
 	subscribers counts[string] // by topic name
@@ -43,7 +43,7 @@ type shareGroup struct {
 	waiting    []coordinator.Step // operations to repeat when it ends
 }
 
-type shareMember = rosterMember[shareDetails, assignor.Assignment]
+type shareMember = modernMember[shareDetails, assignor.Assignment]
 
 // shareDetails is what a member of a share group reports about itself.
 type shareDetails struct {
@@ -54,7 +54,7 @@ type shareDetails struct {
 
 func newShareGroup(t *groupTable, id string) *shareGroup {
 	g := &shareGroup{subscribers: counts[string]{}, complete: -1}
-	g.roster = newRoster(t, id, &shareTypes, g)
+	g.memberSet = newMemberSet(t, id, &shareTypes, g)
 	return g
 }
 
@@ -65,7 +65,7 @@ func (g *shareGroup) replay(keyType int16, name string, r *flex.Reader) {
 	case shareTypes.member:
 		g.complete = -1
 	}
-	g.roster.replay(keyType, name, r)
+	g.memberSet.replay(keyType, name, r)
 }
 
 func (g *shareGroup) recover(now time.Time) {

@@ -45,8 +45,8 @@ func shareRefusal(why *refusal) *kmsg.ShareGroupHeartbeatResponse {
 	return &kmsg.ShareGroupHeartbeatResponse{ErrorCode: why.code.Code, ErrorMessage: &why.message}
 }
 
-// shareBeat is a heartbeat in progress.
-type shareBeat struct {
+// shareHeartbeat is a heartbeat in progress.
+type shareHeartbeat struct {
 	*kmsg.ShareGroupHeartbeatRequest
 	to     coordinator.Token
 	view   View
@@ -60,7 +60,7 @@ type shareBeat struct {
 func (m *Machine) shareGroupHeartbeat(
 	now time.Time, to coordinator.Token, c Client, r *kmsg.ShareGroupHeartbeatRequest,
 ) coordinator.Output {
-	b := &shareBeat{ShareGroupHeartbeatRequest: r, to: to, view: m.view()}
+	b := &shareHeartbeat{ShareGroupHeartbeatRequest: r, to: to, view: m.view()}
 	b.config = &b.view.Config(r.GroupID).Share
 	g, mem, why := m.shareSender(now, b)
 	switch {
@@ -80,14 +80,16 @@ func (m *Machine) shareGroupHeartbeat(
 		}
 		m.timers.start(&mem.session, now, int64(b.config.SessionTimeoutMs))
 		return writeAllThen(now, to, g.assign(now, b), func(now time.Time) coordinator.Output {
-			return g.answer(now, b, mem)
+			return g.respond(now, b, mem)
 		})
 	})
 }
 
 // shareSender returns the group and the member of a heartbeat. The member is nil if it is new, and
 // a new group is not part of the machine yet.
-func (m *Machine) shareSender(now time.Time, b *shareBeat) (*shareGroup, *shareMember, *refusal) {
+func (m *Machine) shareSender(
+	now time.Time, b *shareHeartbeat,
+) (*shareGroup, *shareMember, *refusal) {
 	g, ok := findModern[*shareGroup](m.groups, b.GroupID)
 	switch {
 	case !ok && b.MemberEpoch == joinEpoch:
@@ -118,7 +120,7 @@ func (m *Machine) shareSender(now time.Time, b *shareBeat) (*shareGroup, *shareM
 // memberRecords returns the records that store what has changed about the sender, and that raise
 // the group epoch if the target is out of date. mem is nil for a new member.
 func (g *shareGroup) memberRecords(
-	b *shareBeat, c Client, mem *shareMember,
+	b *shareHeartbeat, c Client, mem *shareMember,
 ) (records []coordinator.KeyValue) {
 	var old shareDetails
 	if mem != nil {
@@ -170,7 +172,7 @@ func (g *shareGroup) missesPartitions(v View) bool {
 }
 
 // assign returns the records of a new target, if one is due.
-func (g *shareGroup) assign(now time.Time, b *shareBeat) []coordinator.KeyValue {
+func (g *shareGroup) assign(now time.Time, b *shareHeartbeat) []coordinator.KeyValue {
 	if !g.targetDue(now, b.config.AssignmentIntervalMs) {
 		return nil
 	}
@@ -204,8 +206,10 @@ func (g *shareGroup) assign(now time.Time, b *shareBeat) []coordinator.KeyValue 
 	return g.targetRecords(now, members, assignor.Simple(in), sameAssignment)
 }
 
-// answer moves the sender to its target and replies. It then asks for the state that is missing.
-func (g *shareGroup) answer(now time.Time, b *shareBeat, mem *shareMember) coordinator.Output {
+// respond moves the sender to its target and replies. It then initializes missing state.
+func (g *shareGroup) respond(
+	now time.Time, b *shareHeartbeat, mem *shareMember,
+) coordinator.Output {
 	p := mem.progress
 	if p.epoch != g.targetEpoch {
 		p.epoch, p.previousEpoch = g.targetEpoch, p.epoch

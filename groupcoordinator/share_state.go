@@ -78,8 +78,8 @@ func (g *shareGroup) initializeMissing(
 
 // changeState records the intent of c and starts it. The group must not be busy.
 //
-// Each round that initializes has a state epoch of its own, also after a failure or a new
-// coordinator. The share coordinators therefore reject the late requests of earlier rounds.
+// Each round that initializes uses a new state epoch, even after a failure or a failover. The share
+// coordinators reject lower epochs, so a late request cannot erase acknowledgements.
 func (g *shareGroup) changeState(now time.Time, c *stateChange) coordinator.Output {
 	t := g.topics.clone()
 	for _, id := range c.drop {
@@ -103,16 +103,16 @@ func (g *shareGroup) changeState(now time.Time, c *stateChange) coordinator.Outp
 		if g.busy = true; len(c.starts) > 0 {
 			g.stateEpoch = g.epoch
 		}
-		var doomed []Topic
+		var deleted []Topic
 		for _, id := range sortedTopicIDs(t.deleting) {
 			topic, _ := g.env.view().TopicByID(id)
-			doomed = append(doomed, Topic{ID: id, Partitions: topic.Partitions})
+			deleted = append(deleted, Topic{ID: id, Partitions: topic.Partitions})
 		}
 		persister, group, epoch := g.env.persister, g.id, g.epoch
 		run := func(ctx context.Context) func(*Machine, time.Time) coordinator.Output {
 			ctx, cancel := context.WithTimeout(ctx, c.timeout)
 			defer cancel()
-			c.delete(ctx, persister, group, doomed)
+			c.delete(ctx, persister, group, deleted)
 			c.initialize(ctx, persister, group, epoch)
 			return func(*Machine, time.Time) coordinator.Output { return g.endChange(c) }
 		}
@@ -133,7 +133,7 @@ func (c *stateChange) delete(ctx context.Context, p SharePersister, group string
 		return p.Delete(ctx, k)
 	})
 	for i, k := range keys {
-		if !errors.Is(errs[i], kerr.UnknownTopicOrPartition) { // else it went with its topic
+		if !errors.Is(errs[i], kerr.UnknownTopicOrPartition) { // else it was deleted with its topic
 			c.deleted[k.TopicID] = cmp.Or(c.deleted[k.TopicID], errs[i])
 		}
 	}

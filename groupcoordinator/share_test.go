@@ -201,8 +201,8 @@ func formatShareReply(reply any) (text string) {
 	case *kmsg.AlterShareGroupOffsetsResponse:
 		text = formatShareError(r.ErrorCode, r.ErrorMessage)
 		for _, t := range r.Topics {
-			text += fmt.Sprintf(" %s/%d=%d", t.Topic, t.Partitions[0].Partition,
-				t.Partitions[0].ErrorCode)
+			text += fmt.Sprintf(" %s/%d=%s", t.Topic, t.Partitions[0].Partition,
+				errorName(t.Partitions[0].ErrorCode))
 		}
 	case *kmsg.DeleteShareGroupOffsetsResponse:
 		text = formatShareError(r.ErrorCode, r.ErrorMessage)
@@ -231,7 +231,7 @@ func kafkaShareRecords(tb testing.TB) (records []coordinator.Record) {
 }
 
 // Each value is replayed, and then encoded again from the group's state.
-func TestShareRecordsAreKafkas(t *testing.T) {
+func TestShareRecordsMatchKafka(t *testing.T) {
 	m, types := newHarness(t).m, map[int16]bool{}
 	for i, r := range kafkaShareRecords(t) {
 		if err := m.Replay(int64(i), r); err != nil {

@@ -15,7 +15,7 @@ import (
 // streamsGroup is the group of a Kafka Streams application (KIP-1071). Its members share one
 // topology and are assigned its tasks.
 type streamsGroup struct {
-	roster[streamsDetails, streamsTasks, taskSet]
+	memberSet[streamsDetails, streamsTasks, taskSet]
 
 	// Hard state.
 	basis    streamsBasis
@@ -33,7 +33,7 @@ type streamsGroup struct {
 	shutdownBy    string // the member that asked the application to stop, or ""
 }
 
-type streamsMember = rosterMember[streamsDetails, streamsTasks]
+type streamsMember = modernMember[streamsDetails, streamsTasks]
 
 // streamsBasis is what a group epoch was decided on, apart from the members and the metadata hash.
 type streamsBasis struct {
@@ -64,7 +64,7 @@ type streamsNotes struct {
 // streamsPlan is the plan of a topology for the topics with the given hash.
 type streamsPlan struct {
 	*streamstopology.Plan
-	refused *streamstopology.Plan // the plan proper, while Plan says that there is no room for it
+	refused *streamstopology.Plan // the real plan, while Plan reports the task limit
 	of      *streamstopology.Topology
 	hash    int64
 	version int64 // of the last view that matched hash
@@ -77,13 +77,13 @@ func newStreamsGroup(t *groupTable, id string) *streamsGroup {
 		holders: counts[taskHolder]{},
 		notes:   map[string]*streamsNotes{},
 	}
-	g.roster = newRoster(t, id, &streamsTypes, g)
+	g.memberSet = newMemberSet(t, id, &streamsTypes, g)
 	g.env.timers.onExpiry(&g.delay, func(now time.Time) coordinator.Output {
 		g.env.timers.Stop(&g.delay) // after a failed append, the next heartbeat assigns
 		if g.empty() || g.epoch <= g.targetEpoch {
 			return done(now)
 		}
-		if g.plan.Plan != nil { // a description may have replaced it
+		if g.plan.Plan != nil { // a describe request may have replaced it
 			g.admitPlan()
 			g.count(g.plan.Total)
 		}
@@ -100,7 +100,7 @@ func (g *streamsGroup) replay(keyType int16, memberID string, r *flex.Reader) {
 	case keyType == keyStreamsTopology:
 		g.topology = streamstopology.Read(r)
 	default:
-		g.roster.replay(keyType, memberID, r)
+		g.memberSet.replay(keyType, memberID, r)
 	}
 	if keyType == streamsTypes.member && r == nil {
 		if delete(g.notes, memberID); g.empty() {
@@ -154,7 +154,7 @@ func (g *streamsGroup) awaitRevocation(now time.Time, mem *streamsMember) {
 	}
 }
 
-func (g *streamsGroup) timers() []*timer { return append(g.roster.timers(), &g.delay) }
+func (g *streamsGroup) timers() []*timer { return append(g.memberSet.timers(), &g.delay) }
 
 func (g *streamsGroup) evict(now time.Time, mem *streamsMember) coordinator.Output {
 	return writeThen(now, coordinator.Token{}, g.removalRecords(mem), done)
@@ -181,7 +181,7 @@ func (g *streamsGroup) stateName() string {
 	if !g.empty() && (g.topology == nil || g.topology.Epoch != g.basis.validated) {
 		return "NotReady"
 	}
-	return g.roster.stateName()
+	return g.memberSet.stateName()
 }
 
 func (g *streamsGroup) subscribedTo(topic string) bool {

@@ -10,8 +10,8 @@ import (
 // call it. A loaded group counts from its first heartbeat.
 func CountTasks(m *Machine) int64 { return m.tasks.Load() }
 
-// admitPlan gives g.plan a problem while the broker has no room for its tasks. A plan that the
-// group already runs on always stays, also after a load.
+// admitPlan sets the Problem of g.plan while its tasks exceed the broker's limit. A plan that is
+// already in use is always admitted, even after a load.
 func (g *streamsGroup) admitPlan() {
 	p := &g.plan
 	if p.refused != nil {

@@ -10,7 +10,7 @@ import (
 	"oncelog/internal/flex"
 )
 
-var streamsTypes = rosterTypes{
+var streamsTypes = recordTypes{
 	kind:  kindStreams,
 	epoch: 17, member: 19, targetEpoch: 20, target: 21, current: 22,
 	stable: streamsStable,

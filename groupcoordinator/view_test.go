@@ -124,7 +124,7 @@ func describeModernRecord(t int16, r coordinator.Record) string {
 }
 
 // The expected hash is from a record that Kafka 4.4.0 wrote.
-func TestMetadataHashIsKafkas(t *testing.T) {
+func TestMetadataHashMatchesKafka(t *testing.T) {
 	const name = "ct-ed9f30-1"
 	id := [16]byte(unhex("f2f9e1ef823643fd80d571e5f2d448ce"))
 	v := fakeView{topics: map[string]Topic{name: {id, name, 4}}}

@@ -12,7 +12,7 @@ type TopicID = [16]byte
 // result has no empty lists, and may be nil for a member that gets nothing.
 type Assignment map[TopicID][]int32
 
-// A Topic is what an assignor knows of a topic.
+// A Topic is the metadata of a topic.
 type Topic struct {
 	ID         TopicID
 	Name       string
@@ -25,17 +25,17 @@ type Member struct {
 	InstanceID *string
 	Topics     []TopicID // the subscribed topics that exist, each once, in any order
 	Target               // the current one; it may name what no longer exists
-	Arrival    int       // higher for a member that the coordinator has learnt of later
+	Arrival    int       // higher for a member that joined later
 }
 
 // A Group is the input of Range, Uniform and Simple.
 type Group struct {
 	Members []Member          // sorted by ID
 	Topics  map[TopicID]Topic // at least the subscribed topics
-	// Homogeneous says that all members subscribe to the same topics. Only the first member's
+	// Homogeneous reports whether all members subscribe to the same topics. Only the first member's
 	// Topics are read then.
 	Homogeneous bool
-	// Assignable lists the partitions that Simple may hand out: those with share state.
+	// Assignable lists the partitions that Simple may assign: those with share state.
 	Assignable Assignment
 
 	// The rest, like Member.Arrival, only breaks ties as Kafka does.
@@ -51,15 +51,15 @@ type Sender struct {
 	Names []string // the subscribed topics as the request lists them, if it does
 }
 
-// A plan is the assignment of one topic in the making. Members are known by their rank, which is
+// A plan is the unfinished assignment of one topic. Members are identified by their rank, which is
 // their position in the order in which the assignor visits them.
 type plan struct {
 	Topic
 	subscribers []int32 // ranks, ascending; shared between the plans of a homogeneous group
-	owners      []int32 // ranks by partition, or nobody
+	owners      []int32 // ranks by partition, or noOwner
 }
 
-const nobody = -1
+const noOwner = -1
 
 // plans returns a plan without owners for each subscribed topic. order has the indexes of the
 // members by rank.
@@ -88,7 +88,7 @@ func (g Group) plans(order []int32) []plan {
 
 func (g Group) plan(id TopicID, subscribers []int32) plan {
 	p := plan{Topic: g.Topics[id], subscribers: subscribers}
-	p.ID, p.owners = id, slices.Repeat([]int32{nobody}, int(p.Partitions))
+	p.ID, p.owners = id, slices.Repeat([]int32{noOwner}, int(p.Partitions))
 	return p
 }
 
@@ -99,7 +99,7 @@ func (p *plan) ownedBy(partition, rank int32) bool {
 
 // claim makes a member the owner of a partition if that exists and has none.
 func (p *plan) claim(partition, rank int32) bool {
-	if !p.ownedBy(partition, nobody) {
+	if !p.ownedBy(partition, noOwner) {
 		return false
 	}
 	p.owners[partition] = rank
@@ -142,9 +142,8 @@ func (p *plan) lists(scratch []int32, f func(rank int32, partitions []int32)) {
 	}
 }
 
-// settle gives each member whose assignment stays the same its old one, and each other member
-// lists of its own. Else a member that keeps its target would keep alive the array of a whole
-// topic, and a group one such array for each member.
+// settle reuses the old assignment of each unchanged member, and copies the lists of the others.
+// Otherwise each member's target could pin the backing array of a whole topic.
 func (g Group) settle(result []Assignment) []Assignment {
 	for i, a := range result {
 		if old := g.Members[i].Assignment; maps.EqualFunc(a, old, slices.Equal) {

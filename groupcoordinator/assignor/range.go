@@ -3,9 +3,9 @@ package assignor
 import "slices"
 
 // Range gives each subscriber of a topic a run of consecutive partitions; the first subscribers get
-// one more where the division leaves a rest. Static members come first, by instance ID, then the
-// others by member ID. So members with equal subscriptions get the same numbers of topics of equal
-// size. The current assignment plays no part.
+// one more where the division leaves a remainder. Static members come first, by instance ID, then
+// the others by member ID. So members with equal subscriptions get the same numbers of topics of
+// equal size. The current assignment is ignored.
 func Range(g Group) []Target {
 	order := count(len(g.Members))
 	slices.SortStableFunc(order, func(i, j int32) int {

@@ -85,7 +85,7 @@ func share(g Group, order []int32, plans []plan, result []Assignment) {
 // places appends the places in the pool of those partitions that have one.
 func (p *plan) places(places, partitions []int32) []int32 {
 	for _, partition := range partitions {
-		if partition >= 0 && partition < p.Partitions && p.owners[partition] != nobody {
+		if partition >= 0 && partition < p.Partitions && p.owners[partition] != noOwner {
 			places = append(places, p.owners[partition])
 		}
 	}
@@ -98,7 +98,7 @@ func (p *pool) quota(i int) int {
 	return ceilDiv((i+1)*total, len(p.held)) - ceilDiv(i*total, len(p.held))
 }
 
-// keep leaves subscriber i those of its partitions that fit its quota and are not yet full.
+// keep lets subscriber i keep the partitions that fit its quota and still need members.
 func (p *pool) keep(i int, places []int32) {
 	quota, kept := p.quota(i), places[:0]
 	for _, place := range places {
@@ -110,7 +110,7 @@ func (p *pool) keep(i int, places []int32) {
 	p.held[i] = kept
 }
 
-// deal hands the partitions that lack members to the members below their quota, in turn. A
+// deal assigns the partitions that lack members round-robin to the members below their quota. A
 // partition stays short of members only if all of those have it already.
 func (p *pool) deal() {
 	var queue []int

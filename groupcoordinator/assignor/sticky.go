@@ -32,27 +32,27 @@ type Subtopology struct {
 // A TaskAssignment is the target of a member of a streams group.
 type TaskAssignment struct{ Active, Standby Tasks }
 
-// Sticky gives each task to one member, and each stateful task to standbys more, all in different
-// processes, as far as there are processes. Up to its quota a member keeps its tasks or gets those
-// whose state it has. The rest goes to the least loaded processes. Ties go to the lower ID.
+// Sticky assigns each task to one member, and each stateful task to up to standbys more, all in
+// different processes. Up to its quota, a member keeps its tasks or gets those whose state it has.
+// The rest go to the least loaded processes. Ties go to the lower ID.
 func Sticky(members []TaskMember, topology []Subtopology, standbys int) []TaskAssignment {
 	result := make([]TaskAssignment, len(members))
 	if len(members) == 0 {
 		return result
 	}
-	c := newCrew(members)
-	jobs := newJobs(c.workers, topology)
+	l := newTaskLoads(members)
+	jobs := newJobs(l.workers, topology)
 	var stateful []*job
 	for _, j := range jobs {
 		if j.stateful && standbys > 0 {
 			stateful = append(stateful, j)
 		}
 	}
-	c.active = newQuota(len(jobs), len(members))
-	c.total = newQuota(len(jobs)+standbys*len(stateful), len(members))
-	c.placeActive(jobs)
+	l.active = newQuota(len(jobs), len(members))
+	l.total = newQuota(len(jobs)+standbys*len(stateful), len(members))
+	l.placeActive(jobs)
 	slices.Reverse(stateful)
-	c.placeStandbys(stateful, standbys)
+	l.placeStandbys(stateful, standbys)
 	for _, j := range jobs {
 		result[j.workers[0].index].Active.add(j.Task)
 		for _, w := range j.workers[1:] {
@@ -78,7 +78,7 @@ type job struct {
 	workers  []*worker // the new active owner, then the standbys
 }
 
-// A claim says that a worker has state of a task.
+// A claim records that a worker has state for a task.
 type claim struct {
 	*worker
 	standby bool
@@ -140,7 +140,7 @@ func (j *job) runsIn(p *process) bool {
 }
 
 // claimant returns the worker with the best claim whose process lacks the task, or nil. A worse
-// claim wins if both the worker and its process have less to do.
+// claim wins if both the worker and its process have a lower load.
 func (j *job) claimant() (best *worker) {
 	for _, c := range j.claims {
 		if !j.runsIn(c.process) &&
@@ -166,45 +166,45 @@ func byPartition(jobs []*job, sign int32) []*job {
 	return sorted
 }
 
-func (c *crew) placeActive(jobs []*job) {
+func (l *taskLoads) placeActive(jobs []*job) {
 	sorted := byPartition(jobs, 1)
 	for _, j := range sorted {
-		if c.active.admits(j.previous) {
-			c.give(j, j.previous)
+		if l.active.admits(j.previous) {
+			l.assign(j, j.previous)
 		}
 	}
 	for _, j := range sorted {
 		if len(j.workers) > 0 {
 			continue
 		}
-		if w := j.claimant(); c.active.admits(w) {
-			c.give(j, w)
+		if w := j.claimant(); l.active.admits(w) {
+			l.assign(j, w)
 		}
 	}
 	for _, j := range jobs {
 		if len(j.workers) == 0 {
-			c.give(j, c.idlest(j))
+			l.assign(j, l.leastLoaded(j))
 		}
 	}
 }
 
-func (c *crew) placeStandbys(jobs []*job, standbys int) {
-	copies := min(1+standbys, len(c.processes))
+func (l *taskLoads) placeStandbys(jobs []*job, standbys int) {
+	copies := min(1+standbys, len(l.processes))
 	for _, j := range byPartition(jobs, -1) {
 		for len(j.workers) < copies {
 			w := j.previous
-			if !c.total.admits(w) || j.runsIn(w.process) {
+			if !l.total.admits(w) || j.runsIn(w.process) {
 				w = j.claimant()
 			}
-			if !c.total.admits(w) {
+			if !l.total.admits(w) {
 				break
 			}
-			c.give(j, w)
+			l.assign(j, w)
 		}
 	}
 	for _, j := range jobs {
 		for len(j.workers) < copies {
-			c.give(j, c.idlest(j))
+			l.assign(j, l.leastLoaded(j))
 		}
 	}
 }

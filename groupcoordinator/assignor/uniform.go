@@ -44,7 +44,7 @@ func balanceEqual(g Group, order []int32, plans []plan) []Target {
 	}
 	for i := range plans {
 		for partition, owner := range plans[i].owners {
-			if owner == nobody {
+			if owner == noOwner {
 				give(&plans[i], int32(partition))
 			}
 		}

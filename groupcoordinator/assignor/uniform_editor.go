@@ -4,8 +4,8 @@ import "slices"
 
 // An editor moves partitions between members. Kafka does that in a HashMap of HashSets for each
 // member, and its record lists them as Java walks those. The next assignment loads the record into
-// new tables and gives up the partitions that come last. So the editor tracks what decides a walk:
-// the size of each table, which never shrinks, and the order of insertion.
+// new tables and gives up the partitions that come last. So the editor tracks what determines the
+// iteration order: the size of each table, which never shrinks, and the order of insertion.
 type editor struct {
 	Group
 	order  []int32 // indexes of the members, by rank
@@ -36,7 +36,7 @@ func newEditor(g Group, order []int32, plans []plan) *editor {
 	return e
 }
 
-// keep makes a member the owner of what it may keep of its target, and returns how much that is.
+// keep assigns a member the part of its target that it may keep, and returns the size of that part.
 func (e *editor) keep(rank int32) (kept int) {
 	all := 0
 	for id, partitions := range e.Members[e.order[rank]].Assignment {
@@ -86,7 +86,7 @@ func (e *editor) draft(rank int32) *draft {
 
 // move gives a partition to a member, and takes it from its owner if it has one.
 func (e *editor) move(p *plan, partition, to int32) {
-	if from := p.owners[partition]; from != nobody {
+	if from := p.owners[partition]; from != noOwner {
 		d := e.draft(from)
 		s := d.sets[p]
 		if s.size--; s.size == 0 {
@@ -109,8 +109,8 @@ func (e *editor) move(p *plan, partition, to int32) {
 	p.owners[partition] = to
 }
 
-// finish returns the targets, and spoils the plans. A member with the same partitions as before
-// gets no new record, so it keeps the old order.
+// finish returns the targets, and invalidates the plans. A member with the same partitions as
+// before gets no new record, so it keeps the old order.
 func (e *editor) finish() []Target {
 	targets := make([]Target, len(e.order))
 	for rank, m := range e.order {
@@ -131,7 +131,7 @@ func (d *draft) list(rank int32) (listed []TopicPartitions) {
 		partitions := make([]int32, 0, s.size)
 		for _, partition := range slices.Backward(s.inserted) { // the last insertion counts
 			if s.plan.ownedBy(partition, rank) {
-				partitions, s.plan.owners[partition] = append(partitions, partition), nobody
+				partitions, s.plan.owners[partition] = append(partitions, partition), noOwner
 			}
 		}
 		if len(partitions) > 0 {

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// maxRounds is how often balanceMixed goes through the topics at most.
+// maxRounds limits the passes of balanceMixed over the topics.
 const maxRounds = 16
 
 // balanceMixed is Uniform for differing subscriptions. Members keep what they still subscribe to,
@@ -18,7 +18,7 @@ func balanceMixed(g Group, order []int32, plans []plan) []Target {
 			cmp.Compare(len(b.owners)*len(a.subscribers), len(a.owners)*len(b.subscribers)),
 			cmp.Compare(len(a.subscribers), len(b.subscribers)), compareIDs(a.ID, b.ID))
 	})
-	s := scale{editor: newEditor(g, order, plans), load: make([]int32, len(order)),
+	s := balancer{editor: newEditor(g, order, plans), load: make([]int32, len(order)),
 		spare: make([][]int32, len(order)), scratch: make([]int32, len(order))}
 	for rank := range order {
 		s.load[rank] = int32(s.keep(int32(rank)))
@@ -42,11 +42,11 @@ func balanceMixed(g Group, order []int32, plans []plan) []Target {
 	return s.finish()
 }
 
-// A scale weighs the subscribers of one topic at a time. They stand in a row, lightest first. The
-// light end takes partitions in sweeps from left to right, the heavy end gives them in sweeps from
-// right to left. After a sweep an end has come one level nearer to the middle, and the members at
-// that level join it.
-type scale struct {
+// A balancer evens out the subscribers of one topic at a time. It sorts them by ascending load. The
+// light end of that row receives partitions in sweeps from left to right, and the heavy end
+// releases them in sweeps from right to left. Each sweep moves an end's load by one towards the
+// middle, and the members with that load join the end.
+type balancer struct {
 	*editor
 	load    []int32   // partitions of all topics, by rank
 	spare   [][]int32 // the partitions of the topic that a member can still give, by rank
@@ -60,7 +60,7 @@ type scale struct {
 	giver                int     // row[heavyStart:giver] is the rest of the heavy end's sweep
 }
 
-func (s *scale) lineUp(p *plan) {
+func (s *balancer) sortByLoad(p *plan) {
 	s.keys, s.row = s.keys[:0], s.row[:0]
 	for _, rank := range p.subscribers {
 		s.keys = append(s.keys, uint64(s.load[rank])<<32|uint64(rank))
@@ -75,7 +75,7 @@ func (s *scale) lineUp(p *plan) {
 }
 
 // lightest returns the member that takes the next partition.
-func (s *scale) lightest() int32 {
+func (s *balancer) lightest() int32 {
 	if s.taker == s.lightEnd {
 		s.taker, s.low = 0, s.low+1
 		for s.lightEnd < len(s.row) && s.load[s.row[s.lightEnd]] == s.low {
@@ -86,8 +86,8 @@ func (s *scale) lightest() int32 {
 	return s.row[s.taker-1]
 }
 
-// heaviest returns the member that gives the next partition, or nobody.
-func (s *scale) heaviest() int32 {
+// heaviest returns the member that gives the next partition, or noOwner.
+func (s *balancer) heaviest() int32 {
 	for s.heavyEnd > 0 {
 		if s.giver == s.heavyStart {
 			s.giver, s.high = s.heavyEnd, s.high-1
@@ -106,17 +106,17 @@ func (s *scale) heaviest() int32 {
 		s.heavyEnd--
 		s.row[s.giver], s.row[s.heavyEnd] = s.row[s.heavyEnd], rank
 	}
-	return nobody
+	return noOwner
 }
 
 // fill gives the partitions without owner to the lightest subscribers.
-func (s *scale) fill(p *plan) {
-	if !slices.Contains(p.owners, nobody) {
+func (s *balancer) fill(p *plan) {
+	if !slices.Contains(p.owners, noOwner) {
 		return
 	}
-	s.lineUp(p)
+	s.sortByLoad(p)
 	for partition, owner := range p.owners {
-		if owner == nobody {
+		if owner == noOwner {
 			rank := s.lightest()
 			s.move(p, int32(partition), rank)
 			s.load[rank]++
@@ -125,8 +125,8 @@ func (s *scale) fill(p *plan) {
 }
 
 // level moves partitions from heavy to light subscribers, the highest numbers first, while that
-// brings them nearer to each other. It reports whether it moved any.
-func (s *scale) level(p *plan) (moved bool) {
+// reduces their difference. It reports whether it moved any.
+func (s *balancer) level(p *plan) (moved bool) {
 	least, most := s.load[p.subscribers[0]], int32(0)
 	for _, rank := range p.subscribers {
 		least, most = min(least, s.load[rank]), max(most, s.load[rank])
@@ -135,11 +135,11 @@ func (s *scale) level(p *plan) (moved bool) {
 	if most-least <= 1 {
 		return false
 	}
-	s.lineUp(p)
+	s.sortByLoad(p)
 	p.lists(s.scratch, func(rank int32, partitions []int32) { s.spare[rank] = partitions })
 	for {
 		from := s.heaviest()
-		if from == nobody {
+		if from == noOwner {
 			return moved
 		}
 		to := s.lightest()

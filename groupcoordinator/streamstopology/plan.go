@@ -42,8 +42,8 @@ type Plan struct {
 	Partitions map[string]int32
 }
 
-// Plan works out the tasks and the internal topics. existing returns the partition count of a
-// topic, or 0 if there is no such topic. t.Err must be nil.
+// Plan computes the tasks and the internal topics. existing returns the partition count of a topic,
+// or 0 if there is no such topic. t.Err must be nil.
 func (t *Topology) Plan(existing func(topic string) int32) *Plan {
 	p := planner{Topology: t, existing: existing}
 	if problem := p.checkSources(); problem != nil {

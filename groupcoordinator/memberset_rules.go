@@ -6,10 +6,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-func (g *roster[D, C, T]) empty() bool { return len(g.members) == 0 }
+func (g *memberSet[D, C, T]) empty() bool { return len(g.members) == 0 }
 
 // stateName returns Empty, Assigning, Reconciling or Stable.
-func (g *roster[D, C, T]) stateName() string {
+func (g *memberSet[D, C, T]) stateName() string {
 	switch {
 	case g.empty():
 		return "Empty"
@@ -24,7 +24,7 @@ func (g *roster[D, C, T]) stateName() string {
 	return "Stable"
 }
 
-func (g *roster[D, C, T]) timers() []*timer {
+func (g *memberSet[D, C, T]) timers() []*timer {
 	all := make([]*timer, 0, 2*len(g.members))
 	for _, mem := range g.sortedMembers() {
 		all = append(all, &mem.session, &mem.rebalance)
@@ -33,8 +33,8 @@ func (g *roster[D, C, T]) timers() []*timer {
 }
 
 // sortedMembers returns the members, sorted by id.
-func (g *roster[D, C, T]) sortedMembers() []*rosterMember[D, C] {
-	all := make([]*rosterMember[D, C], len(g.members))
+func (g *memberSet[D, C, T]) sortedMembers() []*modernMember[D, C] {
+	all := make([]*modernMember[D, C], len(g.members))
 	for i, id := range sortedKeys(g.members) {
 		all[i] = g.members[id]
 	}
@@ -43,7 +43,7 @@ func (g *roster[D, C, T]) sortedMembers() []*rosterMember[D, C] {
 
 // hashStale reports whether the metadata hash of the group's topics differs from the stored one. It
 // calls topics, for their sorted names, only if the metadata has changed since the last call.
-func (g *roster[D, C, T]) hashStale(v View, topics func() []string) bool {
+func (g *memberSet[D, C, T]) hashStale(v View, topics func() []string) bool {
 	if g.checked != v.Version() && g.env.hashes.metadataHash(v, topics()) == g.hash {
 		g.checked = v.Version()
 	}
@@ -52,13 +52,15 @@ func (g *roster[D, C, T]) hashStale(v View, topics func() []string) bool {
 
 // targetDue reports whether the target is out of date and the assignment interval has passed. A
 // timestamp in the future does not delay it.
-func (g *roster[D, C, T]) targetDue(now time.Time, intervalMillis int32) bool {
+func (g *memberSet[D, C, T]) targetDue(now time.Time, intervalMillis int32) bool {
 	age := millis(now) - g.targetTime
 	return g.epoch > g.targetEpoch && (age < 0 || age >= int64(intervalMillis))
 }
 
 // identify returns the member that sent a request with a member epoch other than joinEpoch.
-func (g *roster[D, C, T]) identify(id string, instanceID *string) (*rosterMember[D, C], *refusal) {
+func (g *memberSet[D, C, T]) identify(
+	id string, instanceID *string,
+) (*modernMember[D, C], *refusal) {
 	if instanceID == nil {
 		if mem := g.members[id]; mem != nil {
 			return mem, nil
@@ -79,9 +81,9 @@ func (g *roster[D, C, T]) identify(id string, instanceID *string) (*rosterMember
 
 // admit checks a heartbeat with joinEpoch. It returns the sender if that is a member, which rejoins
 // in place. Otherwise it returns the static member that the sender replaces, or neither.
-func (g *roster[D, C, T]) admit(
+func (g *memberSet[D, C, T]) admit(
 	id string, instanceID *string, maxSize int32,
-) (known, replaced *rosterMember[D, C], _ *refusal) {
+) (known, replaced *modernMember[D, C], _ *refusal) {
 	known = g.members[id]
 	if instanceID != nil {
 		replaced = g.instances[*instanceID]
@@ -99,15 +101,15 @@ func (g *roster[D, C, T]) admit(
 	return nil, replaced, nil
 }
 
-func (g *roster[D, C, T]) full(maxSize int32) *refusal {
+func (g *memberSet[D, C, T]) full(maxSize int32) *refusal {
 	return refuse(kerr.GroupMaxSizeReached,
 		"The %v group has reached its maximum capacity of %d members.", g.types.kind, maxSize)
 }
 
 // checkEpoch checks the epoch of a heartbeat that neither joins nor leaves. The previous epoch
 // passes if the member missed a response: withinAssignment must report that it owns nothing else.
-func (g *roster[D, C, T]) checkEpoch(
-	mem *rosterMember[D, C], epoch int32, withinAssignment func() bool,
+func (g *memberSet[D, C, T]) checkEpoch(
+	mem *modernMember[D, C], epoch int32, withinAssignment func() bool,
 ) *refusal {
 	relation := "smaller"
 	switch {
@@ -123,7 +125,7 @@ func (g *roster[D, C, T]) checkEpoch(
 
 // checkCommitter checks the sender of a commit. It returns the member if the commit has an older
 // epoch: it then passes only for partitions that the member has held since that epoch (KIP-1251).
-func (g *roster[D, C, T]) checkCommitter(from committer) (*rosterMember[D, C], *kerr.Error) {
+func (g *memberSet[D, C, T]) checkCommitter(from committer) (*modernMember[D, C], *kerr.Error) {
 	switch mem := g.members[from.memberID]; {
 	case from.generation < 0 && g.empty():
 		return nil, nil
@@ -139,7 +141,7 @@ func (g *roster[D, C, T]) checkCommitter(from committer) (*rosterMember[D, C], *
 	return nil, nil
 }
 
-func (g *roster[D, C, T]) checkFetch(memberID string, epoch int32) *kerr.Error {
+func (g *memberSet[D, C, T]) checkFetch(memberID string, epoch int32) *kerr.Error {
 	switch mem := g.members[memberID]; {
 	case mem == nil:
 		return kerr.UnknownMemberID

@@ -18,45 +18,45 @@ const (
 // initialEpoch is the epoch of a group, and of its empty target, before their first records.
 const initialEpoch = 1
 
-// roster is what consumer, share and streams groups have in common: members with epochs, a target
+// memberSet is the common part of consumer, share and streams groups: members with epochs, a target
 // assignment, and the five types of records that store them. A group embeds it. D is what a member
 // reports about itself, C its current assignment, and T its target. Their values are immutable, and
 // their zero values are valid.
 //
 // The group epoch rises when the target is out of date. The target epoch is the group epoch for
 // which the target was computed. A member's epoch is the target epoch that it has advanced to.
-type roster[D, C, T any] struct {
+type memberSet[D, C, T any] struct {
 	env    *env
 	groups groupMap // to look up this id after a replay, which may replace the group
 	id     string
-	types  *rosterTypes
-	hooks  rosterHooks[D, C, T]
+	types  *recordTypes
+	hooks  memberHooks[D, C, T]
 
 	// Hard state.
 	epoch       int32
 	hash        int64 // of the topics that the group used at epoch
 	targetEpoch int32
 	targetTime  int64 // Unix milliseconds at which the target was computed, or 0
-	members     map[string]*rosterMember[D, C]
-	instances   map[string]*rosterMember[D, C] // static members, by instance id
+	members     map[string]*modernMember[D, C]
+	instances   map[string]*modernMember[D, C] // static members, by instance id
 	targets     map[string]T                   // by member id
 
 	// Soft state.
 	checked int64 // version of the last view that hash is known to match, or -1
-	// The number of members that have come, and the most there were before the last one came or
-	// went. Kafka's assignors break ties by this history.
+	// The number of members that have ever joined, and the peak size before the last join or leave.
+	// Kafka's assignors break ties by this history.
 	arrivals, peak int
 }
 
-// rosterTypes holds the key types of a kind's records.
-type rosterTypes struct {
+// recordTypes holds the key types of a kind's records.
+type recordTypes struct {
 	kind                                        kind
 	epoch, member, targetEpoch, target, current int16
 	stable                                      int8 // the member state that means reconciled
 }
 
-// rosterHooks is what a roster needs from the group that embeds it.
-type rosterHooks[D, C, T any] interface {
+// memberHooks is implemented by the group that embeds a memberSet.
+type memberHooks[D, C, T any] interface {
 	// readEpoch reads the group's record after the epoch, and returns the metadata hash.
 	readEpoch(r *flex.Reader) (hash int64)
 	// These read and write whole values, including the tagged fields. That of a current assignment
@@ -71,16 +71,16 @@ type rosterHooks[D, C, T any] interface {
 	// index adds mem to the group's indexes if delta is 1, and removes it if delta is -1. Replay
 	// calls it around every change of a member. Indexes must be counts: in a compacted log, two
 	// members can hold the same partition for a while.
-	index(mem *rosterMember[D, C], delta int)
+	index(mem *modernMember[D, C], delta int)
 	// profile returns the client, subscription and timeouts of mem. It sets Owes if the rebalance
 	// timer does not stand for a revocation.
-	profile(mem *rosterMember[D, C]) (report.GroupMember, timeouts)
+	profile(mem *modernMember[D, C]) (report.GroupMember, timeouts)
 	// evict removes a member whose timer has expired.
-	evict(now time.Time, mem *rosterMember[D, C]) coordinator.Output
+	evict(now time.Time, mem *modernMember[D, C]) coordinator.Output
 }
 
-// rosterMember is one member of a roster. Replay updates it in place.
-type rosterMember[D, C any] struct {
+// modernMember is one member of a memberSet. Replay updates it in place.
+type modernMember[D, C any] struct {
 	// Hard state.
 	id         string
 	instanceID *string // nil for a dynamic member
@@ -100,20 +100,20 @@ type progress[C any] struct {
 	current              C
 }
 
-func newRoster[D, C, T any](
-	t *groupTable, id string, types *rosterTypes, hooks rosterHooks[D, C, T],
-) roster[D, C, T] {
-	return roster[D, C, T]{
+func newMemberSet[D, C, T any](
+	t *groupTable, id string, types *recordTypes, hooks memberHooks[D, C, T],
+) memberSet[D, C, T] {
+	return memberSet[D, C, T]{
 		env: t.env, groups: t.groups, id: id, types: types, hooks: hooks,
 		epoch: initialEpoch, targetEpoch: initialEpoch, checked: -1,
-		members:   map[string]*rosterMember[D, C]{},
-		instances: map[string]*rosterMember[D, C]{},
+		members:   map[string]*modernMember[D, C]{},
+		instances: map[string]*modernMember[D, C]{},
 		targets:   map[string]T{},
 	}
 }
 
-// replay implements modernGroup for the roster's types of records, and ignores others.
-func (g *roster[D, C, T]) replay(keyType int16, memberID string, r *flex.Reader) {
+// replay implements modernGroup for the record types in g.types, and ignores others.
+func (g *memberSet[D, C, T]) replay(keyType int16, memberID string, r *flex.Reader) {
 	switch keyType {
 	case g.types.epoch:
 		g.epoch = r.Int32()
@@ -137,7 +137,7 @@ func (g *roster[D, C, T]) replay(keyType int16, memberID string, r *flex.Reader)
 	}
 }
 
-func (g *roster[D, C, T]) replayMember(id string, r *flex.Reader) {
+func (g *memberSet[D, C, T]) replayMember(id string, r *flex.Reader) {
 	if r != nil {
 		mem := g.unindexed(id)
 		mem.instanceID, mem.details = g.hooks.readDetails(r)
@@ -151,7 +151,7 @@ func (g *roster[D, C, T]) replayMember(id string, r *flex.Reader) {
 	}
 }
 
-func (g *roster[D, C, T]) replayProgress(id string, r *flex.Reader) {
+func (g *memberSet[D, C, T]) replayProgress(id string, r *flex.Reader) {
 	p := g.noProgress()
 	if r != nil {
 		p.epoch, p.previousEpoch, p.state = r.Int32(), r.Int32(), int8(r.Byte())
@@ -165,16 +165,16 @@ func (g *roster[D, C, T]) replayProgress(id string, r *flex.Reader) {
 }
 
 // noProgress returns the progress of a member without a current assignment record.
-func (g *roster[D, C, T]) noProgress() progress[C] {
+func (g *memberSet[D, C, T]) noProgress() progress[C] {
 	return progress[C]{previousEpoch: -1, state: g.types.stable}
 }
 
 // unindexed returns a member that is removed from the indexes. It creates the member if necessary.
-func (g *roster[D, C, T]) unindexed(id string) *rosterMember[D, C] {
+func (g *memberSet[D, C, T]) unindexed(id string) *modernMember[D, C] {
 	mem := g.members[id]
 	if mem == nil {
 		g.arrivals, g.peak = g.arrivals+1, max(g.peak, len(g.members))
-		mem = &rosterMember[D, C]{id: id, progress: g.noProgress(), arrival: g.arrivals}
+		mem = &modernMember[D, C]{id: id, progress: g.noProgress(), arrival: g.arrivals}
 		evict := func(why report.Change) coordinator.Step {
 			return func(now time.Time) coordinator.Output {
 				g.env.log.Debug("removing a member that timed out", "group", g.id, "member", id)
@@ -194,7 +194,7 @@ func (g *roster[D, C, T]) unindexed(id string) *rosterMember[D, C] {
 	return mem
 }
 
-func (g *roster[D, C, T]) reindex(mem *rosterMember[D, C]) {
+func (g *memberSet[D, C, T]) reindex(mem *modernMember[D, C]) {
 	g.hooks.index(mem, 1)
 	if mem.instanceID != nil {
 		g.instances[*mem.instanceID] = mem
@@ -217,13 +217,13 @@ func writeInt64Tag(w *flex.Writer, v int64) {
 	w.Tag(0, v != 0, func() { w.Int64(v) })
 }
 
-func (g *roster[D, C, T]) memberRecord(id string, instanceID *string, d D) coordinator.KeyValue {
+func (g *memberSet[D, C, T]) memberRecord(id string, instanceID *string, d D) coordinator.KeyValue {
 	return modernRecord(g.types.member, g.id, id, func(w *flex.Writer) {
 		g.hooks.writeDetails(w, instanceID, d)
 	})
 }
 
-func (g *roster[D, C, T]) progressRecord(id string, p progress[C]) coordinator.KeyValue {
+func (g *memberSet[D, C, T]) progressRecord(id string, p progress[C]) coordinator.KeyValue {
 	return modernRecord(g.types.current, g.id, id, func(w *flex.Writer) {
 		w.Int32(p.epoch)
 		w.Int32(p.previousEpoch)
@@ -232,13 +232,13 @@ func (g *roster[D, C, T]) progressRecord(id string, p progress[C]) coordinator.K
 	})
 }
 
-func (g *roster[D, C, T]) targetRecord(id string, target T) coordinator.KeyValue {
+func (g *memberSet[D, C, T]) targetRecord(id string, target T) coordinator.KeyValue {
 	return modernRecord(g.types.target, g.id, id, func(w *flex.Writer) {
 		g.hooks.writeTarget(w, target)
 	})
 }
 
-func (g *roster[D, C, T]) targetEpochRecord(epoch int32, timeMillis int64) coordinator.KeyValue {
+func (g *memberSet[D, C, T]) targetEpochRecord(epoch int32, timeMillis int64) coordinator.KeyValue {
 	return modernRecord(g.types.targetEpoch, g.id, "", func(w *flex.Writer) {
 		w.Int32(epoch)
 		writeInt64Tag(w, timeMillis)
@@ -246,13 +246,13 @@ func (g *roster[D, C, T]) targetEpochRecord(epoch int32, timeMillis int64) coord
 }
 
 // tombstone returns the tombstone of a key of the group. name is ignored unless the type has one.
-func (g *roster[D, C, T]) tombstone(keyType int16, name string) coordinator.KeyValue {
+func (g *memberSet[D, C, T]) tombstone(keyType int16, name string) coordinator.KeyValue {
 	return modernRecord(keyType, g.id, name, nil)
 }
 
 // memberTombstones returns the records that remove a member. The same batch must raise the group
 // epoch, unless another member takes over.
-func (g *roster[D, C, T]) memberTombstones(id string) []coordinator.KeyValue {
+func (g *memberSet[D, C, T]) memberTombstones(id string) []coordinator.KeyValue {
 	return []coordinator.KeyValue{
 		g.tombstone(g.types.current, id),
 		g.tombstone(g.types.target, id),
@@ -262,8 +262,8 @@ func (g *roster[D, C, T]) memberTombstones(id string) []coordinator.KeyValue {
 
 // replacementRecords returns the records with which a new member id takes over the details, target
 // and assignment of a static member. The group epoch stays.
-func (g *roster[D, C, T]) replacementRecords(
-	old *rosterMember[D, C], id string,
+func (g *memberSet[D, C, T]) replacementRecords(
+	old *modernMember[D, C], id string,
 ) []coordinator.KeyValue {
 	return append(g.memberTombstones(old.id),
 		g.memberRecord(id, old.instanceID, old.details),
@@ -274,8 +274,8 @@ func (g *roster[D, C, T]) replacementRecords(
 // targetRecords returns the records of a new target for the current group epoch. targets is
 // parallel to members. The records may be split into batches: until the last one, the target epoch
 // is behind, so the next heartbeat computes the target again.
-func (g *roster[D, C, T]) targetRecords(
-	now time.Time, members []*rosterMember[D, C], targets []T, equal func(a, b T) bool,
+func (g *memberSet[D, C, T]) targetRecords(
+	now time.Time, members []*modernMember[D, C], targets []T, equal func(a, b T) bool,
 ) []coordinator.KeyValue {
 	var records []coordinator.KeyValue
 	for i, mem := range members {

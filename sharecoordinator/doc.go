@@ -19,7 +19,7 @@
 //
 // A write appends an update with only its own batches, and every so often a snapshot instead. The
 // topic is not compacted. The machine prunes it below the oldest snapshot that is still needed, and
-// repeats the snapshots of keys that hold the pruning back.
+// rewrites the snapshots of idle keys, which would otherwise prevent that.
 //
 // # Invariants
 //
@@ -32,4 +32,10 @@
 //   - No result comes from a deposed coordinator: a write confirms the leadership by committing,
 //     and every other result waits for [PersisterOptions.Confirm].
 //   - A machine without recent writes has no timer.
+//
+// # Source files
+//
+// Start with operations.go and machine.go. state.go merges states, and maintenance.go snapshots and
+// prunes. persister.go, local.go and remote.go are the client. each.go starts the only goroutines,
+// up to 16 per call.
 package sharecoordinator

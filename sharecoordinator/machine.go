@@ -89,7 +89,7 @@ func (m *Machine) Replay(offset int64, r coordinator.Record) error {
 	return nil
 }
 
-// appending returns an Output that appends one record, and schedules the upkeep that follows.
+// appending returns an Output that appends one record, and schedules snapshots and pruning.
 func (m *Machine) appending(now time.Time, r coordinator.KeyValue) coordinator.Output {
 	m.schedule(now)
 	return coordinator.Output{Batch: coordinator.Batch{Records: []coordinator.KeyValue{r}}}

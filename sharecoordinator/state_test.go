@@ -109,7 +109,7 @@ func kafkaRecords(tb testing.TB) (records []coordinator.Record) {
 	return records
 }
 
-func TestRecordsAreKafkas(t *testing.T) {
+func TestRecordsMatchKafka(t *testing.T) {
 	m := New(Options{})
 	for i, r := range kafkaRecords(t) {
 		kind, key, _ := decodeKey(r.Key)

@@ -66,17 +66,17 @@ var (
 		"Renewing acquisition locks is not enabled for the group."}
 )
 
-// A tally counts records by acknowledgement type.
-type tally [ackRenew + 1]int64
+// ackCounts holds the number of records by acknowledgement type.
+type ackCounts [ackRenew + 1]int64
 
 // needsWrite reports whether any of the acknowledgements takes effect only with the next write.
-func (t tally) needsWrite() bool { return t != tally{ackRenew: t[ackRenew]} }
+func (t ackCounts) needsWrite() bool { return t != ackCounts{ackRenew: t[ackRenew]} }
 
 // acknowledge applies all of acks, which must be well formed, or none. Offsets below the start are
-// passed over, so that a retry of a successful request succeeds too.
+// skipped, so that a retry of a successful request succeeds too.
 func (m *machine) acknowledge(
 	member string, acks []Acknowledgement, l *Limits, now time.Time,
-) (t tally, err error) {
+) (t ackCounts, err error) {
 	runs := make([]run, 0, 8)
 	for _, a := range acks {
 		if a.Last < m.start {
@@ -116,7 +116,7 @@ func (m *machine) acknowledge(
 		case ackRelease:
 			s.next = l.released(s.count)
 		case ackReject:
-			s.next, s.rejected = l.givenUp(), l.DeadLetters
+			s.next, s.rejected = l.undeliverable(), l.DeadLetters
 		}
 		s.write = m.writes + 1
 		m.note(s, s.next)

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// A Demand is what one fetch asks of a share partition.
+// A Demand holds the limits of one fetch from a share partition.
 type Demand struct {
 	MaxRecords int64
 	// BatchSize is the number of records after which a new range begins, at the next log batch.
@@ -109,9 +109,9 @@ func (m *machine) skip(batches []logBatch) {
 
 // chooseAvailable returns the offsets below the end to acquire, and how many more may follow.
 //
-// A record that fails again and again may be what crashes its consumers. So from half the delivery
-// limit on, its batch is delivered alone and in ever smaller parts, and on its last delivery the
-// record comes by itself. Its neighbors then do not share its fate.
+// A record that fails repeatedly may be crashing its consumers. So from half the delivery limit on,
+// its batch is delivered alone and in ever smaller parts, and the last delivery has only that
+// record. This keeps its neighbors from reaching the limit with it.
 func (m *machine) chooseAvailable(
 	d Demand, batches []logBatch, l *Limits,
 ) (runs []run, left int64) {

@@ -13,39 +13,39 @@ import (
 )
 
 const (
-	// A call of the dead letter queue is attempted letterAttempts times, with pauses that double.
-	letterAttempts = 5
-	letterBackoff  = time.Second
-	letterTimeout  = 30 * time.Second
+	// A call to the dead-letter queue is tried queueAttempts times, with exponential backoff.
+	queueAttempts = 5
+	queueBackoff  = time.Second
+	queueTimeout  = 30 * time.Second
 
-	// maxLetterBatch is the size at which a batch of dead letters is sent, unless the queue's limit
-	// is lower.
-	maxLetterBatch = 1 << 20
-	// maxLetterRecord bounds the memory for one record of a compressed batch.
-	maxLetterRecord = 64 << 20
-	// recordOverhead bounds the encoded size of a letter beyond its key, value and header texts.
+	// maxDeadBatch is the size at which a batch of dead-letter records is sent, unless the queue's
+	// limit is lower.
+	maxDeadBatch = 1 << 20
+	// maxDeadRecord bounds the memory for one record of a compressed batch.
+	maxDeadRecord = 64 << 20
+	// recordOverhead bounds the encoded size of a record beyond its key, value and header texts.
 	recordOverhead = 64
 )
 
-// A DeadLetterQueue writes to the topics that hold dead letters (KIP-1191). A failed call is
-// repeated if its error wraps a retriable kerr sentinel.
+// A DeadLetterQueue writes to the topics that hold dead-letter records (KIP-1191). A failed call is
+// retried if its error wraps a retriable kerr sentinel.
 type DeadLetterQueue interface {
-	// Open checks that a topic accepts dead letters, and returns the size of its largest batch.
+	// Open checks that a topic accepts dead-letter records, and returns its maximum batch size.
 	Open(ctx context.Context, topic string) (maxBytes int, err error)
-	// Produce returns when a batch from a source partition is committed.
+	// Produce blocks until a batch from a source partition is committed.
 	Produce(ctx context.Context, topic string, source int32, batch protocol.Batch) error
 }
 
-// mayBuryLocked reports whether dead letters are still this node's to send. If not, their state
-// remains stored for the next leader.
-func (p *Partition) mayBuryLocked() bool {
+// mayArchiveLocked reports whether this node may still send dead-letter records. If not, their
+// state remains stored for the next leader.
+func (p *Partition) mayArchiveLocked() bool {
 	_, err := p.replica.Leader().Offsets(p.epoch)
 	return err == nil && p.host.ctx.Err() == nil
 }
 
-// buryLoop sends dead letters and archives their records. As in Kafka, it archives them also if the
-// queue refuses, because they would otherwise stop the partition.
-func (p *Partition) buryLoop() {
+// archiveLoop sends dead-letter records and archives the originals. As in Kafka, it archives them
+// even if the queue rejects the copies, because they would otherwise block the partition.
+func (p *Partition) archiveLoop() {
 	p.mu.Lock()
 	defer p.unlock()
 	for {
@@ -54,52 +54,52 @@ func (p *Partition) buryLoop() {
 			break
 		}
 		p.mu.Unlock()
-		post := &post{p: p, settings: p.settings()}
-		err := post.send(dead)
+		w := &deadLetterWriter{p: p, settings: p.settings()}
+		err := w.send(dead)
 		p.mu.Lock()
-		if err != nil && !p.mayBuryLocked() {
+		if err != nil && !p.mayArchiveLocked() {
 			break
 		}
 		if err != nil {
-			post.logLoss(dead, err)
+			w.logLoss(dead, err)
 		}
-		p.machine.bury(dead)
+		p.machine.archive(dead)
 		p.proceedLocked()
 	}
-	p.burying = false
+	p.archiving = false
 }
 
-// A post is one round of dead letters. It is owned by buryLoop.
-type post struct {
+// A deadLetterWriter writes one round of dead-letter records. It is owned by archiveLoop.
+type deadLetterWriter struct {
 	p        *Partition
 	settings Settings
 	maxBytes int // of a batch
 
-	letters []protocol.Record // not sent yet
+	pending []protocol.Record // not sent yet
 	size    int               // an upper bound for their batch
 	sent    int64
 }
 
-// send writes a letter for each record of dead that is still in the log.
-func (o *post) send(dead []Dead) error {
-	topic, queue := o.settings.DeadLetterTopic, o.p.host.options.DeadLetters
-	if !o.settings.DeadLetters {
-		return errors.New("the group no longer has a dead letter queue")
+// send writes a dead-letter record for each record of dead that is still in the log.
+func (w *deadLetterWriter) send(dead []Dead) error {
+	topic, queue := w.settings.DeadLetterTopic, w.p.host.options.DeadLetters
+	if !w.settings.DeadLetters {
+		return errors.New("the group no longer has a dead-letter queue")
 	}
-	err := o.retry(func(ctx context.Context) (err error) {
-		o.maxBytes, err = queue.Open(ctx, topic)
+	err := w.retry(func(ctx context.Context) (err error) {
+		w.maxBytes, err = queue.Open(ctx, topic)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	for b, err := range o.p.replica.Batches(max(dead[0].First, o.p.replica.Offsets().Start)) {
+	for b, err := range w.p.replica.Batches(max(dead[0].First, w.p.replica.Offsets().Start)) {
 		if err != nil {
 			return err
 		}
 		h := b.Header()
 		if !h.Control() && h.LastOffset() >= dead[0].First {
-			if err := o.collect(b, dead); err != nil {
+			if err := w.collect(b, dead); err != nil {
 				return err
 			}
 		}
@@ -110,12 +110,12 @@ func (o *post) send(dead []Dead) error {
 			break
 		}
 	}
-	return o.flush()
+	return w.flush()
 }
 
-// collect adds the letters for the dead records of one batch.
-func (o *post) collect(b protocol.Batch, dead []Dead) error {
-	base, records := b.Header().BaseOffset, b.Records(maxLetterRecord)
+// collect calls add for the dead records of one batch.
+func (w *deadLetterWriter) collect(b protocol.Batch, dead []Dead) error {
+	base, records := b.Header().BaseOffset, b.Records(maxDeadRecord)
 	defer records.Close()
 	for records.Next() {
 		r := records.Record()
@@ -127,7 +127,7 @@ func (o *post) collect(b protocol.Batch, dead []Dead) error {
 			break
 		}
 		if offset >= dead[0].First {
-			if err := o.add(&r, offset, dead[0]); err != nil {
+			if err := w.add(&r, offset, dead[0]); err != nil {
 				return err
 			}
 		}
@@ -135,85 +135,86 @@ func (o *post) collect(b protocol.Batch, dead []Dead) error {
 	return records.Err()
 }
 
-// add adds the letter for one record. A record that is too large for the queue is not copied.
-func (o *post) add(r *protocol.Record, offset int64, d Dead) error {
+// add buffers the dead-letter record for r. It omits the key and value if they are too large for
+// the queue.
+func (w *deadLetterWriter) add(r *protocol.Record, offset int64, d Dead) error {
 	message := "Offset delivery count exceeded the threshold."
 	if d.Rejected {
 		message = "Offset rejected by client."
 	}
-	letter, size := protocol.Record{}, recordOverhead
+	record, size := protocol.Record{}, recordOverhead
 	for _, h := range [][2]string{
-		{"__dlq.errors.topic", o.p.replica.Topic()},
-		{"__dlq.errors.partition", strconv.Itoa(int(o.p.key.Partition))},
+		{"__dlq.errors.topic", w.p.replica.Topic()},
+		{"__dlq.errors.partition", strconv.Itoa(int(w.p.key.Partition))},
 		{"__dlq.errors.offset", strconv.FormatInt(offset, 10)},
-		{"__dlq.errors.group", o.p.key.Group},
+		{"__dlq.errors.group", w.p.key.Group},
 		{"__dlq.errors.delivery.count", strconv.Itoa(int(d.Count))},
 		{"__dlq.errors.message", message},
 	} {
-		letter.Headers = append(letter.Headers, protocol.Header{Key: h[0], Value: []byte(h[1])})
+		record.Headers = append(record.Headers, protocol.Header{Key: h[0], Value: []byte(h[1])})
 		size += len(h[0]) + len(h[1])
 	}
 	copied := size + len(r.Key) + len(r.Value)
-	if o.settings.CopyDeadRecords && protocol.BatchHeaderLen+copied <= o.maxBytes {
-		letter.Key, letter.Value, size = bytes.Clone(r.Key), bytes.Clone(r.Value), copied
+	if w.settings.CopyDeadRecords && protocol.BatchHeaderLen+copied <= w.maxBytes {
+		record.Key, record.Value, size = bytes.Clone(r.Key), bytes.Clone(r.Value), copied
 	}
-	if protocol.BatchHeaderLen+o.size+size > min(o.maxBytes, maxLetterBatch) {
-		if err := o.flush(); err != nil {
+	if protocol.BatchHeaderLen+w.size+size > min(w.maxBytes, maxDeadBatch) {
+		if err := w.flush(); err != nil {
 			return err
 		}
 	}
-	o.letters, o.size = append(o.letters, letter), o.size+size
+	w.pending, w.size = append(w.pending, record), w.size+size
 	return nil
 }
 
-func (o *post) flush() error {
-	if len(o.letters) == 0 {
+func (w *deadLetterWriter) flush() error {
+	if len(w.pending) == 0 {
 		return nil
 	}
 	batch, err := protocol.AppendBatch(nil, protocol.BatchSpec{
-		BaseTimestamp: o.p.now().UnixMilli(), ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1,
-	}, o.letters)
+		BaseTimestamp: w.p.now().UnixMilli(), ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1,
+	}, w.pending)
 	if err != nil {
 		return err
 	}
-	host := o.p.host
-	err = o.retry(func(ctx context.Context) error {
+	host := w.p.host
+	err = w.retry(func(ctx context.Context) error {
 		return host.options.DeadLetters.Produce(
-			ctx, o.settings.DeadLetterTopic, o.p.key.Partition, batch)
+			ctx, w.settings.DeadLetterTopic, w.p.key.Partition, batch)
 	})
 	if err == nil {
-		host.metrics.letters.Add(float64(len(o.letters)))
-		o.sent, o.letters, o.size = o.sent+int64(len(o.letters)), o.letters[:0], 0
+		host.metrics.deadLetters.Add(float64(len(w.pending)))
+		w.sent, w.pending, w.size = w.sent+int64(len(w.pending)), w.pending[:0], 0
 	}
 	return err
 }
 
-func (o *post) retry(call func(context.Context) error) error {
+func (w *deadLetterWriter) retry(call func(context.Context) error) error {
 	for attempt := 1; ; attempt++ {
-		ctx, cancel := context.WithTimeout(o.p.host.ctx, letterTimeout)
+		ctx, cancel := context.WithTimeout(w.p.host.ctx, queueTimeout)
 		err := call(ctx)
 		cancel()
-		if !kerr.IsRetriable(err) || attempt == letterAttempts {
+		if !kerr.IsRetriable(err) || attempt == queueAttempts {
 			return err
 		}
 		select {
-		case <-time.After(letterBackoff << (attempt - 1)):
-		case <-o.p.host.ctx.Done():
+		case <-time.After(queueBackoff << (attempt - 1)):
+		case <-w.p.host.ctx.Done():
 			return err
 		}
 	}
 }
 
-func (o *post) logLoss(dead []Dead, err error) {
-	lost := -o.sent
+func (w *deadLetterWriter) logLoss(dead []Dead, err error) {
+	lost := -w.sent
 	for _, d := range dead {
 		lost += d.Last - d.First + 1
 	}
-	host := o.p.host
-	host.metrics.lostLetters.Add(float64(lost))
-	level := host.warnings.Level(o.p.key.Group, o.settings.DeadLetterTopic)
+	host := w.p.host
+	host.metrics.lostDeadLetters.Add(float64(lost))
+	level := host.warnings.Level(w.p.key.Group, w.settings.DeadLetterTopic)
 	host.options.Logger.Log(host.ctx, level,
-		"records are archived without dead letters", "group", o.p.key.Group,
-		"topic", o.p.replica.Topic(), "partition", o.p.key.Partition, "offset", dead[0].First,
-		"records", lost, "queue", o.settings.DeadLetterTopic, "error", err)
+		"records are archived without dead-letter records", "group", w.p.key.Group,
+		"topic", w.p.replica.Topic(), "partition", w.p.key.Partition, "offset", dead[0].First,
+		"records", lost, "queue", w.settings.DeadLetterTopic, "error", err)
 }

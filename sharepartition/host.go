@@ -21,7 +21,7 @@ const (
 	// two writes, which must fit into a client's request timeout of 30 s.
 	storeTimeout = 12 * time.Second
 
-	// closeTimeout is how long Close lets writes and dead letters finish.
+	// closeTimeout is how long Close lets state writes and dead-letter writes finish.
 	closeTimeout = time.Second
 )
 
@@ -74,7 +74,7 @@ type Host struct {
 	options  Options
 	metrics  *metrics
 	warnings loglimit.Limiter
-	ctx      context.Context // ends reads, writes and dead letters
+	ctx      context.Context // cancels calls to the persister and the dead-letter queue
 	cancel   context.CancelFunc
 
 	mu       sync.Mutex
@@ -127,7 +127,7 @@ func (h *Host) EndSessions() {
 	}
 }
 
-// CatchUp follows a jump of the clock. It releases the records whose locks have expired.
+// CatchUp releases the records whose locks have expired after a jump of the clock.
 func (h *Host) CatchUp() {
 	for _, p := range h.partitions() {
 		p.expire()

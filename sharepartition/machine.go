@@ -17,7 +17,7 @@ const (
 	available state = iota
 	acquired
 	acknowledged
-	archiving // waits for its dead letter
+	archiving // waits for its dead-letter record
 	archived
 )
 
@@ -31,7 +31,7 @@ type span struct {
 
 type condition struct {
 	// batch and size are the first offset and the length of the range that was first acquired
-	// together with this one. Careful redelivery halves that length.
+	// together with this one. chooseAvailable halves that length.
 	batch, size int64
 
 	owner    string    // the member, while acquired
@@ -60,11 +60,11 @@ type Limits struct {
 	DeliveryLimit int16
 	MaxLocks      int64 // records between start and end, beyond which no new ones are acquired
 	Renewable     bool
-	DeadLetters   bool // records that are given up go to a dead letter queue
+	DeadLetters   bool // undeliverable records go to a dead-letter queue
 }
 
-// givenUp returns the state of a record that will not be delivered again.
-func (l *Limits) givenUp() state {
+// undeliverable returns the state of a record that will not be delivered again.
+func (l *Limits) undeliverable() state {
 	if l.DeadLetters {
 		return archiving
 	}
@@ -74,7 +74,7 @@ func (l *Limits) givenUp() state {
 // released returns the state of a record whose delivery has failed.
 func (l *Limits) released(count int16) state {
 	if count >= l.DeliveryLimit {
-		return l.givenUp()
+		return l.undeliverable()
 	}
 	return available
 }
@@ -213,7 +213,7 @@ func (m *machine) beginWrite() (w sharecoordinator.State) {
 }
 
 // endWrite applies the acknowledgements of the write that has begun, or undoes them if it failed.
-// Their records are then still locked, unless the locks have run out meanwhile.
+// Their records are then still locked, unless the locks have expired meanwhile.
 func (m *machine) endWrite(err error) {
 	for i := range m.spans {
 		switch s := &m.spans[i]; {
@@ -227,8 +227,8 @@ func (m *machine) endWrite(err error) {
 	m.settle()
 }
 
-// expire ends the locks that have run out, except those with an acknowledgement under way. It
-// returns the number of their records.
+// expire releases the expired locks, except those with an acknowledgement in flight. It returns the
+// number of their records.
 func (m *machine) expire(l *Limits, now time.Time) (records int64) {
 	for i := range m.spans {
 		if s := &m.spans[i]; s.state == acquired && s.write == 0 && !s.deadline.After(now) {
@@ -251,7 +251,7 @@ func (m *machine) abandon(ended func(member string) bool, l *Limits, now time.Ti
 	m.expire(l, now)
 }
 
-// nextDeadline returns when expire has something to do, or the zero time.
+// nextDeadline returns when the next lock expires, or the zero time.
 func (m *machine) nextDeadline() (t time.Time) {
 	for i := range m.spans {
 		s := &m.spans[i]
@@ -262,14 +262,14 @@ func (m *machine) nextDeadline() (t time.Time) {
 	return t
 }
 
-// A Dead is a range of records that need dead letters.
+// A Dead is a range of records that need dead-letter records.
 type Dead struct {
 	First, Last int64
 	Count       int16 // of deliveries
 	Rejected    bool  // by a member; otherwise they have reached the delivery limit
 }
 
-// dead returns the records that need dead letters, in order.
+// dead returns the records that need dead-letter records, in order.
 func (m *machine) dead() (list []Dead) {
 	for i := range m.spans {
 		if s := &m.spans[i]; s.state == archiving {
@@ -279,8 +279,8 @@ func (m *machine) dead() (list []Dead) {
 	return list
 }
 
-// bury archives a result of dead.
-func (m *machine) bury(list []Dead) {
+// archive archives the records that dead returned.
+func (m *machine) archive(list []Dead) {
 	runs := make([]run, len(list))
 	for i, d := range list {
 		runs[i] = run{first: d.First, last: d.Last}

@@ -3,10 +3,10 @@ package sharepartition
 import "github.com/prometheus/client_golang/prometheus"
 
 type metrics struct {
-	deliveries, redeliveries prometheus.Counter
-	acknowledgements         [ackRenew + 1]prometheus.Counter
-	expired, failedWrites    prometheus.Counter
-	letters, lostLetters     prometheus.Counter
+	deliveries, redeliveries     prometheus.Counter
+	acknowledgements             [ackRenew + 1]prometheus.Counter
+	expired, failedWrites        prometheus.Counter
+	deadLetters, lostDeadLetters prometheus.Counter
 }
 
 func newMetrics(r prometheus.Registerer, h *Host) *metrics {
@@ -26,9 +26,9 @@ func newMetrics(r prometheus.Registerer, h *Host) *metrics {
 		redeliveries: counter("redeliveries_total", "Deliveries of a record after its first."),
 		expired:      counter("lock_timeouts_total", "Records whose locks have run out."),
 		failedWrites: counter("failed_writes_total", "Writes of share state that have failed."),
-		letters:      counter("dead_letters_total", "Records written to dead letter queues."),
-		lostLetters: counter("lost_dead_letters_total",
-			"Records archived without a dead letter, because the queue refused it."),
+		deadLetters:  counter("dead_letters_total", "Records written to dead-letter queues."),
+		lostDeadLetters: counter("lost_dead_letters_total",
+			"Records archived without a dead-letter record, because the queue refused it."),
 	}
 	acks := prometheus.NewCounterVec(prometheus.CounterOpts(opts("acknowledgements_total",
 		"Records that share consumers have acknowledged, by type.")), []string{"type"})
@@ -58,7 +58,7 @@ func (m *metrics) delivered(ranges []Acquired) {
 	}
 }
 
-func (m *metrics) acknowledged(t tally) {
+func (m *metrics) acknowledged(t ackCounts) {
 	for kind, n := range t {
 		if n > 0 {
 			m.acknowledgements[kind].Add(float64(n))

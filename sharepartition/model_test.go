@@ -86,7 +86,7 @@ func (w *world) step() {
 		w.abandon(func(m string) bool { return m == member }, &w.limits, w.now)
 		w.forget(func(_ int64, h hold) bool { return h.member == member })
 	case n < 96:
-		w.bury(w.dead())
+		w.archive(w.dead())
 	case n < 98: // compaction
 		i := w.rng.IntN(len(w.log) - 1)
 		for o := w.log[i].first; o <= w.log[i].last; o++ {
@@ -212,7 +212,7 @@ func (w *world) check() {
 func (w *world) drain() {
 	w.reload()
 	for {
-		w.bury(w.dead())
+		w.archive(w.dead())
 		got := w.take("last")
 		if got == nil {
 			break

@@ -32,9 +32,9 @@ type Partition struct {
 	err        error // set when it is retired
 	finished   bool  // drained is closed, or is about to be
 
-	loading, writing, burying bool // which goroutines are running
+	loading, writing, archiving bool // which goroutines are running
 
-	next     *write    // completes with the machine's next write; nil if nobody waits for that
+	next     *write    // completes with the machine's next write; nil without waiters
 	leased   time.Time // requests that arrived before this may get records
 	timer    *time.Timer
 	wakeAt   time.Time // of timer, or zero if it is stopped
@@ -100,7 +100,8 @@ func (p *Partition) load(previous *Partition) {
 	settings := p.settings()
 	stored, err := p.read(&settings)
 	if lease := p.host.options.Lease; lease > 0 && err == nil {
-		// The read has fenced earlier leaders. Outlast their leases, also if their clocks are slow.
+		// The read has fenced earlier leaders. Wait until their leases expire, allowing for slow
+		// clocks.
 		select {
 		case <-time.After(lease + lease/10):
 		case <-p.host.ctx.Done():
@@ -139,7 +140,7 @@ func (p *Partition) read(settings *Settings) (sharecoordinator.State, error) {
 
 // unlock releases mu, and removes a retired partition that has nothing left to do.
 func (p *Partition) unlock() {
-	last := p.err != nil && !p.finished && !p.loading && !p.writing && !p.burying
+	last := p.err != nil && !p.finished && !p.loading && !p.writing && !p.archiving
 	p.finished = p.finished || last
 	p.mu.Unlock()
 	if last {
@@ -148,7 +149,8 @@ func (p *Partition) unlock() {
 	}
 }
 
-// retireLocked fails all further fetches and acknowledgements. Writes and dead letters continue.
+// retireLocked fails all further fetches and acknowledgements. State writes and dead-letter writes
+// continue.
 func (p *Partition) retireLocked(err error) {
 	if p.err != nil {
 		return
@@ -203,13 +205,13 @@ func (p *Partition) wakeLocked() {
 	}
 }
 
-// proceedLocked starts what a change of the machine calls for: a write, dead letters, the lock
-// timer, and the fetches that wait.
+// proceedLocked follows up on a change of the machine: it starts the write and archive loops, sets
+// the lock timer, and wakes waiting fetches.
 func (p *Partition) proceedLocked() {
 	p.flushLocked()
-	if !p.burying && p.machine.dead() != nil && p.mayBuryLocked() {
-		p.burying = true
-		go p.buryLoop()
+	if !p.archiving && p.machine.dead() != nil && p.mayArchiveLocked() {
+		p.archiving = true
+		go p.archiveLoop()
 	}
 	p.armLocked(p.machine.nextDeadline())
 	p.wakeLocked()

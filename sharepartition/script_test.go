@@ -61,7 +61,7 @@ func (b *bench) fetch(member string, d Demand, maxBatches int) []Acquired {
 //	fetch MEMBER [max=N] [batch=N] [exact]
 //	ack MEMBER RANGE:TYPE[+TYPE...]...
 //	begin, end [fail], write     a write's halves, and both
-//	wait SECONDS, abandon MEMBER, logstart OFFSET, bury, counts LOGEND
+//	wait SECONDS, abandon MEMBER, logstart OFFSET, archive, counts LOGEND
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		b := newBench()
@@ -138,10 +138,10 @@ func (b *bench) run(t *testing.T, d *datadriven.TestData) (out string) {
 		b.abandon(func(m string) bool { return m == d.CmdArgs[0].Key }, &b.limits, b.now)
 	case "logstart":
 		b.moveStart(number(d.CmdArgs[0].Key))
-	case "bury":
+	case "archive":
 		dead := b.dead()
-		b.bury(dead)
-		return fmt.Sprintf("letters %+v\n", dead)
+		b.archive(dead)
+		return fmt.Sprintf("dead %+v\n", dead)
 	case "counts":
 		return fmt.Sprintf("%+v\n", b.counts(number(d.CmdArgs[0].Key)))
 	default:

@@ -51,7 +51,7 @@ func (s *Slot) Report(failed bool) bool { return !s.quiet.Swap(!failed) || faile
 // A Visit is the part of a request that concerns its session.
 type Visit struct {
 	Group, Member string
-	Principal     string // who pays for a session that the request opens
+	Principal     string // the owner of a session that the request opens
 	Epoch         int32
 	Add, Forget   []TopicPartition
 	// Connection ends a session that the request opens.
@@ -63,8 +63,8 @@ type Visit struct {
 //
 // A session that is opened again passes its locks on to the new one.
 //
-// A full host ends the newest session of the principal that has the most, if the newcomer's has at
-// least two fewer. So one user can have all sessions, but cannot keep others out.
+// A full host evicts the newest session of the principal with the most sessions, if the requester
+// has at least two fewer. So one user can use all sessions, but cannot lock others out.
 func (h *Host) Begin(v Visit) (*Session, []*Slot, error) {
 	s, slots, err := h.begin(v)
 	if errors.Is(err, kerr.ShareSessionLimitReached) {

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-func TestFullHostMakesRoomAtTheCostOfWhoHasMost(t *testing.T) {
+func TestFullHostEvictsFromTheLargestOwner(t *testing.T) {
 	h := NewHost(Options{MaxSessions: 7})
 	defer h.Close()
 	opened := map[string][]*Session{}

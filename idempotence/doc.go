@@ -6,7 +6,8 @@
 // not in the log: after a restart, the next append is verified with the transaction coordinator
 // again. [Table.Rollback] undoes the batches that a follower truncates.
 //
-// A Table is guarded by its partition's lock.
+// A Table is guarded by its partition's lock. table.go has the rules, journal.go the rollback, and
+// snapshot.go the file formats.
 //
 // # Snapshots
 //

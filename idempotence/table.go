@@ -195,7 +195,7 @@ func (t *Table) checkSequence(
 			return fmt.Errorf("producer %d begins epoch %d with sequence %d: %w",
 				h.ProducerID, h.ProducerEpoch, first, ErrSequence)
 		}
-	case p.count == 0 && trimmed: // a marker says nothing about the sequence
+	case p.count == 0 && trimmed: // a marker carries no sequence number
 	case !follows(p.lastSequence(), first):
 		return fmt.Errorf("producer %d sent sequence %d after %d: %w",
 			h.ProducerID, first, p.lastSequence(), ErrSequence)
@@ -352,7 +352,7 @@ func (t *Table) producer(id int64) *producer {
 }
 
 // FirstUnstable returns the first offset of the oldest open or unreplicated transaction, or -1 if
-// there is none. It forgets how to undo the batches below highWatermark, which must not decrease.
+// there is none. It drops the journal entries below highWatermark, which must not decrease.
 func (t *Table) FirstUnstable(highWatermark int64) int64 {
 	t.journal.commit(highWatermark)
 	if len(t.unreplicated) > 0 {

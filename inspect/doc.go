@@ -10,7 +10,7 @@
 // files. It shares only the file formats and the idempotence rules with the code that writes them.
 //
 // Import is journaled, so it can be completed after a crash at any point. import.go lists the
-// steps.
+// steps. Each tool starts in the file of its name, and kraft.go reads Kafka's metadata log.
 //
 // # Schemas
 //

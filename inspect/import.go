@@ -49,8 +49,8 @@ type ImportOptions struct {
 	Partial     bool           // create missing partitions empty
 	// TopicConfigs are set on every non-internal topic and override Kafka's metadata.
 	TopicConfigs map[string]string
-	// Access says whether to import Kafka's SCRAM users, ACLs, delegation tokens and quotas. If it
-	// is nil, they come with the first whole log directory of a cluster.
+	// Access selects whether to import Kafka's SCRAM users, ACLs, delegation tokens and quotas. If
+	// it is nil, they come with the first whole log directory of a cluster.
 	Access *bool
 	// Tell, if not nil, receives lines that describe the plan and anything that is skipped.
 	Tell func(line string)

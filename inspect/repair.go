@@ -22,8 +22,8 @@ import (
 	"oncelog/protocol"
 )
 
-// lostEpochs is added to leader epochs when entries are lost. Starts raise the epochs without a
-// trace in the partitions, and running clients ignore metadata with a lower epoch than they have
+// lostEpochs is added to leader epochs when entries are lost. Each start raises the epochs without
+// writing to the partitions, and running clients ignore metadata with a lower epoch than they have
 // seen.
 const lostEpochs = 100_000
 

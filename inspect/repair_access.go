@@ -40,8 +40,9 @@ func missingLockout(acls *security.ACLSet) (missing []security.ACL) {
 	return missing
 }
 
-// restrictAccess makes up for lost entries, which may have added a denial, or removed a grant, a
-// user or a token. It expires the tokens, and locks clients out until the rest has been reviewed.
+// restrictAccess fails closed after the loss of entries, which may have added a denial, or removed
+// a grant, a user or a token. It expires the tokens, and locks clients out until the rest has been
+// reviewed.
 func restrictAccess(access *cluster.Access, cfg *config.Broker, tell func(line string)) {
 	for i, t := range access.Tokens {
 		access.Tokens[i] = new(*t)

@@ -58,15 +58,17 @@
 //
 // Readers do not lock the log. The segment list is immutable and replaced atomically, the end of a
 // segment is published under a sequence lock, and published index entries never change. A reader
-// whose segment is replaced or removed retries with the current list. A [Slice] keeps its file open
-// until it is released.
+// whose segment is replaced or removed retries with the current list. Compaction reuses file names,
+// so a reader that opens a file checks afterwards that its segment still exists. A [Slice] keeps
+// its file open until it is released.
 //
 // The lock order is segmentList.replaceMu, syncer.syncMu, sidecars.mu, and then at most one of a
 // directory's locks, handle.syncMu and FileCache.mu.
 //
 // The logs of a log directory share a [FileCache]. An idle log has no open files and uses little
-// memory. The cache never closes a file with unsynced writes, because that could lose a writeback
-// error.
+// memory. The cache never closes a file with unsynced writes, because only an open descriptor
+// reliably reports a writeback error. It syncs such files on up to 32 goroutines, which end when
+// few enough remain.
 //
 // # Crash safety
 //
@@ -109,7 +111,8 @@
 //  2. Sync the directory if it changed. This is the commit point.
 //  3. Advance the recovery point.
 //
-// An error fails the log and is never retried. The recovery point stays below the end of the active
+// After a kill, directory entries may not be durable, so the first sync always includes step 2. An
+// error fails the log and is never retried. The recovery point stays below the end of the active
 // segment and below its first unsynced index entry, so recovery never trusts an unsynced entry.
 // AdvanceRecoveryPoint moves it up to the last batch.
 //
@@ -194,4 +197,14 @@
 //  2. Durably remove the .index. Write and sync both indexes, and sync the directory.
 //
 // After a crash, Open rebuilds the indexes of a segment that has no .index.
+//
+// # Source files
+//
+// Start with log.go, append.go and read.go. A Log is the writer. Its parts own their locks: the
+// segmentList, the syncer and the directory.
+//
+//	segment.go, index.go                        one segment
+//	open.go, recover.go, salvage.go, repair.go  recovery
+//	rewrite.go, swap.go                         compaction
+//	filecache.go, writeback.go                  open files
 package log

@@ -11,7 +11,7 @@ import (
 	"oncelog/protocol"
 )
 
-// Integrity relates the records of a log directory to the registrations of its broker.
+// Integrity records whether a log directory has lost records since its broker registered.
 type Integrity struct {
 	// Epoch is the broker epoch since which no record has been lost, or -1.
 	Epoch int64
@@ -53,7 +53,7 @@ func WriteIntegrity(fsys vfs.FS, dir string, i Integrity) error {
 }
 
 // ReadIntegrity reads the boot marker. clean and cleanEpoch are the results of TakeShutdownMarker.
-// Writes survive a clean shutdown, and the end of a process while the machine keeps running.
+// No write is lost in a clean shutdown, or in a crash without a reboot.
 func ReadIntegrity(fsys vfs.FS, dir string, clean bool, cleanEpoch int64) Integrity {
 	var m bootMarker
 	data, err := vfs.ReadFile(fsys, filepath.Join(dir, BootFile), maxMetadataBytes)

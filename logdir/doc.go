@@ -31,4 +31,9 @@
 //   - All log directories of a node have the same cluster ID and node ID.
 //   - The content of a file changes by rename, so a reader sees the old or the new version.
 //   - Every read has a size limit.
+//
+// # Source files
+//
+// Start with filenames.go. dirlock.go and properties.go establish the directory's identity. Each
+// small file's format has its own source file, such as checkpoint.go.
 package logdir

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// CatchUp follows a jump of the clock. It returns when the retention, producer expiry and
-// compaction that are due have happened. It must not run concurrently with Close.
+// CatchUp runs the retention, producer expiry and compaction that a jump of the clock has made due,
+// and waits for them. It must not run concurrently with Close.
 func (d *LogDirs) CatchUp(ctx context.Context) error {
 	for _, s := range d.opened {
 		now := s.env.clock.Now()
@@ -38,7 +38,7 @@ func (p *Partition) rollIfOld(now time.Time) {
 	}
 }
 
-// drain compacts beside the workers until no log is dirty enough or being compacted.
+// drain compacts alongside the workers until no log is dirty enough or being compacted.
 func (c *cleaner) drain(ctx context.Context) {
 	for c != nil && ctx.Err() == nil {
 		c.mu.Lock()

@@ -173,9 +173,9 @@ func (s *LogDir) markRemoved(initial checkpointOffsets) {
 	}
 }
 
-// checkLosses compares the loaded replicas with their checkpoints. A node that lacks records must
-// not stay in sync on the strength of its clean shutdown, or of a machine that kept running.
-// deleted lists the -delete directories, whose partitions a checkpoint may still list.
+// checkLosses compares the loaded replicas with their checkpoints. A node that has lost records
+// must leave the ISR, even after a clean shutdown or a kill without a reboot. deleted lists the
+// -delete directories, whose partitions a checkpoint may still list.
 func (s *LogDir) checkLosses(initial checkpointOffsets, deleted []string) {
 	removed, outdated := map[logdir.Key]bool{}, false
 	for _, name := range deleted {
@@ -199,7 +199,8 @@ func (s *LogDir) checkLosses(initial checkpointOffsets, deleted []string) {
 		}
 	}
 	s.markBoot(*s.integrity.Load())
-	// The old offsets would vouch for the next appends. They go only once the marker has the loss.
+	// The old offsets would mark new appends as durable and committed. They are also the evidence
+	// of the loss, so they are replaced only after the boot marker has recorded it.
 	if outdated {
 		s.env.recoveryCheckpoint.Do()
 		s.env.watermarkCheckpoint.Do()
@@ -214,7 +215,7 @@ func (s *LogDir) markLost() {
 	})
 }
 
-// markBoot writes the boot marker. Without it, a kill counts as a restart of the machine.
+// markBoot writes the boot marker. Without it, a kill counts as a reboot.
 func (s *LogDir) markBoot(i logdir.Integrity) {
 	if !s.brokerConfig().Clustered() {
 		return

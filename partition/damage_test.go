@@ -312,7 +312,7 @@ func (d *damagedDir) checkRestart(n *node, want int) {
 	}
 }
 
-// A directory that Kafka wrote last has nothing that vouches for its indexes.
+// A directory that Kafka wrote last has no entry counts for its indexes.
 func TestTornTransactionIndexWithoutCounts(t *testing.T) {
 	d := newDamagedDir(t, true)
 	d.remove("/data/" + logdir.ManifestFile)

@@ -10,15 +10,27 @@
 // they use a view of four offsets that each completed change publishes. Syncs run concurrently with
 // appends.
 //
-// The lock order is Partition.syncMu, Partition.mu, the view. LogDir.mu is a leaf. Waits hold no
-// lock. The view also guards what a [Leader] knows of its followers.
+// Waits hold no lock. The view also guards a [Leader]'s state of its followers. The lock order is:
+//
+//  1. LogDirs.placementMu, or cleaner.evaluateMu in a cleaner worker
+//  2. LogDir.changeMu
+//  3. Partition.syncMu
+//  4. Partition.mu
+//  5. the checkpoint writers
+//  6. the locks of the log, the transaction index and the view
+//  7. leaves, such as LogDir.mu and cleaner.mu
+//
+// Each log directory runs a scheduler and log.cleaner.threads cleaner workers until it closes. The
+// other goroutines end when their work is done: up to 32 for syncs, 32 for the recovery point
+// flusher, GOMAXPROCS for creations, one to close idle files and one to probe the disk. Opening and
+// closing use num.recovery.threads.per.data.dir.
 //
 // # Invariants
 //
 //   - Log start offset <= last stable offset <= high watermark <= log end offset. See [Offsets] for
 //     the one exception.
 //   - The producer state equals a replay of all batches up to the log end offset.
-//   - A rejected append changes nothing.
+//   - A rejected append leaves the partition unchanged, but may modify the caller's batch.
 //
 // # Files
 //
@@ -68,7 +80,9 @@
 // Start: After a clean shutdown, only file names and sizes are checked, and producer state is
 // loaded on first use. After a crash, the log is scanned from the recovery point and a torn tail is
 // truncated. The same scan rebuilds the derived state, starting from the newest snapshot that is
-// known to be durable. Data below the recovery point is not modified.
+// known to be durable. Data below the recovery point is not modified. An offset gap counts as data
+// loss, unless the log is compacted or listed in cleaner-offset-checkpoint. Partitions open before
+// the cluster metadata, so their provisional settings must neither delete nor compact.
 //
 // Damage: A clean shutdown lists all segments and their sizes in a manifest. If the next start
 // finds a segment missing or shorter, it describes the loss in damage.txt. The partition stays
@@ -83,11 +97,18 @@
 // Checkpoints: They are replaced atomically and durably. An unreadable one counts as empty, which
 // lengthens recovery.
 //
-// Deletion for the disk budget: As retention with file.delete.delay.ms=0. See space.go.
+// Deletion for the disk budget (space.go) is retention with file.delete.delay.ms=0. truncate.go,
+// removals.go and move.go describe a follower's truncation, compaction while a follower is away,
+// and moves between log directories.
 //
-// Truncation of a follower: See truncate.go.
+// # Source files
 //
-// Compaction while a follower is away: See removals.go.
+// Start with partition.go, append.go and read.go. A Partition coordinates parts that own their
+// state: storage, health, producerState, epochCache, syncScheduler and view.
 //
-// Moving to another log directory: See move.go.
+//	producers.go, txnindex.go, epochs.go              derived state
+//	open.go, recovery.go, sync.go, recoverypoint.go   durability
+//	leader.go, await.go, follower.go, truncate.go     replication
+//	retention.go, cleaner.go, compaction.go           cleanup
+//	logdir*.go, move.go                               sets of replicas
 package partition

@@ -94,9 +94,10 @@ func (e epochs) diverging(r ReadRequest, o Offsets) (*EpochEnd, error) {
 	return nil, nil
 }
 
-// divergingInGap cuts a follower back to the start of a gap between two epochs in which it ends.
-// Epochs that were derived from a compacted log may begin too late, so nothing vouches for its
-// records there. It lacks the committed batch after the gap, so it is neither in sync nor eligible.
+// divergingInGap truncates a follower that ends in a gap between two epochs to the gap's start.
+// Epochs that were derived from a compacted log may begin too late, so its records in the gap
+// cannot be verified. It lacks the committed batch after the gap, so it is neither in sync nor
+// eligible.
 func (p *Partition) divergingInGap(r *ReadRequest, o Offsets) (*EpochEnd, error) {
 	e := p.epochs.get()
 	exact := e.at(e.end(r.LastFetchedEpoch, o.End).EndOffset) == o.LeaderEpoch // it began that one

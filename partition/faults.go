@@ -16,7 +16,7 @@ import (
 	"oncelog/protocol"
 )
 
-// A Fault is the reason why another replica should take the place of this one.
+// A Fault is a reason to replace a replica.
 type Fault int8
 
 const (
@@ -25,7 +25,7 @@ const (
 	// Unreadable means that a read has found a damaged batch or an I/O error. The replica stays
 	// online, because it may be the last copy.
 	Unreadable
-	// Failed means that the replica is offline for good.
+	// Failed means that the replica is permanently offline.
 	Failed
 	// NoSpace means that the replica is offline until Create finds the space to load it.
 	NoSpace

@@ -281,7 +281,7 @@ func TestMoveOfATruncatingFollower(t *testing.T) {
 	}
 }
 
-// The previous epoch vouches for all records. A loss or a crash voids it until the node has
+// The previous epoch asserts that no record is lost. A loss or a crash voids it until the node has
 // registered again, however often it is stopped cleanly before that.
 func TestPreviousEpochAfterALoss(t *testing.T) {
 	const marker = "/b/" + logdir.CleanShutdownFile

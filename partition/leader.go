@@ -26,7 +26,7 @@ type Assignment struct {
 	Replicas, ISR  []int32
 }
 
-// Progress is what one fetch reveals about a follower.
+// Progress is a follower's position as of one fetch.
 type Progress struct {
 	Replica     int32
 	BrokerEpoch int64 // -1 if unknown
@@ -37,14 +37,14 @@ type Progress struct {
 	Now         time.Time
 }
 
-// A Subscriber is told when a partition has something new for a follower.
+// A Subscriber is notified when a partition has changes for a follower.
 type Subscriber interface {
 	// Changed must not block or call the partition. urgent means new records or a change of
 	// leadership, as opposed to one of the high watermark, the log start offset or the ISR.
 	Changed(urgent bool)
 }
 
-// Standing is the state of a follower after a fetch.
+// Standing is a follower's replication status after a fetch.
 type Standing int8
 
 const (
@@ -221,7 +221,7 @@ func (l Leader) Reaffirm(old *Proposal) (proposal *Proposal) {
 }
 
 // Unsettled reports whether the replica has moved while a proposal was pending. The high watermark
-// then waits for all replicas until the partition epoch rises, which Reaffirm brings about.
+// then waits for all replicas until the partition epoch rises, which Reaffirm triggers.
 func (l Leader) Unsettled() (unsettled bool) {
 	l.update(func(_ *view, s *replicaSet) { unsettled = s.unsettled() })
 	return unsettled

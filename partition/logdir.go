@@ -268,8 +268,8 @@ func (s *LogDir) removeLater(dir string, delayMs int64) {
 	s.env.scheduler.After(millis(delayMs), func(time.Time) {
 		err := s.env.dirSync.sync(change)
 		if err == nil {
-			// Without the directory, its entry in a checkpoint would look like a loss. But a full
-			// disk, which fails this write, needs the space more.
+			// A checkpoint entry without a directory looks like data loss, so purge it first.
+			// Ignore an error: on a full disk, freeing the space matters more.
 			topic, index, _, _ := logdir.ParseDirName(filepath.Base(dir))
 			_ = s.purgeCheckpoints(logdir.Key{Topic: topic, Index: index})
 			err = s.env.fsys.RemoveAll(dir)
@@ -349,7 +349,7 @@ func (s *LogDir) replicaCount() int {
 }
 
 // markClean writes the clean-shutdown marker. A node that has not registered keeps its previous
-// epoch, because the controller has yet to learn of an earlier loss.
+// epoch, because the controller has not been notified of an earlier loss.
 func (s *LogDir) markClean() error {
 	epoch := s.integrity.Load().Epoch
 	if s.brokerEpoch != nil && s.brokerEpoch() > 0 {

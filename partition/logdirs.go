@@ -222,7 +222,7 @@ func (d *LogDirs) SetIntegrity(i logdir.Integrity) {
 	}
 }
 
-// Integrity returns what the start has found out about the records of the last process.
+// Integrity reports whether the previous process lost records, as determined at startup.
 func (d *LogDirs) Integrity() logdir.Integrity {
 	all := *d.opened[0].integrity.Load()
 	for _, dir := range d.dirs {

@@ -33,7 +33,7 @@ type copySource struct {
 	version int64
 }
 
-// removalsSince returns what a follower needs to know about a read that began at version.
+// removalsSince returns the removal state to send with a read that began at version.
 func (p *Partition) removalsSince(version int64) protocol.Removals {
 	r := p.horizon.Since(version)
 	if _, compacted := p.cleaning.checkpoint(); !compacted && r.Horizon == 0 {

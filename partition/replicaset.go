@@ -10,8 +10,8 @@ import (
 // JoinTime is how long the high watermark may wait for a follower that is about to join the ISR.
 const JoinTime = time.Second
 
-// A replicaSet is a leader's knowledge of the replicas during one leader epoch. The view's lock
-// guards it.
+// A replicaSet is a leader's state of the replicas during one leader epoch. The view's lock guards
+// it.
 //
 // Invariant: the high watermark waits for every replica that the controller may have in the ISR.
 // That is the maximal ISR: the committed one, and all that were proposed at this partition epoch.
@@ -28,7 +28,7 @@ type replicaSet struct {
 	settledAt int32
 }
 
-// remoteReplica is what the leader knows of one follower.
+// remoteReplica is the leader's state of one follower.
 type remoteReplica struct {
 	id       int32
 	inISR    bool

@@ -35,11 +35,11 @@ func (s *LogDir) SetAlarm(at int64, ring func()) { s.env.flusher.alarm.Store(&al
 // files. Zero leaves only segment.bytes.
 func (s *LogDir) LimitMerges(bytes int64) { s.env.mergeLimit.Store(bytes) }
 
-// Space is the disk budget's side of a replica. It is safe for concurrent use, and takes real
-// times.
+// Space is the interface of a replica for package budget. It is safe for concurrent use. Its time
+// arguments are real time, not readings of Options.Clock.
 type Space struct{ p *Partition }
 
-// Space returns the disk budget's side of p.
+// Space returns the Space of p.
 func (p *Partition) Space() Space { return Space{p} }
 
 // Dir returns the replica's log directory.
@@ -103,7 +103,7 @@ func (s Space) Roll(base int64, now time.Time) error {
 	})
 }
 
-// Compact brings the next compaction forward. min.compaction.lag.ms still holds.
+// Compact requests an early compaction. min.compaction.lag.ms still applies.
 func (s Space) Compact() {
 	if c := s.p.env.cleaner; c != nil {
 		s.p.cleaning.urgent.Store(true)

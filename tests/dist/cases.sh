@@ -35,6 +35,14 @@ case_contents() {
     -c ". $arch/share/bash-completion/completions/oncelog && complete -p oncelog"
 }
 
+case_version_sorts_between_releases() {
+  local version last
+  version=$(dpkg-deb -f "$work"/first/dist/*_"$arch".deb Version)
+  last=$(awk 'END { print substr($1, 2) }' "$work/first/tests/upgrade/releases")
+  dpkg --compare-versions "$version" gt "$last"
+  dpkg --compare-versions "$version" le "${version%%'~'*}"
+}
+
 case_commented_defaults_are_true() {
   local file=tree/etc/oncelog/server.properties key value
   unpack "$arch" tree

@@ -64,7 +64,14 @@ func brokerTable(defaults string, defs []config.Def) string {
 	table := docstest.Header("Key", defaults, "Dynamic", "Meaning")
 	scopes := map[config.Scope]string{config.PerBroker: "per node", config.ClusterWide: "yes"}
 	for _, d := range defs {
-		table += docstest.Row(docstest.Code(d.Name), shownDefault(d), scopes[d.Scope], d.Doc)
+		dynamic := scopes[d.Scope]
+		switch { // the controller is stricter than the table for these
+		case d.Name == "listeners":
+			dynamic = ""
+		case strings.HasPrefix(d.Name, "ssl.keystore."):
+			dynamic = "per listener"
+		}
+		table += docstest.Row(docstest.Code(d.Name), shownDefault(d), dynamic, d.Doc)
 	}
 	return table
 }

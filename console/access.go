@@ -14,9 +14,9 @@ import (
 
 const anonymous = "User:ANONYMOUS"
 
-// withCaller tells next who is calling; see ui.CallerOf. The request has passed the gate, so any
-// password or certificate that the port asks for is verified.
-func (g *gate) withCaller(o Options, next http.Handler) http.Handler {
+// withCaller attaches the caller to each request; see ui.CallerOf. The request is authenticated, so
+// any password or certificate that the port asks for is verified.
+func (g *authenticator) withCaller(o Options, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if isProbe(r) { // not verified
 			next.ServeHTTP(w, r)
@@ -86,7 +86,7 @@ func ownNames(address string) []string {
 // isForeign reports whether r reaches an open loopback port under a name that a foreign site may
 // control. A port on the network is scraped under any name. The pages and /faults have their own
 // refusals.
-func (g *gate) isForeign(r *http.Request) bool {
+func (g *authenticator) isForeign(r *http.Request) bool {
 	host := hostName(r.Host)
 	open := r.TLS == nil && (g.authenticate == nil || g.pagesOnly)
 	guarded := strings.HasPrefix(r.URL.Path, ui.Root) || strings.HasPrefix(r.URL.Path, "/faults")
@@ -94,19 +94,19 @@ func (g *gate) isForeign(r *http.Request) bool {
 		!isLoopbackName(host) && net.ParseIP(host) == nil && !slices.Contains(g.names, host)
 }
 
-// skips reports whether r passes the gate without a login, and so as nobody.
-func (g *gate) skips(r *http.Request) bool {
+// skips reports whether r is served without a login, as an anonymous user.
+func (g *authenticator) skips(r *http.Request) bool {
 	isPage := strings.HasPrefix(r.URL.Path, ui.Root) || strings.HasPrefix(r.URL.Path, profiles.Root)
 	return g.pagesOnly && !(isPage && g.needsPassword(r))
 }
 
 // needsPassword reports whether a login would get r's client the pages, although the port is open.
 // Another machine is not asked, because its password would travel without TLS.
-func (g *gate) needsPassword(r *http.Request) bool {
+func (g *authenticator) needsPassword(r *http.Request) bool {
 	return g.pagesOnly && g.authenticate != nil && whyNotLocal(r) == ""
 }
 
-func (g *gate) mayUsePages(r *http.Request) bool {
+func (g *authenticator) mayUsePages(r *http.Request) bool {
 	c := ui.CallerOf(r)
 	return c.LoggedIn || c.Local && !g.pagesOnly
 }
@@ -115,7 +115,7 @@ func (c *Console) pages(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case c.site == nil:
 		http.Error(w, "the console is off; see http.console.enable", http.StatusNotFound)
-	case c.gate.mayUsePages(r):
+	case c.authenticator.mayUsePages(r):
 		c.site.ServeHTTP(w, r)
 	default:
 		refuse(w, r)

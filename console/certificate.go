@@ -19,8 +19,9 @@ func certificateRuleOf(ctx context.Context) *certificateRule {
 	return ctx.Value(certificateRule{}).(*certificateRule)
 }
 
-// deferCertificateRule returns a configuration that leaves the demand for a client certificate to
-// lacksCertificate, because probes have none. A wrong certificate still fails the handshake.
+// deferCertificateRule returns a configuration that accepts a handshake without a client
+// certificate, because probes have none; lacksCertificate checks each request instead. A wrong
+// certificate still fails the handshake.
 func deferCertificateRule(base *tls.Config) *tls.Config {
 	return &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		config := base

@@ -10,8 +10,9 @@ import (
 
 const maxConnections = 512
 
-// connections bounds the open connections. One too many closes the oldest of the waiting or of the
-// active ones, whichever are more. So peers that never send or never read cannot lock out probes.
+// connections bounds the open connections. Above the limit, it closes the oldest waiting or the
+// oldest active one, from the larger list. So peers that never send or never read cannot lock out
+// probes.
 type connections struct {
 	limit int
 

@@ -85,20 +85,20 @@ type Options struct {
 
 // Console is the HTTP server.
 type Console struct {
-	address  string
-	anyPort  bool
-	version  string
-	request  Request
-	pending  func() error
-	nodeID   int32 // -1 on a single node
-	log      *slog.Logger
-	tls      *tls.Config
-	site     *ui.Site // nil if the pages are off
-	gate     *gate
-	profiles *profiles.Handler
-	server   *http.Server
-	listener net.Listener
-	served   chan struct{} // closed when the serving goroutine returns
+	address       string
+	anyPort       bool
+	version       string
+	request       Request
+	pending       func() error
+	nodeID        int32 // -1 on a single node
+	log           *slog.Logger
+	tls           *tls.Config
+	site          *ui.Site // nil if the pages are off
+	authenticator *authenticator
+	profiles      *profiles.Handler
+	server        *http.Server
+	listener      net.Listener
+	served        chan struct{} // closed when the serving goroutine returns
 }
 
 // New returns a console. It does not listen until Start is called.
@@ -131,12 +131,12 @@ func New(o Options) *Console {
 		c.nodeID = o.NodeID
 	}
 	own.MustRegister(newLagCollector(o, counter, c.log))
-	c.gate = newGate(o, c.pending, own, c.log)
+	c.authenticator = newAuthenticator(o, c.pending, own, c.log)
 	routes := c.routes(prometheus.Gatherers{o.Gatherer, own})
 	routeFaults(routes, o)
 	conns := newConnections(maxConnections)
 	c.server = &http.Server{
-		Handler:        c.gate.protect(c.gate.withCaller(o, routes)),
+		Handler:        c.authenticator.protect(c.authenticator.withCaller(o, routes)),
 		ConnContext:    withCertificateRule,
 		ConnState:      conns.track,
 		MaxHeaderBytes: maxHeaderBytes,
@@ -190,7 +190,7 @@ func (c *Console) Start(ctx context.Context) error {
 		listener = tls.NewListener(listener, deferCertificateRule(c.tls))
 	}
 	c.listener = listener
-	c.gate.loopback = listener.Addr().(*net.TCPAddr).IP.IsLoopback()
+	c.authenticator.loopback = listener.Addr().(*net.TCPAddr).IP.IsLoopback()
 	go func() {
 		defer close(c.served)
 		if err := c.server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {

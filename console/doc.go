@@ -22,5 +22,10 @@
 // and they act with that client's rights. If only Kafka's listeners ask for a login, the pages need
 // both.
 //
-// Start and Stop must be called from one goroutine. Handlers run concurrently.
+// Start and Stop must be called from one goroutine. The server has one goroutine, and one for each
+// connection, until Stop. Records are decoded in child processes of the same executable, because a
+// schema can make a parser take any amount of memory and Go cannot limit a goroutine.
+//
+// console.go has the server and the probes, authenticator.go the logins, index.go the front page
+// and lag.go the metrics of groups. Package ui is the frame of the pages, which are below internal.
 package console

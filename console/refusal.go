@@ -10,7 +10,7 @@ import (
 	"oncelog/console/ui"
 )
 
-// refuse tells a client why it gets no pages, and how to add a user.
+// refuse explains why a client may not use the pages, and how to add a user.
 func refuse(w http.ResponseWriter, r *http.Request) {
 	reason := "this port has no login, so the console is open only on the broker's own machine, " +
 		"and this request does not count as local: " + whyNotLocal(r)
@@ -29,8 +29,8 @@ func refuse(w http.ResponseWriter, r *http.Request) {
 	ui.Refuse(w, r, reason+"; set http.security.protocol="+protocol+" and add a user",
 		h.P(g.Text(ui.Sentence(reason))),
 		h.P(g.Text("Add a user in one of these ways, restart the broker, and log in as admin "+
-			"with the password "), h.Code(g.Text(password)), g.Text(". It was made up for this "+
-			"page just now; note it, or put in your own. Kafka clients are not affected.")),
+			"with the password "), h.Code(g.Text(password)), g.Text(". It was generated for this "+
+			"page just now; note it, or use your own. Kafka clients are not affected.")),
 		ui.Section("In a container",
 			h.P(g.Text("A published port is never local. Add to docker run:")),
 			ui.Command("-e KAFKA_HTTP_SECURITY_PROTOCOL="+protocol+" \\\n"+

@@ -10,7 +10,7 @@ import (
 	"oncelog/survey"
 )
 
-const advertiseRemedy = "Set advertised.listeners to a name and port by which clients reach " +
+const advertiseFix = "Set advertised.listeners to a name and port by which clients reach " +
 	"this node."
 
 func judgeAddresses(r *Result, f Facts) {
@@ -31,9 +31,9 @@ func judgeAddresses(r *Result, f Facts) {
 	}
 }
 
-func judgeAttempt(v verdicts, a Attempt, container, fromNode bool) {
+func judgeAttempt(v reporter, a Attempt, container, fromNode bool) {
 	subject := fmt.Sprintf("%s advertises %s", a.Name, a.address())
-	evidence, remedy := "", advertiseRemedy
+	evidence, fix := "", advertiseFix
 	switch {
 	case a.Outcome <= Unconfirmed && a.Mismatch:
 		v.add(Warning, subject+", but its certificate does not name that host.",
@@ -48,7 +48,7 @@ func judgeAttempt(v verdicts, a Attempt, container, fromNode bool) {
 		return
 	case a.Outcome == Unresolved && a.Resolves && container:
 		evidence = ", a name that resolves in the node's container, but not here."
-		remedy = "Add a listener for clients outside the container network, and advertise the " +
+		fix = "Add a listener for clients outside the container network, and advertise the " +
 			"host's name and the published port for it."
 	case a.Outcome == Unresolved && a.Resolves:
 		evidence = ", a name that resolves on the node, but not here."
@@ -56,28 +56,28 @@ func judgeAttempt(v verdicts, a Attempt, container, fromNode bool) {
 		evidence = ", a name that does not resolve here: " + a.Error + "."
 	case a.Outcome == OtherNode:
 		evidence = ", but another node or cluster answers there."
-		remedy += " Each node needs its own address, so a load balancer cannot be advertised."
+		fix += " Each node needs its own address, so a load balancer cannot be advertised."
 	case a.Outcome == Foreign:
 		evidence = ", but what answers there is not this listener: " + a.Error + "."
 	case isLoopback(a.Host):
 		evidence = ", which leads each client to its own machine: " + a.Error + "."
 	case isLoopback(a.Bound):
 		evidence = ", but listens only on " + a.Bound + ": " + a.Error + "."
-		remedy = "Set listeners to an address that clients can reach, or to 0.0.0.0."
+		fix = "Set listeners to an address that clients can reach, or to 0.0.0.0."
 	default:
 		evidence = ", which cannot be reached from here: " + a.Error + "."
-		remedy += " If it is right, check the firewall and the published port."
+		fix += " If it is right, check the firewall and the published port."
 	}
 	if a.Ours && !fromNode {
-		v.add(Failure, subject+evidence+" Clients here can bootstrap, and then fail.", remedy)
+		v.add(Failure, subject+evidence+" Clients here can bootstrap, and then fail.", fix)
 		return
 	}
 	v.add(Warning, subject+evidence, "This is fine if the listener is meant for another network: "+
-		"run oncelog doctor where its clients are. Otherwise: "+remedy)
+		"run oncelog doctor where its clients are. Otherwise: "+fix)
 }
 
 // judgeListener finds what is wrong for other machines, even if it works from here.
-func judgeListener(v verdicts, n Node, l report.HostListener, stopped bool) {
+func judgeListener(v reporter, n Node, l report.HostListener, stopped bool) {
 	subject := fmt.Sprintf("%s advertises %s", l.Name, joinAddress(l.Host, l.Port))
 	switch {
 	case l.Host == "":
@@ -87,14 +87,14 @@ func judgeListener(v verdicts, n Node, l report.HostListener, stopped bool) {
 	case isLoopback(l.Host) && !isLoopback(l.Bound):
 		v.add(Warning, subject+", but also listens on other addresses. A client on another "+
 			"machine or in another container can bootstrap, and is then sent to itself.",
-			"This is fine if all its clients run on this host. Otherwise: "+advertiseRemedy)
+			"This is fine if all its clients run on this host. Otherwise: "+advertiseFix)
 	case n.Container && l.Host == n.Name && isContainerID(l.Host) && !l.Internal:
 		v.add(Warning, subject+", the id of its container. That name resolves only inside the "+
-			"container network, and changes with each new container.", advertiseRemedy)
+			"container network, and changes with each new container.", advertiseFix)
 	case stopped && !l.Resolves:
-		v.add(Warning, subject+", a name that does not resolve here.", advertiseRemedy)
+		v.add(Warning, subject+", a name that does not resolve here.", advertiseFix)
 	case stopped:
-		v.ok(subject + ". Start the broker to have it tried.")
+		v.ok(subject + ". Start the broker to test it.")
 	}
 }
 
@@ -107,12 +107,12 @@ func isContainerID(name string) bool {
 	return len(name) == 12 && strings.Trim(name, "0123456789abcdef") == ""
 }
 
-const linkRemedy = "Check its address in advertised.listeners and controller.quorum.voters, the " +
+const linkFix = "Check its address in advertised.listeners and controller.quorum.voters, the " +
 	"firewall, and the nodes' certificates and logins."
 
 // judgeSilence includes a failed link to the node, so that one dead node is one finding.
-func judgeSilence(v verdicts, s survey.Silence, nodes []Node) {
-	evidence := "The node cannot be asked: " + strings.TrimSuffix(s.Reason, ".") + "."
+func judgeSilence(v reporter, s survey.Silence, nodes []Node) {
+	evidence := "The node does not respond: " + strings.TrimSuffix(s.Reason, ".") + "."
 	failed := func(l report.HostLink) bool { return l.Node == s.Node && l.Error != "" }
 	for _, n := range nodes {
 		if i := slices.IndexFunc(n.Links, failed); i >= 0 {
@@ -120,7 +120,7 @@ func judgeSilence(v verdicts, s survey.Silence, nodes []Node) {
 			break
 		}
 	}
-	v.add(Failure, evidence, "Start it if it is stopped. "+linkRemedy)
+	v.add(Failure, evidence, "Start it if it is stopped. "+linkFix)
 }
 
 func describeLink(from Node, l report.HostLink) string {
@@ -128,14 +128,14 @@ func describeLink(from Node, l report.HostLink) string {
 		from.Node, l.Listener, l.Node, l.Address, l.Error)
 }
 
-func judgeLinks(v verdicts, n Node, silent []survey.Silence) {
+func judgeLinks(v reporter, n Node, silent []survey.Silence) {
 	reached := 0
 	for _, l := range n.Links {
 		if l.Error == "" {
 			reached++
 		} else if !slices.ContainsFunc(silent,
 			func(s survey.Silence) bool { return s.Node == l.Node }) {
-			v.add(Failure, describeLink(n, l), linkRemedy)
+			v.add(Failure, describeLink(n, l), linkFix)
 		}
 	}
 	if reached > 0 && reached == len(n.Links) {

@@ -26,13 +26,13 @@ const (
 // A Network opens connections, like [net.Dialer.DialContext].
 type Network func(ctx context.Context, network, address string) (net.Conn, error)
 
-// An Outcome is how far an attempt got.
+// An Outcome is the result of an Attempt.
 type Outcome int
 
 // The outcomes of an attempt.
 const (
 	Confirmed   Outcome = iota // the node itself answered
-	Unconfirmed                // TLS asks for a client certificate, so the node could not be asked
+	Unconfirmed                // TLS asks for a client certificate, so no request was sent
 	Unresolved
 	Unreachable
 	Foreign   // what answered is not a broker of this release

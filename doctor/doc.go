@@ -4,4 +4,7 @@
 // That probe needs no login. [Judge] is a pure function of the facts. A failure means that
 // clients or data are affected now, and a warning that they may be. What cannot be known, such as
 // the memory of a node on macOS, yields no finding.
+//
+// gather.go and dial.go collect the facts. judge.go runs the checks in addresses.go, machine.go and
+// versions.go. Package host reads a node's own facts.
 package doctor

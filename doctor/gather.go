@@ -43,18 +43,18 @@ type Feature struct {
 	Level, Max int16
 }
 
-// Gather asks every node. It fails only if the one that c enters at gives no report.
+// Gather queries every node. It fails only if the bootstrap node returns no report.
 func Gather(ctx context.Context, c survey.Cluster, n Network) (f Facts, err error) {
 	brokers, err := survey.Nodes(ctx, c)
 	if err != nil {
 		return f, err
 	}
-	// This one answers even if all advertised addresses are wrong.
+	// The bootstrap node responds even if all advertised addresses are wrong.
 	entry, err := askNode(ctx, c, survey.AnyNode)
 	if err != nil {
 		return f, err
 	}
-	// Their errors are dropped, because a node that cannot be asked has its own finding.
+	// Their errors are dropped, because an unreachable node has its own finding.
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		if list, err := survey.ListClients(ctx, c, ""); err == nil {
@@ -147,7 +147,7 @@ func advertised(brokers []survey.Node, nodes map[int32]Node, entry Node) (all []
 	return all
 }
 
-// listenerOf returns the listener of n by which a list of brokers was asked for.
+// listenerOf returns the listener of n whose addresses the list of brokers has.
 func (n Node) listenerOf(brokers []survey.Node) (found report.HostListener) {
 	for _, b := range brokers {
 		for _, l := range n.Listeners {

@@ -11,10 +11,10 @@ import (
 	"oncelog/internal/prose"
 )
 
-// A Status is the verdict of a check.
+// A Status is the result of a check.
 type Status string
 
-// The verdicts.
+// The statuses.
 const (
 	OK      Status = "ok"
 	Warning Status = "warning"
@@ -46,20 +46,20 @@ type Result struct {
 	Findings []Finding `json:"findings"`
 }
 
-// A verdicts collects the findings of one check on one node.
-type verdicts struct {
+// A reporter collects the findings of one check on one node.
+type reporter struct {
 	result *Result
 	check  string
 	node   int32
 }
 
-func (r *Result) on(check string, node int32) verdicts { return verdicts{r, check, node} }
+func (r *Result) on(check string, node int32) reporter { return reporter{r, check, node} }
 
-func (v verdicts) add(s Status, evidence, remedy string) {
-	v.result.Findings = append(v.result.Findings, Finding{v.check, v.node, s, evidence, remedy})
+func (v reporter) add(s Status, evidence, fix string) {
+	v.result.Findings = append(v.result.Findings, Finding{v.check, v.node, s, evidence, fix})
 }
 
-func (v verdicts) ok(evidence string) { v.add(OK, evidence, "") }
+func (v reporter) ok(evidence string) { v.add(OK, evidence, "") }
 
 // Judge returns the findings for f.
 func Judge(f Facts) Result {
@@ -134,7 +134,7 @@ func (r Result) Print(w io.Writer) {
 			head := fmt.Sprintf("%-8s %-9s %-7s ", f.Status, f.Check, node)
 			printWrapped(w, head, f.Evidence)
 			if f.Remedy != "" {
-				printWrapped(w, strings.Repeat(" ", len(head)), "Remedy: "+f.Remedy)
+				printWrapped(w, strings.Repeat(" ", len(head)), "Fix: "+f.Remedy)
 			}
 		}
 	}

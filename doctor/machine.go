@@ -30,7 +30,7 @@ func below(part, whole, percent int64) bool {
 	return whole > 0 && float64(part) < float64(whole)*float64(percent)/100
 }
 
-func judgeDisk(v verdicts, d report.HostDir) {
+func judgeDisk(v reporter, d report.HostDir) {
 	const freeSpace = "Grow the volume, lower retention, or set log.disk.budget."
 	const moveData = "Mount a local volume there, or point log.dirs at one."
 	space := fmt.Sprintf("%s has %s of %s free", d.Path, prose.Bytes(d.FreeBytes),
@@ -72,26 +72,26 @@ func judgeDisk(v verdicts, d report.HostDir) {
 	}
 }
 
-func judgeBudget(v verdicts, usage report.DiskUsage) {
+func judgeBudget(v reporter, usage report.DiskUsage) {
 	for _, d := range usage.Disks {
 		dirs := strings.Join(d.Dirs, ", ")
 		evidence := fmt.Sprintf("The logs in %s use %s of the %s that the budget allows",
 			dirs, prose.Bytes(d.UsedBytes), prose.Bytes(d.LimitBytes))
-		remedy := cmp.Or(d.Advice, "Run oncelog disk.")
+		fix := cmp.Or(d.Advice, "Run oncelog disk.")
 		switch d.Stage {
 		case report.StageOff:
 			v.ok("log.disk.budget is not set, so only retention limits " + dirs + ".")
 		case report.StageSlowing:
-			v.add(Warning, evidence+", and producers are slowed.", remedy)
+			v.add(Warning, evidence+", and producers are slowed.", fix)
 		case report.StageRefusing:
-			v.add(Failure, evidence+", and producers are refused.", remedy)
+			v.add(Failure, evidence+", and producers are refused.", fix)
 		default:
 			v.ok(evidence + ".")
 		}
 	}
 }
 
-func judgeSyncs(v verdicts, d report.HostDir) {
+func judgeSyncs(v reporter, d report.HostDir) {
 	n := len(d.SyncMicros)
 	if n == 0 {
 		return
@@ -99,20 +99,20 @@ func judgeSyncs(v verdicts, d report.HostDir) {
 	median := time.Duration(d.SyncMicros[(n-1)/2]) * time.Microsecond
 	evidence := fmt.Sprintf("An fsync in %s takes %.1f ms; the slowest of %d took %.1f ms.",
 		d.Path, median.Seconds()*1000, n, float64(d.SyncMicros[n-1])/1000)
-	const remedy = "Look for other load on that disk, or a volume whose IOPS are used up. " +
+	const fix = "Look for other load on that disk, or a volume whose IOPS are used up. " +
 		"Metadata changes and topics with flush.messages wait for every fsync."
 	switch {
 	case median >= stuckSync:
-		v.add(Failure, evidence, remedy)
+		v.add(Failure, evidence, fix)
 	case median >= slowSync:
-		v.add(Warning, evidence, remedy)
+		v.add(Warning, evidence, fix)
 	default:
 		v.ok(evidence)
 	}
 }
 
-func judgeClock(v verdicts, n Node, stopped bool) {
-	const remedy = "Run an NTP client, such as chrony, on the nodes and the clients. Retention, " +
+func judgeClock(v reporter, n Node, stopped bool) {
+	const fix = "Run an NTP client, such as chrony, on the nodes and the clients. Retention, " +
 		"timestamps, tokens and certificates depend on the clock."
 	direction := "ahead of"
 	if n.Skew < 0 {
@@ -122,11 +122,11 @@ func judgeClock(v verdicts, n Node, stopped bool) {
 		n.Skew.Abs().Round(100*time.Millisecond), direction)
 	switch certain := n.Skew.Abs() - n.SkewError; {
 	case certain >= grossSkew:
-		v.add(Failure, skewed, remedy)
+		v.add(Failure, skewed, fix)
 	case certain >= someSkew:
-		v.add(Warning, skewed, remedy)
+		v.add(Warning, skewed, fix)
 	case n.Synchronized != nil && !*n.Synchronized:
-		v.add(Warning, "The kernel reports that its clock is not synchronized.", remedy)
+		v.add(Warning, "The kernel reports that its clock is not synchronized.", fix)
 	case !stopped:
 		v.ok(fmt.Sprintf("Its clock is within %d ms of the one here.",
 			(n.Skew.Abs()+n.SkewError).Milliseconds()+1))
@@ -135,7 +135,7 @@ func judgeClock(v verdicts, n Node, stopped bool) {
 	}
 }
 
-func judgeFiles(v verdicts, n Node) {
+func judgeFiles(v reporter, n Node) {
 	var partitions int64
 	for _, d := range n.Dirs {
 		partitions += d.Partitions
@@ -147,19 +147,19 @@ func judgeFiles(v verdicts, n Node) {
 	}
 	// The logs may take one half, so the connections must fit into the other with room to spare.
 	needed := max(filesPerPartition*partitions, 3*n.Connections, n.OpenFiles*5/4, 1024)
-	remedy := fmt.Sprintf("Raise the hard limit to at least %d: LimitNOFILE in systemd, "+
+	fix := fmt.Sprintf("Raise the hard limit to at least %d: LimitNOFILE in systemd, "+
 		"--ulimit nofile in Docker, or ulimit -Hn.", 2*needed)
 	switch {
 	case below(n.MaxFiles-n.OpenFiles, n.MaxFiles, 5):
-		v.add(Failure, evidence+".", remedy)
+		v.add(Failure, evidence+".", fix)
 	case n.MaxFiles < needed:
-		v.add(Warning, evidence+".", remedy)
+		v.add(Warning, evidence+".", fix)
 	default:
 		v.ok(evidence + ".")
 	}
 }
 
-func judgeCPU(v verdicts, n Node) {
+func judgeCPU(v reporter, n Node) {
 	if n.CPUQuota == 0 {
 		v.ok(fmt.Sprintf("It has %s and no quota.", prose.Count(n.CPUs, "CPU")))
 		return
@@ -174,7 +174,7 @@ func judgeCPU(v verdicts, n Node) {
 		"Raise or remove the CPU limit of the container or service.")
 }
 
-func judgeMemory(v verdicts, n Node) {
+func judgeMemory(v reporter, n Node) {
 	if n.MemoryBytes == 0 {
 		return
 	}

@@ -13,7 +13,7 @@ import (
 // oldestUsual has the versions of Kafka 2.1, the oldest release whose clients Kafka 4 supports.
 var oldestUsual = map[string]int16{"Produce": 7, "Fetch": 10}
 
-func judgeVersions(v verdicts, nodes []Node) {
+func judgeVersions(v reporter, nodes []Node) {
 	var each []string
 	same := true
 	for _, n := range nodes {
@@ -28,7 +28,7 @@ func judgeVersions(v verdicts, nodes []Node) {
 	}
 }
 
-func judgeFeatures(v verdicts, features []Feature) {
+func judgeFeatures(v reporter, features []Feature) {
 	var low, flags []string
 	for _, f := range features {
 		if f.Level < f.Max {
@@ -45,7 +45,7 @@ func judgeFeatures(v verdicts, features []Feature) {
 			strings.Join(flags, " "))
 }
 
-func judgeClients(v verdicts, clients []survey.Client) {
+func judgeClients(v reporter, clients []survey.Client) {
 	if clients == nil {
 		return
 	}

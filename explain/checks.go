@@ -11,7 +11,7 @@ import (
 
 // A check looks for one kind of cause.
 type check struct {
-	name    string // as listed under "In order"
+	name    string // as listed under "Passed"
 	applies func(*facts) bool
 	needs   []source
 	run     func(*facts) []Finding
@@ -63,7 +63,7 @@ var checks = []check{
 	{"new records", aTopicOrGroup, needs(fromTopics), idle},
 }
 
-// judge runs the checks. A check with a missing source still runs, on what there is.
+// judge runs the checks. A check with a missing source still runs, on the other facts.
 func (f *facts) judge() Explanation {
 	e := Explanation{
 		Subject: f.subject, Name: f.name, Exists: f.exists, Verdict: Healthy,
@@ -124,7 +124,7 @@ func (f *facts) summary(e *Explanation) string {
 	case !f.exists:
 		return title + " does not exist."
 	case e.Verdict == Standstill:
-		title += " stands still"
+		title += " is stalled"
 	case e.Verdict == Warning:
 		title += " needs attention"
 	case len(e.NotChecked) > 0:
@@ -158,8 +158,8 @@ func (f *facts) state(moving bool) string {
 	return state
 }
 
-// ifEvident returns the finding if it has evidence.
-func ifEvident(findings ...Finding) []Finding {
+// withEvidence returns the finding if it has evidence.
+func withEvidence(findings ...Finding) []Finding {
 	return slices.DeleteFunc(findings, func(f Finding) bool { return len(f.Evidence) == 0 })
 }
 
@@ -175,9 +175,9 @@ func (f *Finding) run(command string) {
 	}
 }
 
-// worsen makes the finding a standstill if stands is true.
-func (f *Finding) worsen(stands bool) {
-	if stands {
+// stallIf raises the severity to Standstill if stalled is true.
+func (f *Finding) stallIf(stalled bool) {
+	if stalled {
 		f.Severity = Standstill
 	}
 }

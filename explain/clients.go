@@ -16,25 +16,25 @@ import (
 	"oncelog/survey"
 )
 
-// A trouble is a recent problem with its client.
-type trouble struct {
+// A clientProblem is a recent problem and the client that had it.
+type clientProblem struct {
 	report.Problem
 	client *report.Client
 }
 
-// troubles yields the recent problems of one kind that bear on the subject. For a group that does
+// problems yields the recent problems of one kind that concern the subject. For a group that does
 // not advance, these include the problems of its topics' producers.
-func (f *facts) troubles(kind report.ProblemKind) iter.Seq[trouble] {
-	return func(yield func(trouble) bool) {
-		starved := f.subject == Group && !f.advancing()
+func (f *facts) problems(kind report.ProblemKind) iter.Seq[clientProblem] {
+	return func(yield func(clientProblem) bool) {
+		stalled := f.subject == Group && !f.advancing()
 		for _, c := range f.clients {
 			for _, p := range c.Problems {
 				if p.Kind != kind || f.ago(p.Last) > f.recent() {
 					continue
 				}
-				feeds := starved && p.API == "Produce" && f.topic(p.Topic) != nil
+				feeds := stalled && p.API == "Produce" && f.topic(p.Topic) != nil
 				if (feeds || f.names(p) || slices.Contains(f.own, c) && f.implies(p)) &&
-					!yield(trouble{p, c}) {
+					!yield(clientProblem{p, c}) {
 					return
 				}
 			}
@@ -42,7 +42,7 @@ func (f *facts) troubles(kind report.ProblemKind) iter.Seq[trouble] {
 	}
 }
 
-// implies reports whether a problem of one of the subject's clients bears on the subject, although
+// implies reports whether a problem of one of the subject's clients concerns the subject, although
 // it does not name it. Several applications may share a client id, such as "rdkafka".
 func (f *facts) implies(p report.Problem) bool {
 	switch {
@@ -59,8 +59,8 @@ func (f *facts) implies(p report.Problem) bool {
 	return false
 }
 
-// over reports whether the client has since done the same without the problem.
-func (t trouble) over() bool {
+// resolved reports whether the client has since sent the same request successfully.
+func (t clientProblem) resolved() bool {
 	last, use := lastUse(t.client, t.API), topicUse(t.client, t.Topic)
 	switch {
 	case t.Topic == "":
@@ -74,17 +74,17 @@ func (t trouble) over() bool {
 	return last.After(t.Last)
 }
 
-// stops reports whether a problem amounts to a standstill: its client still tries, or no other
-// does the work.
-func (f *facts) stops(t trouble) bool {
+// stops reports whether a problem stalls the subject: its client still retries, or no other
+// client does the work.
+func (f *facts) stops(t clientProblem) bool {
 	if t.API == "Produce" && f.subject != Transaction {
-		return !t.over() && f.lastProduce(t.Topic) >= f.ago(t.Last)
+		return !t.resolved() && f.lastProduce(t.Topic) >= f.ago(t.Last)
 	}
-	return !t.over() && (t.client.Open > 0 || !f.working())
+	return !t.resolved() && (t.client.Open > 0 || !f.working())
 }
 
 // often returns how often and when a problem occurred.
-func (f *facts) often(t trouble) string {
+func (f *facts) often(t clientProblem) string {
 	return text("%s, last %s ago", prose.Count(t.Count, "time"), span(f.ago(t.Last)))
 }
 
@@ -92,9 +92,9 @@ func errorName(code int16) string { return kerr.TypedErrorForCode(code).Message 
 
 func denials(f *facts) (found []Finding) {
 	index := map[string]int{}
-	for t := range f.troubles(report.Denied) {
+	for t := range f.problems(report.Denied) {
 		kind, name, operation := f.needed(t)
-		if t.over() || name == "" {
+		if t.resolved() || name == "" {
 			continue
 		}
 		cause := text("%s may not %s the %s %s.", t.client.Principal, strings.ToLower(operation),
@@ -116,14 +116,14 @@ func denials(f *facts) (found []Finding) {
 		x := &found[index[cause]]
 		x.show("%s of client %s got %s %s.", t.API, clientName(t.client), errorName(t.Code),
 			f.often(t))
-		x.worsen(f.stops(t))
+		x.stallIf(f.stops(t))
 	}
 	return found
 }
 
 // needed returns the right that a denied client lacks. DESCRIBE is only its first step, and READ
 // and WRITE both include it.
-func (f *facts) needed(t trouble) (kind, name, operation string) {
+func (f *facts) needed(t clientProblem) (kind, name, operation string) {
 	switch {
 	case t.Group != "":
 		kind, name, operation = "group", t.Group, "READ"
@@ -145,10 +145,10 @@ func (f *facts) needed(t trouble) (kind, name, operation string) {
 	case "READ", "WRITE":
 		return kind, name, t.Operation
 	}
-	return kind, "", "" // such as CREATE or ALTER, which no standstill waits for
+	return kind, "", "" // such as CREATE or ALTER, which cannot cause a stall
 }
 
-// suspects reports whether a client that got nowhere may be one that the subject waits for.
+// suspects reports whether a client that has done no work may be one that the subject needs.
 func (f *facts) suspects(c *report.Client) bool {
 	return f.ago(c.LastSeen) < f.recent() && (slices.Contains(f.own, c) ||
 		!f.working() && f.suggestion == "" && len(c.Groups)+len(c.Transactions) == 0)
@@ -162,20 +162,20 @@ func logins(f *facts) []Finding {
 			f.noun() + " before it has logged in, so compare the address with yours.",
 	}
 	for _, c := range f.clients {
-		mended := func(other *report.Client) bool {
+		succeeded := func(other *report.Client) bool {
 			return other.Principal != "" && other.ID == c.ID && other.Host == c.Host &&
 				other.Since.After(c.LastSeen)
 		}
 		for _, p := range c.Problems {
 			if (p.Kind == report.LoginFailed || p.Kind == report.Unreadable && c.Principal == "") &&
-				f.suspects(c) && !slices.ContainsFunc(f.clients, mended) {
+				f.suspects(c) && !slices.ContainsFunc(f.clients, succeeded) {
 				x.show("Client %s failed on listener %s %s: %s", clientName(c), c.Listener,
-					f.often(trouble{p, c}), p.Message)
-				x.worsen(p.Kind == report.LoginFailed && (f.subject == Group || !f.exists))
+					f.often(clientProblem{p, c}), p.Message)
+				x.stallIf(p.Kind == report.LoginFailed && (f.subject == Group || !f.exists))
 			}
 		}
 	}
-	return ifEvident(x)
+	return withEvidence(x)
 }
 
 func isLoopback(address string) bool {
@@ -187,13 +187,13 @@ func isLoopback(address string) bool {
 	return host == "localhost" || ip.IsLoopback()
 }
 
-const advertiseRemedy = "Set advertised.listeners to an address that the client can reach, and " +
+const advertiseFix = "Set advertised.listeners to an address that the client can reach, and " +
 	"restart the broker."
 
 func advertised(f *facts) []Finding {
 	x := Finding{
-		Code: "advertised-address", Severity: Warning, Remedy: advertiseRemedy,
-		Cause: "A client finds the broker, but never arrives at the address that the broker " +
+		Code: "advertised-address", Severity: Warning, Remedy: advertiseFix,
+		Cause: "A client finds the broker, but never connects to the address that the broker " +
 			"advertises.",
 	}
 	for _, c := range f.clients {
@@ -212,15 +212,15 @@ func advertised(f *facts) []Finding {
 		if itself {
 			x.show("For that client, %s is its own machine or container.", c.Advertised[0])
 		}
-		x.worsen(!f.working() && (itself || slices.Contains(f.own, c)))
+		x.stallIf(!f.working() && (itself || slices.Contains(f.own, c)))
 	}
-	return ifEvident(x)
+	return withEvidence(x)
 }
 
-// unreachable is the finding when this program has the problem itself.
+// unreachable returns the finding for advertised addresses that this program cannot reach.
 func unreachable(f *facts) Finding {
 	x := Finding{
-		Code: "advertised-address", Severity: Standstill, Remedy: advertiseRemedy,
+		Code: "advertised-address", Severity: Standstill, Remedy: advertiseFix,
 		Cause: "The broker answers at " + f.Server + ", but not at the address that it advertises.",
 	}
 	for _, s := range f.unreachable {
@@ -230,8 +230,8 @@ func unreachable(f *facts) Finding {
 	return x
 }
 
-// joinRemedies has the errors that keep a consumer out of its group.
-var joinRemedies = map[int16]string{
+// joinFixes has the errors that keep a consumer out of its group.
+var joinFixes = map[int16]string{
 	kerr.InconsistentGroupProtocol.Code: "Give all members the same group.protocol and a common " +
 		"partition.assignment.strategy, or use another group.id.",
 	kerr.GroupIDNotFound.Code: "A group of another type has this name. Use another group.id.",
@@ -245,18 +245,18 @@ var joinRemedies = map[int16]string{
 
 func refusedJoins(f *facts) (found []Finding) {
 	seen := map[int16]bool{}
-	for t := range f.troubles(report.Failed) {
-		remedy := joinRemedies[t.Code]
-		if remedy == "" || t.Group == "" || t.over() || seen[t.Code] {
+	for t := range f.problems(report.Failed) {
+		fix := joinFixes[t.Code]
+		if fix == "" || t.Group == "" || t.resolved() || seen[t.Code] {
 			continue
 		}
 		seen[t.Code] = true
-		x := Finding{Code: "join-refused", Severity: Warning, Remedy: remedy}
+		x := Finding{Code: "join-refused", Severity: Warning, Remedy: fix}
 		x.Cause = text("The group refuses client %s with %s.", clientName(t.client),
 			errorName(t.Code))
 		x.show("%s failed %s. %s", t.API, f.often(t),
 			cmp.Or(t.Message, kerr.TypedErrorForCode(t.Code).Description))
-		x.worsen(!f.working())
+		x.stallIf(!f.working())
 		found = append(found, x)
 	}
 	return found
@@ -289,10 +289,10 @@ func (f *facts) quotaFor(c *report.Client, key string) (best *quota) {
 
 func quotas(f *facts) []Finding {
 	x := Finding{
-		Code: "quota", Severity: Warning, Cause: "A quota holds a client back.",
+		Code: "quota", Severity: Warning, Cause: "A quota throttles a client.",
 		Remedy: "Raise the quota, or remove it:",
 	}
-	for t := range f.troubles(report.Throttled) {
+	for t := range f.problems(report.Throttled) {
 		key := map[string]string{
 			"Produce": "producer_byte_rate", "Fetch": "consumer_byte_rate",
 			"ShareFetch": "consumer_byte_rate",
@@ -304,7 +304,7 @@ func quotas(f *facts) []Finding {
 		}
 		x.show("%s of client %s was throttled %s, by %s. Its %s is %.0f.",
 			t.API, clientName(t.client), f.often(t), span(pause), q.key, q.value)
-		x.worsen(pause >= f.hold() && f.ago(t.Last) < pause)
+		x.stallIf(pause >= f.hold() && f.ago(t.Last) < pause)
 		flags := []flag{{"--alter"}, {"--delete-config", q.key}}
 		for _, kind := range [][2]string{{"user", "users"}, {"client-id", "clients"}} {
 			if name, ok := q.entity[kind[0]]; ok && name == nil {
@@ -315,7 +315,7 @@ func quotas(f *facts) []Finding {
 		}
 		x.run(f.command("kafka-configs", nil, flags...))
 	}
-	return ifEvident(x)
+	return withEvidence(x)
 }
 
 func recordSizes(f *facts) []Finding {
@@ -324,7 +324,7 @@ func recordSizes(f *facts) []Finding {
 		Cause:  "A producer's records are larger than the topic allows, so they never arrive.",
 		Remedy: "Send smaller or compressed batches, or raise the topic's limit:",
 	}
-	for t := range f.troubles(report.Failed) {
+	for t := range f.problems(report.Failed) {
 		var limit int64
 		if topic := f.topic(t.Topic); topic != nil {
 			limit = topic.maxBytes
@@ -337,7 +337,7 @@ func recordSizes(f *facts) []Finding {
 		if limit > 0 {
 			write.show("max.message.bytes of %s is %d.", t.Topic, limit)
 		}
-		write.worsen(f.stops(t))
+		write.stallIf(f.stops(t))
 		write.run(f.command("kafka-configs", nil, flag{"--alter"}, flag{"--topic", t.Topic},
 			flag{"--add-config", text("max.message.bytes=%d", roomFor(max(t.Bytes, limit)))}))
 	}
@@ -345,8 +345,8 @@ func recordSizes(f *facts) []Finding {
 		Code: "too-large-to-read", Severity: Standstill,
 		Cause: "A consumer cannot get past a batch that is larger than its fetch size.",
 	}
-	for t := range f.troubles(report.Oversized) {
-		if p := (survey.TopicPartition{Topic: t.Topic, Partition: t.Partition}); f.chokes(p) {
+	for t := range f.problems(report.Oversized) {
+		if p := (survey.TopicPartition{Topic: t.Topic, Partition: t.Partition}); f.stuckOnBatch(p) {
 			read.show("The batch at offset %d of %s has %d bytes. Client %s asks for %d, and has "+
 				"fetched it %s.", t.Offset, partitionName(p), t.Bytes, clientName(t.client),
 				t.Limit,
@@ -356,12 +356,12 @@ func recordSizes(f *facts) []Finding {
 				roomFor(t.Bytes))
 		}
 	}
-	return ifEvident(write, read)
+	return withEvidence(write, read)
 }
 
-// chokes reports whether a client fetches the same oversized batch of p again and again. The broker
-// returns such a batch whole (KIP-74), and most clients accept it.
-func (f *facts) chokes(p survey.TopicPartition) bool {
+// stuckOnBatch reports whether a client fetches the same oversized batch of p again and again. The
+// broker returns such a batch whole (KIP-74), and most clients accept it.
+func (f *facts) stuckOnBatch(p survey.TopicPartition) bool {
 	at, by := f.position(p)
 	return by != nil && at.Served >= 3 &&
 		slices.ContainsFunc(by.Problems, func(o report.Problem) bool {
@@ -383,19 +383,19 @@ func otherErrors(f *facts) []Finding {
 		Code: "errors", Severity: Warning, Cause: "The broker rejects a client's requests.",
 		Remedy: "Correct what the error names. The client's log has more.",
 	}
-	for t := range f.troubles(report.Failed) {
+	for t := range f.problems(report.Failed) {
 		switch kerr.TypedErrorForCode(t.Code) {
 		case kerr.MessageTooLarge, kerr.UnknownTopicOrPartition, kerr.UnknownMemberID,
 			kerr.IllegalGeneration, kerr.StaleMemberEpoch, kerr.FencedMemberEpoch,
 			kerr.CoordinatorNotAvailable, kerr.OffsetOutOfRange:
 			continue
 		}
-		if t.over() || isFencing(t.Code) || joinRemedies[t.Code] != "" || t.API == "Metadata" {
+		if t.resolved() || isFencing(t.Code) || joinFixes[t.Code] != "" || t.API == "Metadata" {
 			continue
 		}
 		x.show("%s of client %s got %s %s. %s", t.API, clientName(t.client), errorName(t.Code),
 			f.often(t), cmp.Or(t.Message, kerr.TypedErrorForCode(t.Code).Description))
-		x.worsen(f.stops(t) && (t.API == "Produce" || f.subject == Transaction))
+		x.stallIf(f.stops(t) && (t.API == "Produce" || f.subject == Transaction))
 	}
-	return ifEvident(x)
+	return withEvidence(x)
 }

@@ -1,13 +1,14 @@
-// Package explain finds out why a group, a topic or a transactional id stands still. It is a Kafka
-// client, so it sees what its caller may see.
+// Package explain finds out why a group, a topic or a transactional id is stalled. It is a Kafka
+// client, so the caller's ACLs apply.
 //
-// [Explain] has two steps. The files gather*.go collect facts. The checks in checks.go then turn
-// them into findings, without a request or a clock.
+// [Explain] has two steps. gather*.go collect the facts (facts.go). The checks then turn them into
+// findings, without a request or a clock. checks.go has their table; clients.go, members.go,
+// offsets.go, topics.go and transactions.go implement them, and text.go builds the commands.
 //
-//   - A check whose facts are missing is reported as not checked, never as in order.
+//   - A check whose facts are missing is reported as not checked, never as passed.
 //   - An age is the difference of two readings of one broker clock. The caller's clock is used only
-//     if no node gives reports.
+//     if no node supports reports.
 //   - Every text of an Explanation but its Name is safe for a terminal, and a command passes each
 //     name to the shell as one word.
-//   - Nothing is changed: remedies are only printed.
+//   - Nothing is changed: fixes are only printed.
 package explain

@@ -26,10 +26,11 @@ const (
 // DefaultPatience is twice the longest commit interval that a common client has by default.
 const DefaultPatience = time.Minute
 
-// Options adjusts the judgement, and the commands in remedies.
+// Options adjusts the checks, and the commands in fixes.
 type Options struct {
-	// Patience is how long a record may wait for its consumer. A transaction or a rebalance gets a
-	// quarter of it, because the broker ends those by itself. The default is DefaultPatience.
+	// Patience is the timeout for which a record may wait for its consumer. A transaction or a
+	// rebalance gets a quarter of it, because the broker ends those by itself. The default is
+	// DefaultPatience.
 	Patience time.Duration
 
 	Program       string // the name of the binary; the default is "oncelog"
@@ -49,7 +50,7 @@ const (
 
 func (s Severity) rank() int { return slices.Index([]Severity{Standstill, Warning, Healthy}, s) }
 
-// An Explanation says whether something stands still, and why.
+// An Explanation reports whether a subject is stalled, and why.
 type Explanation struct {
 	Subject  Subject   `json:"subject"`
 	Name     string    `json:"name"`
@@ -79,7 +80,7 @@ type Gap struct {
 }
 
 // Explain examines a group, a topic or a transactional id. An unknown name is a finding. The error
-// means that not even the subject could be looked at.
+// means that the subject itself could not be described.
 func Explain(
 	ctx context.Context, c survey.Cluster, subject Subject, name string, o Options,
 ) (Explanation, error) {
@@ -101,14 +102,14 @@ func (e Explanation) Print(w io.Writer) {
 			fmt.Fprintln(w, wrap("   - ", line))
 		}
 		if f.Remedy != "" {
-			fmt.Fprintln(w, wrap("   ", "To mend it: "+f.Remedy))
+			fmt.Fprintln(w, wrap("   ", "Fix: "+f.Remedy))
 		}
 		for _, command := range f.Commands {
 			fmt.Fprintf(w, "     %s\n", command)
 		}
 	}
 	if len(e.InOrder) > 0 {
-		fmt.Fprintf(w, "\n%s\n", wrap("In order: ", strings.Join(e.InOrder, ", ")+"."))
+		fmt.Fprintf(w, "\n%s\n", wrap("Passed: ", strings.Join(e.InOrder, ", ")+"."))
 	}
 	for _, gap := range e.NotChecked {
 		text := strings.Join(gap.Checks, ", ") + " (" + gap.Reason + ")."

@@ -68,10 +68,10 @@ type partitionFacts struct {
 
 	leader        int32
 	replicas, isr []int32
-	// young is the offset of the first record whose timestamp is within the patience, or End.
-	young int64
-	moved time.Time // when the committed offset last changed, on the coordinator's clock
-	queue protocol.QueueCounts
+	// firstRecent is the offset of the first record whose timestamp is within the timeout, or End.
+	firstRecent int64
+	moved       time.Time // when the committed offset last changed, on the coordinator's clock
+	queue       protocol.QueueCounts
 }
 
 // A quota is one limit of one entity. A nil name is the default; an absent type matches all.
@@ -113,7 +113,7 @@ func (f *facts) settledFor() time.Duration {
 	return f.since(last)
 }
 
-// advancing reports whether an offset of the group has moved within the patience. One at the log
+// advancing reports whether an offset of the group has moved within the timeout. One at the log
 // start has been set, not reached.
 func (f *facts) advancing() bool {
 	return slices.ContainsFunc(f.partitions, func(p partitionFacts) bool {
@@ -185,7 +185,7 @@ func (f *facts) position(p survey.TopicPartition) (last report.PartitionUse, by 
 }
 
 // overdue returns how many records wait for the group in p, if one of them has waited beyond the
-// patience while the offset stood still. Otherwise it returns 0.
+// timeout while the offset did not move. Otherwise it returns 0.
 func (f *facts) overdue(p *partitionFacts) int64 {
 	waiting, end := p.Lag.Records, p.End
 	if _, uncommitted := f.isolation(p.Topic); !uncommitted {
@@ -197,8 +197,8 @@ func (f *facts) overdue(p *partitionFacts) int64 {
 			waiting = end - at.Offset
 		}
 	}
-	// Not every offset from young on is a record, so this errs towards patience.
-	if p.Error != "" || waiting <= max(0, end-p.young) || f.since(p.moved) < f.Patience {
+	// Not every offset from firstRecent on is a record, so this may underestimate.
+	if p.Error != "" || waiting <= max(0, end-p.firstRecent) || f.since(p.moved) < f.Patience {
 		return 0
 	}
 	return waiting

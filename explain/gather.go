@@ -94,7 +94,7 @@ func (g gatherer) note(s source, right string, err error) {
 	}
 }
 
-// silence returns the error of the first node that is silent although it is not fenced.
+// silence returns the error of the first unfenced node that did not respond.
 func (g gatherer) silence(silent []survey.Silence) error {
 	for _, s := range silent {
 		if slices.ContainsFunc(g.nodes, func(n survey.Node) bool {

@@ -120,5 +120,5 @@ func (g gatherer) findQuotas() {
 	}
 }
 
-// cutAt is a length that a name has at least if a report has shortened it.
+// cutAt is the minimum length of a name that a report has truncated.
 const cutAt = 250

@@ -34,7 +34,8 @@ func (g gatherer) atLeaders(
 	return g.silence(silent)
 }
 
-// findOffsets sets young, and the extent of the partitions that the group's description lacks.
+// findOffsets sets firstRecent, and the extent of the partitions that the group's description
+// lacks.
 func (g gatherer) findOffsets() {
 	const earliest, latest = -2, -1
 	threshold := cmp.Or(g.history.Now, g.now).Add(-g.Patience).UnixMilli() + 1
@@ -51,8 +52,8 @@ func (g gatherer) findOffsets() {
 				p.End, p.LastStable = o, o
 			}),
 			lookUp(ctx, at, led, threshold, func(p *partitionFacts, o int64) {
-				if p.young = o; o < 0 {
-					p.young = p.End
+				if p.firstRecent = o; o < 0 {
+					p.firstRecent = p.End
 				}
 			}))
 	})

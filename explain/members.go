@@ -10,21 +10,21 @@ import (
 	"oncelog/protocol/report"
 )
 
-const pollRemedy = "It is busy or blocked between two polls: look at its threads, or restart it. " +
+const pollFix = "It is busy or blocked between two polls: look at its threads, or restart it. " +
 	"If its work takes that long, lower max.poll.records."
 
-// duties holds the finding for each thing that a group may wait for.
-var duties = map[report.Duty]Finding{
+// waitFindings holds the finding for each thing that a group may wait for.
+var waitFindings = map[report.Duty]Finding{
 	report.DutyJoin: {
 		Code: "not-rejoined", Cause: "The rebalance waits for a member that has not rejoined.",
-		Remedy: pollRemedy,
+		Remedy: pollFix,
 	},
 	report.DutySync: {
 		Code: "leader-not-synced", Cause: "The rebalance waits for the leader's assignments.",
 		Remedy: "The leader's assignor is blocked or fails: look at its log, or restart it.",
 	},
 	report.DutyRevoke: {
-		Code: "not-revoked", Remedy: pollRemedy,
+		Code: "not-revoked", Remedy: pollFix,
 		Cause: "The rebalance waits for a member that does not give up its partitions.",
 	},
 	report.DutyReturn: {
@@ -35,8 +35,8 @@ var duties = map[report.Duty]Finding{
 	"": {
 		Code:  "silent-member",
 		Cause: "A member has stopped sending heartbeats, but keeps its partitions.",
-		Remedy: "It has crashed or is cut off. Others take over when its session ends, which a " +
-			"lower session timeout brings forward.",
+		Remedy: "It has crashed or is cut off. Others take over when its session ends, which is " +
+			"sooner with a lower session timeout.",
 	},
 }
 
@@ -49,7 +49,7 @@ func heldRebalance(f *facts) (found []Finding) {
 	for _, duty := range []report.Duty{
 		report.DutyJoin, report.DutySync, report.DutyRevoke, report.DutyReturn, "",
 	} {
-		x := duties[duty]
+		x := waitFindings[duty]
 		x.Severity = Standstill
 		for _, m := range f.history.Members {
 			name := text("Member %s (client %s)", quoted(m.ID), who(m.ClientID, m.Host))
@@ -64,13 +64,13 @@ func heldRebalance(f *facts) (found []Finding) {
 					name, span(f.since(m.Heard)), span(-f.since(m.SessionEnds)))
 			}
 		}
-		found = append(found, ifEvident(x)...)
+		found = append(found, withEvidence(x)...)
 	}
 	return found
 }
 
-// What a member did, and what helps if members do it again and again.
-var changes = map[report.Change]struct{ verb, remedy string }{
+// What a member did, and the fix if that happens repeatedly.
+var changes = map[report.Change]struct{ verb, fix string }{
 	report.Left: {"left", "Find out why the consumers stop. An application should keep one " +
 		"consumer open, and with group.instance.id it can restart without a rebalance."},
 	report.SessionExpired: {"was removed because its heartbeats stopped", "The consumers crash, " +
@@ -102,7 +102,7 @@ func (f *facts) describeEvent(e report.GroupEvent) string {
 func churn(f *facts) []Finding {
 	const rounds, window, quiet = 3, 30 * time.Minute, 6 * time.Minute
 	x := Finding{Code: "endless-rebalances", Severity: Warning}
-	x.Cause = "The group rebalances again and again, because its members do not stay."
+	x.Cause = "The group rebalances again and again, because its members keep leaving."
 	counts, back := map[report.Change]int{}, true
 	var worst report.Change
 	for _, e := range f.history.Events {
@@ -125,9 +125,9 @@ func churn(f *facts) []Finding {
 		routine && (f.advancing() || f.settledFor() > f.Patience) {
 		return nil
 	}
-	x.Remedy = changes[worst].remedy
+	x.Remedy = changes[worst].fix
 	waits := func(p partitionFacts) bool { return f.overdue(&p) > 0 }
-	x.worsen(!f.working() || slices.ContainsFunc(f.partitions, waits))
+	x.stallIf(!f.working() || slices.ContainsFunc(f.partitions, waits))
 	return []Finding{x}
 }
 
@@ -146,7 +146,7 @@ func noMember(f *facts) []Finding {
 		}
 	}
 	some, _ := f.group.LagKnown()
-	x.worsen(!some || f.group.Lag.Records > 0)
+	x.stallIf(!some || f.group.Lag.Records > 0)
 	waiting := "no offsets"
 	if some {
 		waiting = prose.Count(f.group.Lag.Records, "record") + " waiting"
@@ -183,7 +183,7 @@ func assignment(f *facts) []Finding {
 		if p := &f.partitions[i]; len(p.Members) == 0 && !aStreamsGroup(f) {
 			unowned.show("%s has no owner. It ends at offset %d.", partitionName(p.TopicPartition),
 				p.End)
-			unowned.worsen(f.overdue(p) > 0)
+			unowned.stallIf(f.overdue(p) > 0)
 		}
 	}
 	spare := Finding{
@@ -207,7 +207,7 @@ func assignment(f *facts) []Finding {
 				flag{"--partitions", text("%d", len(f.group.Members))}))
 		}
 	}
-	return ifEvident(unowned, spare)
+	return withEvidence(unowned, spare)
 }
 
 // owner returns the name of the first member that has p.
@@ -248,5 +248,5 @@ func shareLocks(f *facts) []Finding {
 	if len(x.Evidence) > 0 {
 		x.Evidence = append(x.Evidence, holders...)
 	}
-	return ifEvident(x)
+	return withEvidence(x)
 }

@@ -10,7 +10,7 @@ import (
 	"oncelog/survey"
 )
 
-// whenStopped begins a remedy that moves offsets.
+// whenStopped begins a fix that moves offsets.
 const whenStopped = "With the group's consumers stopped, "
 
 func expiredOffsets(f *facts) []Finding {
@@ -28,7 +28,7 @@ func expiredOffsets(f *facts) []Finding {
 		if committed || f.topic(e.Topic) == nil && len(f.topics) > 0 { // it has moved on
 			continue
 		}
-		x.worsen(!f.working())
+		x.stallIf(!f.working())
 		if e.Offsets == nil {
 			x.show("The offsets of %s expired %s ago.", e.Topic, span(f.since(e.Time)))
 			x.run(f.move(wholeTopic(e.Topic), "earliest"))
@@ -40,7 +40,7 @@ func expiredOffsets(f *facts) []Finding {
 			x.run(f.move(p, text("%d", e.Offsets[index])))
 		}
 	}
-	return ifEvident(x)
+	return withEvidence(x)
 }
 
 func offsetsOutOfRange(f *facts) []Finding {
@@ -49,7 +49,7 @@ func offsetsOutOfRange(f *facts) []Finding {
 		Cause: "Records were deleted before the group read them, so its offset is no longer in " +
 			"the log.",
 		Remedy: "Set auto.offset.reset=earliest, or raise the topic's retention for the future. " +
-			whenStopped + "go on at the oldest record:",
+			whenStopped + "continue at the oldest record:",
 	}
 	beyond := Finding{
 		Code: "offset-beyond-end", Severity: Standstill,
@@ -66,14 +66,14 @@ func offsetsOutOfRange(f *facts) []Finding {
 		case !p.HasLag():
 		case p.Offset < p.Start && (p.Start < p.End || !reading):
 			below.show("The offset of %s is %d, but the log starts at %d.", name, p.Offset, p.Start)
-			below.worsen(!reading)
+			below.stallIf(!reading)
 			below.run(f.move(p.TopicPartition, "earliest"))
 		case p.Offset > p.End:
 			beyond.show("The offset of %s is %d, but the log ends at %d.", name, p.Offset, p.End)
 			beyond.run(f.move(p.TopicPartition, "earliest"))
 		}
 	}
-	return ifEvident(below, beyond)
+	return withEvidence(below, beyond)
 }
 
 // skipped reports whether the group began at the end of p, and has received nothing since.
@@ -134,20 +134,20 @@ func resetPolicy(f *facts) []Finding {
 				"anything.", clientName(c), span(f.ago(lastUse(c, "OffsetFetch"))))
 		}
 	}
-	if found := ifEvident(latest, none); len(found) > 0 {
+	if found := withEvidence(latest, none); len(found) > 0 {
 		return found
 	}
-	return indistinct(f)
+	return sharedClientID(f)
 }
 
-// indistinct warns of a group that has never committed, if its requests cannot be told from those
-// of other groups. That is common: some libraries give every application the same client id.
-func indistinct(f *facts) []Finding {
+// sharedClientID warns of a group that has never committed, if its requests cannot be told from
+// those of other groups. That is common: some libraries give every application the same client id.
+func sharedClientID(f *facts) []Finding {
 	x := Finding{
 		Code: "shared-client-id", Severity: Warning,
 		Cause: "The group has never committed an offset. It may have started at the end, and " +
 			"skipped the records before.",
-		Remedy: "If it should read them, set auto.offset.reset=earliest. For a sure answer, give " +
+		Remedy: "If it should read them, set auto.offset.reset=earliest. To be certain, give " +
 			"the application its own client.id, and ask again.",
 	}
 	hasRecords := func(p partitionFacts) bool { return p.Start < p.End }
@@ -157,14 +157,14 @@ func indistinct(f *facts) []Finding {
 	}
 	for _, c := range f.own {
 		if len(c.Groups) > 1 {
-			x.show("Client %s stands for %d groups, so its fetches tell nothing about this one.",
+			x.show("Client %s is used by %d groups, so its fetches may belong to another one.",
 				clientName(c), len(c.Groups))
 		}
 	}
-	return ifEvident(x)
+	return withEvidence(x)
 }
 
-// busyMembers returns the members whose offset in some partition has moved within the patience.
+// busyMembers returns the members whose offset in some partition has moved within the timeout.
 func (f *facts) busyMembers() map[string]bool {
 	busy := map[string]bool{}
 	for _, p := range f.partitions {
@@ -178,7 +178,7 @@ func (f *facts) busyMembers() map[string]bool {
 // loop is how often a client gets the same records before it counts as failing on them.
 const loop = 10
 
-// progress explains the partitions that have an owner and stand still all the same.
+// progress explains the partitions that have an owner but are stalled.
 func progress(f *facts) []Finding {
 	const skip = "If the record is at fault, stop the group's consumers and skip it:"
 	blocked := Finding{
@@ -193,13 +193,13 @@ func progress(f *facts) []Finding {
 	}
 	uncommitted := Finding{
 		Code: "not-committing", Severity: Standstill,
-		Cause: "A member reads on but does not commit, so after a restart it reads " +
+		Cause: "A member keeps reading but does not commit, so after a restart it reads " +
 			"everything again.",
 		Remedy: "Set enable.auto.commit=true or call commit, and check the commit's result.",
 	}
 	unexplained := Finding{
 		Code: "offset-still", Severity: Standstill,
-		Cause:  "Records have waited for long, and the group's offset does not move.",
+		Cause:  "Records have waited too long, and the group's offset does not move.",
 		Remedy: "Look at the consumer's threads and its log.",
 	}
 	if !f.working() || f.settledFor() < f.Patience || !f.has(fromCoordinator) {
@@ -211,7 +211,7 @@ func progress(f *facts) []Finding {
 		p := &f.partitions[i]
 		n := f.overdue(p)
 		if n == 0 || len(p.Members) == 0 && (withMembers(f) || p.Offset < 0) ||
-			f.chokes(p.TopicPartition) || p.HasLag() && p.Offset < p.Start {
+			f.stuckOnBatch(p.TopicPartition) || p.HasLag() && p.Offset < p.Start {
 			continue
 		}
 		at, by := f.position(p.TopicPartition)
@@ -230,7 +230,7 @@ func progress(f *facts) []Finding {
 				when = "last fetched it " + span(f.ago(last)) + " ago"
 			}
 			blocked.show("%s %s %s.", state, f.owner(p), when)
-			blocked.worsen(!elsewhere)
+			blocked.stallIf(!elsewhere)
 			blocked.run(f.move(p.TopicPartition, text("%d", max(p.Offset, p.Start)+1)))
 		case by == nil:
 		case at.Served >= loop:
@@ -242,7 +242,7 @@ func progress(f *facts) []Finding {
 				at.Offset)
 		}
 	}
-	return ifEvident(blocked, looping, uncommitted, unexplained)
+	return withEvidence(blocked, looping, uncommitted, unexplained)
 }
 
 // lastFetch returns when the group last fetched from p. A share session names its partitions only

@@ -149,8 +149,8 @@ func (s *stage) expect(
 	}
 }
 
-// stands checks that the group "g" is at a standstill.
-func (s *stage) stands(code string, texts ...string) {
+// stalled checks that the group "g" is at a stall.
+func (s *stage) stalled(code string, texts ...string) {
 	s.Helper()
 	s.expect(Group, "g", Standstill, code, texts...)
 }

@@ -44,7 +44,7 @@ func unknownName(f *facts) []Finding {
 		x.Remedy = "Check the producer's transactional.id, and that it calls initTransactions."
 	case Topic:
 		x.show("The cluster has %s that this user may see.", prose.Count(len(f.others), "topic"))
-		for t := range f.troubles(report.Failed) {
+		for t := range f.problems(report.Failed) {
 			x.show("Client %s asked for it %s.", clientName(t.client), f.often(t))
 		}
 		x.Remedy, x.Commands = "Check the name, or create it:", []string{f.createTopic(f.name)}
@@ -63,15 +63,15 @@ func awaitedTopics(f *facts) []Finding {
 		Cause:  "The consumer does not join, because its topic does not exist.",
 		Remedy: "Correct the name in the application, or create the topic:",
 	}
-	for t := range f.troubles(report.Failed) {
-		if !withMembers(f) && t.client.OnlyAsked() && !t.over() &&
+	for t := range f.problems(report.Failed) {
+		if !withMembers(f) && t.client.OnlyAsked() && !t.resolved() &&
 			t.Code == kerr.UnknownTopicOrPartition.Code {
 			x.show("Client %s looked for the group, and asked for the topic %s %s.",
 				clientName(t.client), quoted(t.Topic), f.often(t))
 			x.run(f.createTopic(t.Topic))
 		}
 	}
-	return ifEvident(x)
+	return withEvidence(x)
 }
 
 func missingTopics(f *facts) []Finding {
@@ -93,19 +93,19 @@ func missingTopics(f *facts) []Finding {
 		x.show("%s", line)
 		x.run(f.createTopic(t.name))
 	}
-	x.worsen(!f.advancing() || aStreamsGroup(f))
-	return ifEvident(x)
+	x.stallIf(!f.advancing() || aStreamsGroup(f))
+	return withEvidence(x)
 }
 
 func replicas(f *facts) []Finding {
-	remedy := "Start the nodes that are down. This shows them, and why replicas are behind:"
+	fix := "Start the nodes that are down. This shows them, and why replicas are behind:"
 	status := []string{f.command("cluster", nil)}
 	offline := Finding{
-		Code: "no-leader", Severity: Standstill, Remedy: remedy, Commands: status,
+		Code: "no-leader", Severity: Standstill, Remedy: fix, Commands: status,
 		Cause: "A partition has no working leader, so nobody can read or write it.",
 	}
 	thin := Finding{
-		Code: "under-min-isr", Severity: Standstill, Remedy: remedy, Commands: slices.Clone(status),
+		Code: "under-min-isr", Severity: Standstill, Remedy: fix, Commands: slices.Clone(status),
 		Cause: "A partition has too few in-sync replicas: it rejects writes with acks=all, and " +
 			"consumers get nothing new.",
 	}
@@ -115,13 +115,13 @@ func replicas(f *facts) []Finding {
 		case p.leader < 0:
 			offline.show("%s has no leader. Its replicas are on the nodes %v.", name, p.replicas)
 		case p.End < 0 && p.Error != "":
-			offline.show("Node %d leads %s, but gives no offsets: %s", p.leader, name, p.Error)
+			offline.show("Node %d leads %s, but returns no offsets: %s", p.leader, name, p.Error)
 		case len(p.isr) < min(int(needed), len(p.replicas)):
 			thin.show("Of the replicas %v of %s, only %v are in sync. min.insync.replicas is %d.",
 				p.replicas, name, p.isr, needed)
 		}
 	}
-	return ifEvident(offline, thin)
+	return withEvidence(offline, thin)
 }
 
 func diskBudget(f *facts) []Finding {
@@ -140,14 +140,14 @@ func diskBudget(f *facts) []Finding {
 				x.show("Node %d is %s writes to %s: it uses %d of %d bytes.",
 					node, d.Stage, prose.Abridge(d.Dirs), d.UsedBytes, d.LimitBytes)
 				x.Remedy = d.Advice
-				x.worsen(d.Stage == report.StageRefusing && !f.advancing())
+				x.stallIf(d.Stage == report.StageRefusing && !f.advancing())
 			}
 		}
 	}
-	return ifEvident(x)
+	return withEvidence(x)
 }
 
-// idle notes that nothing arrives. That is no fault, but it is why a healthy consumer is silent.
+// idle notes that nothing is produced. That is not a fault, but explains a consumer without output.
 func idle(f *facts) []Finding {
 	x := Finding{
 		Code: "nobody-produces", Severity: Healthy,
@@ -155,7 +155,7 @@ func idle(f *facts) []Finding {
 	}
 	written := map[string]bool{}
 	for _, p := range f.partitions {
-		if p.young < p.End || p.Lag.Records > 0 || p.End < 0 {
+		if p.firstRecent < p.End || p.Lag.Records > 0 || p.End < 0 {
 			return nil
 		}
 		written[p.Topic] = written[p.Topic] || p.End > 0
@@ -181,5 +181,5 @@ func idle(f *facts) []Finding {
 	if aShareGroup(f) && len(x.Evidence) > 0 {
 		x.show("A new share group skips older records, unless its share.auto.offset.reset is set.")
 	}
-	return ifEvident(x)
+	return withEvidence(x)
 }

@@ -89,7 +89,7 @@ func openTransactions(f *facts) (found []Finding) {
 		case h.Verdict == survey.Hanging:
 			hanging.show("%s No coordinator knows the transaction of producer %d.", line,
 				h.ProducerID)
-			hanging.worsen(f.waitsAt(b))
+			hanging.stallIf(f.waitsAt(b))
 			hanging.run(f.command("transactions abort", nil, flag{"--topic", b.Topic},
 				flag{"--partition", text("%d", b.Partition)},
 				flag{"--offset", text("%d", h.FirstOffset)}))
@@ -98,7 +98,7 @@ func openTransactions(f *facts) (found []Finding) {
 			blocks[t] = append(blocks[t], line)
 		case (b.Error != "" || h.Verdict == survey.Unknown) && f.oldAt(b):
 			unknown.show("%s (%s)", line, cmp.Or(b.Error, h.Reason))
-			unknown.worsen(true)
+			unknown.stallIf(true)
 		}
 	}
 	for i := range f.txns.Open {
@@ -116,13 +116,13 @@ func openTransactions(f *facts) (found []Finding) {
 		x.Evidence = append(x.Evidence, blocks[t]...)
 		found = append(found, x)
 	}
-	return slices.Concat(ifEvident(hanging), found, ifEvident(unknown))
+	return slices.Concat(withEvidence(hanging), found, withEvidence(unknown))
 }
 
-// oldAt reports whether the record at the last stable offset has waited beyond the patience.
+// oldAt reports whether the record at the last stable offset has waited beyond the timeout.
 func (f *facts) oldAt(b survey.BlockedPartition) bool {
 	return slices.ContainsFunc(f.partitions, func(p partitionFacts) bool {
-		return p.TopicPartition == b.TopicPartition && p.young > b.LastStable
+		return p.TopicPartition == b.TopicPartition && p.firstRecent > b.LastStable
 	})
 }
 
@@ -174,7 +174,7 @@ func timedOut(f *facts) []Finding {
 			"calls this fatal must be restarted.",
 	}
 	x.show("It timed out %s ago. The timeout is %s.", span(age), span(millis(f.txn.TimeoutMillis)))
-	if x.worsen(f.stillTimedOut()); f.stillTimedOut() {
+	if x.stallIf(f.stillTimedOut()); f.stillTimedOut() {
 		x.show("No transaction has begun since.")
 	}
 	return []Finding{x}
@@ -182,7 +182,7 @@ func timedOut(f *facts) []Finding {
 
 func fenced(f *facts) (found []Finding) {
 	seen := map[string]bool{}
-	for t := range f.troubles(report.Failed) {
+	for t := range f.problems(report.Failed) {
 		id := t.TransactionalID
 		if !isFencing(t.Code) || id == "" || seen[id] || f.stillTimedOut() ||
 			f.subject == Transaction && f.timeout.Now.Sub(f.timeout.Last) < f.recent() {
@@ -207,7 +207,7 @@ func fenced(f *facts) (found []Finding) {
 					"fenced one."
 			}
 		}
-		x.worsen(t.client.Open > 0 && !lastUse(t.client, "InitProducerID").After(t.Last))
+		x.stallIf(t.client.Open > 0 && !lastUse(t.client, "InitProducerID").After(t.Last))
 		found = append(found, x)
 	}
 	return found

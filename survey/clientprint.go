@@ -52,7 +52,7 @@ func (cs Clients) printGaps(w io.Writer) {
 			prose.Count(cs.Omitted, "client"))
 	}
 	for _, s := range cs.Silent {
-		fmt.Fprintf(w, "\nWhat node %d knows is missing: %s.\n", s.Node, prose.Visible(s.Reason))
+		fmt.Fprintf(w, "\nThe data of node %d is missing: %s.\n", s.Node, prose.Visible(s.Reason))
 	}
 }
 

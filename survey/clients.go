@@ -9,7 +9,7 @@ import (
 	"oncelog/protocol/report"
 )
 
-// A Client is what all nodes together know of a client.
+// A Client is the merged report of all nodes about one client.
 type Client struct {
 	report.Client
 	Nodes []int32 `json:"nodes"` // that it has connected to

@@ -22,7 +22,7 @@ const AnyNode int32 = -1
 const NodeTimeout = 5 * time.Second
 
 // A Cluster sends a request, at the version set in it, to one node, or to any if node is AnyNode.
-// It is safe for concurrent use. Errors in responses are the caller's to read.
+// It is safe for concurrent use. The caller must check the error codes in responses.
 type Cluster interface {
 	Request(ctx context.Context, node int32, req kmsg.Request) (kmsg.Response, error)
 }
@@ -103,7 +103,7 @@ func Nodes(ctx context.Context, c Cluster) ([]Node, error) {
 	return nodes, CodeError(resp.ErrorCode, resp.ErrorMessage)
 }
 
-// A Silence is a node whose part of a result is missing.
+// A Silence is a node that did not respond, so its part of a result is missing.
 type Silence struct {
 	Node   int32  `json:"node"`
 	Reason string `json:"reason"`
@@ -142,8 +142,8 @@ func Each[W, T any](
 
 var errFenced = errors.New("it is fenced: stopped, starting or cut off from the controller")
 
-// EachNode is like [Each] for all nodes. Fenced nodes are silent without being asked. If no node
-// answers, the error is that of the first one asked.
+// EachNode is like [Each] for all nodes. Fenced nodes get no request and count as silent. If no
+// node responds, the error is that of the first unfenced one.
 func EachNode[T any](
 	ctx context.Context, c Cluster, ask func(context.Context, int32) (T, error),
 ) (map[int32]T, []Silence, error) {
@@ -171,7 +171,7 @@ func EachNode[T any](
 }
 
 // Report returns a report of one node. T is the type that package report declares with the kind.
-// The error is report.ErrUnsupported if the node gives no reports.
+// The error is report.ErrUnsupported if the node does not support reports.
 func Report[T any](
 	ctx context.Context, c Cluster, node int32, kind report.Kind, name string,
 ) (answer T, err error) {
@@ -185,8 +185,8 @@ func Report[T any](
 	return answer, err
 }
 
-// Suspects returns the evidence against each suspect node. It is empty if the node that is asked
-// cannot tell, such as one of an earlier release.
+// Suspects returns the evidence against each suspect node. It is empty if the node does not
+// support that report, as in earlier releases.
 func Suspects(ctx context.Context, c Cluster) map[int32]string {
 	evidence := map[int32]string{}
 	suspects, _ := Report[[]report.Suspect](ctx, c, AnyNode, report.KindSuspects, "")
@@ -196,8 +196,8 @@ func Suspects(ctx context.Context, c Cluster) map[int32]string {
 	return evidence
 }
 
-// AvoidSuspects returns the [Suspects], and a cluster that asks a healthy node for AnyNode if there
-// are any. A suspect's view of the cluster may be old.
+// AvoidSuspects returns the [Suspects], and a Cluster that routes AnyNode to a healthy node,
+// because a suspect's metadata may be stale.
 func AvoidSuspects(ctx context.Context, c Cluster) (Cluster, map[int32]string) {
 	ctx, cancel := context.WithTimeout(ctx, NodeTimeout)
 	defer cancel()

@@ -18,8 +18,8 @@ const (
 	countFetchBytes      = 4 << 20
 	countPartitionBytes  = 1 << 20
 	countFetchPartitions = 512
-	// keepTally is how long the counts of a partition outlive the last question about it.
-	keepTally = 15 * time.Minute
+	// keepCounts is how long the counts of a partition outlive the last query about it.
+	keepCounts = 15 * time.Minute
 	// The counts of a compacted partition expire after recountAfter, plus a second for each
 	// recountBytes that they cover.
 	recountAfter = 30 * time.Second
@@ -43,8 +43,8 @@ func (n Count) Plus(m Count) Count {
 	}
 }
 
-// A Counter counts records by reading their batches, within a budget for each question. It caches
-// the counts, so a later question reads only what has changed or was left over. It is safe for
+// A Counter counts records by reading their batches, within a budget for each query. It caches
+// the counts, so a later query reads only what has changed or was left over. It is safe for
 // concurrent use. A nil *Counter is a thorough one with an empty cache.
 type Counter struct {
 	cache    *countCache
@@ -60,7 +60,7 @@ func (n *Counter) Thorough() *Counter {
 	return &Counter{cmp.Or(n, NewCounter()).cache, 64 << 20, NodeTimeout / 2}
 }
 
-// A logID tells a partition from that of an earlier topic with the same name.
+// A logID distinguishes a partition from that of an earlier topic with the same name.
 type logID struct {
 	TopicPartition
 	topicID [16]byte
@@ -68,76 +68,78 @@ type logID struct {
 
 type countCache struct {
 	mu    sync.Mutex
-	logs  map[logID]cachedTally
+	logs  map[logID]cachedCounts
 	swept time.Time
 }
 
-type cachedTally struct {
+type cachedCounts struct {
 	spans    []span // immutable
 	verified time.Time
 	used     time.Time
 }
 
-// A question asks for the count of the offsets [from, to), which lie within the partition's extent.
-type question struct {
+// A countQuery requests the count of the offsets [from, to), which lie within the partition's
+// offset range.
+type countQuery struct {
 	TopicPartition
 	from, to int64
 	answer   *Count
 }
 
-// A counting is the work on one partition.
-type counting struct {
+// A partitionCount is the state of the count in one partition.
+type partitionCount struct {
 	TopicPartition
-	*extent
-	tally
-	questions []question
-	verified  time.Time // when the spans were last known not to be outdated by compaction
-	starved   bool      // a fetch returned no whole batch
-	failed    bool
+	*offsetRange
+	countIndex
+	queries  []countQuery
+	verified time.Time // when the spans were last known not to be outdated by compaction
+	noBatch  bool      // a fetch returned no whole batch
+	failed   bool
 }
 
-// count answers the questions. What cannot be read is estimated.
-func (n *Counter) count(ctx context.Context, c Cluster, x extents, questions []question) {
+// count sets the answer of each query. Offsets that cannot be read are estimated.
+func (n *Counter) count(ctx context.Context, c Cluster, x offsetRanges, queries []countQuery) {
 	if n == nil {
 		n = n.Thorough()
 	}
 	now := time.Now()
-	logs, work := map[TopicPartition]*counting{}, map[int32][]*counting{}
-	for _, q := range questions {
+	logs, work := map[TopicPartition]*partitionCount{}, map[int32][]*partitionCount{}
+	for _, q := range queries {
 		if q.from >= q.to {
 			continue
 		}
 		l := logs[q.TopicPartition]
 		if l == nil {
-			l = &counting{TopicPartition: q.TopicPartition, extent: x.of(q.TopicPartition)}
+			l = &partitionCount{TopicPartition: q.TopicPartition}
+			l.offsetRange = x.of(q.TopicPartition)
 			logs[q.TopicPartition], work[l.leader] = l, append(work[l.leader], l)
 		}
-		l.questions = append(l.questions, q)
+		l.queries = append(l.queries, q)
 	}
 	n.cache.load(logs, now)
 	forgetCompacted(ctx, c, logs, now)
 	for _, l := range logs {
 		var bounds []int64
-		for _, q := range l.questions {
+		for _, q := range l.queries {
 			bounds = append(bounds, q.from, q.to)
 		}
-		l.cutAt(bounds, l.extent, now)
+		l.cutAt(bounds, l.offsetRange, now)
 	}
-	// Each leader has its own budget, so that a silent one does not hide the others' counts.
-	Each(ctx, work, func(ctx context.Context, node int32, led []*counting) (struct{}, error) {
+	// Each leader has its own budget, so that an unresponsive one does not hide the others' counts.
+	Each(ctx, work, func(ctx context.Context, node int32, led []*partitionCount) (struct{}, error) {
 		return struct{}{}, n.read(ctx, At(c, node), led, n.maxBytes/len(work), now)
 	})
 	for _, l := range logs {
 		l.merge()
 		between := l.counts(l.stable)
-		for _, q := range l.questions {
+		for _, q := range l.queries {
 			*q.answer = between(q.from, q.to)
 		}
 	}
 	n.cache.store(logs, now)
 }
 
-func (cache *countCache) load(logs map[TopicPartition]*counting, now time.Time) {
+func (cache *countCache) load(logs map[TopicPartition]*partitionCount, now time.Time) {
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
 	for p, l := range logs {
@@ -148,28 +150,28 @@ func (cache *countCache) load(logs map[TopicPartition]*counting, now time.Time) 
 	}
 }
 
-func (cache *countCache) store(logs map[TopicPartition]*counting, now time.Time) {
+func (cache *countCache) store(logs map[TopicPartition]*partitionCount, now time.Time) {
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
 	if cache.logs == nil {
-		cache.logs = map[logID]cachedTally{}
+		cache.logs = map[logID]cachedCounts{}
 	}
 	for p, l := range logs {
-		cache.logs[logID{p, l.topicID}] = cachedTally{l.spans, l.verified, now}
+		cache.logs[logID{p, l.topicID}] = cachedCounts{l.spans, l.verified, now}
 	}
-	if now.Sub(cache.swept) > keepTally {
+	if now.Sub(cache.swept) > keepCounts {
 		cache.swept = now
-		maps.DeleteFunc(cache.logs, func(_ logID, t cachedTally) bool {
-			return now.Sub(t.used) > keepTally
+		maps.DeleteFunc(cache.logs, func(_ logID, t cachedCounts) bool {
+			return now.Sub(t.used) > keepCounts
 		})
 	}
 }
 
-// forgetCompacted drops old counts, except those of topics that are known not to be compacted.
+// forgetCompacted drops old counts, unless their topic is known not to be compacted.
 func forgetCompacted(
-	ctx context.Context, c Cluster, logs map[TopicPartition]*counting, now time.Time,
+	ctx context.Context, c Cluster, logs map[TopicPartition]*partitionCount, now time.Time,
 ) {
-	old := map[string][]*counting{}
+	old := map[string][]*partitionCount{}
 	for _, l := range logs {
 		bytes, _ := l.size()
 		if now.Sub(l.verified) > recountAfter+time.Duration(bytes/recountBytes)*time.Second {
@@ -204,9 +206,9 @@ func forgetCompacted(
 // read counts at one leader until nothing is left or the budget is spent. Only a fetch at
 // read_committed lists aborted transactions, and only the other kind passes the last stable offset.
 func (n *Counter) read(
-	ctx context.Context, leader kmsg.Requestor, led []*counting, budget int, now time.Time,
+	ctx context.Context, leader kmsg.Requestor, led []*partitionCount, budget int, now time.Time,
 ) error {
-	queues := [2][]*counting{led, slices.Clone(led)} // by isolation level
+	queues := [2][]*partitionCount{led, slices.Clone(led)} // by isolation level
 	for len(queues[0])+len(queues[1]) > 0 {
 		for isolation := range queues {
 			var reads []countRead
@@ -229,13 +231,13 @@ func (n *Counter) read(
 
 // A countRead is one partition of a fetch.
 type countRead struct {
-	*counting
+	*partitionCount
 	from, to int64
 }
 
 // planReads returns the partitions that have offsets left on one side of the last stable offset,
 // and the shortest of their next reads.
-func planReads(queue []*counting, stable bool) (left []*counting, reads []countRead) {
+func planReads(queue []*partitionCount, stable bool) (left []*partitionCount, reads []countRead) {
 	left = queue[:0]
 	for _, l := range queue {
 		low, high := l.stable, int64(math.MaxInt64)
@@ -252,10 +254,10 @@ func planReads(queue []*counting, stable bool) (left []*counting, reads []countR
 	return left, reads[:min(len(reads), countFetchPartitions)]
 }
 
-// maxBytes returns a size that probably covers the read, since a fetch cannot name its last offset.
+// maxBytes returns a size that probably covers the read, since a fetch has no end offset.
 func (r countRead) maxBytes() int32 {
 	bytes, offsets := r.size()
-	if r.starved || offsets == 0 {
+	if r.noBatch || offsets == 0 {
 		return countPartitionBytes
 	}
 	guess := 16<<10 + 2*float64(r.to-r.from)*float64(bytes)/float64(offsets)
@@ -293,8 +295,8 @@ func fetchAndCount(
 			delete(pending, r.TopicPartition)
 			bytes += len(row.RecordBatches)
 			r.failed = row.ErrorCode != 0
-			r.starved = !r.add(row, r.from, r.to, isolation == 1, now)
-			progress = progress || !r.starved
+			r.noBatch = !r.add(row, r.from, r.to, isolation == 1, now)
+			progress = progress || !r.noBatch
 		}
 	}
 	for _, r := range reads { // the first partition with data returns a batch, so these have none

@@ -57,12 +57,12 @@ func (l *modelLog) Request(_ context.Context, _ int32, req kmsg.Request) (kmsg.R
 // lags returns the counts from each offset to the end.
 func (l *modelLog) lags(n *Counter, offsets ...int64) []Count {
 	end, counts := int64(len(l.present)), make([]Count, len(offsets))
-	var questions []question
+	var queries []countQuery
 	for i, offset := range offsets {
-		questions = append(questions, question{from: offset, to: end, answer: &counts[i]})
+		queries = append(queries, countQuery{from: offset, to: end, answer: &counts[i]})
 	}
-	x := extents{known: map[TopicPartition]*extent{{}: {stable: end, end: end}}}
-	n.count(context.Background(), l, x, questions)
+	x := offsetRanges{known: map[TopicPartition]*offsetRange{{}: {stable: end, end: end}}}
+	n.count(context.Background(), l, x, queries)
 	return counts
 }
 
@@ -104,7 +104,7 @@ func TestCachedCountsMatchACompactedLog(t *testing.T) {
 }
 
 func TestSmallLagIsCountedFirstAndLargeLagConverges(t *testing.T) {
-	l, n := new(modelLog), &Counter{new(countCache), 1, time.Hour} // one fetch for each question
+	l, n := new(modelLog), &Counter{new(countCache), 1, time.Hour} // one fetch for each query
 	l.grow(rand.New(rand.NewPCG(1, 2)), 4000)
 	near := int64(len(l.present) - 500)
 	got := l.lags(n, 0, near)

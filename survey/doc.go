@@ -1,11 +1,16 @@
-// Package survey holds the questions that people ask of a cluster, and the actions that they take.
-// It is a Kafka client, so the console, its JSON and the commands give the same answers, on one
-// node and on several, under the caller's ACLs. Results are plain structs with JSON tags.
+// Package survey is the admin client behind the console and the commands. Both therefore show the
+// same results, on one node and on several, under the caller's ACLs. Results are plain structs with
+// JSON tags.
 //
 //   - Every function takes a [Cluster], keeps no state outside a [Counter], and is safe
 //     for concurrent use.
 //   - Requests are batched by node, never sent for each topic or group.
-//   - Nodes are asked concurrently. One that does not answer within [NodeTimeout] is a [Silence] in
-//     the result, not an error.
-//   - What Kafka's APIs do not tell comes from [Report].
+//   - Nodes are queried concurrently, one goroutine each. One that does not respond within
+//     [NodeTimeout] is a [Silence] in the result, not an error.
+//   - Data that Kafka's APIs lack comes from [Report].
+//
+// cluster.go has Cluster and the reports, route.go finds leaders and coordinators, and offsets.go
+// lists offsets. counter.go and counter_index.go count the records between two offsets: lag is in
+// records, because markers take offsets that no consumer commits. verify*.go compare replicas. The
+// other files are named after their subject.
 package survey

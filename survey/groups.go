@@ -64,7 +64,7 @@ type GroupPartition struct {
 	LastStable int64    `json:"lastStableOffset"`
 	End        int64    `json:"endOffset"`         // the high watermark
 	Lag        Count    `json:"lag"`               // zero unless HasLag
-	Members    []string `json:"members,omitempty"` // the IDs of those that it is assigned to
+	Members    []string `json:"members,omitempty"` // the IDs of its owners
 	Error      string   `json:"error,omitempty"`   // why the partition's offsets are unknown
 
 	LeaderEpoch int32    `json:"-"` // that was stored with Offset, or -1
@@ -137,7 +137,7 @@ func GroupsAt(ctx context.Context, c Cluster, node int32) ([]Group, error) {
 // its Error.
 func DescribeGroups(ctx context.Context, c Cluster, groups []Group, counter *Counter) error {
 	atCoordinators(ctx, c, groups, describeMembers, fetchOffsets)
-	x, err := addExtents(ctx, c, groups)
+	x, err := addRanges(ctx, c, groups)
 	if err == nil {
 		addLag(ctx, c, groups, x, counter)
 	}
@@ -148,7 +148,7 @@ func DescribeGroups(ctx context.Context, c Cluster, groups []Group, counter *Cou
 // to rank thousands of groups.
 func EstimateLag(ctx context.Context, c Cluster, groups []Group) error {
 	atCoordinators(ctx, c, groups, fetchOffsets)
-	_, err := addExtents(ctx, c, groups)
+	_, err := addRanges(ctx, c, groups)
 	return err
 }
 
@@ -163,15 +163,15 @@ func DescribeGroup(ctx context.Context, c Cluster, id string, counter *Counter) 
 	for _, m := range g.Members {
 		subscribed = append(subscribed, m.Topics...)
 	}
-	x, err := addExtents(ctx, c, groups, subscribed...)
+	x, err := addRanges(ctx, c, groups, subscribed...)
 	if err == nil {
 		addLag(ctx, c, groups, x, counter)
 	}
 	return groups[0], err
 }
 
-// GroupOffsets is like [DescribeGroup], but asks only the coordinator. The partitions are unsorted,
-// and have only the group's offset.
+// GroupOffsets is like [DescribeGroup], but queries only the coordinator. The partitions are
+// unsorted, and have only the group's offset.
 func GroupOffsets(ctx context.Context, c Cluster, id string) (Group, error) {
 	g, err := findGroup(ctx, c, id)
 	if err != nil {
@@ -233,7 +233,7 @@ type refusal struct {
 func (r refusal) Error() string { return r.message }
 func (r refusal) Unwrap() error { return r.code }
 
-// A groupStep asks a coordinator about groups of one type, which are keyed by their IDs.
+// A groupStep sends a coordinator one request about groups of one type, keyed by ID.
 type groupStep func(context.Context, kmsg.Requestor, GroupType, map[string]*Group) error
 
 // groupsPerRequest bounds the size of a response about groups.

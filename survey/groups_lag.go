@@ -87,11 +87,11 @@ func (g *Group) addPartition(p TopicPartition, offset, unfinished int64) *GroupP
 // as its coordinator computes it. It is -1 if that is unknown, and for other groups.
 func (p GroupPartition) Unfinished() int64 { return p.unfinished }
 
-// addExtents completes the groups' partitions with those of their members and of the subscribed
+// addRanges completes the groups' partitions with those of their members and of the subscribed
 // topics, and sets their offsets and an estimate of the lag.
-func addExtents(
+func addRanges(
 	ctx context.Context, c Cluster, groups []Group, subscribed ...string,
-) (extents, error) {
+) (offsetRanges, error) {
 	wanted := map[TopicPartition]bool{}
 	for i := range groups {
 		g := &groups[i]
@@ -100,7 +100,7 @@ func addExtents(
 			wanted[p.TopicPartition] = true
 		}
 	}
-	x, err := extentsOf(ctx, c, slices.Collect(maps.Keys(wanted)), subscribed...)
+	x, err := rangesOf(ctx, c, slices.Collect(maps.Keys(wanted)), subscribed...)
 	if err != nil {
 		return x, err
 	}
@@ -118,7 +118,7 @@ func addExtents(
 		})
 		for j := range g.Partitions {
 			e := x.of(g.Partitions[j].TopicPartition)
-			if g.Partitions[j].setExtent(e); errors.Is(e.err, errSilentLeader) {
+			if g.Partitions[j].setRange(e); errors.Is(e.err, errSilentLeader) {
 				g.unanswered = cmp.Or(g.unanswered, e.err)
 			}
 		}
@@ -127,7 +127,7 @@ func addExtents(
 	return x, nil
 }
 
-// addOwners notes in each partition whom it is assigned to.
+// addOwners sets the Members of each partition.
 func (g *Group) addOwners() {
 	if len(g.Members) == 0 {
 		return
@@ -147,7 +147,7 @@ func (g *Group) addOwners() {
 	}
 }
 
-func (p *GroupPartition) setExtent(e *extent) {
+func (p *GroupPartition) setRange(e *offsetRange) {
 	if e.err != nil {
 		p.Error = e.err.Error()
 		return
@@ -159,17 +159,17 @@ func (p *GroupPartition) setExtent(e *extent) {
 }
 
 // addLag replaces the estimates by counts.
-func addLag(ctx context.Context, c Cluster, groups []Group, x extents, counter *Counter) {
-	var questions []question
+func addLag(ctx context.Context, c Cluster, groups []Group, x offsetRanges, counter *Counter) {
+	var queries []countQuery
 	for _, g := range groups {
 		for i := range g.Partitions {
 			if p := &g.Partitions[i]; p.HasLag() {
-				questions = append(questions,
-					question{p.TopicPartition, max(p.Offset, p.Start), p.End, &p.Lag})
+				queries = append(queries,
+					countQuery{p.TopicPartition, max(p.Offset, p.Start), p.End, &p.Lag})
 			}
 		}
 	}
-	counter.count(ctx, c, x, questions)
+	counter.count(ctx, c, x, queries)
 	for i := range groups {
 		groups[i].sumLag()
 	}

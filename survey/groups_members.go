@@ -36,7 +36,7 @@ func describeMembers(
 			return
 		}
 		g.State, g.ProtocolType, g.Assignor, g.Epoch = d.State, d.ProtocolType, d.Assignor, d.Epoch
-		g.TargetEpoch, g.Members = d.TargetEpoch, tidyMembers(d.Members)
+		g.TargetEpoch, g.Members = d.TargetEpoch, sortMembers(d.Members)
 	}
 	switch resp := resp.(type) {
 	case *kmsg.DescribeGroupsResponse:
@@ -67,8 +67,8 @@ func isOtherType(err error) bool {
 	return errors.Is(err, kerr.GroupIDNotFound) || errors.Is(err, kerr.UnsupportedVersion)
 }
 
-// tidyMembers sorts members and their lists. The result is not nil.
-func tidyMembers(members []Member) []Member {
+// sortMembers sorts members and their lists. The result is not nil.
+func sortMembers(members []Member) []Member {
 	for i := range members {
 		m := &members[i]
 		m.Host = strings.TrimPrefix(m.Host, "/")

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A Destination is where a move takes a group's offsets.
+// A Destination is the target of an offset reset.
 type Destination struct {
 	kind  destinationKind
 	value int64 // an offset, a number of offsets, or Unix milliseconds
@@ -58,7 +58,7 @@ func ParseDestination(s string) (Destination, error) {
 		"+5 or -5, or a time such as 2026-01-31T08:00:00Z", s)
 }
 
-// A MoveQuery asks what a move of a group's offsets would do.
+// A MoveQuery describes a move (a reset) of a group's offsets.
 type MoveQuery struct {
 	Group     string
 	To        Destination
@@ -143,7 +143,7 @@ func groupWithOffsets(ctx context.Context, c Cluster, id string) (Group, groupOf
 	return g, offsets, err
 }
 
-// CheckEmpty returns the refusal to do something to a group that has members.
+// CheckEmpty returns an error if the group has members, which prevents the action.
 func (g Group) CheckEmpty(action string) error {
 	switch len(g.Members) {
 	case 0:
@@ -157,10 +157,10 @@ func (g Group) CheckEmpty(action string) error {
 		g.ID, len(g.Members), g.Members[0].ClientID, g.Members[0].Host, action)
 }
 
-// scope returns the partitions to move, sorted, and their extents.
+// scope returns the partitions to move, sorted, and their offset ranges.
 func (q MoveQuery) scope(
 	ctx context.Context, c Cluster, offsets groupOffsets,
-) (partitions []TopicPartition, x extents, err error) {
+) (partitions []TopicPartition, x offsetRanges, err error) {
 	switch {
 	case q.Topic == "" && q.Partition >= 0:
 		return nil, x, refuse(kerr.InvalidRequest, "a partition needs its topic")
@@ -171,7 +171,7 @@ func (q MoveQuery) scope(
 	case q.Partition >= 0:
 		partitions = []TopicPartition{{q.Topic, q.Partition}}
 	default:
-		if x, err = extentsOf(ctx, c, nil, q.Topic); err == nil && len(x.known) == 0 {
+		if x, err = rangesOf(ctx, c, nil, q.Topic); err == nil && len(x.known) == 0 {
 			err = fmt.Errorf("topic %.300q: %w", q.Topic, x.of(TopicPartition{q.Topic, 0}).err)
 		}
 		for p := range x.known {
@@ -179,23 +179,25 @@ func (q MoveQuery) scope(
 		}
 		return sortedSet(partitions), x, err
 	}
-	x, err = extentsOf(ctx, c, partitions)
+	x, err = rangesOf(ctx, c, partitions)
 	return sortedSet(partitions), x, err
 }
 
+type timeOffsets map[*offsetRange]int64
+
 // lookUp returns, for a time, the offset of each partition's first record from then on, or -1.
-func (d Destination) lookUp(ctx context.Context, c Cluster, x extents) (map[*extent]int64, error) {
-	work, all := map[int32][]TopicPartition{}, map[*extent]int64{}
+func (d Destination) lookUp(ctx context.Context, c Cluster, x offsetRanges) (timeOffsets, error) {
+	work, all := map[int32][]TopicPartition{}, timeOffsets{}
 	for p, e := range x.known {
 		if d.kind == toTime && e.err == nil {
 			work[e.leader] = append(work[e.leader], p)
 		}
 	}
 	answers, silent := Each(ctx, work,
-		func(ctx context.Context, node int32, led []TopicPartition) (map[*extent]int64, error) {
-			found := map[*extent]int64{}
+		func(ctx context.Context, node int32, led []TopicPartition) (timeOffsets, error) {
+			found := timeOffsets{}
 			return found, x.lookUp(ctx, At(c, node), led, d.value, 0,
-				func(e *extent, offset int64) { found[e] = offset })
+				func(e *offsetRange, offset int64) { found[e] = offset })
 		})
 	if len(silent) > 0 {
 		return nil, fmt.Errorf("node %d: %w", silent[0].Node, silent[0].Err)
@@ -209,7 +211,7 @@ func (d Destination) lookUp(ctx context.Context, c Cluster, x extents) (map[*ext
 }
 
 // resolve returns the new offset within e, and a note if that is not the one that was asked for.
-func (d Destination) resolve(from int64, e *extent, atTime int64) (to int64, note string) {
+func (d Destination) resolve(from int64, e *offsetRange, atTime int64) (to int64, note string) {
 	switch d.kind {
 	case toEarliest:
 		to = e.start
@@ -221,7 +223,7 @@ func (d Destination) resolve(from int64, e *extent, atTime int64) (to int64, not
 		to = from + min(d.value, math.MaxInt64-from)
 	case toTime:
 		if to = min(atTime, e.end); to < 0 {
-			return e.end, "no record is that late, so it moves to the end"
+			return e.end, "no record is at or after that time, so it moves to the end"
 		}
 	}
 	switch {
@@ -233,8 +235,8 @@ func (d Destination) resolve(from int64, e *extent, atTime int64) (to int64, not
 	return to, ""
 }
 
-func (plan *MovePlan) count(ctx context.Context, c Cluster, x extents, counter *Counter) {
-	var questions []question
+func (plan *MovePlan) count(ctx context.Context, c Cluster, x offsetRanges, counter *Counter) {
+	var queries []countQuery
 	for i := range plan.Moves {
 		m := &plan.Moves[i]
 		e := x.of(m.TopicPartition)
@@ -242,10 +244,10 @@ func (plan *MovePlan) count(ctx context.Context, c Cluster, x extents, counter *
 		if m.From < 0 {
 			from = e.end
 		}
-		questions = append(questions, question{m.TopicPartition, from, m.To, &m.Skipped},
-			question{m.TopicPartition, m.To, from, &m.Again})
+		queries = append(queries, countQuery{m.TopicPartition, from, m.To, &m.Skipped},
+			countQuery{m.TopicPartition, m.To, from, &m.Again})
 	}
-	counter.count(ctx, c, x, questions)
+	counter.count(ctx, c, x, queries)
 	for _, m := range plan.Moves {
 		plan.Skipped, plan.Again = plan.Skipped.Plus(m.Skipped), plan.Again.Plus(m.Again)
 	}
@@ -265,7 +267,7 @@ func ApplyMove(ctx context.Context, c Cluster, group string, moves []Move) error
 	for _, m := range moves {
 		to[m.TopicPartition], partitions = m.To, append(partitions, m.TopicPartition)
 	}
-	x, err := extentsOf(ctx, c, partitions)
+	x, err := rangesOf(ctx, c, partitions)
 	if err != nil {
 		return err
 	}
@@ -377,7 +379,7 @@ func DeleteGroup(ctx context.Context, c Cluster, id string) error {
 	req := &kmsg.DeleteGroupsRequest{Version: 2, Groups: []string{id}}
 	resp, err := req.RequestWith(ctx, At(c, g.Coordinator))
 	if err != nil || len(resp.Groups) == 0 {
-		return cmp.Or(err, errNoAnswer)
+		return cmp.Or(err, errIncomplete)
 	}
 	return CodeError(resp.Groups[0].ErrorCode, nil)
 }

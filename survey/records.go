@@ -97,18 +97,18 @@ func ReadRecords(ctx context.Context, c Cluster, q RecordQuery) (RecordPage, err
 	if err := s.open(ctx); err != nil {
 		return RecordPage{}, err
 	}
-	page := RecordPage{Previous: s.cursor(!q.Backward)}
-	phases := [][]*lane{s.lanes}
-	if q.Key != nil && len(s.lanes) > 1 {
-		i := int(protocol.KeyPartition(q.Key, int32(len(s.lanes))))
-		phases = [][]*lane{{s.lanes[i]}, slices.Concat(s.lanes[:i], s.lanes[i+1:])}
+	page := RecordPage{Previous: s.pageCursor(!q.Backward)}
+	phases := [][]*partitionCursor{s.cursors}
+	if q.Key != nil && len(s.cursors) > 1 {
+		i := int(protocol.KeyPartition(q.Key, int32(len(s.cursors))))
+		phases = [][]*partitionCursor{{s.cursors[i]}, slices.Concat(s.cursors[:i], s.cursors[i+1:])}
 	}
-	for _, lanes := range phases {
-		s.merge(ctx, lanes, &page)
+	for _, cursors := range phases {
+		s.merge(ctx, cursors, &page)
 	}
 	s.settle(ctx, page.Records)
-	page.Next = s.cursor(q.Backward)
-	for _, l := range s.lanes {
+	page.Next = s.pageCursor(q.Backward)
+	for _, l := range s.cursors {
 		if l.err != nil {
 			page.addProblem(l.Partition, l.err)
 			continue
@@ -153,10 +153,10 @@ func ReadRecord(ctx context.Context, c Cluster, p TopicPartition, offset int64) 
 type recordScan struct {
 	cluster   Cluster
 	query     RecordQuery
-	lanes     []*lane // by partition
+	cursors   []*partitionCursor // by partition
 	budget    int
 	deadline  time.Time
-	advanced  bool // a lane has moved, so the next page will differ
+	advanced  bool // a cursor has moved, so the next page will differ
 	pageBytes int
 }
 
@@ -164,7 +164,7 @@ func (s *recordScan) spent() bool {
 	return s.advanced && (s.budget <= 0 || !s.deadline.IsZero() && time.Now().After(s.deadline))
 }
 
-// open creates the lanes at their first positions.
+// open creates the cursors at their first positions.
 func (s *recordScan) open(ctx context.Context) error {
 	q := s.query
 	topic, err := FindTopic(ctx, s.cluster, q.Topic)
@@ -184,7 +184,7 @@ func (s *recordScan) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	x, err := extentsOf(ctx, s.cluster, partitions)
+	x, err := rangesOf(ctx, s.cluster, partitions)
 	if err != nil {
 		return err
 	}
@@ -207,10 +207,10 @@ func (s *recordScan) open(ctx context.Context) error {
 		if e.err == nil {
 			at = min(max(at, e.start), e.end)
 		}
-		s.lanes = append(s.lanes, &lane{
-			TopicPartition: p, extent: *e, origin: at, frontier: at,
+		s.cursors = append(s.cursors, &partitionCursor{
+			TopicPartition: p, offsetRange: *e, origin: at, frontier: at,
 			window:   int64(min(max(2*q.Limit/len(partitions), 4), q.Limit)),
-			maxBytes: min(max(fetchBytes/len(partitions), 16<<10), laneBytes),
+			maxBytes: min(max(fetchBytes/len(partitions), 16<<10), cursorBytes),
 		})
 	}
 	return nil
@@ -224,10 +224,10 @@ func (t Topic) checkPartition(p int32) error {
 	return nil
 }
 
-// cursor encodes the positions of the lanes, or returns "" if nothing lies in that direction.
-func (s *recordScan) cursor(backward bool) string {
-	offsets, more := make([]string, len(s.lanes)), false
-	for i, l := range s.lanes {
+// pageCursor encodes the positions of the cursors, or returns "" if nothing lies in that direction.
+func (s *recordScan) pageCursor(backward bool) string {
+	offsets, more := make([]string, len(s.cursors)), false
+	for i, l := range s.cursors {
 		at := l.position(s.query.Backward)
 		offsets[i] = strconv.FormatInt(at, 10)
 		more = more || l.err == nil && l.beyond(at, backward) > 0
@@ -238,28 +238,28 @@ func (s *recordScan) cursor(backward bool) string {
 	return strings.Join(offsets, ".")
 }
 
-// merge moves records from lanes to the page. A record is taken only when every lane has one to
+// merge moves records from cursors to the page. A record is taken only when every cursor has one to
 // compare it with, or has ended, or the budget is spent.
-func (s *recordScan) merge(ctx context.Context, lanes []*lane, page *RecordPage) {
+func (s *recordScan) merge(ctx context.Context, cursors []*partitionCursor, page *RecordPage) {
 	backward := s.query.Backward
 	for len(page.Records) < s.query.Limit && s.pageBytes < maxPageBytes && ctx.Err() == nil {
-		var hungry []*lane
-		var best *lane
-		for _, l := range lanes {
+		var empty []*partitionCursor
+		var best *partitionCursor
+		for _, l := range cursors {
 			switch {
 			case len(l.queue) > 0:
 				if best == nil || l.queue[0].Time.Before(best.queue[0].Time) != backward {
 					best = l
 				}
 			case l.err == nil && l.beyond(l.frontier, backward) > 0:
-				hungry = append(hungry, l)
+				empty = append(empty, l)
 			}
 		}
-		if len(hungry) > 0 && !s.spent() {
-			s.fetch(ctx, hungry, s.absorb)
+		if len(empty) > 0 && !s.spent() {
+			s.fetch(ctx, empty, s.absorb)
 			continue
 		}
-		if page.Exhausted = page.Exhausted || len(hungry) > 0; best == nil {
+		if page.Exhausted = page.Exhausted || len(empty) > 0; best == nil {
 			return
 		}
 		page.Records = append(page.Records, best.queue[0])
@@ -306,7 +306,7 @@ func Produce(ctx context.Context, c Cluster, topic string, r Record) (Record, er
 	}
 	resp, err := req.RequestWith(ctx, At(c, leader))
 	if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return r, cmp.Or(err, errNoAnswer)
+		return r, cmp.Or(err, errIncomplete)
 	}
 	row := resp.Topics[0].Partitions[0]
 	if r.Offset = row.BaseOffset; len(row.ErrorRecords) > 0 {

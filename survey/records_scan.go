@@ -17,7 +17,7 @@ import (
 
 const (
 	fetchBytes     = 16 << 20 // of one response
-	laneBytes      = 1 << 20  // of one partition in a response, and of a lane's queue
+	cursorBytes    = 1 << 20  // of one partition in a response, and of a cursor's queue
 	maxRecordBytes = 16 << 20 // after decompression
 	maxHeaders     = 1000     // that are kept of one record
 	recordOverhead = 64       // what a record or a header costs in addition to its bytes
@@ -25,12 +25,12 @@ const (
 
 var errThrottled = errors.New("a quota delays reading; try again shortly")
 
-// A lane reads one partition in the direction of its scan.
+// A partitionCursor reads one partition in the direction of its scan.
 //
 // Invariant: every wanted record between origin and frontier is in the page or in queue.
-type lane struct {
+type partitionCursor struct {
 	TopicPartition
-	extent
+	offsetRange
 	origin, frontier int64
 	queue            []Record // in the direction of the scan
 	window           int64    // how many offsets the next backward read covers
@@ -42,7 +42,7 @@ type lane struct {
 }
 
 // position returns the offset at which the next page starts.
-func (l *lane) position(backward bool) int64 {
+func (l *partitionCursor) position(backward bool) int64 {
 	switch {
 	case len(l.queue) == 0:
 		return l.frontier
@@ -53,7 +53,7 @@ func (l *lane) position(backward bool) int64 {
 }
 
 // beyond returns the number of offsets between at and the end of the log in one direction.
-func (l *lane) beyond(at int64, backward bool) int64 {
+func (l *partitionCursor) beyond(at int64, backward bool) int64 {
 	if backward {
 		return at - l.start
 	}
@@ -61,14 +61,14 @@ func (l *lane) beyond(at int64, backward bool) int64 {
 }
 
 // floor returns the lowest offset of a read that ends at the frontier.
-func (l *lane) floor() int64 {
+func (l *partitionCursor) floor() int64 {
 	if l.frontier > l.stable {
 		return l.stable
 	}
 	return l.start
 }
 
-func (l *lane) plan(backward bool) {
+func (l *partitionCursor) plan(backward bool) {
 	switch {
 	case backward:
 		l.from, l.to = max(l.frontier-l.window, l.floor()), l.frontier
@@ -79,30 +79,34 @@ func (l *lane) plan(backward bool) {
 	}
 }
 
-// fetched is what a leader returned for a lane.
+// fetched is what a leader returned for a cursor.
 type fetched struct {
-	batches []protocol.Batch // those that start below the lane's to
+	batches []protocol.Batch // those that start below the cursor's to
 	reached int64            // the offset up to which they are all that the log has
 	aborted []kmsg.FetchResponseTopicPartitionAbortedTransaction
 	bytes   int
 	err     error
 }
 
-// fetch reads once for each lane, and passes the results to use while the budget lasts.
-func (s *recordScan) fetch(ctx context.Context, lanes []*lane, use func(*lane, fetched)) {
-	work := map[int32][]*lane{}
-	for _, l := range lanes {
+type fetchResults map[*partitionCursor]fetched
+
+// fetch reads once for each cursor, and passes the results to use while the budget lasts.
+func (s *recordScan) fetch(
+	ctx context.Context, cursors []*partitionCursor, use func(*partitionCursor, fetched),
+) {
+	work := map[int32][]*partitionCursor{}
+	for _, l := range cursors {
 		l.plan(s.query.Backward)
 		work[l.leader] = append(work[l.leader], l)
 	}
 	answers, silent := Each(ctx, work,
-		func(ctx context.Context, node int32, led []*lane) (map[*lane]fetched, error) {
-			got, byIsolation := map[*lane]fetched{}, map[bool][]*lane{}
+		func(ctx context.Context, node int32, led []*partitionCursor) (fetchResults, error) {
+			got, byIsolation := fetchResults{}, map[bool][]*partitionCursor{}
 			for _, l := range led {
 				byIsolation[l.from < l.stable] = append(byIsolation[l.from < l.stable], l)
 			}
 			for stable, some := range byIsolation {
-				if err := fetchLanes(ctx, At(s.cluster, node), some, stable, got); err != nil {
+				if err := fetchCursors(ctx, At(s.cluster, node), some, stable, got); err != nil {
 					return nil, err
 				}
 			}
@@ -110,10 +114,10 @@ func (s *recordScan) fetch(ctx context.Context, lanes []*lane, use func(*lane, f
 		})
 	for _, quiet := range silent {
 		for _, l := range work[quiet.Node] {
-			l.err = errors.New("the leader is silent: " + quiet.Reason)
+			l.err = errors.New("the leader does not respond: " + quiet.Reason)
 		}
 	}
-	for _, l := range lanes {
+	for _, l := range cursors {
 		f, ok := answers[l.leader][l]
 		if l.err = cmp.Or(l.err, f.err); ok && l.err == nil && !s.spent() {
 			s.budget -= f.bytes + recordOverhead
@@ -122,15 +126,16 @@ func (s *recordScan) fetch(ctx context.Context, lanes []*lane, use func(*lane, f
 	}
 }
 
-func fetchLanes(
-	ctx context.Context, leader kmsg.Requestor, lanes []*lane, stable bool, got map[*lane]fetched,
+func fetchCursors(
+	ctx context.Context, leader kmsg.Requestor, cursors []*partitionCursor, stable bool,
+	got fetchResults,
 ) error {
 	req := kmsg.NewPtrFetchRequest()
 	req.Version, req.ReplicaID, req.MaxBytes, req.SessionEpoch = 11, -1, fetchBytes, -1
-	if req.Topics = []kmsg.FetchRequestTopic{{Topic: lanes[0].Topic}}; stable {
+	if req.Topics = []kmsg.FetchRequestTopic{{Topic: cursors[0].Topic}}; stable {
 		req.IsolationLevel = 1
 	}
-	for _, l := range lanes {
+	for _, l := range cursors {
 		p := kmsg.NewFetchRequestTopicPartition()
 		p.Partition, p.FetchOffset, p.PartitionMaxBytes = l.Partition, l.from, int32(l.maxBytes)
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, p)
@@ -146,13 +151,13 @@ func fetchLanes(
 		}
 	}
 	first := true // only the first partition with data gets a batch of any size
-	for _, l := range lanes {
+	for _, l := range cursors {
 		row, ok := rows[l.Partition]
 		switch {
 		case !ok && resp.ThrottleMillis > 0:
 			got[l] = fetched{err: errThrottled}
 		case !ok:
-			got[l] = fetched{err: errNoAnswer}
+			got[l] = fetched{err: errIncomplete}
 		case row.ErrorCode == kerr.OffsetOutOfRange.Code:
 			got[l] = fetched{err: errors.New("its records were deleted meanwhile; try again")}
 		case row.ErrorCode != 0:
@@ -165,7 +170,7 @@ func fetchLanes(
 	return nil
 }
 
-func (l *lane) split(row kmsg.FetchResponseTopicPartition, first bool) fetched {
+func (l *partitionCursor) split(row kmsg.FetchResponseTopicPartition, first bool) fetched {
 	f := fetched{reached: l.from, aborted: row.AbortedTransactions, bytes: len(row.RecordBatches)}
 	for rest := row.RecordBatches; f.reached < l.to; {
 		b, after, err := protocol.SplitBatch(rest)
@@ -187,8 +192,8 @@ func (l *lane) split(row kmsg.FetchResponseTopicPartition, first bool) fetched {
 	return f
 }
 
-// absorb queues the wanted records of a read and moves the lane's frontier.
-func (s *recordScan) absorb(l *lane, f fetched) {
+// absorb queues the wanted records of a read and moves the cursor's frontier.
+func (s *recordScan) absorb(l *partitionCursor, f fetched) {
 	backward := s.query.Backward
 	if f.reached == l.from {
 		return
@@ -222,12 +227,12 @@ func (s *recordScan) absorb(l *lane, f fetched) {
 			l.queue, queued = append(l.queue, r), queued+r.size()
 			// A full queue gives up the records that are farthest from the frontier.
 			for backward && len(l.queue) > 1 &&
-				(len(l.queue) > s.query.Limit || queued > laneBytes) {
+				(len(l.queue) > s.query.Limit || queued > cursorBytes) {
 				low, queued = l.queue[0].Offset+1, queued-l.queue[0].size()
 				l.queue[0] = Record{}
 				l.queue = l.queue[1:]
 			}
-			if !backward && (len(l.queue) >= s.query.Limit || queued > laneBytes) {
+			if !backward && (len(l.queue) >= s.query.Limit || queued > cursorBytes) {
 				l.frontier, s.advanced = r.Offset+1, true
 				return
 			}
@@ -327,7 +332,7 @@ func (s *recordScan) settle(ctx context.Context, records []Record) {
 		}
 	}
 	work := map[int32][]int32{}
-	for _, l := range s.lanes {
+	for _, l := range s.cursors {
 		if waiting[l.Partition] != nil {
 			work[l.leader] = append(work[l.leader], l.Partition)
 		}
@@ -365,13 +370,14 @@ func markEnded(records []*Record, row kmsg.DescribeProducersResponseTopicPartiti
 // findMarkers reads forward from ended records until each has met its producer's next marker.
 func (s *recordScan) findMarkers(ctx context.Context, records map[int32][]*Record) {
 	search := &recordScan{cluster: s.cluster, budget: fetchBytes, advanced: true}
-	var lanes []*lane
-	for _, l := range s.lanes {
-		lanes = append(lanes,
-			&lane{TopicPartition: l.TopicPartition, extent: l.extent, maxBytes: l.maxBytes})
+	var cursors []*partitionCursor
+	for _, l := range s.cursors {
+		cursors = append(cursors, &partitionCursor{
+			TopicPartition: l.TopicPartition, offsetRange: l.offsetRange, maxBytes: l.maxBytes,
+		})
 	}
 	for !search.spent() && ctx.Err() == nil {
-		lanes = slices.DeleteFunc(lanes, func(l *lane) bool {
+		cursors = slices.DeleteFunc(cursors, func(l *partitionCursor) bool {
 			first := l.end
 			for _, r := range records[l.Partition] {
 				if r.Transaction == Ended {
@@ -381,10 +387,10 @@ func (s *recordScan) findMarkers(ctx context.Context, records map[int32][]*Recor
 			l.frontier = max(l.frontier, first)
 			return l.err != nil || l.frontier >= l.end
 		})
-		if len(lanes) == 0 {
+		if len(cursors) == 0 {
 			return
 		}
-		search.fetch(ctx, lanes, func(l *lane, f fetched) {
+		search.fetch(ctx, cursors, func(l *partitionCursor, f fetched) {
 			l.frontier = f.reached
 			for _, b := range f.batches {
 				for _, r := range records[l.Partition] {

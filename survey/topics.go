@@ -12,7 +12,7 @@ import (
 	"oncelog/protocol"
 )
 
-// A Topic sums up a topic.
+// A Topic is the summary of a topic.
 type Topic struct {
 	Name            string `json:"name"`
 	Internal        bool   `json:"internal"`
@@ -89,12 +89,12 @@ func FindTopic(ctx context.Context, c Cluster, name string) (Topic, error) {
 
 // MeasureTopics adds records and bytes to topics, and returns the partitions of each.
 func MeasureTopics(ctx context.Context, c Cluster, topics []Topic) ([][]PartitionState, []Silence) {
-	x, work := extents{known: map[TopicPartition]*extent{}}, map[int32][]TopicPartition{}
+	x, work := offsetRanges{known: map[TopicPartition]*offsetRange{}}, map[int32][]TopicPartition{}
 	for _, t := range topics {
 		for _, row := range t.rows {
 			p := TopicPartition{t.Name, row.Partition}
 			if row.Leader >= 0 {
-				x.known[p], work[row.Leader] = new(extent), append(work[row.Leader], p)
+				x.known[p], work[row.Leader] = new(offsetRange), append(work[row.Leader], p)
 			}
 		}
 	}
@@ -132,7 +132,7 @@ func addKnown(a, b int64) int64 {
 }
 
 func partitionState(
-	row kmsg.MetadataResponseTopicPartition, e *extent, sizes logSizes, p TopicPartition,
+	row kmsg.MetadataResponseTopicPartition, e *offsetRange, sizes logSizes, p TopicPartition,
 ) PartitionState {
 	s := PartitionState{
 		Partition: row.Partition, Leader: row.Leader, Replicas: row.Replicas, InSync: row.ISR,
@@ -145,7 +145,7 @@ func partitionState(
 	case e == nil:
 		s.Error = "it has no leader"
 	case sizes == nil:
-		s.Error = "its leader is silent"
+		s.Error = "its leader does not respond"
 	case e.err != nil:
 		s.Error = e.err.Error()
 	default:
@@ -234,7 +234,7 @@ func TopicSettings(ctx context.Context, c Cluster, topic string) ([]Setting, err
 	}
 	resp, err := req.RequestWith(ctx, At(c, AnyNode))
 	if err != nil || len(resp.Resources) != 1 {
-		return nil, cmp.Or(err, errNoAnswer)
+		return nil, cmp.Or(err, errIncomplete)
 	}
 	row := resp.Resources[0]
 	var own, others []Setting
@@ -295,7 +295,7 @@ func CreateTopic(
 	}
 	resp, err := req.RequestWith(ctx, At(c, AnyNode))
 	if err != nil || len(resp.Topics) != 1 {
-		return cmp.Or(err, errNoAnswer)
+		return cmp.Or(err, errIncomplete)
 	}
 	return CodeError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
 }
@@ -317,7 +317,7 @@ func SetTopicSetting(ctx context.Context, c Cluster, topic, name string, value *
 	}
 	resp, err := req.RequestWith(ctx, At(c, AnyNode))
 	if err != nil || len(resp.Resources) != 1 {
-		return cmp.Or(err, errNoAnswer)
+		return cmp.Or(err, errIncomplete)
 	}
 	return CodeError(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
 }
@@ -330,7 +330,7 @@ func GrowTopic(ctx context.Context, c Cluster, topic string, total int32) error 
 	}
 	resp, err := req.RequestWith(ctx, At(c, AnyNode))
 	if err != nil || len(resp.Topics) != 1 {
-		return cmp.Or(err, errNoAnswer)
+		return cmp.Or(err, errIncomplete)
 	}
 	return CodeError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
 }
@@ -342,7 +342,7 @@ func DeleteTopic(ctx context.Context, c Cluster, topic string) error {
 	}
 	resp, err := req.RequestWith(ctx, At(c, AnyNode))
 	if err != nil || len(resp.Topics) != 1 {
-		return cmp.Or(err, errNoAnswer)
+		return cmp.Or(err, errIncomplete)
 	}
 	return CodeError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
 }

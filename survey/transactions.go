@@ -53,7 +53,7 @@ type Owner struct {
 	LastUse   time.Time `json:"lastUse"`
 }
 
-// addOwners sets the owners that the nodes remember.
+// addOwners sets the owners that the nodes' client reports name.
 func addOwners(ctx context.Context, c Cluster, list []Transaction) {
 	filter := ""
 	if len(list) == 0 {
@@ -88,7 +88,7 @@ func (t Transaction) IsOpen() bool { return slices.Contains(openStates, t.State)
 // IsOngoing reports whether the transaction is open and its outcome undecided.
 func (t Transaction) IsOngoing() bool { return t.State == "Ongoing" }
 
-// Phase returns the state in a plain word.
+// Phase returns the state as one lower-case word.
 func (t Transaction) Phase() string {
 	return cmp.Or(map[string]string{
 		"Empty": "idle", "Ongoing": "open", "PrepareCommit": "committing",
@@ -107,7 +107,7 @@ func (t Transaction) includes(p TopicPartition) bool {
 func ListTransactions(
 	ctx context.Context, c Cluster, counter *Counter, partitions ...TopicPartition,
 ) (Transactions, error) {
-	x, silent, err := unstableExtents(ctx, c, partitions)
+	x, silent, err := unstableRanges(ctx, c, partitions)
 	if err != nil {
 		return Transactions{}, err
 	}
@@ -148,48 +148,50 @@ func (all Transactions) Hanging() (n int) {
 	return n
 }
 
-// unstableExtents returns the extents of partitions, or else of at least all blocked ones.
-func unstableExtents(
+// unstableRanges returns the offset ranges of partitions, or else of at least all blocked ones.
+func unstableRanges(
 	ctx context.Context, c Cluster, partitions []TopicPartition,
-) (extents, []Silence, error) {
+) (offsetRanges, []Silence, error) {
 	if len(partitions) > 0 {
-		x, err := extentsOf(ctx, c, partitions)
+		x, err := rangesOf(ctx, c, partitions)
 		return x, nil, err
 	}
 	reports, silent, err := Reports[report.Transactions](ctx, c, report.OpenTransactions, "")
-	if err == nil && !slices.ContainsFunc(silent, givesNoReport) {
+	if err == nil && !slices.ContainsFunc(silent, lacksReports) {
 		for _, r := range reports {
 			for topic, indexes := range r.Unstable {
 				partitions = appendPartitions(partitions, topic, indexes)
 			}
 		}
-		x, err := extentsOf(ctx, c, partitions)
+		x, err := rangesOf(ctx, c, partitions)
 		return x, silent, err
 	}
 	meta, err := Metadata(ctx, c, nil)
 	if err != nil {
-		return extents{}, nil, err
+		return offsetRanges{}, nil, err
 	}
 	var topics []string
 	for _, t := range meta.Topics {
 		topics = append(topics, *t.Topic)
 	}
-	x, err := extentsOf(ctx, c, nil, topics...)
+	x, err := rangesOf(ctx, c, nil, topics...)
 	return x, nil, err
 }
 
-func givesNoReport(s Silence) bool {
+func lacksReports(s Silence) bool {
 	return errors.Is(s.Err, report.ErrUnsupported) || errors.Is(s.Err, kerr.UnsupportedVersion)
 }
 
 // countWaiting counts the records behind each last stable offset, and charges them to its holder.
-func (all *Transactions) countWaiting(ctx context.Context, c Cluster, x extents, counter *Counter) {
-	var questions []question
+func (all *Transactions) countWaiting(
+	ctx context.Context, c Cluster, x offsetRanges, counter *Counter,
+) {
+	var queries []countQuery
 	for i := range all.Blocked {
 		b := &all.Blocked[i]
-		questions = append(questions, question{b.TopicPartition, b.LastStable, b.End, &b.Waiting})
+		queries = append(queries, countQuery{b.TopicPartition, b.LastStable, b.End, &b.Waiting})
 	}
-	counter.count(ctx, c, x, questions)
+	counter.count(ctx, c, x, queries)
 	byID := make(map[string]*Transaction, len(all.Open))
 	for i := range all.Open {
 		byID[all.Open[i].ID] = &all.Open[i]

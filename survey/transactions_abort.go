@@ -63,11 +63,11 @@ func stillOngoing(ctx context.Context, c Cluster, shown Transaction) (int32, err
 
 // AbortHanging writes an abort marker for the transaction that begins at firstOffset of p, and
 // returns it. Unless that transaction hangs, it changes nothing, and the error wraps
-// kerr.InvalidTxnState: a marker in one partition would tear a live transaction apart.
+// kerr.InvalidTxnState: a marker in one partition would break the atomicity of a live transaction.
 func AbortHanging(
 	ctx context.Context, c Cluster, p TopicPartition, firstOffset int64,
 ) (Holder, error) {
-	x, err := extentsOf(ctx, c, []TopicPartition{p})
+	x, err := rangesOf(ctx, c, []TopicPartition{p})
 	if err != nil {
 		return Holder{}, err
 	} else if err := x.of(p).err; err != nil {
@@ -119,5 +119,5 @@ func writeAbortMarker(
 			}
 		}
 	}
-	return errNoAnswer
+	return errIncomplete
 }

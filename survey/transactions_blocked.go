@@ -27,13 +27,13 @@ type BlockedPartition struct {
 	Error   string   `json:"error,omitempty"` // why the holders are unknown
 }
 
-// A Verdict tells whether a coordinator will end a transaction that is open in a partition.
+// A Verdict is the status of a Holder: whether a coordinator will end its transaction.
 type Verdict string
 
 // The verdicts.
 const (
 	Live    Verdict = "live"    // the coordinator has the partition in an open transaction
-	Hanging Verdict = "hanging" // no coordinator has, so only an operator can end it (KIP-664)
+	Hanging Verdict = "hanging" // no coordinator does, so only an operator can end it (KIP-664)
 	Unknown Verdict = "unknown" // the holder's Reason says why
 )
 
@@ -59,7 +59,7 @@ func (b BlockedPartition) hanging() (n int) {
 }
 
 // blockedPartitions returns the blocked partitions of x, with holders that are not judged yet.
-func blockedPartitions(ctx context.Context, c Cluster, x extents) []BlockedPartition {
+func blockedPartitions(ctx context.Context, c Cluster, x offsetRanges) []BlockedPartition {
 	blocked := []BlockedPartition{}
 	for p, e := range x.known {
 		if e.err == nil && e.stable < e.end {
@@ -72,7 +72,7 @@ func blockedPartitions(ctx context.Context, c Cluster, x extents) []BlockedParti
 	return blocked
 }
 
-// readHolders asks the leaders, and sets either the holders or the error of each partition.
+// readHolders queries the leaders, and sets either the holders or the error of each partition.
 func readHolders(ctx context.Context, c Cluster, blocked []BlockedPartition) {
 	work := map[int32]map[TopicPartition]*BlockedPartition{}
 	for i := range blocked {
@@ -80,7 +80,7 @@ func readHolders(ctx context.Context, c Cluster, blocked []BlockedPartition) {
 		if work[b.Leader] == nil {
 			work[b.Leader] = map[TopicPartition]*BlockedPartition{}
 		}
-		b.Holders, b.Error, work[b.Leader][b.TopicPartition] = []Holder{}, errNoAnswer.Error(), b
+		b.Holders, b.Error, work[b.Leader][b.TopicPartition] = []Holder{}, errIncomplete.Error(), b
 	}
 	_, silent := Each(ctx, work, func(
 		ctx context.Context, node int32, led map[TopicPartition]*BlockedPartition,
@@ -133,12 +133,12 @@ func (b *BlockedPartition) setHolders(row kmsg.DescribeProducersResponseTopicPar
 	})
 }
 
-// judge gives each holder its verdict, and drops what has ended meanwhile. open must have been read
-// after blocked.
+// judge sets the Verdict of each holder, and drops the transactions that have ended meanwhile. open
+// must have been read after blocked.
 //
 // A coordinator has a partition in its transaction from before the first record until after the
-// marker. So a transaction hangs if the partition has it open both before and after the coordinator
-// denies it. That needs no waiting for a timeout.
+// marker. So a transaction hangs if it is open in the partition both before and after every
+// shard has reported that it has no such transaction. This needs no timeout.
 func judge(
 	ctx context.Context, c Cluster, blocked []BlockedPartition, open []Transaction,
 ) []BlockedPartition {
@@ -160,7 +160,7 @@ func judge(
 		return doubt
 	})
 	if len(suspects) > 0 {
-		w := askCoordinators(ctx, c, suspects)
+		w := readCoordinators(ctx, c, suspects)
 		for _, b := range doubtful {
 			for i := range b.Holders {
 				if b.Holders[i].Verdict != Live {
@@ -180,17 +180,17 @@ func transactionsByProducer(list []Transaction) map[int64]Transaction {
 	return byProducer
 }
 
-// testimony is what the coordinators know about some producers.
-type testimony struct {
+// A coordinatorView is the coordinators' state for some producers.
+type coordinatorView struct {
 	visible map[int64]Transaction // those that the caller may describe, in any state
 	active  map[int64]bool        // all that have an open transaction
 	doubt   error                 // why it may be incomplete
 }
 
-func askCoordinators(ctx context.Context, c Cluster, producers []int64) testimony {
+func readCoordinators(ctx context.Context, c Cluster, producers []int64) coordinatorView {
 	list, unlisted, err := findTransactions(ctx, c,
 		kmsg.ListTransactionsRequest{ProducerIDFilters: producers})
-	w := testimony{transactionsByProducer(list), map[int64]bool{}, err}
+	w := coordinatorView{transactionsByProducer(list), map[int64]bool{}, err}
 	reports, silent, err := Reports[report.Transactions](ctx, c, report.OpenTransactions, "")
 	w.doubt = cmp.Or(w.doubt, err)
 	for _, s := range slices.Concat(unlisted, silent) {
@@ -214,14 +214,14 @@ func askCoordinators(ctx context.Context, c Cluster, producers []int64) testimon
 	return w
 }
 
-func (w testimony) decide(h *Holder, p TopicPartition) {
+func (w coordinatorView) decide(h *Holder, p TopicPartition) {
 	t, visible := w.visible[h.ProducerID]
 	h.TransactionalID, h.Verdict = t.ID, Hanging
 	switch {
 	case t.includes(p):
 		h.Verdict = Live
 	case w.doubt != nil:
-		h.Verdict, h.Reason = Unknown, "the coordinators cannot all be asked: "+w.doubt.Error()
+		h.Verdict, h.Reason = Unknown, "not all coordinators respond: "+w.doubt.Error()
 	case visible && t.IsOpen():
 		h.Reason = "the open transaction of its producer does not include this partition"
 	case visible:
@@ -240,14 +240,14 @@ func stillBlocked(ctx context.Context, c Cluster, before []BlockedPartition) []B
 	for _, b := range before {
 		partitions = append(partitions, b.TopicPartition)
 	}
-	x, _ := extentsOf(ctx, c, partitions) // without it, the extents have errors
+	x, _ := rangesOf(ctx, c, partitions) // without it, the offset ranges have errors
 	after := slices.Clone(before)
 	readHolders(ctx, c, after)
 	kept := before[:0]
 	for i, b := range before {
 		switch e := x.of(b.TopicPartition); {
 		case e.err != nil || e.leader != b.Leader:
-			b.Holders, b.Error = []Holder{}, "its leader has changed or is silent"
+			b.Holders, b.Error = []Holder{}, "its leader has changed or does not respond"
 		case e.stable != b.LastStable:
 			continue
 		default:

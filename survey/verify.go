@@ -26,7 +26,7 @@ const (
 type VerifyOptions struct {
 	Topics         []string                // nil for all
 	BytesPerSecond int64                   // of all reads together; 0 for no limit
-	Repair         bool                    // copy a replica again if it is the odd one
+	Repair         bool                    // copy a replica again if it alone differs
 	Progress       func(done, total int64) // may be nil
 }
 
@@ -52,7 +52,7 @@ type PartitionFault struct {
 	RepairError string `json:"repairError,omitempty"`
 }
 
-// A Difference is one thing for which a read_committed consumer depends on the replica.
+// A Difference is a result that a read_committed consumer would get from only some replicas.
 type Difference struct {
 	Kind   string           `json:"kind"` // last-stable-offset, record or key
 	Offset int64            `json:"offset"`
@@ -62,7 +62,7 @@ type Difference struct {
 
 // Verify compares what the in-sync replicas of each partition would serve to a read_committed
 // consumer: the last stable offset, and each record or, in a compacted topic, each key's last
-// value. Offsets below the highest log start offset are left out. Clients may go on meanwhile.
+// value. Offsets below the highest log start offset are left out. Clients may keep running.
 func Verify(ctx context.Context, c Cluster, o VerifyOptions) (*Verification, error) {
 	c, _ = AvoidSuspects(ctx, c)
 	topics, err := topicsToVerify(ctx, c, o.Topics)
@@ -189,7 +189,7 @@ func (f *PartitionFault) repair(ctx context.Context, c Cluster) {
 	}}
 	resp, err := req.RequestWith(ctx, At(c, f.Odd))
 	if err == nil && (len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1) {
-		err = errNoAnswer
+		err = errIncomplete
 	} else if err == nil {
 		err = CodeError(resp.Topics[0].Partitions[0].ErrorCode, nil)
 	}

@@ -16,7 +16,7 @@ const (
 	maxShownKey    = 200
 	// watermarkTimeout is how long an in-sync follower may take to learn a high watermark.
 	watermarkTimeout = 5 * time.Second
-	// tailRounds limits the pursuit of a growing log.
+	// tailRounds limits how often the new end of a growing log is read.
 	tailRounds = 10
 )
 
@@ -39,8 +39,8 @@ type comparison struct {
 // A view is what one replica serves, by offset or by the hash of a key. It omits absent records.
 type view map[uint64]served
 
-// A dispute is an offset or key on which the views differ.
-type dispute struct {
+// A mismatch is an offset or key on which the views differ.
+type mismatch struct {
 	id     uint64
 	offset int64    // of the latest record
 	served []served // by replica
@@ -56,7 +56,7 @@ func (c *comparison) compare(ctx context.Context, compacted bool) error {
 	}
 	for from := c.from; from < c.to; {
 		to := min(from+int64(maxEntries), c.to)
-		disputes, err := c.disputes(ctx, from, to, func(v view, _ []byte, s served) error {
+		mismatches, err := c.mismatches(ctx, from, to, func(v view, _ []byte, s served) error {
 			v[uint64(s.offset)] = s
 			return nil
 		})
@@ -65,7 +65,7 @@ func (c *comparison) compare(ctx context.Context, compacted bool) error {
 				return err
 			}
 		}
-		for _, d := range disputes {
+		for _, d := range mismatches {
 			c.note("record", d, served.asRecord)
 		}
 		from = to
@@ -94,7 +94,7 @@ func (c *comparison) compareBounds(ctx context.Context) error {
 		top.committed, top.stable = max(top.committed, b.committed), max(top.stable, b.stable)
 	}
 	c.from, c.to = 0, top.stable
-	d, deadline := dispute{}, time.Now().Add(watermarkTimeout)
+	d, deadline := mismatch{}, time.Now().Add(watermarkTimeout)
 	for _, node := range c.nodes {
 		b, err := c.bounds(ctx, node)
 		for ; err == nil && b.committed < top.committed; pause(ctx, 10*time.Millisecond) {
@@ -118,7 +118,7 @@ func (c *comparison) compareBounds(ctx context.Context) error {
 // compareKeys compares the keys whose hashes end in the given bits. If they are too many, it reads
 // the logs once for each half.
 func (c *comparison) compareKeys(ctx context.Context, bits int, suffix uint64) error {
-	disputes, err := c.disputes(ctx, c.from, c.to, func(v view, key []byte, s served) error {
+	mismatches, err := c.mismatches(ctx, c.from, c.to, func(v view, key []byte, s served) error {
 		id := hashKey(key, s)
 		switch {
 		case id&(1<<bits-1) != suffix, s.state == aborted, key == nil && s.state != damaged:
@@ -137,10 +137,10 @@ func (c *comparison) compareKeys(ctx context.Context, bits int, suffix uint64) e
 		}
 		return c.compareKeys(ctx, bits+1, suffix|1<<bits)
 	}
-	if err == nil && len(disputes) > 0 {
-		disputes, err = c.dropSuperseded(ctx, disputes)
+	if err == nil && len(mismatches) > 0 {
+		mismatches, err = c.dropSuperseded(ctx, mismatches)
 	}
-	for _, d := range disputes {
+	for _, d := range mismatches {
 		if added := c.note("key", d, served.asValue); added != nil {
 			added.Key = c.keyOf(ctx, d)
 		}
@@ -150,9 +150,11 @@ func (c *comparison) compareKeys(ctx context.Context, bits int, suffix uint64) e
 
 // dropSuperseded removes the keys that were written again after the range. One replica may have
 // compacted their earlier records before another.
-func (c *comparison) dropSuperseded(ctx context.Context, disputes []dispute) ([]dispute, error) {
-	open := make(map[uint64]bool, len(disputes))
-	for _, d := range disputes {
+func (c *comparison) dropSuperseded(
+	ctx context.Context, mismatches []mismatch,
+) ([]mismatch, error) {
+	open := make(map[uint64]bool, len(mismatches))
+	for _, d := range mismatches {
 		open[d.id] = true
 	}
 	for _, node := range c.nodes {
@@ -174,11 +176,11 @@ func (c *comparison) dropSuperseded(ctx context.Context, disputes []dispute) ([]
 			}
 		}
 	}
-	return slices.DeleteFunc(disputes, func(d dispute) bool { return !open[d.id] }), nil
+	return slices.DeleteFunc(mismatches, func(d mismatch) bool { return !open[d.id] }), nil
 }
 
-// keyOf reads the key of a dispute again, because views hold only hashes.
-func (c *comparison) keyOf(ctx context.Context, d dispute) (found []byte) {
+// keyOf reads the key of a mismatch again, because views hold only hashes.
+func (c *comparison) keyOf(ctx context.Context, d mismatch) (found []byte) {
 	i := slices.IndexFunc(d.served, func(s served) bool {
 		return s.offset == d.offset && s.state != absent
 	})
@@ -190,11 +192,11 @@ func (c *comparison) keyOf(ctx context.Context, d dispute) (found []byte) {
 	return found
 }
 
-// disputes builds each replica's view of [from, to) with add, and returns the differences in the
+// mismatches builds each replica's view of [from, to) with add, and returns the differences in the
 // order of their offsets.
-func (c *comparison) disputes(
+func (c *comparison) mismatches(
 	ctx context.Context, from, to int64, add func(v view, key []byte, s served) error,
-) ([]dispute, error) {
+) ([]mismatch, error) {
 	views := make([]view, len(c.nodes))
 	for i, node := range c.nodes {
 		views[i] = view{}
@@ -210,27 +212,27 @@ func (c *comparison) disputes(
 			return nil, err
 		}
 	}
-	found := map[uint64]dispute{}
+	found := map[uint64]mismatch{}
 	for _, v := range views {
 		for id, s := range v {
 			if !slices.ContainsFunc(views, func(other view) bool { return other[id] != s }) {
 				continue
 			}
-			d := dispute{id: id}
+			d := mismatch{id: id}
 			for _, other := range views {
 				d.offset, d.served = max(d.offset, other[id].offset), append(d.served, other[id])
 			}
 			found[id] = d
 		}
 	}
-	return slices.SortedFunc(maps.Values(found), func(a, b dispute) int {
+	return slices.SortedFunc(maps.Values(found), func(a, b mismatch) int {
 		return cmp.Or(cmp.Compare(a.offset, b.offset),
 			cmp.Compare(a.served[0].state, b.served[0].state))
 	}), nil
 }
 
-// note counts a dispute, and returns its Difference if there is room for one.
-func (c *comparison) note(kind string, d dispute, describe func(served) string) *Difference {
+// note counts a mismatch, and returns its Difference if there is room for one.
+func (c *comparison) note(kind string, d mismatch, describe func(served) string) *Difference {
 	odd := int32(-1)
 	for i := range d.served {
 		if rest := slices.Delete(slices.Clone(d.served), i, i+1); len(rest) >= 2 &&

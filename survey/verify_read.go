@@ -93,7 +93,8 @@ type replicaReader struct {
 // bounds are the log start offset, the last stable offset and the high watermark of a replica.
 type bounds struct{ start, stable, committed int64 }
 
-// highWatermark asks a partition's leader, as a consumer. Every in-sync replica has that offset.
+// highWatermark gets the offset from the leader, as a consumer. Every in-sync replica has that
+// offset.
 func (r *replicaReader) highWatermark(
 	ctx context.Context, leader int32, p TopicPartition,
 ) (int64, error) {
@@ -106,7 +107,7 @@ func (r *replicaReader) highWatermark(
 	req.Topics[0].Partitions = append(req.Topics[0].Partitions, row)
 	resp, err := req.RequestWith(ctx, At(r.cluster, leader))
 	if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return 0, atNode(leader, cmp.Or(err, errNoAnswer))
+		return 0, atNode(leader, cmp.Or(err, errIncomplete))
 	}
 	latest := resp.Topics[0].Partitions[0]
 	return latest.Offset, atNode(leader, CodeError(latest.ErrorCode, nil))
@@ -158,7 +159,7 @@ func (r *replicaReader) fetch(
 			}
 			return got, atNode(node, CodeError(got.ErrorCode, nil))
 		} else if resp.ThrottleMillis == 0 { // else a quota has emptied the response
-			return got, atNode(node, errNoAnswer)
+			return got, atNode(node, errIncomplete)
 		}
 	}
 }

@@ -18,26 +18,26 @@ import (
 )
 
 const (
-	letterHeader = "__dlq.errors." // prefix of the headers that the broker writes (KIP-1191)
+	dlqHeader = "__dlq.errors." // prefix of the headers that the broker writes (KIP-1191)
 
-	// progressSuffix turns the name of a dead letter topic into that of its progress topic. That
-	// topic is compacted, and has a progress record for each group and dead letter partition.
-	// Committed offsets would not do, because they may expire before the letters.
+	// progressSuffix turns the name of a dead-letter topic into that of its progress topic. That
+	// topic is compacted, and has a progress record for each group and dead-letter partition.
+	// Committed offsets would not do, because they may expire before the dead-letter records.
 	progressSuffix = ".redriven"
 )
 
 // progress is the value of a progress record, in JSON.
 type progress struct {
-	Next int64 `json:"next"` // the letters before this offset are done
+	Next int64 `json:"next"` // the dead-letter records before this offset are done
 
-	// Sending has the log ends of the source partitions from before the next letters were sent, by
-	// topic and partition. It is empty if no attempt has been made.
+	// Sending has the log ends of the source partitions from before the next dead-letter records
+	// were sent, by topic and partition. It is empty if no attempt has been made.
 	Sending map[string]map[int32]int64 `json:"sending,omitempty"`
 }
 
-// A letter is a record of a dead letter topic. It names the record that could not be delivered.
-type letter struct {
-	at        int64 // offset in the dead letter partition
+// A deadLetter is a record of a dead-letter topic. It names the record that could not be delivered.
+type deadLetter struct {
+	at        int64 // offset in the dead-letter partition
 	timestamp time.Time
 	origin
 }
@@ -47,21 +47,21 @@ type origin struct {
 	offset int64
 }
 
-// A mailbox holds a group's letters in one dead letter partition.
-type mailbox struct {
+// A dlqPartition holds a group's records in one dead-letter partition.
+type dlqPartition struct {
 	partition
 	key      string // of its progress records
 	progress progress
-	letters  []letter // not yet put back, in order
+	pending  []deadLetter // not yet put back, in order
 }
 
-// deadLetters is the dead letter queue of a share group.
+// deadLetters is the dead-letter queue of a share group.
 type deadLetters struct {
-	client    *client
-	group     string
-	topic     string // "" if the group has none
-	isolation int8   // of the group
-	boxes     []*mailbox
+	client     *client
+	group      string
+	topic      string // "" if the group has none
+	isolation  int8   // of the group
+	partitions []*dlqPartition
 }
 
 // deadLetters reads the settings of a share group.
@@ -106,28 +106,29 @@ func (d *deadLetters) progressPartition() partition {
 	return partitionOf(d.topic+progressSuffix, 0)
 }
 
-// load reads the letters that have not been put back. With readUncommitted, it waits for the open
-// transactions of the progress topic, which must exist. With readCommitted, it may read too many.
+// load reads the dead-letter records that have not been put back. With readUncommitted, it waits
+// for the open transactions of the progress topic, which must exist. With readCommitted, it may
+// read too many.
 func (d *deadLetters) load(ctx context.Context, isolation int8) error {
 	meta, err := d.client.metadata(ctx, namedTopics(d.topic))
 	if err == nil {
 		err = codeError(meta.Topics[0].ErrorCode, nil)
 	}
 	if err != nil {
-		return fmt.Errorf("dead letter topic %s: %w", d.topic, err)
+		return fmt.Errorf("dead-letter topic %s: %w", d.topic, err)
 	}
-	byKey, id := map[string]*mailbox{}, protocol.UUID(meta.Topics[0].TopicID)
-	d.boxes = nil
+	byKey, id := map[string]*dlqPartition{}, protocol.UUID(meta.Topics[0].TopicID)
+	d.partitions = nil
 	for _, p := range partitionsOf(meta.Topics...) {
-		box := &mailbox{partition: p, key: fmt.Sprintf("%s:%v:%d", d.group, id, p.Partition)}
-		d.boxes, byKey[box.key] = append(d.boxes, box), box
+		part := &dlqPartition{partition: p, key: fmt.Sprintf("%s:%v:%d", d.group, id, p.Partition)}
+		d.partitions, byKey[part.key] = append(d.partitions, part), part
 	}
 	err = d.client.scanAll(ctx, d.progressPartition(), isolation, func(r *kgo.Record) error {
-		box := byKey[string(r.Key)]
-		if box == nil {
+		part := byKey[string(r.Key)]
+		if part == nil {
 			return nil
 		}
-		if box.progress = (progress{}); json.Unmarshal(r.Value, &box.progress) != nil {
+		if part.progress = (progress{}); json.Unmarshal(r.Value, &part.progress) != nil {
 			return fmt.Errorf("offset %d of %s is not a progress record",
 				r.Offset, d.progressPartition())
 		}
@@ -136,19 +137,19 @@ func (d *deadLetters) load(ctx context.Context, isolation int8) error {
 	if err != nil && !(isolation == readCommitted && errors.Is(err, kerr.UnknownTopicOrPartition)) {
 		return err
 	}
-	return d.readLetters(ctx)
+	return d.readPending(ctx)
 }
 
-// readLetters fills the mailboxes. A leader that takes over may write a letter again, so only the
-// first letter about a record counts, and none if one about it has been put back.
-func (d *deadLetters) readLetters(ctx context.Context) error {
+// readPending finds the pending records. A leader that takes over may write a dead-letter record
+// again, so only the first for each original counts, and none if one of them has been put back.
+func (d *deadLetters) readPending(ctx context.Context) error {
 	seen, done := map[origin]bool{}, map[origin]bool{}
-	for _, box := range d.boxes {
-		err := d.client.scanAll(ctx, box.partition, readCommitted, func(r *kgo.Record) error {
-			if l, ok := d.parse(r); ok && l.at < box.progress.Next {
+	for _, part := range d.partitions {
+		err := d.client.scanAll(ctx, part.partition, readCommitted, func(r *kgo.Record) error {
+			if l, ok := d.parse(r); ok && l.at < part.progress.Next {
 				done[l.origin] = true
 			} else if ok && !seen[l.origin] {
-				seen[l.origin], box.letters = true, append(box.letters, l)
+				seen[l.origin], part.pending = true, append(part.pending, l)
 			}
 			return nil
 		})
@@ -156,19 +157,21 @@ func (d *deadLetters) readLetters(ctx context.Context) error {
 			return err
 		}
 	}
-	for _, box := range d.boxes {
-		box.letters = slices.DeleteFunc(box.letters, func(l letter) bool { return done[l.origin] })
+	for _, part := range d.partitions {
+		part.pending = slices.DeleteFunc(part.pending,
+			func(l deadLetter) bool { return done[l.origin] })
 	}
 	return nil
 }
 
-// parse reports whether r is a letter of the group.
-func (d *deadLetters) parse(r *kgo.Record) (letter, bool) {
-	topic := header(r, letterHeader+"topic")
-	index, indexErr := strconv.ParseUint(header(r, letterHeader+"partition"), 10, 31)
-	offset, offsetErr := strconv.ParseUint(header(r, letterHeader+"offset"), 10, 62)
-	return letter{r.Offset, r.Timestamp, origin{partitionOf(topic, int32(index)), int64(offset)}},
-		header(r, letterHeader+"group") == d.group && indexErr == nil && offsetErr == nil &&
+// parse reports whether r is a dead-letter record of the group.
+func (d *deadLetters) parse(r *kgo.Record) (deadLetter, bool) {
+	topic := header(r, dlqHeader+"topic")
+	index, indexErr := strconv.ParseUint(header(r, dlqHeader+"partition"), 10, 31)
+	offset, offsetErr := strconv.ParseUint(header(r, dlqHeader+"offset"), 10, 62)
+	from := origin{partitionOf(topic, int32(index)), int64(offset)}
+	return deadLetter{r.Offset, r.Timestamp, from},
+		header(r, dlqHeader+"group") == d.group && indexErr == nil && offsetErr == nil &&
 			protocol.CheckTopicName(topic) == nil
 }
 

@@ -104,7 +104,7 @@ func (c *client) open(ctx context.Context, socket net.Conn, address string) (*co
 	case ctx.Err() != nil:
 		err = fmt.Errorf("%w (it may be starting, or waiting for its voters)", ctx.Err())
 	case c.login.tls == nil && c.login.sasl == nil:
-		err = fmt.Errorf("%w (a locked broker needs --command-config)", err)
+		err = fmt.Errorf("%w (a secured broker needs --command-config)", err)
 	}
 	return nil, networkError{fmt.Errorf("%s does not respond as a %s Kafka listener: %w",
 		address, c.login.protocol, err)}

@@ -35,7 +35,7 @@ type QueuePartition struct {
 	Waiting   int64  `json:"waiting"` // never delivered
 	Locked    int64  `json:"locked"`  // held by a member
 	Retried   int64  `json:"retried"` // waiting for another delivery
-	Dead      int64  `json:"dead"`    // letters that have not been put back
+	Dead      int64  `json:"dead"`    // dead-letter records that have not been put back
 }
 
 // Queue returns the state of a share group.
@@ -52,7 +52,7 @@ func (a Admin) Queue(ctx context.Context, name string) (*Queue, error) {
 	q := &Queue{Group: name, State: d.State, Members: len(d.Members)}
 	dead, err := q.countDead(ctx, a.client)
 	if err != nil {
-		q.Problems = append(q.Problems, "dead letters are not counted: "+err.Error())
+		q.Problems = append(q.Problems, "dead-letter records are not counted: "+err.Error())
 	}
 	rows := map[partition]QueuePartition{}
 	for p := range dead {
@@ -95,7 +95,8 @@ func (g *group) describeQueue(ctx context.Context) (survey.Group, error) {
 	return d, fmt.Errorf("there is no share group %q%s", g.id, spelling.Hint(g.id, names))
 }
 
-// count asks the leader of p. Apache Kafka cannot answer, so its lag counts as waiting.
+// count gets a partition's numbers from its leader. Apache Kafka has none, so its lag counts as
+// waiting.
 func (q *Queue) count(ctx context.Context, g *group, at survey.GroupPartition) QueuePartition {
 	p := at.TopicPartition
 	row := QueuePartition{p.Topic, p.Partition, at.Offset, at.Unfinished(), -1, -1, 0}
@@ -129,20 +130,20 @@ func (q *Queue) count(ctx context.Context, g *group, at survey.GroupPartition) Q
 	return row
 }
 
-// countDead returns the letters by source partition, or nil if the group keeps none.
+// countDead returns the dead-letter records by source partition, or nil if the group keeps none.
 func (q *Queue) countDead(ctx context.Context, c *client) (map[partition]int64, error) {
 	d, err := c.deadLetters(ctx, q.Group)
 	if q.DeadLetterTopic = d.topic; err != nil || d.topic == "" {
 		return nil, err
 	}
-	// The broker may create the topic with the first letter.
+	// The broker may create the topic with the first dead-letter record.
 	err = d.load(ctx, readCommitted)
 	if err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
 		return nil, err
 	}
 	counts := map[partition]int64{}
-	for _, box := range d.boxes {
-		for _, l := range box.letters {
+	for _, part := range d.partitions {
+		for _, l := range part.pending {
 			counts[l.source]++
 		}
 	}
@@ -151,14 +152,14 @@ func (q *Queue) countDead(ctx context.Context, c *client) (map[partition]int64, 
 
 // Print writes the queue for a person.
 func (q *Queue) Print(w io.Writer) {
-	letters := ""
+	pending := ""
 	if q.DeadLetterTopic != "" {
-		letters = " Dead letters go to " + prose.Visible(q.DeadLetterTopic) + "."
+		pending = " Its dead-letter topic is " + prose.Visible(q.DeadLetterTopic) + "."
 	} else if q.Problems == nil {
-		letters = " It keeps no dead letters."
+		pending = " It has no dead-letter topic."
 	}
 	fmt.Fprintf(w, "Share group %s has %s.%s\n\n",
-		prose.Visible(q.Group), prose.Count(q.Members, "member"), letters)
+		prose.Visible(q.Group), prose.Count(q.Members, "member"), pending)
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	if len(q.Partitions) == 0 {
 		fmt.Fprintln(w, "It has not read any topic yet.")

@@ -21,21 +21,22 @@ import (
 	"oncelog/survey"
 )
 
-// Putting dead letters back
+// Redriving dead-letter records
 //
-// The letters of a mailbox go back in order, in rounds of two transactions. The first stores the
-// log ends of the source partitions in the progress record. The second appends the records and
-// moves the progress past their letters. A new run fences the earlier one, which aborts its round.
+// The records of a dead-letter partition go back in order, in rounds of two transactions. The first
+// stores the log ends of the source partitions in the progress record. The second appends the
+// records and moves the progress past them. A new run fences the earlier one, which aborts its
+// round.
 //
 // A group that reads uncommitted records receives those of an aborted round too. So the new run
 // looks for them from the stored log ends on, by their header, and continues after the last.
 
 const (
 	// redrivenHeader marks a record that was put back. Its value is TOPIC-PARTITION@OFFSET of the
-	// letter.
+	// dead-letter record.
 	redrivenHeader = "__dlq.redriven"
 
-	roundLetters = 500
+	roundRecords = 500
 	roundBytes   = 4 << 20
 	batchBytes   = 16 << 10
 
@@ -60,7 +61,7 @@ type redrive struct {
 	lost map[string][]string // offsets of the originals, by sentence
 }
 
-// Redrive appends the records of a share group's dead letters to the partitions that they came
+// Redrive appends a share group's dead-letter records to the partitions that they came
 // from, each at most once, and reports to out. When ctx ends, it finishes the current round.
 func (a Admin) Redrive(ctx context.Context, name string, o RedriveOptions, out io.Writer) error {
 	if _, err := a.client.group(name).describeQueue(ctx); err != nil {
@@ -72,8 +73,8 @@ func (a Admin) Redrive(ctx context.Context, name string, o RedriveOptions, out i
 	if err != nil {
 		return err
 	} else if d.topic == "" {
-		return fmt.Errorf("%s keeps no dead letters: its errors.deadletterqueue.topic.name is not "+
-			"set", prose.Visible(name))
+		return fmt.Errorf("%s has no dead-letter topic: its "+
+			"errors.deadletterqueue.topic.name is not set", prose.Visible(name))
 	}
 	r := &redrive{
 		deadLetters: d, RedriveOptions: o, out: out,
@@ -87,7 +88,7 @@ func (a Admin) Redrive(ctx context.Context, name string, o RedriveOptions, out i
 	case isAny(err, kerr.ProducerFenced, kerr.InvalidProducerEpoch):
 		return errors.New("another run has taken over, or this one has stalled: run it again")
 	case errors.Is(err, context.Canceled):
-		return errors.New("interrupted: run it again for the other letters")
+		return errors.New("interrupted: run it again for the other records")
 	case err == nil && len(r.lost) > 0:
 		return errors.New("some records no longer exist")
 	}
@@ -97,7 +98,7 @@ func (a Admin) Redrive(ctx context.Context, name string, o RedriveOptions, out i
 func (r *redrive) run(ctx context.Context) error {
 	switch err := r.load(ctx, readCommitted); {
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
-		return fmt.Errorf("the dead letter topic %s does not exist", r.topic)
+		return fmt.Errorf("the dead-letter topic %s does not exist", r.topic)
 	case err != nil || len(r.sources()) == 0:
 		return err
 	}
@@ -109,11 +110,11 @@ func (r *redrive) run(ctx context.Context) error {
 			return err
 		}
 	}
-	for _, box := range r.boxes {
-		err := r.skipDelivered(ctx, box)
-		for err == nil && len(box.letters) > 0 {
+	for _, part := range r.partitions {
+		err := r.skipDelivered(ctx, part)
+		for err == nil && len(part.pending) > 0 {
 			if err = ctx.Err(); err == nil {
-				err = r.round(context.WithoutCancel(ctx), box)
+				err = r.round(context.WithoutCancel(ctx), part)
 			}
 		}
 		if err != nil {
@@ -123,19 +124,19 @@ func (r *redrive) run(ctx context.Context) error {
 	return nil
 }
 
-// sources returns the topics that the letters come from.
+// sources returns the topics that the dead-letter records come from.
 func (r *redrive) sources() []string {
 	topics := map[string]bool{}
-	for _, box := range r.boxes {
-		for _, l := range box.letters {
+	for _, part := range r.partitions {
+		for _, l := range part.pending {
 			topics[l.source.Topic] = true
 		}
 	}
 	return sortedKeys(topics)
 }
 
-// checkSources refuses topics that the group does not read, since anyone who may write to the dead
-// letter topic could name them, and compacted ones.
+// checkSources refuses topics that the group does not read, since anyone who may write to the
+// dead-letter topic could name them, and compacted ones.
 func (r *redrive) checkSources(ctx context.Context) error {
 	offsets, err := r.client.group(r.group).offsets(ctx, survey.ShareGroup)
 	if err != nil || r.Force {
@@ -148,8 +149,8 @@ func (r *redrive) checkSources(ctx context.Context) error {
 		case err != nil:
 			return err
 		case read[topic] == nil:
-			return fmt.Errorf("letters name the topic %s, which %s does not read: pass --force to "+
-				"write to it", topic, prose.Visible(r.group))
+			return fmt.Errorf("dead-letter records name the topic %s, which %s does not read: "+
+				"pass --force to write to it", topic, prose.Visible(r.group))
 		case strings.Contains(settings["cleanup.policy"], "compact"):
 			return fmt.Errorf("%s is compacted, so an old record would replace newer ones with "+
 				"its key: pass --force to accept that", topic)
@@ -190,21 +191,21 @@ func (r *redrive) createProgressTopic(ctx context.Context) error {
 	})
 }
 
-// skipDelivered drops the letters that an aborted round has delivered to the group.
-func (r *redrive) skipDelivered(ctx context.Context, box *mailbox) error {
+// skipDelivered drops the dead-letter records that an aborted round has delivered to the group.
+func (r *redrive) skipDelivered(ctx context.Context, part *dlqPartition) error {
 	if r.isolation == readCommitted {
 		return nil
 	}
-	next := box.progress.Next
-	for topic, ends := range box.progress.Sending {
+	next := part.progress.Next
+	for topic, ends := range part.progress.Sending {
 		for index, from := range ends {
 			reader := logReader{client: r.client, partition: partitionOf(topic, index)}
 			end, err := r.client.logEnd(ctx, reader.partition, readUncommitted)
 			if err == nil {
 				err = reader.scan(ctx, from, end, func(rec *kgo.Record) error {
-					text, ok := strings.CutPrefix(header(rec, redrivenHeader), box.String()+"@")
+					text, ok := strings.CutPrefix(header(rec, redrivenHeader), part.String()+"@")
 					if at, err := strconv.ParseInt(text, 10, 64); ok && err == nil &&
-						box.holds(at, reader.partition) {
+						part.holds(at, reader.partition) {
 						next = max(next, at+1)
 					}
 					return nil
@@ -215,33 +216,34 @@ func (r *redrive) skipDelivered(ctx context.Context, box *mailbox) error {
 			}
 		}
 	}
-	if next == box.progress.Next {
+	if next == part.progress.Next {
 		return nil
 	}
-	n := len(box.letters)
-	box.letters = slices.DeleteFunc(box.letters, func(l letter) bool { return l.at < next })
+	n := len(part.pending)
+	part.pending = slices.DeleteFunc(part.pending, func(l deadLetter) bool { return l.at < next })
 	fmt.Fprintf(r.out, "An interrupted run has already delivered %s.\n",
-		prose.Count(n-len(box.letters), "letter"))
-	return r.save(ctx, box, progress{Next: next})
+		prose.Count(n-len(part.pending), "dead-letter record"))
+	return r.save(ctx, part, progress{Next: next})
 }
 
-// holds reports whether the mailbox has a letter from source at an offset.
-func (box *mailbox) holds(at int64, source partition) bool {
-	i, found := slices.BinarySearchFunc(box.letters, at,
-		func(l letter, at int64) int { return cmp.Compare(l.at, at) })
-	return found && box.letters[i].source == source
+// holds reports whether the record at an offset is pending and comes from source.
+func (part *dlqPartition) holds(at int64, source partition) bool {
+	i, found := slices.BinarySearchFunc(part.pending, at,
+		func(l deadLetter, at int64) int { return cmp.Compare(l.at, at) })
+	return found && part.pending[i].source == source
 }
 
-// save commits the progress of a mailbox, together with the records sent since the last commit.
-func (r *redrive) save(ctx context.Context, box *mailbox, p progress) error {
-	box.progress = p
+// save commits the progress of a dead-letter partition, together with the records sent since the
+// last commit.
+func (r *redrive) save(ctx context.Context, part *dlqPartition, p progress) error {
+	part.progress = p
 	if r.DryRun {
 		return nil
 	}
 	value, err := json.Marshal(p)
 	if err == nil {
 		err = r.txn.send(ctx, r.progressPartition(),
-			kgo.Record{Key: []byte(box.key), Value: value})
+			kgo.Record{Key: []byte(part.key), Value: value})
 	}
 	if err != nil {
 		return err
@@ -249,59 +251,61 @@ func (r *redrive) save(ctx context.Context, box *mailbox, p progress) error {
 	return r.txn.commit(ctx)
 }
 
-// A parcel holds the records of consecutive letters with the same source.
-type parcel struct {
+// A batch holds consecutive records with the same source.
+type batch struct {
 	to      partition
 	records []kgo.Record
 	bytes   int
 }
 
-// round puts back the first letters of a mailbox.
-func (r *redrive) round(ctx context.Context, box *mailbox) error {
-	parcels, n, err := r.pack(ctx, box)
+// round puts back the first pending records of a partition.
+func (r *redrive) round(ctx context.Context, part *dlqPartition) error {
+	batches, n, err := r.pack(ctx, part)
 	if err != nil {
 		return err
 	}
 	if !r.DryRun {
-		if err := r.send(ctx, box, parcels); err != nil {
+		if err := r.send(ctx, part, batches); err != nil {
 			return err
 		}
 	}
-	if err := r.save(ctx, box, progress{Next: box.letters[n-1].at + 1}); err != nil {
+	if err := r.save(ctx, part, progress{Next: part.pending[n-1].at + 1}); err != nil {
 		return err
 	}
-	for _, p := range parcels {
+	for _, p := range batches {
 		r.sent[p.to] += int64(len(p.records))
 	}
-	box.letters = box.letters[n:]
+	part.pending = part.pending[n:]
 	return nil
 }
 
-// pack reads the records of the first n letters of a mailbox.
-func (r *redrive) pack(ctx context.Context, box *mailbox) (parcels []parcel, n int, err error) {
+// pack restores the first n pending records of a partition.
+func (r *redrive) pack(
+	ctx context.Context, part *dlqPartition,
+) (batches []batch, n int, err error) {
 	r.readers = map[partition]*logReader{}
-	for total := 0; n < min(len(box.letters), roundLetters) && total < roundBytes; n++ {
-		l := box.letters[n]
-		rec, err := r.restore(ctx, box, l)
+	for total := 0; n < min(len(part.pending), roundRecords) && total < roundBytes; n++ {
+		l := part.pending[n]
+		rec, err := r.restore(ctx, part, l)
 		if err != nil {
 			return nil, 0, err
 		} else if rec == nil {
 			continue
 		}
 		size := recordSize(rec)
-		if k := len(parcels); k == 0 || parcels[k-1].to != l.source ||
-			parcels[k-1].bytes+size > batchBytes {
-			parcels = append(parcels, parcel{to: l.source})
+		if k := len(batches); k == 0 || batches[k-1].to != l.source ||
+			batches[k-1].bytes+size > batchBytes {
+			batches = append(batches, batch{to: l.source})
 		}
-		p := &parcels[len(parcels)-1]
+		p := &batches[len(batches)-1]
 		p.records, p.bytes, total = append(p.records, *rec), p.bytes+size, total+size
 	}
-	return parcels, n, nil
+	return batches, n, nil
 }
 
-func (r *redrive) send(ctx context.Context, box *mailbox, parcels []parcel) (err error) {
+func (r *redrive) send(ctx context.Context, part *dlqPartition, batches []batch) (err error) {
 	ends := map[string]map[int32]int64{}
-	for _, p := range parcels {
+	for _, p := range batches {
 		if ends[p.to.Topic] == nil {
 			ends[p.to.Topic] = map[int32]int64{}
 		}
@@ -310,10 +314,10 @@ func (r *redrive) send(ctx context.Context, box *mailbox, parcels []parcel) (err
 		}
 	}
 	if err == nil {
-		err = r.save(ctx, box, progress{box.progress.Next, ends})
+		err = r.save(ctx, part, progress{part.progress.Next, ends})
 	}
-	for i := 0; i < len(parcels) && err == nil; i++ {
-		err = r.txn.send(ctx, parcels[i].to, parcels[i].records...)
+	for i := 0; i < len(batches) && err == nil; i++ {
+		err = r.txn.send(ctx, batches[i].to, batches[i].records...)
 	}
 	return err
 }
@@ -325,9 +329,11 @@ func (r *redrive) read(ctx context.Context, p partition, offset int64) (*kgo.Rec
 	return r.readers[p].at(ctx, offset)
 }
 
-// restore returns the record to append for a letter, or nil if it is lost. It prefers the original,
-// because the letter's copy has no headers.
-func (r *redrive) restore(ctx context.Context, box *mailbox, l letter) (*kgo.Record, error) {
+// restore returns the record to append for a dead-letter record, or nil if it is lost. It prefers
+// the original, because the copy has no headers.
+func (r *redrive) restore(
+	ctx context.Context, part *dlqPartition, l deadLetter,
+) (*kgo.Record, error) {
 	lose := func(why string) (*kgo.Record, error) {
 		sentence := fmt.Sprintf("%s, because %s", l.source, why)
 		r.lost[sentence] = append(r.lost[sentence], fmt.Sprint(l.offset))
@@ -339,7 +345,7 @@ func (r *redrive) restore(ctx context.Context, box *mailbox, l letter) (*kgo.Rec
 	} else if err != nil {
 		return nil, err
 	}
-	copied, err := r.read(ctx, box.partition, l.at)
+	copied, err := r.read(ctx, part.partition, l.at)
 	if err != nil {
 		return nil, err
 	}
@@ -350,14 +356,14 @@ func (r *redrive) restore(ctx context.Context, box *mailbox, l letter) (*kgo.Rec
 		!bytes.Equal(original.Value, copied.Value)):
 		original = &kgo.Record{Key: copied.Key, Value: copied.Value}
 	case original == nil || !hasCopy && original.Timestamp.After(l.timestamp.Add(clockSkew)):
-		return lose("the log no longer has the record and the letter has no copy")
+		return lose("the log no longer has the original and there is no copy")
 	}
 	headers := slices.DeleteFunc(slices.Clone(original.Headers),
 		func(h kgo.RecordHeader) bool { return h.Key == redrivenHeader })
 	return &kgo.Record{
 		Key: original.Key, Value: original.Value,
 		Headers: append(headers, kgo.RecordHeader{
-			Key: redrivenHeader, Value: fmt.Appendf(nil, "%s@%d", box.partition, l.at),
+			Key: redrivenHeader, Value: fmt.Appendf(nil, "%s@%d", part.partition, l.at),
 		}),
 	}, nil
 }
@@ -368,17 +374,18 @@ func (r *redrive) report(err error) {
 		put, skipped, see = "Would put", "Would skip", "would see"
 	}
 	for _, p := range sortedPartitions(r.sent) {
-		fmt.Fprintf(r.out, "%s %s back into %s.\n", put, prose.Count(r.sent[p], "letter"), p)
+		fmt.Fprintf(r.out, "%s %s back into %s.\n",
+			put, prose.Count(r.sent[p], "dead-letter record"), p)
 	}
 	for _, sentence := range sortedKeys(r.lost) {
 		offsets := r.lost[sentence]
-		fmt.Fprintf(r.out, "%s %s of %s: offset %s.\n",
-			skipped, prose.Count(len(offsets), "letter"), sentence, prose.Abridge(offsets))
+		fmt.Fprintf(r.out, "%s %s of %s: offset %s.\n", skipped,
+			prose.Count(len(offsets), "dead-letter record"), sentence, prose.Abridge(offsets))
 	}
 	if len(r.sent) > 0 {
 		fmt.Fprintf(r.out, "Other groups that read %s %s these records again, too.\n",
 			prose.Abridge(sortedKeys(byTopic(sortedPartitions(r.sent)))), see)
 	} else if len(r.lost) == 0 && err == nil {
-		fmt.Fprintf(r.out, "%s has no dead letters to put back.\n", prose.Visible(r.group))
+		fmt.Fprintf(r.out, "%s has no dead-letter records to put back.\n", prose.Visible(r.group))
 	}
 }

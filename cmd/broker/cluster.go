@@ -26,7 +26,7 @@ replica is in sync. Pass --bootstrap-server, or on a node its FILE and settings.
 
 Examples:
     PROGRAM cluster --bootstrap-server kafka-1:9092,kafka-2:9092
-    PROGRAM cluster server.properties --json    # lists every partition at fault`,
+    PROGRAM cluster server.properties --json    # lists every degraded partition`,
 		setup: setupCluster,
 	}
 }

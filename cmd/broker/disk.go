@@ -124,7 +124,7 @@ func printDiskTopics(w io.Writer, d report.Disk) {
 
 func printNextSegments(w io.Writer, d report.Disk, now time.Time) {
 	if len(d.Next) > 0 {
-		fmt.Fprintln(w, "\nNEXT TO GO\tOFFSETS\tSIZE\tAGE\tWHEN\tNOT READ BY")
+		fmt.Fprintln(w, "\nDELETED NEXT\tOFFSETS\tSIZE\tAGE\tWHEN\tNOT READ BY")
 	}
 	for _, s := range d.Next[:min(len(d.Next), diskRows)] {
 		fmt.Fprintf(w, "%s-%d\t%d-%d\t%s\t%v\t%s\t%s\n", prose.Visible(s.Topic), s.Partition,

@@ -17,7 +17,7 @@ func doctorCommand() command {
 		name:    "doctor",
 		usage:   "[flags] [FILE]",
 		summary: "check addresses, disks, clocks, limits, memory and versions",
-		details: `Each check is ok, a warning or a failure, with its evidence and a remedy. The
+		details: `Each check is ok, a warning or a failure, with its evidence and a fix. The
 exit code is 1 after a failure. Advertised addresses are tried from this
 machine, so run it where the clients are. With a node's FILE and settings but
 no running broker, it checks those settings and this machine.

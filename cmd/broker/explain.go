@@ -9,7 +9,7 @@ import (
 )
 
 func explainCommand(subject explain.Subject) command {
-	argument, summary := "NAME", "say why a "+string(subject)+" stands still, and what mends it"
+	argument, summary := "NAME", "explain why a "+string(subject)+" is stalled, and how to fix it"
 	if subject == explain.Transaction {
 		argument = "ID"
 	}
@@ -18,8 +18,8 @@ func explainCommand(subject explain.Subject) command {
 		usage:   argument + " [flags]",
 		summary: summary,
 		details: `Prints the most likely cause first, with its evidence and the command or the
-client setting that mends it. It changes nothing. The exit code is 1 for a
-standstill or an unknown name. Some checks need DESCRIBE on the cluster.
+client setting that fixes it. It changes nothing. The exit code is 1 for a
+stall or an unknown name. Some checks need DESCRIBE on the cluster.
 
 Examples:
     PROGRAM explain group billing --bootstrap-server localhost:9092

@@ -59,8 +59,8 @@ func (x explained) await(code string, args ...string) (first explain.Finding) {
 	return first
 }
 
-// mend runs the commands of a finding as a shell splits them.
-func (x explained) mend(f explain.Finding) {
+// fix runs the commands of a finding as a shell splits them.
+func (x explained) fix(f explain.Finding) {
 	x.Helper()
 	if len(f.Commands) == 0 {
 		x.Fatalf("no command in %+v", f)
@@ -103,7 +103,7 @@ func TestExplainedRemediesRunAsPrinted(t *testing.T) {
 		surveytest.NewWriter(t, x, awkward).Write(ordersZero, 2)
 		surveytest.NewWriter(t, x, "").Write(ordersZero, 1)
 		c := x.client(consumerOf("g", committed)...)
-		x.mend(x.await("open-transaction", "group", "g", "--patience", "1ms"))
+		x.fix(x.await("open-transaction", "group", "g", "--patience", "1ms"))
 		x.read(c)
 		x.await("", "group", "g")
 		x.await("", "transaction", "--", awkward)
@@ -111,7 +111,7 @@ func TestExplainedRemediesRunAsPrinted(t *testing.T) {
 	t.Run("hanging transaction", func(t *testing.T) {
 		x := explainOn(t, surveytest.Start(t, "transaction.partition.verification.enable=false"))
 		surveytest.NewWriter(t, x, "tx").Hanging().Write(ordersZero, 2)
-		x.mend(x.await("hanging-transaction", "topic", "orders"))
+		x.fix(x.await("hanging-transaction", "topic", "orders"))
 		x.await("", "topic", "orders")
 	})
 	t.Run("started at the end", func(t *testing.T) {
@@ -121,7 +121,7 @@ func TestExplainedRemediesRunAsPrinted(t *testing.T) {
 		c := x.client(options...)
 		f := x.await("started-at-end", "group", "--", awkward)
 		c.Close()
-		x.mend(f)
+		x.fix(f)
 		x.read(x.client(options...))
 		x.await("", "group", "--", awkward)
 	})
@@ -129,7 +129,7 @@ func TestExplainedRemediesRunAsPrinted(t *testing.T) {
 		x := explainOn(t, surveytest.Start(t))
 		surveytest.NewWriter(t, x, "").Write(ordersZero, 5)
 		surveytest.Commit(t, x, "g", ordersZero, 70)
-		x.mend(x.await("offset-beyond-end", "group", "g"))
+		x.fix(x.await("offset-beyond-end", "group", "g"))
 		x.read(x.client(consumerOf("g")...))
 		x.await("", "group", "g")
 	})
@@ -142,7 +142,7 @@ func TestExplainedRemediesRunAsPrinted(t *testing.T) {
 		if produce() == nil {
 			t.Fatal("the record was accepted")
 		}
-		x.mend(x.await("too-large-to-write", "topic", "orders"))
+		x.fix(x.await("too-large-to-write", "topic", "orders"))
 		surveytest.Until(t, func(context.Context) error { return produce() })
 		x.await("", "topic", "orders")
 	})
@@ -151,21 +151,21 @@ func TestExplainedRemediesRunAsPrinted(t *testing.T) {
 		w := surveytest.NewWriter(t, x, "")
 		w.ValueBytes = 100_000
 		w.Write(ordersZero, 5)
-		x.mend(explain.Finding{Commands: []string{"broker kafka-configs --alter --entity-type " +
+		x.fix(explain.Finding{Commands: []string{"broker kafka-configs --alter --entity-type " +
 			"clients --entity-default --add-config consumer_byte_rate=100 --bootstrap-server " +
 			x.Addrs[0]}})
 		x.client(consumerOf("g")...)
-		x.mend(x.await("quota", "group", "g"))
+		x.fix(x.await("quota", "group", "g"))
 		x.await("", "group", "g", "--patience", "1h")
 	})
 	t.Run("ACLs", func(t *testing.T) {
 		x := explainOn(t, surveytest.Start(t, "allow.everyone.if.no.acl.found=true",
 			"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"))
 		surveytest.NewWriter(t, x, "").Write(ordersZero, 5)
-		x.mend(explain.Finding{Commands: []string{"broker kafka-acls --add --allow-principal " +
+		x.fix(explain.Finding{Commands: []string{"broker kafka-acls --add --allow-principal " +
 			"User:ANONYMOUS --operation Describe --topic orders --bootstrap-server " + x.Addrs[0]}})
 		c := x.client(consumerOf("g")...)
-		x.mend(x.await("denied", "group", "g"))
+		x.fix(x.await("denied", "group", "g"))
 		x.read(c)
 		x.await("", "group", "g")
 	})

@@ -85,7 +85,7 @@ func (p *process) findProbe(f configFlags) (probe, error) {
 	switch {
 	case err != nil:
 	case n.Policy != nil && n.WasOpen() && s.repeatable():
-		// The lock may not be in force yet.
+		// The security policy may not be in force yet.
 		cfg, _, err = config.Load(s.LoadOptions)
 	default:
 		cfg = n.Config
@@ -225,8 +225,8 @@ func checkUnfenced(ctx context.Context, node kmsg.Requestor, id int32) error {
 	return err
 }
 
-// awaitCertificate closes conn once the broker has shown an unexpired certificate. To go on without
-// a client certificate could count as a failed login.
+// awaitCertificate closes conn once the broker has shown an unexpired certificate. Continuing
+// without a client certificate could count as a failed login.
 func awaitCertificate(ctx context.Context, conn net.Conn) error {
 	var expiry time.Time
 	err := tls.Client(conn, &tls.Config{

@@ -73,7 +73,7 @@ func (s source) load(change *setup.Change) (*setup.Node, error) {
 }
 
 // locate finds the broker that a command means: the one that the flags, the environment or ./data
-// describe, or else the only locked one that is running, or else the installed one.
+// describe, or else the only secured one that is running, or else the installed one.
 func (p *process) locate(f configFlags) source {
 	return p.search(f, func(n *setup.Node) bool { return n.Policy != nil })
 }

@@ -88,7 +88,7 @@ var commandLineTests = []struct {
 	{args: "deny alice read write orders", code: 2, stderr: "alice read,write orders"},
 	{args: "user add alice secret", code: 2, stderr: "--password-stdin"},
 	{args: "allow alice raed orders", code: 2, stderr: `"raed" is not an action on a topic`},
-	{args: "user list --set log.dirs=/does/not/exist", code: 1, stderr: "is not locked"},
+	{args: "user list --set log.dirs=/does/not/exist", code: 1, stderr: "is not secured"},
 	{args: "health a b", code: 2, stderr: "at most one URL"},
 }
 

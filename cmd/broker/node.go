@@ -42,9 +42,9 @@ type component struct {
 // node wires together the components of one broker process.
 type node struct {
 	cfg      *config.Broker
-	lock     *setup.Node
+	secured  *setup.Node
 	sockets  *setup.Sockets
-	census   *setup.Census // nil unless the lock keeps listeners open
+	census   *setup.Census // nil unless the security policy keeps listeners open
 	log      *slog.Logger
 	registry *prometheus.Registry
 	server   *server.Server
@@ -57,12 +57,13 @@ type node struct {
 }
 
 func newNode(
-	lock *setup.Node, sockets *setup.Sockets, logger *slog.Logger,
+	secured *setup.Node, sockets *setup.Sockets, logger *slog.Logger,
 	progress func(done, total int64),
 ) (*node, error) {
-	cfg := lock.Config
+	cfg := secured.Config
 	n := &node{
-		cfg: cfg, lock: lock, sockets: sockets, log: logger, registry: prometheus.NewRegistry(),
+		cfg: cfg, secured: secured, sockets: sockets, log: logger,
+		registry: prometheus.NewRegistry(),
 	}
 	n.registry.MustRegister(collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), buildInfo())
@@ -77,7 +78,7 @@ func newNode(
 	if cfg.String("http.listener") != "" {
 		o.Joining = n.openConsole // a node that waits for its voters must pass a liveness probe
 	}
-	err := n.prepareLock(&o)
+	err := n.preparePolicy(&o)
 	if err == nil {
 		n.server, err = server.New(o)
 	}
@@ -225,7 +226,7 @@ func (n *node) logReady(logger *slog.Logger, took time.Duration) {
 	if addr := n.server.AlternateAddr(); addr != nil {
 		attrs = append(attrs, "alsoOn", addr.String())
 	}
-	if policy := n.lock.Policy; policy != nil {
+	if policy := n.secured.Policy; policy != nil {
 		attrs = append(attrs, "locked", !policy.KeepOpen)
 	}
 	startup := n.server.Startup()

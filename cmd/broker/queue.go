@@ -14,7 +14,7 @@ func queueCommand() command {
 	return command{
 		name:    "queue",
 		usage:   "NAME [flags]",
-		summary: "show what waits, is locked, retried and dead in a share group",
+		summary: "count a share group's waiting, locked, retried and dead records",
 		details: `Pass --bootstrap-server, or on a node its settings. The exit code is 1 if a
 number could not be read.
 
@@ -22,12 +22,12 @@ number could not be read.
     WAITING    records that have not been delivered yet
     LOCKED     those that a consumer holds
     RETRIED    those that wait for another delivery
-    DEAD       letters in the group's dead letter topic that were not put back
+    DEAD       records in the group's dead-letter topic that were not put back
 
 Examples:
     PROGRAM queue workers --bootstrap-server localhost:9092
     PROGRAM queue workers --json
-    PROGRAM queue redrive workers    # puts the dead letters back`,
+    PROGRAM queue redrive workers    # puts the dead-letter records back`,
 		setup: setupQueue,
 	}
 }
@@ -68,12 +68,12 @@ func queueRedriveCommand() command {
 	return command{
 		name:    "queue redrive",
 		usage:   "NAME [flags]",
-		summary: "put the dead letters of a share group back",
-		details: `Appends the record of each dead letter to the partition that it came from, so
-every group that reads the topic receives it again. The record is the original,
-or else the copy in the letter. A letter with neither is reported and skipped.
+		summary: "put the dead-letter records of a share group back",
+		details: `Appends each dead-letter record to the partition that it came from, so every
+group that reads the topic receives it again. It uses the original, or else the
+copy in the dead-letter topic. A record with neither is reported and skipped.
 
-No letter goes back twice, even if the command is killed or runs twice at once.
+No record goes back twice, even if the command is killed or runs twice at once.
 The topic DEAD-LETTER-TOPIC.redriven records the progress: do not delete it.`,
 		setup: setupQueueRedrive,
 	}

@@ -22,7 +22,7 @@ const ruleDetails = `
 ACTION is read, write, create, delete, alter, describe, describe-configs,
 alter-configs or all. RESOURCE is a topic, group:NAME, transactional-id:NAME or
 "cluster:". A name that ends in * is a prefix, and USER * is every user; quote
-them. On the machine of a locked broker, no flags are needed.`
+them. On the machine of a secured broker, no flags are needed.`
 
 type ruleAction = func(*setup.Rights, context.Context, setup.Rule) error
 
@@ -133,7 +133,7 @@ func (t *target) find(p *process) (err error) {
 	case err != nil || t.remote():
 		return err
 	case t.node.Policy != nil:
-		return s.checkMeant(t.node)
+		return s.checkAmbiguous(t.node)
 	case t.node.Config.AuthorizerEnabled():
 		return errors.New("this broker is secured by its own settings: pass " +
 			"--bootstrap-server and an admin's --command-config")

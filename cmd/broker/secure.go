@@ -18,7 +18,7 @@ func secureCommand() command {
 	return command{
 		name:    "secure",
 		usage:   "[flags] [FILE]",
-		summary: "lock the broker with TLS, passwords and ACLs",
+		summary: "secure the broker with TLS, passwords and ACLs",
 		details: `It creates a certificate authority, a certificate for this machine and the super
 user admin in the data directory, and prints settings for clients. From its next
 start, the broker requires TLS and a login on every port, whatever its other
@@ -33,7 +33,7 @@ Examples:
     PROGRAM secure --listen :9092 --host kafka.example.org
     PROGRAM secure --listen :9092 --cert fullchain.pem --key privkey.pem
 
-To lock a broker without failing its clients:
+To secure a broker without failing its clients:
     PROGRAM secure --keep-open && PROGRAM secure apply
     PROGRAM user add ...; PROGRAM allow ...    # and move each client
     PROGRAM secure status                      # who has not moved
@@ -69,7 +69,7 @@ func setupSecure(p *process, fs *flag.FlagSet) func([]string) int {
 	pathFlag(fs, &c.Key, "key", "the PEM `FILE` with its key, unless --cert contains it")
 	pathFlag(fs, &c.CA, "ca", "the PEM `FILE` with its authority, unless that is a public one")
 	fs.BoolVar(&c.KeepOpen, "keep-open", false,
-		"leave the present ports open, and add locked ones from 9094 or at --listen")
+		"leave the present ports open, and add secured ones from 9094 or at --listen")
 	fs.BoolVar(&c.Reset, "reset", false, "forget the flags of earlier runs")
 	return func(args []string) int {
 		if err := f.takeFile(args); err != nil {
@@ -86,7 +86,7 @@ func setupSecure(p *process, fs *flag.FlagSet) func([]string) int {
 		s := p.locateOwn(f)
 		n, err := s.load(&c)
 		if err == nil {
-			err = cmp.Or(n.Config.Supported(), s.checkMeant(n))
+			err = cmp.Or(n.Config.Supported(), s.checkAmbiguous(n))
 		}
 		if err != nil {
 			return p.fail(1, err)
@@ -97,7 +97,7 @@ func setupSecure(p *process, fs *flag.FlagSet) func([]string) int {
 		if err == nil && !n.Used() && f.empty() {
 			for _, other := range runningSources() {
 				fmt.Fprintf(p.stderr, "Note: this does not affect the broker that runs on %s; "+
-					"to lock that one, pass its settings.\n", other.node.DataDir())
+					"to secure that one, pass its settings.\n", other.node.DataDir())
 			}
 		}
 		return p.exit(explainPermission(err, n.Config))
@@ -117,8 +117,10 @@ func (p *process) exit(err error) int {
 
 var errOpen = errors.New("the broker is open")
 
-// onLock returns a command that works on an existing lock.
-func (p *process) onLock(fs *flag.FlagSet, run func(source, *setup.Node) error) func([]string) int {
+// onSecured returns a command that works on an existing security policy.
+func (p *process) onSecured(
+	fs *flag.FlagSet, run func(source, *setup.Node) error,
+) func([]string) int {
 	var f configFlags
 	f.define(fs)
 	return func(args []string) int {
@@ -133,7 +135,7 @@ func (p *process) onLock(fs *flag.FlagSet, run func(source, *setup.Node) error) 
 		case n.Policy == nil:
 			return p.exit(n.NotLocked())
 		}
-		if err := s.checkMeant(n); err != nil {
+		if err := s.checkAmbiguous(n); err != nil {
 			return p.exit(err)
 		}
 		return p.exit(run(s, n))
@@ -144,10 +146,10 @@ func secureStatusCommand() command {
 	return command{
 		name:    "secure status",
 		usage:   "[flags] [FILE]",
-		summary: "show the lock, and who still uses open listeners",
-		details: "The exit code is 0 only if the broker is locked and no listener is kept open.",
+		summary: "show the security policy, and who still uses open listeners",
+		details: "The exit code is 0 only if the broker is secured and no listener is kept open.",
 		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
-			return p.onLock(fs, func(_ source, n *setup.Node) error {
+			return p.onSecured(fs, func(_ source, n *setup.Node) error {
 				if err := n.PrintStatus(p.stdout, p.name); err != nil || n.Closed() {
 					return err
 				}
@@ -167,7 +169,7 @@ func secureCloseCommand() command {
 and a login too.`,
 		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
 			force := fs.Bool("force", false, "close them even if they are in use")
-			return p.onLock(fs, func(s source, old *setup.Node) error {
+			return p.onSecured(fs, func(s source, old *setup.Node) error {
 				if err := old.CheckUnused(); err != nil && !*force {
 					return err
 				}
@@ -196,7 +198,7 @@ func secureRenewCommand() command {
 start does the same if the certificate is over 410 days old or lacks one of the
 machine's names and addresses.`,
 		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
-			return p.onLock(fs, func(_ source, n *setup.Node) error {
+			return p.onSecured(fs, func(_ source, n *setup.Node) error {
 				if err := asOwner(n.DataDir(), n.Renew); err != nil {
 					return err
 				}
@@ -210,12 +212,12 @@ func secureApplyCommand() command {
 	return command{
 		name:    "secure apply",
 		usage:   "[flags] [FILE]",
-		summary: "put the lock in force on the running broker",
+		summary: "apply the security policy to the running broker",
 		details: `The broker reads its settings again and restarts within its process. The Kafka
 ports that stay keep accepting connections, so clients only reconnect. Sending
 SIGUSR2 to the broker does the same.`,
 		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
-			return p.onLock(fs, p.apply)
+			return p.onSecured(fs, p.apply)
 		},
 	}
 }
@@ -247,7 +249,7 @@ func (p *process) apply(_ source, n *setup.Node) error {
 	if n.Running() {
 		return errors.New("cannot find the broker's process: send it SIGUSR2, or restart it")
 	} else if dependsOnWorkDir(n) {
-		return fmt.Errorf("no broker runs on %s: start one there, which puts the lock in force, "+
+		return fmt.Errorf("no broker runs on %s: start one there, which applies the policy, "+
 			"or run this in the working directory of the broker that you mean", n.DataDir())
 	}
 	return n.PrintStatus(p.stdout, p.name)

@@ -123,7 +123,7 @@ type service struct {
 	log     *brokerLog
 	parent  supervisor
 	signals chan os.Signal // to stop
-	apply   chan os.Signal // capacity 1, as one restart serves all who asked
+	apply   chan os.Signal // capacity 1, because one restart serves all pending signals
 
 	// What the next node starts with; next is nil if there is none.
 	next    *setup.Node
@@ -160,7 +160,7 @@ func (s *service) runNode() error {
 			log.Warn("cannot notify the supervisor that the broker is ready",
 				slog.Any("error", err))
 		}
-		s.parent = supervisor{} // it is told once
+		s.parent = supervisor{} // notify only once
 		err = s.wait(n)
 	} else if errors.Is(err, errInterrupted) {
 		log.Info("stopping during startup")
@@ -185,12 +185,13 @@ func (s *service) wait(n *node) error {
 		case <-s.apply:
 			next, sockets, err := n.successor(s.source)
 			if err == nil {
-				s.log.Info("restarting to apply the lock")
+				s.log.Info("restarting to apply the security policy")
 				s.next, s.sockets = next, sockets
 				return nil
 			}
-			s.log.Warn("cannot apply the lock; running on unchanged", slog.Any("error", err))
-			n.lock.Refuse(err)
+			s.log.Warn("cannot apply the security policy; continuing unchanged",
+				slog.Any("error", err))
+			n.secured.Refuse(err)
 		}
 	}
 }

@@ -149,7 +149,7 @@ func (f *passwordFlags) run(p *process, action passwordAction, user string) erro
 	return f.deliver(p, l)
 }
 
-// deliver hands a new login to the operator. It does not echo a given password unasked.
+// deliver prints or writes a new login. A password from the user is echoed only on request.
 func (f *passwordFlags) deliver(p *process, l setup.Login) error {
 	switch {
 	case f.out != "":

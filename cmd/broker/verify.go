@@ -19,7 +19,7 @@ func clusterVerifyCommand() command {
 		name:    "cluster verify",
 		usage:   "[TOPIC...] [flags]",
 		summary: "check that all replicas serve the same records",
-		details: `Reads every in-sync replica as a read_committed consumer, while clients go on.
+		details: `Reads every in-sync replica as a read_committed consumer, while clients run.
 It compares the last stable offset, and each record or, in a compacted topic,
 the last value of each key. Without a TOPIC it checks all, also internal ones.
 

@@ -15,8 +15,9 @@ const (
 	maxShortcutBytes = 16 << 20
 )
 
-// shortcuts stand for the queries that are too long for a request's header, as that of a group
-// whose id has 32 KB. The oldest are forgotten first, and showing their page again renews them.
+// shortcuts replace the queries that are too long for a request's header, such as that of a
+// group whose id has 32 KB. The oldest are forgotten first, and showing their page again renews
+// them.
 type shortcuts struct {
 	mu      sync.Mutex
 	queries map[string]string // by hash

@@ -27,7 +27,7 @@ const (
 	noticeCookie = "oncelog_notice"
 
 	maxBodyBytes = 4 << 20
-	maxWorking   = 8 // requests at work; others wait for a turn
+	maxWorking   = 8 // concurrent requests; others wait
 	turnTimeout  = 10 * time.Second
 	workTimeout  = 30 * time.Second
 )
@@ -44,7 +44,7 @@ type Site struct {
 	actions map[string]func(*Request) (Done, error)
 	long    shortcuts
 	key     string        // signs tokens; a restart invalidates them
-	working chan struct{} // one element for each request at work
+	working chan struct{} // a semaphore for maxWorking
 }
 
 // A page loads its data, and returns it with the function that renders it.
@@ -115,7 +115,7 @@ func (s *Site) ServeHTTP(w http.ResponseWriter, hr *http.Request) {
 	hr.Body = http.MaxBytesReader(w, hr.Body, maxBodyBytes)
 	r := s.newRequest(hr.WithContext(ctx), hr.URL)
 	w.Header().Set(TokenHeader, s.Token(r.Caller))
-	// The turn ends before the response is written, so a peer that does not read holds none.
+	// The semaphore is released before the response is written, so a slow peer does not hold it.
 	s.inTurn(w, r).write(w)
 }
 

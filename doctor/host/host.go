@@ -29,8 +29,8 @@ type Prober struct {
 	last *probeRun
 }
 
-// Describe returns what the settings and the machine tell. It leaves out the node's identity, its
-// links and connections, and the end of the report.
+// Describe returns the facts from the settings and the machine. It leaves out the node's identity,
+// its links and connections, and the end of the report.
 func (p *Prober) Describe(
 	ctx context.Context, cfg *config.Broker, listeners []report.HostListener,
 ) report.Host {
@@ -71,7 +71,7 @@ func Listeners(cfg *config.Broker) (all []report.HostListener) {
 	return all
 }
 
-// readProcess adds what Linux tells in /proc and /sys.
+// readProcess adds the facts from Linux's /proc and /sys.
 func readProcess(root fs.FS, h *report.Host) {
 	exists := func(name string) bool { _, err := fs.Stat(root, name); return err == nil }
 	h.Container = exists(".dockerenv") || exists("run/.containerenv") ||

@@ -28,13 +28,13 @@ const (
 	quietTime = 6 * time.Minute
 )
 
-type visitor struct {
+type clientKey struct {
 	Address  netip.Addr `json:"address"`
 	ClientID string     `json:"clientId"`
 }
 
 type visit struct {
-	visitor
+	clientKey
 	Last time.Time `json:"last"` // up to censusQuantum too early
 }
 
@@ -45,16 +45,16 @@ type Census struct {
 	writing sync.Mutex // acquired before mu
 
 	mu    sync.Mutex // guards the fields below
-	seen  map[visitor]time.Time
+	seen  map[clientKey]time.Time
 	timer *time.Timer // not nil while there are unwritten visits
 }
 
 // Census continues the record of earlier runs.
 func (n *Node) Census(log *slog.Logger) *Census {
-	c := &Census{node: n, log: log, seen: map[visitor]time.Time{}}
+	c := &Census{node: n, log: log, seen: map[clientKey]time.Time{}}
 	visits, _ := n.visits() // a damaged record starts again
 	for _, v := range visits {
-		c.seen[v.visitor] = v.Last
+		c.seen[v.clientKey] = v.Last
 	}
 	return c
 }
@@ -73,10 +73,10 @@ func (c *Census) Observe(r *network.Request) {
 	if r.Session.Listener.Protocol != plaintext || r.Session.InProcess() || id == ProbeID {
 		return
 	}
-	c.record(visitor{r.Session.IP, id[:min(len(id), maxClientID)]}, r.Received)
+	c.record(clientKey{r.Session.IP, id[:min(len(id), maxClientID)]}, r.Received)
 }
 
-func (c *Census) record(v visitor, now time.Time) {
+func (c *Census) record(v clientKey, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if now.Sub(c.seen[v]) < censusQuantum || len(c.seen) >= 2*maxVisitors {
@@ -108,7 +108,7 @@ func (c *Census) take() (visits []visit) {
 	}
 	c.timer.Stop()
 	c.timer = nil
-	for _, v := range slices.SortedFunc(maps.Keys(c.seen), func(a, b visitor) int {
+	for _, v := range slices.SortedFunc(maps.Keys(c.seen), func(a, b clientKey) int {
 		return cmp.Or(c.seen[b].Compare(c.seen[a]), cmp.Compare(a.ClientID, b.ClientID))
 	}) {
 		if len(visits) < maxVisitors {
@@ -128,7 +128,7 @@ func (n *Node) CheckUnused() error {
 	case !n.Policy.KeepOpen:
 		return nil
 	case n.Used() && !n.exists(runningFile):
-		return errors.New("no client can have moved, since the lock is not applied: " + advice)
+		return errors.New("no client can have moved, since the policy is not applied: " + advice)
 	case len(visits) > 0 && time.Since(visits[0].Last) < quietTime:
 		v := visits[0]
 		return fmt.Errorf("client %q at %v used an open listener %v ago, and closing needs %v "+

@@ -101,7 +101,7 @@ func (n *Node) hosts() []string {
 	return sortedSet(slices.DeleteFunc(hosts, isWildcard))
 }
 
-// EnsureCertificate renews the lock's own certificate if it lacks a name or has passed half of its
+// EnsureCertificate renews the generated certificate if it lacks a name or has passed half of its
 // life. Another certificate is only checked.
 func (n *Node) EnsureCertificate() error {
 	keyless := n.exists(caFile) && !n.exists(caKeyFile)

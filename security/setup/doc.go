@@ -1,9 +1,9 @@
-// Package setup locks a broker with one command, and manages its users and their rights.
+// Package setup secures a broker with one command, and manages its users and their rights.
 //
-// The lock is the directory "secure" beside the metadata. It travels with the data and is applied
-// after all other settings, so no file, variable or flag opens the broker again.
+// The security policy is in the directory "secure" beside the metadata. It moves with the data and
+// is applied after all other settings, so no file, variable or flag opens the broker again.
 //
-//	policy.json       what "secure" was told; see Policy
+//	policy.json       the flags of "secure"; see Policy
 //	ca.pem, ca.key    the authority; ca.key may be kept elsewhere between renewals
 //	trust.pem         the user's own authority, without a key and in the form that clients read
 //	broker.key        the broker's key and certificate, in one file so that they change together
@@ -14,11 +14,16 @@
 //	refusal.txt       why the broker did not restart in place
 //	clients.json      who has used the open listeners
 //
-// A new lock is written to ".secure.new". The commit point is the rename of that directory. Later
-// changes replace single files, policy.json last. A new admin password is written to admin.pending,
-// then to the metadata, and then renamed; a start repeats the last two steps. Nothing but a start
-// changes the listeners, so every command is safe beside a running broker. Sockets hides a
-// restart from clients.
+// A new policy directory is written to ".secure.new". The commit point is the rename of that
+// directory. Later changes replace single files, policy.json last. A new admin password is written
+// to admin.pending, then to the metadata, and then renamed; a start repeats the last two steps.
+// Nothing but a start changes the listeners, so every command is safe beside a running broker.
+// Sockets hides a restart from clients.
 //
-// A Node is owned by one goroutine. A Census is safe for concurrent use and writes from a timer.
+// A Node is owned by one goroutine. A Census is safe for concurrent use and writes from a timer. It
+// acquires Census.writing before Census.mu.
+//
+// node.go and policy.go load and save the policy, and certificate.go issues certificates. start.go
+// and handover.go apply the policy at a start or a restart in place. rule.go and rights.go manage
+// users and ACLs, and census.go records the clients of open listeners.
 package setup

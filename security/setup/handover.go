@@ -89,7 +89,7 @@ func (s *Sockets) duplicate(l config.Listener) (*os.File, error) {
 	return nil, trial.Close()
 }
 
-// Refuse tells Apply why the broker does not restart.
+// Refuse records for Apply why the broker does not restart.
 func (n *Node) Refuse(reason error) {
 	_ = n.write(refusalFile, []byte(reason.Error()), secret) // Apply then times out
 }
@@ -111,7 +111,7 @@ func (n *Node) Apply(ctx context.Context, restart, alive func() error) error {
 		reason, err := n.read(refusalFile)
 		switch {
 		case err == nil:
-			return fmt.Errorf("the broker runs on unchanged: %s", reason)
+			return fmt.Errorf("the broker continues unchanged: %s", reason)
 		case alive() != nil:
 			return errors.New("the broker has stopped: see its log")
 		case ctx.Err() != nil:

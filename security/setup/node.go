@@ -38,22 +38,22 @@ const (
 	maxFileBytes = 4 << 20
 )
 
-// A Node is a broker's configuration together with the lock in its data directory.
+// A Node is a broker's configuration together with the security policy in its data directory.
 type Node struct {
 	Config *config.Broker // with the policy applied
 	Report config.Report
-	Dir    string  // absolute path of the lock, whether or not it exists
-	Policy *Policy // nil if the node is neither locked nor about to be
+	Dir    string  // absolute path of the policy directory, whether or not it exists
+	Policy *Policy // nil if the node is neither secured nor about to be
 
 	fsys      vfs.FS
 	logDir    string   // absolute path of the first
 	saved     bool     // Dir exists
 	started   *run     // set in the broker's own process
-	listeners []string // the client listeners that have the lock's certificate and mechanisms
+	listeners []string // the client listeners that have the policy's certificate and mechanisms
 }
 
-// Load loads a configuration and applies the lock of its data directory. If change is not nil, the
-// result shows its effect, which Save makes durable.
+// Load loads a configuration and applies the policy of its data directory. If change is not nil,
+// the result shows its effect, which Save makes durable.
 func Load(o config.LoadOptions, change *Change) (*Node, error) {
 	n := &Node{fsys: vfs.OS}
 	o.Override = func(base *config.Broker) (map[string]string, string, error) {
@@ -75,15 +75,17 @@ func Load(o config.LoadOptions, change *Change) (*Node, error) {
 	return n, err
 }
 
-var errClustered = errors.New(`"broker secure" locks only a single node: ` +
+var errClustered = errors.New(`"broker secure" works only on a single node: ` +
 	`see "Secure a cluster" in cluster.md`)
 
-// checkSingle keeps locks away from clustered nodes, which could not log in at each other.
+// checkSingle rejects a policy on a clustered node, because the nodes could not log in to each
+// other.
 func (n *Node) checkSingle(base *config.Broker, change *Change) error {
 	switch {
 	case base.Clustered() && n.saved:
-		return fmt.Errorf("%s is the lock of a single node, but controller.quorum.voters lists "+
-			"several: list only this node, or remove the lock", n.Dir)
+		return fmt.Errorf("%s is the security policy of a single node, but "+
+			"controller.quorum.voters lists several: list only this node, or remove the policy",
+			n.Dir)
 	case change == nil || n.saved:
 		return nil
 	case base.Clustered():
@@ -99,7 +101,7 @@ func (n *Node) checkSingle(base *config.Broker, change *Change) error {
 	return nil
 }
 
-// find looks for the lock in every data directory, so that their order does not matter.
+// find looks for the policy in every data directory, so that their order does not matter.
 func (n *Node) find(base *config.Broker) (err error) {
 	dirs := base.LogDirs()
 	if n.logDir, err = filepath.Abs(dirs[0]); err != nil {
@@ -110,7 +112,7 @@ func (n *Node) find(base *config.Broker) (err error) {
 	}
 	home := dirs[0]
 	for _, dir := range dirs {
-		// A broken link counts as a lock. A directory that cannot be searched serves no data.
+		// A broken link counts as a policy. A directory that cannot be searched serves no data.
 		info, err := os.Lstat(filepath.Join(dir, logdir.SecureDir))
 		if n.saved = err == nil && !info.Mode().IsRegular(); n.saved {
 			home = dir
@@ -128,13 +130,13 @@ func (n *Node) find(base *config.Broker) (err error) {
 	}
 	n.Policy = new(Policy)
 	if err := n.readJSON(policyFile, n.Policy); err != nil {
-		return fmt.Errorf(`the data directory is locked, but %w: restore the file, or move %s `+
+		return fmt.Errorf(`the data directory is secured, but %w: restore the file, or move %s `+
 			`out of the data directory and run "broker secure"`, err, n.Dir)
 	}
 	return nil
 }
 
-// DataDir returns the directory that holds the lock.
+// DataDir returns the directory that holds the policy.
 func (n *Node) DataDir() string { return filepath.Dir(n.Dir) }
 
 // Is reports whether both nodes have the same data directory, under whatever names.
@@ -160,7 +162,7 @@ func (n *Node) Running() bool {
 	return errors.Is(err, vfs.ErrLocked)
 }
 
-// Save creates or updates the lock.
+// Save creates or updates the policy directory.
 func (n *Node) Save() error {
 	if err := n.fsys.MkdirAll(n.DataDir(), 0o755); err != nil {
 		return err
@@ -216,7 +218,7 @@ func (n *Node) writeLock() error {
 	return n.writeJSON(policyFile, n.Policy)
 }
 
-// path resolves a name that is absolute or in the lock.
+// path resolves a name that is absolute or relative to the policy directory.
 func (n *Node) path(name string) string {
 	if filepath.IsAbs(name) {
 		return name

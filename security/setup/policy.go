@@ -22,7 +22,7 @@ const (
 	firstNewPort = 9094
 )
 
-// A Policy says how a broker is locked. With the zero value, every plaintext listener keeps its
+// A Policy says how a broker is secured. With the zero value, every plaintext listener keeps its
 // address and requires TLS and a password.
 type Policy struct {
 	Listen    []string `json:"listen,omitempty"`    // addresses that replace those listeners
@@ -43,13 +43,13 @@ type Change struct {
 	Reset bool // begin with the zero policy
 }
 
-// NotLocked is the error for a command that needs a lock.
+// NotLocked returns the error for a command that needs a secured node.
 func (n *Node) NotLocked() error {
 	if n.Config.Clustered() {
-		return errors.New(`a cluster has no lock: see "Secure a cluster" in cluster.md, and ` +
+		return errors.New(`a cluster has no policy: see "Secure a cluster" in cluster.md, and ` +
 			`manage users with --bootstrap-server and an admin's --command-config`)
 	}
-	return fmt.Errorf(`%s is not locked: run "broker secure", or pass the broker's --config or `+
+	return fmt.Errorf(`%s is not secured: run "broker secure", or pass the broker's --config or `+
 		`--set log.dirs=DIR`, n.DataDir())
 }
 
@@ -60,7 +60,7 @@ func (c *Change) check(old *Policy, base *config.Broker) error {
 		return errors.New("the configuration already has an authorizer or a listener with TLS " +
 			"or SASL, whose users could lose access: remove those settings first")
 	case old != nil && c.KeepOpen && !old.KeepOpen && !c.Reset:
-		return errors.New("--keep-open would open a locked broker; add --reset if you mean that")
+		return errors.New("--keep-open would open a secured broker; add --reset if you mean that")
 	case c.Cert == "" && c.Key+c.CA != "":
 		return errors.New("--key and --ca need --cert")
 	case len(c.Advertise) > len(c.Listen):
@@ -96,15 +96,15 @@ func (c *Change) apply(old *Policy, base *config.Broker) (*Policy, error) {
 		p.Hosts = c.Hosts
 	}
 	if p.KeepOpen && p.Listen == nil {
-		p.addTwins(base)
+		p.addSecuredListeners(base)
 	}
 	return &p, nil
 }
 
 func isSecure(l config.Listener) bool { return l.Protocol != plaintext }
 
-// addTwins gives each open listener a locked one on another port of the same hosts.
-func (p *Policy) addTwins(base *config.Broker) {
+// addSecuredListeners gives each open listener a secured one on another port of the same hosts.
+func (p *Policy) addSecuredListeners(base *config.Broker) {
 	taken := slices.Concat(base.Listeners(), base.ControllerListeners())
 	for _, l := range slices.DeleteFunc(slices.Clone(base.Listeners()), isSecure) {
 		if l.Port != 0 {
@@ -230,7 +230,7 @@ func (n *Node) overrides(base *config.Broker) (map[string]string, error) {
 		}
 	}
 	if n.listeners == nil {
-		return nil, errors.New(`the data directory is locked, but no listener is left for its ` +
+		return nil, errors.New(`the data directory is secured, but no listener is left for its ` +
 			`admin: add one with "broker secure --listen 127.0.0.1:PORT"`)
 	}
 	if base.String("http.listener") != "" && !n.Policy.KeepOpen {

@@ -142,7 +142,7 @@ func (r *Rights) List() {
 	}
 }
 
-// Allow grants a rule and what it takes to use it.
+// Allow grants a rule and the companion rights that it needs.
 func (r *Rights) Allow(ctx context.Context, rule Rule) error { return r.add(ctx, rule, allow) }
 
 // Deny forbids exactly what a rule names.

@@ -39,7 +39,7 @@ type Rule struct {
 	Groups, TransactionalIDs []string
 }
 
-// A companion is the right that an action on topics needs besides.
+// A companion is an additional right that an action on topics needs.
 type companion struct {
 	op   kmsg.ACLOperation
 	kind kmsg.ACLResourceType

@@ -54,7 +54,7 @@ func load(t *testing.T, dir, settings string, c *Change) *Node {
 	return n
 }
 
-func locked(t *testing.T, p Policy) *Node {
+func secured(t *testing.T, p Policy) *Node {
 	t.Helper()
 	n := load(t, t.TempDir(), "", &Change{Policy: p})
 	must(t, n.Save())
@@ -107,8 +107,8 @@ func TestListeners(t *testing.T) {
 	}
 }
 
-func TestNoSettingOpensALockedDirectory(t *testing.T) {
-	dir := locked(t, Policy{}).DataDir()
+func TestNoSettingOpensASecuredDirectory(t *testing.T) {
+	dir := secured(t, Policy{}).DataDir()
 	for _, settings := range []string{
 		"", compose, "listeners=SASL_SSL://:1,PLAINTEXT://:2", "http.security.protocol=PLAINTEXT",
 		"listeners=SASL_SSL://:1 listener.security.protocol.map=SASL_SSL:PLAINTEXT",
@@ -126,7 +126,7 @@ func TestNoSettingOpensALockedDirectory(t *testing.T) {
 		}
 		if !cfg.AuthorizerEnabled() || cfg.Bool("allow.everyone.if.no.acl.found") ||
 			cfg.String("super.users") != "User:admin" {
-			t.Errorf("%s: strangers have rights", settings)
+			t.Errorf("%s: unauthenticated clients have rights", settings)
 		}
 	}
 	_, err := Load(options(dir, ""), &Change{Policy: Policy{KeepOpen: true}})
@@ -136,7 +136,7 @@ func TestNoSettingOpensALockedDirectory(t *testing.T) {
 	must(t, os.Remove(policy))
 	for _, next := range []string{"", `{"later":1}`, "{}"} {
 		_, err = Load(options(dir, ""), nil)
-		wantError(t, err, "is locked, but")
+		wantError(t, err, "is secured, but")
 		must(t, os.WriteFile(policy, []byte(next), public))
 	}
 }
@@ -185,7 +185,7 @@ func TestInterruptedSaveLocksWhollyOrNotAtAll(t *testing.T) {
 
 func TestStartRenewsTheCertificateWhenNeeded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := locked(t, Policy{})
+		n := secured(t, Policy{})
 		stopped := Stopped{t.TempDir(), func(context.Context, cluster.Access) error { return nil }}
 		ca := content(t, n, caFile)
 		renews := func(after time.Duration, settings string) bool {
@@ -205,7 +205,7 @@ func TestStartRenewsTheCertificateWhenNeeded(t *testing.T) {
 }
 
 func TestStartNeverSkipsItsPreparation(t *testing.T) {
-	n := locked(t, Policy{})
+	n := secured(t, Policy{})
 	other, err := vfs.OS.Lock(filepath.Join(n.logDir, logdir.LockFile))
 	must(t, err)
 	defer other.Close()
@@ -213,7 +213,7 @@ func TestStartNeverSkipsItsPreparation(t *testing.T) {
 }
 
 func TestAdminPasswordAsPeopleSaveIt(t *testing.T) {
-	n := locked(t, Policy{})
+	n := secured(t, Policy{})
 	for text, want := range map[string]string{
 		"a b \r\n \n": "a b", "\ufeffa": "a", "\xff\xfea\x00\n\x00": "a", "": "", " \n": "",
 	} {
@@ -240,7 +240,7 @@ func TestOwnCertificateMustSatisfyClients(t *testing.T) {
 	wantError(t, load(t, dir, "", &Change{Policy: p}).Save(), "see --ca")
 	p.CA = file("ca", ca.KeyPEM(), ca.CertPEM())
 	wantError(t, load(t, dir, compose, &Change{Policy: p}).Save(), "not kafka")
-	java := content(t, locked(t, p), "admin.properties")
+	java := content(t, secured(t, p), "admin.properties")
 	if !strings.Contains(java, "k.example:9092") || strings.Contains(java, "PRIVATE") {
 		t.Error(java)
 	}
@@ -250,7 +250,7 @@ func TestOwnCertificateMustSatisfyClients(t *testing.T) {
 		ca.Certificate.Leaf.Raw, slices.Concat([]byte("\ufeff"), ca.CertPEM(), ca.KeyPEM()),
 	} {
 		p.CA = file("ca", form)
-		n := locked(t, p)
+		n := secured(t, p)
 		l, err := n.Login("al", "pw")
 		must(t, err)
 		if got := content(t, n, l.caFile); got != string(ca.CertPEM()) {
@@ -275,7 +275,7 @@ func TestOwnCertificateMustSatisfyClients(t *testing.T) {
 	self, err := x509.CreateCertificate(rand.Reader, leaf, leaf, leaf.PublicKey,
 		id.Certificate.PrivateKey)
 	must(t, err)
-	locked(t, Policy{Cert: file("self", self), Key: p.Key})
+	secured(t, Policy{Cert: file("self", self), Key: p.Key})
 }
 
 func TestSettingsKeepTheirText(t *testing.T) {
@@ -290,7 +290,7 @@ func TestSettingsKeepTheirText(t *testing.T) {
 }
 
 func TestClientFilesReplaceOnlyTheirLike(t *testing.T) {
-	l, err := locked(t, Policy{}).Login("server", `pw\`)
+	l, err := secured(t, Policy{}).Login("server", `pw\`)
 	must(t, err)
 	dir := filepath.Join(t.TempDir(), "new")
 	for range 2 {
@@ -308,13 +308,13 @@ func TestClientFilesReplaceOnlyTheirLike(t *testing.T) {
 
 func TestCloseWaitsUntilClientsAreGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := locked(t, Policy{KeepOpen: true})
+		n := secured(t, Policy{KeepOpen: true})
 		c := n.Census(discard)
 		for i := range 3 * maxVisitors {
-			c.record(visitor{netip.IPv6Loopback(), fmt.Sprint(i)}, time.Now())
+			c.record(clientKey{netip.IPv6Loopback(), fmt.Sprint(i)}, time.Now())
 		}
 		time.Sleep(time.Hour)
-		c.record(visitor{netip.IPv6Loopback(), "late"}, time.Now())
+		c.record(clientKey{netip.IPv6Loopback(), "late"}, time.Now())
 		time.Sleep(5 * time.Minute)
 		wantError(t, n.CheckUnused(), `"late" at ::1`)
 		if kept := len(n.Census(discard).seen); kept != maxVisitors {

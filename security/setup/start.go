@@ -24,24 +24,24 @@ import (
 // A run describes the last start, for commands that may not have the broker's settings.
 type run struct {
 	Started    time.Time `json:"started"`
-	Local      string    `json:"local"`  // where this machine reaches the first locked listener
-	Public     []string  `json:"public"` // where clients reach the locked listeners
+	Local      string    `json:"local"`  // where this machine reaches the first secured listener
+	Public     []string  `json:"public"` // where clients reach the secured listeners
 	SuperUsers []string  `json:"superUsers"`
 	Policy     Policy    `json:"policy"`
 }
 
-// Prepare readies a locked node for its start: it applies a pending admin password, and keeps the
+// Prepare readies a secured node for its start: it applies a pending admin password, and keeps the
 // certificate in line with the machine's names and addresses.
 func (n *Node) Prepare(ctx context.Context, stopped Stopped, log *slog.Logger) error {
 	if n.Running() {
-		// Were the other process to end now, the server would start without the steps below.
+		// If the other process ended now, the server would start without the steps below.
 		return fmt.Errorf("log directory %s is in use: %w", n.logDir, vfs.ErrLocked)
 	}
 	if err := n.EnsureCertificate(); err != nil {
 		log.Warn("the certificate needs attention", "error", err)
 	}
 	if n.WasOpen() && (!n.Policy.KeepOpen || !n.exists(runningFile)) {
-		if err := n.distrust(ctx, stopped, log); err != nil {
+		if err := n.revokeLogins(ctx, stopped, log); err != nil {
 			return err
 		}
 	}
@@ -57,9 +57,9 @@ func (n *Node) WasOpen() bool {
 	return n.readJSON(runningFile, &r) != nil || r.Policy.KeepOpen
 }
 
-// distrust removes the hidden ways in that anyone could have left on an open broker, including
-// another password for the admin. Only the operator can judge the other users.
-func (n *Node) distrust(ctx context.Context, stopped Stopped, log *slog.Logger) error {
+// revokeLogins removes the hidden credentials that anyone could have stored on an open broker,
+// including another password for the admin. Only the operator can judge the other users.
+func (n *Node) revokeLogins(ctx context.Context, stopped Stopped, log *slog.Logger) error {
 	file := passwordFile
 	if n.exists(pendingFile) {
 		file = pendingFile
@@ -79,13 +79,13 @@ func (n *Node) distrust(ctx context.Context, stopped Stopped, log *slog.Logger) 
 	}
 	users, err := stopped.Users(ctx)
 	if len(users) > 1 {
-		log.Warn("these users predate the first locked start; review them with: user list",
+		log.Warn("these users predate the first secured start; review them with: user list",
 			"count", len(users), "users", fmt.Sprintf("%.1000s", strings.Join(users, ",")))
 	}
 	return err
 }
 
-// Started records the addresses of a locked node that has started.
+// Started records the addresses of a secured node that has started.
 func (n *Node) Started(addrs map[string]net.Addr) error {
 	r := run{Started: time.Now(), SuperUsers: n.Config.SuperUsers(), Policy: *n.Policy}
 	for _, name := range n.listeners {
@@ -104,7 +104,7 @@ func (n *Node) Started(addrs map[string]net.Addr) error {
 	return n.writeClientFiles()
 }
 
-// run returns the start of the broker, or nil unless it is running and locked.
+// run returns the start of the broker, or nil unless it is running and secured.
 func (n *Node) run() *run {
 	var r run
 	if n.started == nil && n.Running() && n.readJSON(runningFile, &r) == nil {
@@ -126,7 +126,7 @@ func (n *Node) publicAddress(listener string) config.Listener {
 	return l
 }
 
-// addresses returns where clients reach the locked listeners.
+// addresses returns where clients reach the secured listeners.
 func (n *Node) addresses() (all []string) {
 	if r := n.run(); n.inForce(r) {
 		return r.Public

@@ -34,7 +34,7 @@ kcat -F %s -L
 	return err
 }
 
-// PrintStatus describes the lock and says what to do next. program is the name of the executable.
+// PrintStatus prints the policy and the next steps. program is the name of the executable.
 func (n *Node) PrintStatus(out io.Writer, program string) error {
 	id, err := n.identity()
 	visits, visitsErr := n.visits()
@@ -87,17 +87,17 @@ func (n *Node) advice() (lines []string) {
 	}
 	switch {
 	case n.Policy.KeepOpen && stale:
-		return append(lines, "STILL OPEN. To add the locked listeners, run: PROGRAM secure apply")
+		return append(lines, "STILL OPEN. To add the secured listeners, run: PROGRAM secure apply")
 	case n.Policy.KeepOpen:
 		return append(lines, "STILL OPEN. When all clients have moved, run: PROGRAM secure close")
 	case !n.Closed():
-		return append(lines, "STILL OPEN. To shut out clients without a login, run: "+
+		return append(lines, "STILL OPEN. To reject unauthenticated clients, run: "+
 			"PROGRAM secure apply")
 	case stale:
-		return append(lines, "Locked. To put the changes in force, run: PROGRAM secure apply")
+		return append(lines, "Secured. To put the changes in force, run: PROGRAM secure apply")
 	case n.Running():
-		return append(lines, "Locked and running.")
+		return append(lines, "Secured and running.")
 	}
-	return append(lines, "Locked. Start the broker as usual. To let someone in:",
+	return append(lines, "Secured. Start the broker as usual. To add a user:",
 		"    PROGRAM user add alice", "    PROGRAM allow alice read,write orders")
 }

@@ -37,7 +37,7 @@ func (n *Node) Connect(ctx context.Context, stopped Store) (Store, error) {
 	r := n.run()
 	if r == nil {
 		return nil, cmp.Or(err,
-			errors.New(`the running broker is not locked yet: run "broker secure apply"`))
+			errors.New(`the running broker is not secured yet: run "broker secure apply"`))
 	}
 	running := *n
 	running.Policy = &r.Policy // a later one may name another certificate

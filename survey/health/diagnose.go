@@ -36,7 +36,7 @@ type NodeStatus struct {
 	Leaders     int    `json:"leaders"`
 	Preferred   int    `json:"preferred"` // partitions whose first replica it is
 	Replicas    int    `json:"replicas"`
-	// Suspicion is the evidence for which the other nodes have taken over from it, or "".
+	// Suspicion is why the other nodes have taken over its partitions, or "".
 	Suspicion string `json:"suspicion,omitempty"`
 }
 
@@ -76,7 +76,7 @@ const (
 	reasonSuspect    = "suspect"
 )
 
-// The states of a partition in trouble.
+// The states of a degraded partition.
 const (
 	Offline         = "offline"
 	UnderMinISR     = "under-min-isr"
@@ -85,7 +85,7 @@ const (
 
 func (p PartitionStatus) name() string { return fmt.Sprint(p.Topic, "-", p.Partition) }
 
-func (s *answers) diagnose() *Status {
+func (s *responses) diagnose() *Status {
 	status := &Status{
 		ClusterID: s.clusterID, Controller: -1, Topics: s.topics, Partitions: len(s.partitions),
 		Internal: s.internal, Problems: []string{}, Troubled: []PartitionStatus{},
@@ -109,7 +109,7 @@ func (s *answers) diagnose() *Status {
 				n.Leaders++
 			}
 		}
-		if inTrouble(state) {
+		if isDegraded(state) {
 			status.Troubled = append(status.Troubled, s.explain(p, nodes))
 		}
 	}
@@ -135,7 +135,7 @@ func (nodes nodeSet) get(id int32) *NodeStatus {
 	return nodes[id]
 }
 
-func (s *answers) nodes() nodeSet {
+func (s *responses) nodes() nodeSet {
 	nodes := nodeSet{}
 	for _, b := range s.brokers {
 		n := nodes.get(b.NodeID)
@@ -162,7 +162,7 @@ func (s *answers) nodes() nodeSet {
 	return nodes
 }
 
-func (s *answers) problemsOf(n NodeStatus) (problems []string) {
+func (s *responses) problemsOf(n NodeStatus) (problems []string) {
 	add := func(format string, args ...any) {
 		problems = append(problems, fmt.Sprint("node ", n.ID, " ")+fmt.Sprintf(format, args...))
 	}
@@ -186,7 +186,7 @@ func (s *answers) problemsOf(n NodeStatus) (problems []string) {
 	return problems
 }
 
-func (s *answers) explain(p survey.TopicPartition, nodes nodeSet) PartitionStatus {
+func (s *responses) explain(p survey.TopicPartition, nodes nodeSet) PartitionStatus {
 	state := s.partitions[p]
 	list := func(ids []int32) []int32 { return append([]int32{}, ids...) } // never null in JSON
 	status := PartitionStatus{
@@ -226,7 +226,7 @@ func (s *answers) explain(p survey.TopicPartition, nodes nodeSet) PartitionStatu
 }
 
 // end returns the log end that a node reported for p.
-func (s *answers) end(node int32, p survey.TopicPartition) (end int64, known bool) {
+func (s *responses) end(node int32, p survey.TopicPartition) (end int64, known bool) {
 	if probe := s.probes[node]; probe != nil {
 		end, known = probe.ends[p]
 	}

@@ -1,4 +1,4 @@
 // Package health examines the nodes, the quorum and the replicas of a cluster. Examine collects the
-// nodes' answers, and a pure diagnosis turns them into the Status that the command "cluster" and
+// nodes' responses, and a pure diagnosis turns them into the Status that the command "cluster" and
 // the console show. It keeps no state.
 package health

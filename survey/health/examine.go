@@ -40,8 +40,8 @@ func key(topic string, index int32) survey.TopicPartition {
 
 func orEmpty(s *string) string { return *cmp.Or(s, new("")) }
 
-// answers holds what the brokers answered about the cluster. diagnose turns it into a Status.
-type answers struct {
+// responses holds the brokers' data about the cluster. diagnose turns it into a Status.
+type responses struct {
 	clusterID  string
 	brokers    []kmsg.DescribeClusterResponseBroker // including fenced ones
 	quorum     quorumState
@@ -49,16 +49,16 @@ type answers struct {
 	topics     int
 	internal   int
 	partitions map[survey.TopicPartition]partitionState
-	minISR     map[string]int // of the topics that are replicated or in trouble
+	minISR     map[string]int // of the topics that are replicated or degraded
 	probes     map[int32]*probe
 	suspects   map[int32]string
 }
 
-// A probe holds the answers of one unfenced broker.
+// A probe holds the responses of one unfenced broker.
 type probe struct {
 	err        error
 	failedDirs []string
-	ends       map[survey.TopicPartition]int64 // log end offsets of the partitions in trouble
+	ends       map[survey.TopicPartition]int64 // log end offsets of the degraded partitions
 }
 
 // Examine returns the health of a cluster. It fails only if the first node cannot describe the
@@ -73,7 +73,7 @@ func Examine(ctx context.Context, cluster survey.Cluster) (*Status, error) {
 	if err := survey.CodeError(resp.ErrorCode, resp.ErrorMessage); err != nil {
 		return nil, err
 	}
-	s := &answers{clusterID: resp.ClusterID, brokers: resp.Brokers, probes: map[int32]*probe{}}
+	s := &responses{clusterID: resp.ClusterID, brokers: resp.Brokers, probes: map[int32]*probe{}}
 	if len(s.brokers) > 1 {
 		cluster, s.suspects = survey.AvoidSuspects(ctx, cluster)
 	}
@@ -84,7 +84,7 @@ func Examine(ctx context.Context, cluster survey.Cluster) (*Status, error) {
 	if err := s.readMinISR(ctx, c); err != nil {
 		return nil, err
 	}
-	// All at once, so that silent nodes cost one timeout together.
+	// All at once, so that unresponsive nodes share one timeout.
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var probing sync.WaitGroup
@@ -95,7 +95,7 @@ func Examine(ctx context.Context, cluster survey.Cluster) (*Status, error) {
 		p := new(probe)
 		s.probes[b.NodeID] = p
 		probing.Go(func() {
-			p.err = p.ask(limited, survey.At(cluster, b.NodeID), s.troubledOn(b.NodeID))
+			p.err = p.ask(limited, survey.At(cluster, b.NodeID), s.degradedOn(b.NodeID))
 			if p.err != nil && limited.Err() != nil {
 				p.err = limited.Err()
 			}
@@ -110,7 +110,7 @@ func Examine(ctx context.Context, cluster survey.Cluster) (*Status, error) {
 }
 
 // readPartitions describes all partitions, page by page.
-func (s *answers) readPartitions(ctx context.Context, c kmsg.Requestor) error {
+func (s *responses) readPartitions(ctx context.Context, c kmsg.Requestor) error {
 	s.partitions = map[survey.TopicPartition]partitionState{}
 	topics := map[string]bool{}
 	req := kmsg.NewDescribeTopicPartitionsRequest()
@@ -141,14 +141,14 @@ func (s *answers) readPartitions(ctx context.Context, c kmsg.Requestor) error {
 	}
 }
 
-func inTrouble(p partitionState) bool { return p.LeaderID < 0 || len(p.ISR) < len(p.Replicas) }
+func isDegraded(p partitionState) bool { return p.LeaderID < 0 || len(p.ISR) < len(p.Replicas) }
 
 // readMinISR leaves out the topics whose configs the user may not read.
-func (s *answers) readMinISR(ctx context.Context, c kmsg.Requestor) error {
+func (s *responses) readMinISR(ctx context.Context, c kmsg.Requestor) error {
 	s.minISR = map[string]int{}
 	topics := map[string]bool{}
 	for p, state := range s.partitions {
-		if inTrouble(state) || len(state.Replicas) > 1 {
+		if isDegraded(state) || len(state.Replicas) > 1 {
 			topics[p.Topic] = true
 		}
 	}
@@ -173,18 +173,18 @@ func (s *answers) readMinISR(ctx context.Context, c kmsg.Requestor) error {
 	return nil
 }
 
-// troubledOn returns the partitions in trouble that have a replica on a node.
-func (s *answers) troubledOn(node int32) (troubled []survey.TopicPartition) {
+// degradedOn returns the degraded partitions that have a replica on a node.
+func (s *responses) degradedOn(node int32) (degraded []survey.TopicPartition) {
 	for p, state := range s.partitions {
-		if inTrouble(state) && slices.Contains(state.Replicas, node) {
-			troubled = append(troubled, p)
+		if isDegraded(state) && slices.Contains(state.Replicas, node) {
+			degraded = append(degraded, p)
 		}
 	}
-	return troubled
+	return degraded
 }
 
 func (p *probe) ask(
-	ctx context.Context, to kmsg.Requestor, troubled []survey.TopicPartition,
+	ctx context.Context, to kmsg.Requestor, degraded []survey.TopicPartition,
 ) error {
 	// An empty list of topics returns only the directories.
 	req := kmsg.DescribeLogDirsRequest{Version: 2, Topics: []kmsg.DescribeLogDirsRequestTopic{}}
@@ -197,13 +197,13 @@ func (p *probe) ask(
 			p.failedDirs = append(p.failedDirs, d.Dir)
 		}
 	}
-	if len(troubled) == 0 {
+	if len(degraded) == 0 {
 		return nil
 	}
 	ends := kmsg.ListOffsetsRequest{Version: 6, ReplicaID: debuggingReplica}
-	slices.SortFunc(troubled, survey.TopicPartition.Compare)
-	for i, at := range troubled {
-		if i == 0 || at.Topic != troubled[i-1].Topic {
+	slices.SortFunc(degraded, survey.TopicPartition.Compare)
+	for i, at := range degraded {
+		if i == 0 || at.Topic != degraded[i-1].Topic {
 			ends.Topics = append(ends.Topics, kmsg.ListOffsetsRequestTopic{Topic: at.Topic})
 		}
 		t := &ends.Topics[len(ends.Topics)-1]

@@ -28,7 +28,7 @@ func Warnings(ctx context.Context, cluster survey.Cluster, nodes int) ([]Warning
 	if nodes < 2 {
 		return nil, nil
 	}
-	s, c := new(answers), survey.At(cluster, survey.AnyNode)
+	s, c := new(responses), survey.At(cluster, survey.AnyNode)
 	if err := s.readPartitions(ctx, c); err != nil {
 		return nil, err
 	}
@@ -37,7 +37,7 @@ func Warnings(ctx context.Context, cluster survey.Cluster, nodes int) ([]Warning
 }
 
 // warnings returns none for a single node, which has no other node to fail over to.
-func (s *answers) warnings(nodes int) []Warning {
+func (s *responses) warnings(nodes int) []Warning {
 	warnings := []Warning{}
 	if nodes < 2 {
 		return warnings

@@ -13,8 +13,8 @@ import (
 )
 
 // threeNodes returns a healthy cluster without topics, whose controller is node 1.
-func threeNodes() *answers {
-	s := &answers{
+func threeNodes() *responses {
+	s := &responses{
 		clusterID: "c", quorum: quorumState{LeaderID: 1}, topics: 1, probes: map[int32]*probe{},
 		partitions: map[survey.TopicPartition]partitionState{}, minISR: map[string]int{"t": 2},
 	}
@@ -28,18 +28,18 @@ func threeNodes() *answers {
 	return s
 }
 
-func (s *answers) add(p partitionState) survey.TopicPartition {
+func (s *responses) add(p partitionState) survey.TopicPartition {
 	at := key("t", int32(len(s.partitions)))
 	s.partitions[at] = p
 	return at
 }
 
-func (s *answers) fence(id int32) {
+func (s *responses) fence(id int32) {
 	s.brokers[id-1].IsFenced = true
 	delete(s.probes, id)
 }
 
-func printed(s *answers) string {
+func printed(s *responses) string {
 	var b strings.Builder
 	s.diagnose().Print(&b)
 	return b.String()
@@ -101,13 +101,15 @@ Warning: 1 topic would not survive the loss of a node, because writes with acks=
 }
 
 func TestOnlyAWholeClusterIsHealthy(t *testing.T) {
-	for want, harm := range map[string]func(*answers){
-		"c is healthy":             func(*answers) {},
-		"Node 2 is fenced":         func(s *answers) { s.fence(2) },
-		"There is no controller":   func(s *answers) { s.quorumErr = errIncomplete },
-		"Node 3 is not registered": func(s *answers) { s.brokers = s.brokers[:2] },
-		"from here: refused":       func(s *answers) { s.probes[2].err = errors.New("refused") },
-		"answer at h:9093":         func(s *answers) { s.probes[2].err = context.DeadlineExceeded },
+	for want, harm := range map[string]func(*responses){
+		"c is healthy":             func(*responses) {},
+		"Node 2 is fenced":         func(s *responses) { s.fence(2) },
+		"There is no controller":   func(s *responses) { s.quorumErr = errIncomplete },
+		"Node 3 is not registered": func(s *responses) { s.brokers = s.brokers[:2] },
+		"from here: refused":       func(s *responses) { s.probes[2].err = errors.New("refused") },
+		"answer at h:9093": func(s *responses) {
+			s.probes[2].err = context.DeadlineExceeded
+		},
 	} {
 		s := threeNodes()
 		harm(s)

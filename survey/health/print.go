@@ -53,7 +53,7 @@ func (s *Status) Print(w io.Writer) {
 	}
 }
 
-// A Trouble is what several partitions have in common, in words.
+// A Trouble is a group of degraded partitions with the same state and causes, as text.
 type Trouble struct {
 	State      string   `json:"state"`
 	Title      string   `json:"title"`
@@ -61,13 +61,13 @@ type Trouble struct {
 	Partitions []string `json:"partitions"`
 }
 
-// Troubles groups the troubled partitions by their state and causes, worst first.
+// Troubles groups the degraded partitions by their state and causes, worst first.
 func (s *Status) Troubles() []Trouble {
-	troubles := []Trouble{}
+	all := []Trouble{}
 	for _, state := range []string{Offline, UnderMinISR, UnderReplicated} {
-		troubles = append(troubles, mapSlice(s.groups(state), troubleOf)...)
+		all = append(all, mapSlice(s.groups(state), describeAlike)...)
 	}
-	return troubles
+	return all
 }
 
 // groups returns the partitions in a state, grouped by their causes.
@@ -105,7 +105,7 @@ var reasonTexts = map[string]string{
 	reasonNoLeader:   "is up, but may lack acknowledged records",
 }
 
-func troubleOf(alike []PartitionStatus) Trouble {
+func describeAlike(alike []PartitionStatus) Trouble {
 	first := alike[0]
 	t := Trouble{
 		State: first.State, Title: stateTitles[first.State],
@@ -128,7 +128,7 @@ func troubleOf(alike []PartitionStatus) Trouble {
 	return t
 }
 
-// candidates says which nodes an offline partition waits for.
+// candidates describes which nodes an offline partition waits for.
 func candidates(p PartitionStatus) string {
 	sorted := func(ids []int32) string { return joinIDs(slices.Sorted(slices.Values(ids))) }
 	switch {

@@ -1,3 +1,3 @@
-// Package surveytest runs real nodes inside a test, for the code that asks a survey.Cluster. The
+// Package surveytest runs real nodes inside a test, for code that uses a survey.Cluster. The
 // nodes keep their data in memory and listen on free loopback ports.
 package surveytest

@@ -94,7 +94,7 @@ case_security_of_testcontainers() {
 
 case_security_in_one_command() {
   local admin=/var/lib/oncelog/secure/admin.properties
-  expect 0 'localhost:9092.*Locked' run --read-only -v new:/var/lib/oncelog secure
+  expect 0 'localhost:9092.*Secured' run --read-only -v new:/var/lib/oncelog secure
   up --read-only -v new:/var/lib/oncelog
   healthy
   inside kafka-topics --command-config $admin --list
@@ -105,7 +105,7 @@ case_security_in_one_command() {
   round_trip localhost:9092
   expect 0 '/var/lib/kafka/data.*STILL OPEN' inside broker secure
   healthy
-  expect 0 'Locked and running' inside broker secure apply
+  expect 0 'Secured and running' inside broker secure apply
   eventually $runtime healthy
   inside broker user add alice --out /tmp
   inside broker allow alice read records

@@ -124,14 +124,14 @@ func (s *site) tls() *tls.Config {
 
 func TestSecureNewDirectory(t *testing.T) {
 	s := newSite(t)
-	printed := s.run("broker secure", "Locked.")
+	printed := s.run("broker secure", "Secured.")
 	password := strings.TrimSpace(s.run("cat data/secure/admin.password", ""))
 	if strings.Contains(printed, password) {
 		t.Error("the admin's password was printed")
 	}
 	s.run("broker user add alice; broker allow alice read,write orders; broker secure", "")
 	s.restart()
-	s.run("broker secure status", "Locked and running")
+	s.run("broker secure status", "Secured and running")
 	s.run("broker health --set http.listener="+s.address("https"), "ready")
 	s.run("broker health --set listeners=PLAINTEXT://"+s.address("SASL_SSL"), "ready")
 	client := http.Client{Transport: &http.Transport{TLSClientConfig: s.tls()}}
@@ -163,7 +163,7 @@ func TestSecureNewDirectory(t *testing.T) {
 	s.run("broker user passwd admin; "+list, "")
 	s.run("rm data/secure/admin.*; ! broker user list", "user passwd admin")
 	s.run("broker user passwd admin", "secure apply")
-	s.apply("Locked and running")
+	s.apply("Secured and running")
 	s.run(list, "admin")
 	s.stop()
 	s.run("broker check data", "")
@@ -310,7 +310,7 @@ func TestSecureUpgradeFailsNoClient(t *testing.T) {
 	w.start(login...)
 	s.run("broker secure close --force; ! broker secure status", "STILL OPEN")
 	s.run("broker health --set http.listener="+s.address("http"), "ready")
-	s.apply("Locked and running")
+	s.apply("Secured and running")
 	w.finish()
 	s.run("broker secure status; ! broker why ANONYMOUS read orders", "may not")
 	if strings.Contains(s.ready, open) || !strings.Contains(s.ready, "locked=true") {

@@ -80,6 +80,6 @@ func TestCommandsWorkWhileACertificateIsPending(t *testing.T) {
 	s.restart()
 	s.run("broker secure --cert other/secure/broker.key --ca other/secure/ca.key", "secure apply")
 	s.run("broker user add al --out .", "")
-	s.apply("Locked and running")
+	s.apply("Secured and running")
 	s.run("broker kafka-topics --list --command-config data/secure/admin.conf", "")
 }

@@ -13,7 +13,7 @@ import (
 	"oncelog/tests/brokertest"
 )
 
-// startQueue creates the share group $P with a dead letter queue, and the topic $P of one
+// startQueue creates the share group $P with a dead-letter queue, and the topic $P of one
 // partition. In the shell, "queue" is the command, and "take" the share consumer.
 func startQueue(t *testing.T, configs string) (*brokertest.Broker, *shell) {
 	b, s := startBroker(t)
@@ -45,8 +45,9 @@ func TestQueueCountsRecords(t *testing.T) {
 	b, s := startQueue(t, "")
 	s.expect(`seq 9 | producer --topic $P; take --max-messages 1; take --max-messages 2 --reject
 		take --max-messages 3 --release`, "1\n2\n3\n4\n5\n6\n")
-	s.await(`queue $P | named`, "Share group q has 0 members. Dead letters go to dlq.q.\n\n"+
-		"TOPIC PARTITION START WAITING LOCKED RETRIED DEAD\nq 0 3 3 0 3 2\n")
+	s.await(`queue $P | named`,
+		"Share group q has 0 members. Its dead-letter topic is dlq.q.\n\n"+
+			"TOPIC PARTITION START WAITING LOCKED RETRIED DEAD\nq 0 3 3 0 3 2\n")
 
 	// A member that has fetched and acknowledges nothing holds the locks.
 	client := newClient(t, b, kgo.ShareGroup(s.prefix), kgo.ConsumeTopics(s.prefix))
@@ -54,10 +55,10 @@ func TestQueueCountsRecords(t *testing.T) {
 	s.await(`queue $P | named | tail -1`, "q 0 3 0 6 0 2\n")
 }
 
-const putTwo = "Put 2 letters back into q-0.\n" +
+const putTwo = "Put 2 dead-letter records back into q-0.\n" +
 	"Other groups that read q see these records again, too.\n"
 
-func TestRedrivePutsEachLetterBackOnce(t *testing.T) {
+func TestRedrivePutsEachRecordBackOnce(t *testing.T) {
 	_, s := startQueue(t, "")
 	s.expect(`printf 'h:1\tk\tv\nh:2\tl\tw\n' | producer --topic $P --reader-property parse.key=true \
 		--reader-property parse.headers=true; take --max-messages 2 --reject`, "v\nw\n")
@@ -65,19 +66,19 @@ func TestRedrivePutsEachLetterBackOnce(t *testing.T) {
 	s.expect(`queue redrive $P --dry-run | named; topics --list | grep -c redriven
 		queue redrive $P | named; queue redrive $P | named
 		take --max-messages 2 --reject --property print.key=true --property print.headers=true | named`,
-		"Would put 2 letters back into q-0.\n"+
+		"Would put 2 dead-letter records back into q-0.\n"+
 			"Other groups that read q would see these records again, too.\n0\n"+
-			putTwo+"q has no dead letters to put back.\n"+
+			putTwo+"q has no dead-letter records to put back.\n"+
 			"h:1,__dlq.redriven:dlq.q-0@0\tk\tv\nh:2,__dlq.redriven:dlq.q-0@1\tl\tw\n")
 	s.awaitDead(2) // the records that were put back have died too
 }
 
-// Retention has removed the originals. Only letters with a copy can go back.
+// Retention has removed the originals. Only records with a copy can go back.
 func TestRedriveWithoutOriginals(t *testing.T) {
 	for copies, want := range map[bool]string{
 		true: putTwo,
-		false: "Skipped 2 letters of q-0, because the log no longer has the record and the " +
-			"letter has no copy: offset 0, 1.\nfailed\n",
+		false: "Skipped 2 dead-letter records of q-0, because the log no longer has the " +
+			"original and there is no copy: offset 0, 1.\nfailed\n",
 	} {
 		t.Run(fmt.Sprint(copies), func(t *testing.T) {
 			b, s := startQueue(t, fmt.Sprint(",errors.deadletterqueue.copy.record.enable=", copies))
@@ -126,13 +127,14 @@ func TestQueueExplainsWhatIsWrong(t *testing.T) {
 		{`configs --alter --topic $P --add-config cleanup.policy=compact; queue redrive $P`,
 			"q is compacted"},
 		{`share_groups --delete-offsets --group $P --topic $P; queue redrive $P`,
-			"letters name the topic q, which q does not read"},
+			"dead-letter records name the topic q, which q does not read"},
 		{`topics --delete --topic $P; queue redrive $P --dry-run`,
-			"Would skip 1 letter of q-0, because that partition no longer exists: offset 0."},
+			"Would skip 1 dead-letter record of q-0, because that partition no longer exists: " +
+				"offset 0."},
 		{`topics --delete --topic dlq.$P; queue redrive $P`,
-			"the dead letter topic dlq.q does not exist"},
+			"the dead-letter topic dlq.q does not exist"},
 		{`configs --alter --group $P --delete-config errors.deadletterqueue.topic.name
-			queue redrive $P`, "q keeps no dead letters"},
+			queue redrive $P`, "q has no dead-letter topic"},
 	} {
 		stdout, stderr := s.run(c.script)
 		got := strings.ReplaceAll(stderr+stdout, s.prefix, "q")

@@ -128,8 +128,8 @@ var locked = []string{
 
 const plainModule = "org.apache.kafka.common.security.plain.PlainLoginModule required "
 
-// startLocked is like startBroker, and writes each user's properties to a file of that name.
-func startLocked(t *testing.T, settings ...string) (*brokertest.Broker, *shell) {
+// startSecured is like startBroker, and writes each user's properties to a file of that name.
+func startSecured(t *testing.T, settings ...string) (*brokertest.Broker, *shell) {
 	b, s := startBroker(t, append(settings, locked...)...)
 	for _, user := range []string{"admin", "dave", "stranger"} {
 		must(t, os.WriteFile(filepath.Join(s.dir, user), fmt.Appendf(nil,
@@ -143,7 +143,7 @@ func startLocked(t *testing.T, settings ...string) (*brokertest.Broker, *shell) 
 func replay(t *testing.T, file string) {
 	start := startBroker
 	if strings.Contains(file, "locked_") {
-		start = startLocked
+		start = startSecured
 	}
 	b, s := start(t)
 	text, err := os.ReadFile(file)

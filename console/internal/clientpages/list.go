@@ -188,7 +188,7 @@ func state(c survey.Client) g.Node {
 
 func silences(silent []survey.Silence) g.Node {
 	return g.Map(silent, func(s survey.Silence) g.Node {
-		return ui.Notice(ui.Warn, g.Textf("What node %d knows is missing: %s.",
+		return ui.Notice(ui.Warn, g.Textf("The data of node %d is missing: %s.",
 			s.Node, strings.TrimSuffix(s.Reason, ".")))
 	})
 }

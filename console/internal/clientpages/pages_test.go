@@ -96,7 +96,7 @@ func TestPagesShowOneClientAcrossNodes(t *testing.T) {
 			return nodes.Request(ctx, node, req)
 		})
 	page := uitest.Over(t, withoutThird, Register).Get(view)
-	if !strings.Contains(page, "What node 3 knows is missing") {
+	if !strings.Contains(page, "The data of node 3 is missing") {
 		t.Errorf("with a silent node: %s", page)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"oncelog/survey"
 )
 
-// pollTimeout is short, so that a silent node does not stop the charts of the others.
+// pollTimeout is short, so that an unresponsive node does not stop the charts of the others.
 const pollTimeout = 1500 * time.Millisecond
 
 type traffic struct {

@@ -15,7 +15,7 @@ import (
 	"oncelog/survey/health"
 )
 
-// nodes is the output of "cluster --json", with one page of the troubled partitions.
+// nodes is the output of "cluster --json", with one page of the degraded partitions.
 type nodes struct {
 	*health.Status
 	Troubled ui.List[health.PartitionStatus] `json:"troubledPartitions"`

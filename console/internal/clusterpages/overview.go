@@ -48,7 +48,7 @@ type overview struct {
 	Disks            []disk    `json:"disks"`
 }
 
-// A concern is something that is wrong, with the page that shows it.
+// A concern is a problem in the overview, with the page that shows it.
 type concern struct {
 	Severe bool   `json:"severe"` // clients are affected
 	Text   string `json:"text"`
@@ -62,8 +62,8 @@ type disk struct {
 	FreeBytes  int64  `json:"freeBytes"`
 }
 
-// A census is what one node adds to the overview.
-type census struct {
+// A nodeSummary is one node's part of the overview.
+type nodeSummary struct {
 	groups, open, longOpen int
 	disks                  []disk
 	concerns               []concern
@@ -89,7 +89,7 @@ func loadOverview(r *ui.Request) (o overview, err error) {
 		}
 	}
 	o.NodesUp, o.Bootstrap = len(up), strings.Join(addresses, ",")
-	counts, silent := survey.Each(r.Context(), up, takeCensus)
+	counts, silent := survey.Each(r.Context(), up, summarizeNode)
 	old := 0
 	for _, n := range status.Nodes {
 		c := counts[n.ID]
@@ -121,10 +121,10 @@ func concernsOf(status *health.Status) []concern {
 	for _, problem := range status.Problems {
 		concerns = append(concerns, concern{status.Controller < 0, problem, nodesPath})
 	}
-	troubles := status.Troubles()
-	for i, n := 0, 0; i < len(troubles); i++ { // one for each state
-		t := troubles[i]
-		if n += len(t.Partitions); i+1 == len(troubles) || troubles[i+1].State != t.State {
+	groups := status.Troubles()
+	for i, n := 0, 0; i < len(groups); i++ { // one for each state
+		t := groups[i]
+		if n += len(t.Partitions); i+1 == len(groups) || groups[i+1].State != t.State {
 			concerns = append(concerns, concern{
 				t.State != health.UnderReplicated, t.Title + ": " + ui.Count(n, "partition"),
 				nodesPath,
@@ -138,7 +138,9 @@ func concernsOf(status *health.Status) []concern {
 	return concerns
 }
 
-func takeCensus(ctx context.Context, node int32, cluster survey.Cluster) (c census, err error) {
+func summarizeNode(
+	ctx context.Context, node int32, cluster survey.Cluster,
+) (c nodeSummary, err error) {
 	at := survey.At(cluster, node)
 	groups, err := (&kmsg.ListGroupsRequest{Version: 4}).RequestWith(ctx, at)
 	if err != nil {

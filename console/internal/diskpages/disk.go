@@ -83,7 +83,7 @@ func disk(r *ui.Request, n survey.NodeDisks, d report.Disk, prefix string) g.Nod
 			ui.Stat("Free", ui.Bytes(d.FreeBytes)),
 			ui.Stat("Disk size", ui.Bytes(d.TotalBytes))),
 		h.H3(g.Text("Topics")), topics(r, d, title, prefix+"t"),
-		g.If(set, g.Group{h.H3(g.Text("Next to go")), segments(r, d, title, prefix+"s")}))
+		g.If(set, g.Group{h.H3(g.Text("Deleted next")), segments(r, d, title, prefix+"s")}))
 }
 
 func topicLink(name string) g.Node { return ui.Link(ui.URL("/ui/topics/view", "name", name), name) }

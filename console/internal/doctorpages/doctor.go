@@ -39,7 +39,7 @@ func render(r *ui.Request, result doctor.Result) ui.View {
 		}
 		problems = append(problems, ui.Notice(tones[f.Status],
 			h.P(ui.Badge(tones[f.Status], string(f.Status)), g.Text(" "), h.Strong(g.Text(label))),
-			h.P(g.Text(f.Evidence)), h.P(h.Strong(g.Text("Remedy: ")), g.Text(f.Remedy))))
+			h.P(g.Text(f.Evidence)), h.P(h.Strong(g.Text("Fix: ")), g.Text(f.Remedy))))
 	}
 	return ui.View{
 		Title: "Doctor", Lead: g.Text(result.Summary), Actions: ui.Button(path, "Check again"),

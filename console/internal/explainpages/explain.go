@@ -35,7 +35,7 @@ func load(r *ui.Request) (e explain.Explanation, err error) {
 	if text := r.Param("patience"); text != "" {
 		if o.Patience, err = time.ParseDuration(text); err != nil || o.Patience <= 0 {
 			return e, ui.Errorf(http.StatusBadRequest,
-				"the patience must be a time such as 90s or 5m")
+				"patience must be a time such as 90s or 5m")
 		}
 	}
 	if name == "" {
@@ -54,14 +54,14 @@ var (
 )
 
 func render(r *ui.Request, e explain.Explanation) ui.View {
-	view := ui.View{Title: "Explain", Lead: g.Text("Why does it stand still?")}
+	view := ui.View{Title: "Explain", Lead: g.Text("Why is it stalled?")}
 	form := r.Query(path, "Explain",
 		ui.Field{Name: "subject", Label: "Kind", Value: string(e.Subject), Options: subjects},
 		ui.Field{Name: "name", Label: "Name", Value: e.Name},
 		ui.Field{Name: "patience", Label: "Records may wait", Placeholder: "1m"})
 	if e.Name == "" {
 		view.Body = g.Group{form, ui.Empty("Name a group, a topic or a transactional id",
-			h.P(g.Text("You get the likely cause, its evidence, and what mends it.")))}
+			h.P(g.Text("You get the likely cause, its evidence, and the fix.")))}
 		return view
 	}
 	if e.Exists {
@@ -72,7 +72,7 @@ func render(r *ui.Request, e explain.Explanation) ui.View {
 		form,
 		ui.Notice(tones[e.Verdict], h.Strong(g.Text(e.Summary))),
 		g.Map(e.Findings, finding),
-		g.If(len(e.InOrder) > 0, ui.Section("Checked and found in order", list(e.InOrder))),
+		g.If(len(e.InOrder) > 0, ui.Section("Passed", list(e.InOrder))),
 		g.If(len(e.NotChecked) > 0, ui.Section("Not checked",
 			g.Map(e.NotChecked, func(gap explain.Gap) g.Node {
 				return list(gap.Checks, " ("+gap.Reason+")")
@@ -89,6 +89,6 @@ func finding(f explain.Finding) g.Node {
 	return h.Section(
 		h.H2(ui.Badge(tones[f.Severity], labels[f.Severity]), g.Text(" "+f.Cause)),
 		h.Ul(g.Map(f.Evidence, func(line string) g.Node { return h.Li(g.Text(line)) })),
-		g.If(f.Remedy != "", h.P(h.Strong(g.Text("To mend it: ")), g.Text(f.Remedy))),
+		g.If(f.Remedy != "", h.P(h.Strong(g.Text("Fix: ")), g.Text(f.Remedy))),
 		g.Map(f.Commands, ui.Command))
 }

@@ -19,7 +19,7 @@ func TestPageShowsTheCauseAndKeepsNamesText(t *testing.T) {
 	surveytest.Commit(t, b.Cluster, name, p, 7)
 	url := ui.URL(path, "group", name)
 	page := b.Get(url)
-	for _, want := range []string{"stands still", "the log ends at 0", "groups move", b.Addr} {
+	for _, want := range []string{"is stalled", "the log ends at 0", "groups move", b.Addr} {
 		if !strings.Contains(page, want) || strings.Contains(page, "<b>a") {
 			t.Errorf("want %q and no markup from the name in\n%s", want, page)
 		}

@@ -143,7 +143,7 @@ func (p pages) groupView(r *ui.Request, group survey.Group) ui.View {
 		Title: group.ID,
 		Lead:  append(lead, g.Text(".")),
 		Actions: g.Group{
-			p.explainButton("group", group.ID, "Why does it stand still?"),
+			p.explainButton("group", group.ID, "Why is it stalled?"),
 			ui.Button(ui.URL(previewPath, "name", group.ID), "Move offsets"),
 			r.Confirm(ui.URL(deletePath, "name", group.ID), "Delete group", fmt.Sprintf(
 				"Delete the group %.255s and its offsets? A consumer that joins it later starts "+

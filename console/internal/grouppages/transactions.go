@@ -49,7 +49,7 @@ func (p pages) transactionsView(r *ui.Request, all survey.Transactions) ui.View 
 	}
 }
 
-// abortEffect stands on each page with an Abort button, because the button does not ask.
+// abortEffect is shown beside every Abort button, because the button needs no confirmation.
 const abortEffect = "Abort acts at once: it discards the transaction's records, and its " +
 	"producer's commit fails."
 

@@ -57,7 +57,7 @@ func TestOnlyALoginWithAlterGetsProfiles(t *testing.T) {
 	} {
 		expect(t, h, as("ANONYMOUS"), path, 403, "http.security.protocol")
 		expect(t, h, as("viewer"), path, 403, "ALTER")
-		expect(t, h, as("stranger"), path, 403, "ALTER")
+		expect(t, h, as("other"), path, 403, "ALTER")
 		expect(t, h, as("ops"), path, 200, text)
 	}
 	expect(t, h, as("root"), "cmdline", 404, "no such profile")

@@ -150,7 +150,7 @@ func badges(t survey.Topic) g.Node {
 		g.If(t.Internal, badge(ui.Plain, "internal")),
 		g.If(t.Offline > 0, badge(ui.Bad, fmt.Sprint(t.Offline, " offline"))),
 		g.If(t.UnderReplicated > 0,
-			badge(ui.Warn, fmt.Sprint(t.UnderReplicated, " short of replicas"))),
+			badge(ui.Warn, fmt.Sprint(t.UnderReplicated, " under-replicated"))),
 	}
 }
 
@@ -159,7 +159,7 @@ func badge(tone ui.Tone, text string) g.Node { return g.Group{g.Text(" "), ui.Ba
 
 func silences(silent []survey.Silence) g.Node {
 	return g.Map(silent, func(s survey.Silence) g.Node {
-		return notice(ui.Warn, "the part of node %d is missing: %s", s.Node, s.Reason)
+		return notice(ui.Warn, "the data of node %d is missing: %s", s.Node, s.Reason)
 	})
 }
 

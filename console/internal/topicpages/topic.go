@@ -138,7 +138,7 @@ func partitionState(p partition) g.Node {
 	case p.Error != "":
 		return g.Group{ui.Badge(ui.Warn, "unknown"), g.Text(" "), ui.Name(p.Error)}
 	case len(p.InSync) < len(p.Replicas):
-		return ui.Badge(ui.Warn, "short of replicas")
+		return ui.Badge(ui.Warn, "under-replicated")
 	case p.LastStable < p.End:
 		return ui.Badge(ui.Info, "open transaction")
 	}

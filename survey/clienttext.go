@@ -13,8 +13,8 @@ import (
 	"oncelog/protocol/report"
 )
 
-// The functions of this file put a client into words, for the console and the command. Users' text
-// in the results has passed prose.Visible.
+// The functions of this file describe a client for the console and the command. They escape users'
+// text with prose.Visible.
 
 // Name returns the client id, or a placeholder if there is none.
 func (c Client) Name() string { return prose.Visible(cmp.Or(c.ID, "(no client id)")) }
@@ -27,7 +27,7 @@ func (c Client) Software() string {
 	return prose.Visible(strings.TrimSpace(c.Library + " " + c.Version))
 }
 
-// Doing sums up a client's work, such as "produces to a; consumes b, c; group g".
+// Doing summarizes a client's activity, such as "produces to a; consumes b, c; group g".
 func (c Client) Doing() string {
 	var produced, fetched, groups, txns, parts []string
 	for _, t := range c.Topics {
@@ -78,7 +78,7 @@ func (c Client) Stranded() string {
 	if !c.OnlyAsked() || slices.Contains(c.Advertised, c.Dialed) && len(c.Advertised) == 1 {
 		return ""
 	}
-	return prose.Visible(fmt.Sprintf("This client came in at %s, was told to connect to %s, and "+
+	return prose.Visible(fmt.Sprintf("This client connected to %s, was told to connect to %s, and "+
 		"has done nothing else. If it should produce or consume, check that it can reach that "+
 		"from %s, or change advertised.listeners.",
 		c.Dialed, strings.Join(c.Advertised, ", "), c.Host))

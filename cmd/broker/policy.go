@@ -10,17 +10,17 @@ import (
 	"oncelog/server"
 )
 
-// prepareLock runs before the server is created, which reads the certificate.
-func (n *node) prepareLock(o *server.Options) error {
-	if n.lock.Policy == nil {
+// preparePolicy runs before the server is created, which reads the certificate.
+func (n *node) preparePolicy(o *server.Options) error {
+	if n.secured.Policy == nil {
 		return nil
 	}
-	if n.lock.Policy.KeepOpen {
+	if n.secured.Policy.KeepOpen {
 		n.log.Warn("the plaintext listeners are open to everyone until you run: secure close")
-		n.census = n.lock.Census(n.log)
+		n.census = n.secured.Census(n.log)
 		o.Observe = n.census.Observe
 	}
-	return n.lock.Prepare(context.Background(), stoppedStore(n.lock), n.log)
+	return n.secured.Prepare(context.Background(), stoppedStore(n.secured), n.log)
 }
 
 func (n *node) startServer(ctx context.Context) error {
@@ -29,10 +29,10 @@ func (n *node) startServer(ctx context.Context) error {
 		defer cancel()
 		return errors.Join(err, n.stopConsole(ctx))
 	}
-	if n.lock.Policy == nil {
+	if n.secured.Policy == nil {
 		return nil
 	}
-	if err := n.lock.Started(n.server.Addrs()); err != nil {
+	if err := n.secured.Started(n.server.Addrs()); err != nil {
 		n.log.Warn("cannot record the addresses for local commands", "error", err)
 	}
 	return nil
@@ -55,8 +55,8 @@ func (n *node) successor(s source) (*setup.Node, *setup.Sockets, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if next.Policy == nil || !next.Is(n.lock) {
-		return nil, nil, n.lock.NotLocked()
+	if next.Policy == nil || !next.Is(n.secured) {
+		return nil, nil, n.secured.NotLocked()
 	}
 	if err := next.Config.Supported(); err != nil {
 		return nil, nil, err

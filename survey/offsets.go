@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// An extent is the range of offsets that consumers can read in a partition.
-type extent struct {
+// An offsetRange is the range of offsets that consumers can read in a partition.
+type offsetRange struct {
 	topicID [16]byte
 	leader  int32
 	// Invariant: start ≤ stable ≤ end, unless err is set.
@@ -20,26 +20,26 @@ type extent struct {
 	err                error
 }
 
-// extents holds partitions, and the errors of topics whose partitions are unknown.
-type extents struct {
-	known  map[TopicPartition]*extent
+// offsetRanges holds partitions, and the errors of topics whose partitions are unknown.
+type offsetRanges struct {
+	known  map[TopicPartition]*offsetRange
 	topics map[string]error
 }
 
-// of returns the extent of p, or one with the reason why it is unknown.
-func (x extents) of(p TopicPartition) *extent {
+// of returns the offset range of p, or one with the reason why it is unknown.
+func (x offsetRanges) of(p TopicPartition) *offsetRange {
 	if e := x.known[p]; e != nil {
 		return e
 	}
 	err := cmp.Or(x.topics[p.Topic], CodeError(kerr.UnknownTopicOrPartition.Code, nil))
-	return &extent{leader: -1, err: err}
+	return &offsetRange{leader: -1, err: err}
 }
 
-// extentsOf returns the extents of partitions, and of all partitions of topics.
-func extentsOf(
+// rangesOf returns the offset ranges of partitions, and of all partitions of topics.
+func rangesOf(
 	ctx context.Context, c Cluster, partitions []TopicPartition, topics ...string,
-) (extents, error) {
-	x := extents{make(map[TopicPartition]*extent, len(partitions)), map[string]error{}}
+) (offsetRanges, error) {
+	x := offsetRanges{make(map[TopicPartition]*offsetRange, len(partitions)), map[string]error{}}
 	wanted, names := make(map[TopicPartition]bool, len(partitions)), slices.Clone(topics)
 	for _, p := range partitions {
 		wanted[p], names = true, append(names, p.Topic)
@@ -63,7 +63,7 @@ func extentsOf(
 			if !wanted[p] && !wanted[TopicPartition{p.Topic, -1}] {
 				continue
 			}
-			x.known[p] = &extent{topicID: t.TopicID, leader: row.Leader}
+			x.known[p] = &offsetRange{topicID: t.TopicID, leader: row.Leader}
 			if row.Leader < 0 {
 				x.known[p].err = CodeError(kerr.LeaderNotAvailable.Code, nil)
 			} else {
@@ -85,16 +85,18 @@ func extentsOf(
 
 // measure sets the offsets of one leader's partitions. The end is read before the last stable
 // offset, so that an append between the two does not look like an open transaction.
-func (x extents) measure(ctx context.Context, leader kmsg.Requestor, led []TopicPartition) error {
+func (x offsetRanges) measure(
+	ctx context.Context, leader kmsg.Requestor, led []TopicPartition,
+) error {
 	const earliest, latest = -2, -1
 	for _, q := range []struct {
 		timestamp int64
 		isolation int8
-		set       func(*extent, int64)
+		set       func(*offsetRange, int64)
 	}{
-		{earliest, 0, func(e *extent, offset int64) { e.start = offset }},
-		{latest, 0, func(e *extent, offset int64) { e.end = max(e.start, offset) }},
-		{latest, 1, func(e *extent, offset int64) { e.stable = min(max(e.start, offset), e.end) }},
+		{earliest, 0, func(e *offsetRange, offset int64) { e.start = offset }},
+		{latest, 0, func(e *offsetRange, offset int64) { e.end = max(e.start, offset) }},
+		{latest, 1, func(e *offsetRange, at int64) { e.stable = min(max(e.start, at), e.end) }},
 	} {
 		if err := x.lookUp(ctx, leader, led, q.timestamp, q.isolation, q.set); err != nil {
 			return err
@@ -103,11 +105,10 @@ func (x extents) measure(ctx context.Context, leader kmsg.Requestor, led []Topic
 	return nil
 }
 
-// lookUp asks a leader for the offsets at timestamp and passes each to set. A partition without an
-// answer gets an error in its extent.
-func (x extents) lookUp(
+// lookUp passes each partition's offset at timestamp, or -1, to set, and records its error.
+func (x offsetRanges) lookUp(
 	ctx context.Context, leader kmsg.Requestor, led []TopicPartition,
-	timestamp int64, isolation int8, set func(*extent, int64),
+	timestamp int64, isolation int8, set func(*offsetRange, int64),
 ) error {
 	offsets, failed, err := ListOffsets(ctx, leader, led, timestamp, isolation)
 	if err != nil {
@@ -149,7 +150,7 @@ func ListOffsets(
 	}
 	offsets, failed = make(map[TopicPartition]int64, len(led)), map[TopicPartition]error{}
 	for _, p := range led {
-		failed[p] = errNoAnswer
+		failed[p] = errIncomplete
 	}
 	for _, t := range resp.Topics {
 		for _, row := range t.Partitions {
@@ -165,8 +166,8 @@ func ListOffsets(
 }
 
 var (
-	errNoAnswer     = errors.New("the broker's response leaves it out")
-	errSilentLeader = errors.New("the partition's leader is silent")
+	errIncomplete   = errors.New("the broker's response is incomplete")
+	errSilentLeader = errors.New("the partition's leader does not respond")
 )
 
 func silentLeader(s Silence) error {

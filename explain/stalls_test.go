@@ -77,14 +77,14 @@ func TestHealthyGroupsAreCalledHealthy(t *testing.T) {
 	}}})
 }
 
-func TestMembershipStandstills(t *testing.T) { perform(t, membershipScenes) }
+func TestMembershipStalls(t *testing.T) { perform(t, membershipScenes) }
 
 var membershipScenes = []scene{{"no member", "", func(s *stage) {
 	s.write(5)
 	c := s.member(classic, "app")
 	c.work()
 	c.leave("closing")
-	s.stands("no-member", `"app" at 10.0.0.7 left: "closing"`, "4 records waiting")
+	s.stalled("no-member", `"app" at 10.0.0.7 left: "closing"`, "4 records waiting")
 	c.start()
 	s.healthy(Group, "g", "1 member")
 }}, {"only reset", "", func(s *stage) {
@@ -92,14 +92,14 @@ var membershipScenes = []scene{{"no member", "", func(s *stage) {
 	tool := s.consumer(classic, "tool")
 	tool.epoch = -1
 	tool.commit()
-	s.stands("no-member", "5 records waiting")
+	s.stalled("no-member", "5 records waiting")
 }}, {"not rejoined", "", func(s *stage) {
 	a, b := s.member(classic, "busy"), s.consumer(classic, "new")
 	joined := b.joinLater()
 	s.pass(6*time.Second, a.beat)
 	s.healthy(Group, "g", "PreparingRebalance")
 	s.pass(34*time.Second, a.beat)
-	s.stands("not-rejoined", `client "busy"`, "held it up for 40 s", "another 4 min")
+	s.stalled("not-rejoined", `client "busy"`, "held it up for 40 s", "another 4 min")
 	a.leave("")
 	joined()
 	b.sync()
@@ -108,7 +108,7 @@ var membershipScenes = []scene{{"no member", "", func(s *stage) {
 	c := s.consumer(classic, "leader")
 	c.join()
 	s.pass(30*time.Second, c.beat)
-	s.stands("leader-not-synced", `client "leader"`, "for 30 s")
+	s.stalled("leader-not-synced", `client "leader"`, "for 30 s")
 	c.sync()
 	s.healthy(Group, "g", "Stable")
 }}, {"does not revoke", "", func(s *stage) {
@@ -119,7 +119,7 @@ var membershipScenes = []scene{{"no member", "", func(s *stage) {
 	a.clings = true
 	b.start()
 	s.pass(30*time.Second, a.beat, b.beat)
-	s.stands("not-revoked", `Member "greedy"`)
+	s.stalled("not-revoked", `Member "greedy"`)
 }}, {"static member is away", "", func(s *stage) {
 	c := s.consumer(modern, "app")
 	c.instance = new("pod-1")
@@ -127,11 +127,11 @@ var membershipScenes = []scene{{"no member", "", func(s *stage) {
 	c.epoch = -2
 	c.beat()
 	s.pass(20 * time.Second)
-	s.stands("static-member-away", "for 20 s")
+	s.stalled("static-member-away", "for 20 s")
 }}, {"member has crashed", "", func(s *stage) {
 	s.member(survey.ShareGroup, "app").close()
 	s.pass(30 * time.Second)
-	s.stands("silent-member", "last heard 30 s ago", "ends in 15 s")
+	s.stalled("silent-member", "last heard 30 s ago", "ends in 15 s")
 }}, {"polls too late", "", func(s *stage) {
 	s.write(5)
 	c := s.member(classic, "slow")
@@ -140,14 +140,14 @@ var membershipScenes = []scene{{"no member", "", func(s *stage) {
 		c.leave("consumer poll timeout has expired.")
 		c.start()
 	}
-	s.stands("endless-rebalances", "did not poll in time", "max.poll.interval.ms")
+	s.stalled("endless-rebalances", "did not poll in time", "max.poll.interval.ms")
 }}, {"crashes again and again", "", func(s *stage) {
 	s.write(5)
 	for range 3 {
 		s.member(modern, "app").close()
 		s.pass(time.Minute)
 	}
-	s.stands("endless-rebalances", "its heartbeats stopped")
+	s.stalled("endless-rebalances", "its heartbeats stopped")
 }}, {"no common assignor", "", func(s *stage) {
 	s.member(classic, "old")
 	c := s.consumer(classic, "new")
@@ -165,13 +165,13 @@ var membershipScenes = []scene{{"no member", "", func(s *stage) {
 	c := s.member(classic, "app")
 	s.addPartition()
 	s.pass(2*time.Minute, c.poll)
-	s.stands("unowned-partition", "orders-1 has no owner")
+	s.stalled("unowned-partition", "orders-1 has no owner")
 }}, {"streams group is not ready", "", func(s *stage) {
 	surveytest.NewTopics(s, s.admin, 2, "wide")
 	c := s.consumer(survey.StreamsGroup, "app")
 	c.topics = []string{"orders", "wide"}
 	c.start()
-	s.stands("not-ready", "same number of partitions", "wide")
+	s.stalled("not-ready", "same number of partitions", "wide")
 }}}
 
 func TestMisspeltTopicIsSuggested(t *testing.T) {
@@ -180,7 +180,7 @@ func TestMisspeltTopicIsSuggested(t *testing.T) {
 			c := s.consumer(kind, "app")
 			c.topics = []string{"ordres"}
 			c.start()
-			s.stands("missing-topic", `There is no topic "ordres". Did you mean "orders"?`)
+			s.stalled("missing-topic", `There is no topic "ordres". Did you mean "orders"?`)
 			s.expect(Group, "G", Standstill, "unknown", `Did you mean "g"?`, "explain group g --")
 		}}})
 	}
@@ -196,7 +196,7 @@ func TestStuckMemberIsNamed(t *testing.T) {
 			}
 			c.work()
 			s.pass(2*time.Minute, c.beat)
-			s.stands("not-fetching", "49 records waiting",
+			s.stalled("not-fetching", "49 records waiting",
 				`Client "app" at 10.0.0.7 last fetched it 2 min`,
 				"groups move g --to 2 --topic orders --partition 0 --execute")
 			c.work()
@@ -205,7 +205,7 @@ func TestStuckMemberIsNamed(t *testing.T) {
 	}
 }
 
-func TestOffsetStandstills(t *testing.T) { perform(t, offsetScenes) }
+func TestOffsetStalls(t *testing.T) { perform(t, offsetScenes) }
 
 var offsetScenes = []scene{{"started at the end", "", func(s *stage) {
 	s.write(10)
@@ -216,7 +216,7 @@ var offsetScenes = []scene{{"started at the end", "", func(s *stage) {
 		}}})
 	c.offset = 10
 	s.pass(10*time.Second, c.poll)
-	s.stands("started-at-end", "skipped the offsets 0 to 9", "auto.offset.reset=earliest")
+	s.stalled("started-at-end", "skipped the offsets 0 to 9", "auto.offset.reset=earliest")
 	s.write(1)
 	c.fetch()
 	s.healthy(Group, "g", "1 member")
@@ -227,7 +227,7 @@ var offsetScenes = []scene{{"started at the end", "", func(s *stage) {
 	other.fetch()
 	c.offset = 10
 	s.pass(2*time.Minute, c.beat, c.fetch)
-	s.expect(Group, "g", Warning, "shared-client-id", "stands for 2 groups")
+	s.expect(Group, "g", Warning, "shared-client-id", "is used by 2 groups")
 	c.commit()
 	s.healthy(Group, "g", "1 member")
 }}, {"waits for its topic", "", func(s *stage) {
@@ -236,17 +236,17 @@ var offsetScenes = []scene{{"started at the end", "", func(s *stage) {
 	c.send(&kmsg.MetadataRequest{
 		Version: 4, Topics: []kmsg.MetadataRequestTopic{{Topic: new("odres")}},
 	})
-	s.stands("missing-topic", `asked for the topic "odres"`, "--create --topic odres")
+	s.stalled("missing-topic", `asked for the topic "odres"`, "--create --topic odres")
 }}, {"no offset and no policy", "", func(s *stage) {
 	c := s.member(classic, "app")
 	c.send(&kmsg.OffsetFetchRequest{Version: 7, Group: "g"})
 	s.pass(20*time.Second, c.beat)
-	s.stands("no-offset", "auto.offset.reset=none", "--to earliest --topic orders")
+	s.stalled("no-offset", "auto.offset.reset=none", "--to earliest --topic orders")
 }}, {"expired", "offsets.retention.minutes=60", func(s *stage) {
 	s.write(10)
 	surveytest.Commit(s, s.admin, "g", orders, 7)
 	s.pass(75 * time.Minute)
-	s.stands("offsets-expired", "Offset 7 of orders-0 expired",
+	s.stalled("offsets-expired", "Offset 7 of orders-0 expired",
 		"--to 7 --topic orders --partition 0")
 }}, {"below the start", "", func(s *stage) {
 	s.write(10)
@@ -256,18 +256,18 @@ var offsetScenes = []scene{{"started at the end", "", func(s *stage) {
 		Topic: "orders", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 6}},
 	}}})
 	c.fetch()
-	s.stands("offset-below-start", "is 1, but the log starts at 6")
+	s.stalled("offset-below-start", "is 1, but the log starts at 6")
 	c.offset = 6
 	c.work()
 	s.healthy(Group, "g", "3 records behind")
 }}, {"beyond the end", "", func(s *stage) {
 	surveytest.Commit(s, s.admin, "g", orders, 70)
-	s.stands("offset-beyond-end", "is 70, but the log ends at 0")
+	s.stalled("offset-beyond-end", "is 70, but the log ends at 0")
 }}, {"never commits", "", func(s *stage) {
 	s.write(500)
 	c := s.member(modern, "app")
 	s.pass(6*time.Minute, func() { c.offset++; c.beat(); c.fetch() })
-	s.stands("not-committing", "no committed offset", "has read up to offset 120")
+	s.stalled("not-committing", "no committed offset", "has read up to offset 120")
 	c.commit()
 	s.healthy(Group, "g", "advancing")
 }}, {"fails on one record", "", func(s *stage) {
@@ -275,13 +275,13 @@ var offsetScenes = []scene{{"started at the end", "", func(s *stage) {
 	c := s.member(classic, "app")
 	c.offset = 3
 	s.pass(2*time.Minute, c.poll)
-	s.stands("same-record", "fetched offset 3 40 times in a row", "--to 4")
+	s.stalled("same-record", "fetched offset 3 40 times in a row", "--to 4")
 }}, {"too large for the consumer", "", func(s *stage) {
 	s.connect("shop").produce(5000)
 	c := s.member(classic, "app")
 	c.maxBytes = 1024
 	s.pass(30*time.Second, c.poll)
-	s.stands("too-large-to-read", "asks for 1024", "max.partition.fetch.bytes")
+	s.stalled("too-large-to-read", "asks for 1024", "max.partition.fetch.bytes")
 	c.work()
 	s.healthy(Group, "g", "no lag")
 }}, {"share locks", "group.share.partition.max.record.locks=100", func(s *stage) {
@@ -291,12 +291,13 @@ var offsetScenes = []scene{{"started at the end", "", func(s *stage) {
 	s.write(100)
 	locked := c.acquire(100)
 	s.pass(20*time.Second, c.beat)
-	s.stands("locks-exhausted", "100 records locked from offset 0 on, and 100 waiting", `"hoarder"`)
+	s.stalled("locks-exhausted", "100 records locked from offset 0 on, and 100 waiting",
+		`"hoarder"`)
 	c.accept(locked)
 	s.healthy(Group, "g", "100 records behind")
 }}}
 
-func TestTransactionStandstills(t *testing.T) { perform(t, transactionScenes) }
+func TestTransactionStalls(t *testing.T) { perform(t, transactionScenes) }
 
 var transactionScenes = []scene{{"open", "", func(s *stage) {
 	c, w := s.member(classic, "app"), surveytest.NewWriter(s, s.connect("shop"), "tx")
@@ -308,7 +309,7 @@ var transactionScenes = []scene{{"open", "", func(s *stage) {
 	texts := []string{`owner is client "shop" at 10.0.0.7`, "open for 30 s",
 		"with 3 records behind",
 		"oncelog transactions abort tx --bootstrap-server 10.0.0.1:9092"}
-	s.stands("open-transaction", texts...)
+	s.stalled("open-transaction", texts...)
 	s.expect(Topic, "orders", Standstill, "open-transaction", texts...)
 	s.expect(Transaction, "tx", Standstill, "open-transaction", texts...)
 	s.must(w.Commit())
@@ -319,7 +320,7 @@ var transactionScenes = []scene{{"open", "", func(s *stage) {
 	c.isolation = 1
 	surveytest.NewWriter(s, s.admin, "tx").Hanging().Write(orders, 3)
 	s.pass(2*time.Minute, c.poll)
-	s.stands("hanging-transaction", "abort --topic orders --partition 0 --offset 0")
+	s.stalled("hanging-transaction", "abort --topic orders --partition 0 --offset 0")
 }}, {"pending offsets", "", func(s *stage) {
 	s.member(classic, "app").leave("")
 	surveytest.NewWriter(s, s.admin, "tx")
@@ -335,7 +336,7 @@ var transactionScenes = []scene{{"open", "", func(s *stage) {
 		}},
 	})
 	s.pass(time.Minute)
-	s.stands("pending-offsets", "orders-0 have been pending for 60 s", `"processor"`, "abort tx")
+	s.stalled("pending-offsets", "orders-0 have been pending for 60 s", `"processor"`, "abort tx")
 }}, {"timed out", "", func(s *stage) {
 	w := surveytest.NewWriter(s, s.connect("shop"), "tx")
 	w.Write(orders, 1)
@@ -359,17 +360,17 @@ var transactionScenes = []scene{{"open", "", func(s *stage) {
 	s.expect(Transaction, "txx", Standstill, "unknown", `Did you mean "tx"?`)
 }}}
 
-func TestClientStandstills(t *testing.T) { perform(t, clientScenes) }
+func TestClientStalls(t *testing.T) { perform(t, clientScenes) }
 
 var clientScenes = []scene{{"ACLs of a consumer", withACLs, func(s *stage) {
 	c := s.consumer(classic, "app")
 	c.join()
-	s.stands("denied", `User:ANONYMOUS may not read the group "g"`, "--operation READ --group g")
+	s.stalled("denied", `User:ANONYMOUS may not read the group "g"`, "--operation READ --group g")
 	s.allow(anonymous, kmsg.ACLOperationRead, kmsg.ACLResourceTypeGroup, "g")
 	s.pass(time.Second)
 	c.start()
 	c.fetch()
-	s.stands("denied", `may not read the topic "orders"`, "TOPIC_AUTHORIZATION_FAILED")
+	s.stalled("denied", `may not read the topic "orders"`, "TOPIC_AUTHORIZATION_FAILED")
 	s.allow(anonymous, kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "orders")
 	s.pass(time.Second, c.poll)
 	s.healthy(Group, "g", "1 member")
@@ -387,12 +388,12 @@ var clientScenes = []scene{{"ACLs of a consumer", withACLs, func(s *stage) {
 	func(s *stage) {
 		s.connect("app").send(&kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "PLAIN"})
 		s.pass(time.Second)
-		s.stands("login", "at 10.0.0.7", "PLAIN")
+		s.stalled("login", "at 10.0.0.7", "PLAIN")
 	},
 }, {"advertised address", "advertised.listeners=PLAINTEXT://localhost:9092", func(s *stage) {
 	c := s.connect("app")
 	s.pass(20*time.Second, func() { c.send(&kmsg.MetadataRequest{Version: 9}) })
-	s.stands("advertised-address", "connected to 10.0.0.1:9092 and was told to use localhost:9092")
+	s.stalled("advertised-address", "connected to 10.0.0.1:9092 and was told to use localhost:9092")
 }}, {"quota", "", func(s *stage) {
 	s.connect("shop").produce(500_000)
 	op := kmsg.AlterClientQuotasRequestEntryOp{Key: "consumer_byte_rate", Value: 1000}
@@ -402,7 +403,7 @@ var clientScenes = []scene{{"ACLs of a consumer", withACLs, func(s *stage) {
 	}}}
 	s.do(req)
 	s.member(classic, "app").fetch()
-	s.stands("quota", "consumer_byte_rate is 1000",
+	s.stalled("quota", "consumer_byte_rate is 1000",
 		"--delete-config consumer_byte_rate --entity-type clients --entity-name app")
 	req.Entries[0].Ops[0].Remove = true
 	s.do(req)
@@ -414,7 +415,7 @@ var clientScenes = []scene{{"ACLs of a consumer", withACLs, func(s *stage) {
 	s.expect(Topic, "orders", Standstill, "too-large-to-write", "is 1000",
 		"max.message.bytes=1048576")
 	s.pass(3*time.Second, c.beat)
-	s.stands("too-large-to-write", `Client "shop"`)
+	s.stalled("too-large-to-write", `Client "shop"`)
 }}, {"disk budget", "", func(s *stage) {
 	c := s.connect("shop")
 	s.set(kmsg.ConfigResourceTypeTopic, "orders", "retention.ms", "-1")

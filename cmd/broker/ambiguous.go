@@ -15,19 +15,19 @@ import (
 	"oncelog/security/setup"
 )
 
-// dependsOnWorkDir reports whether the data directory of n would be another one elsewhere.
+// dependsOnWorkDir reports whether the data directory of n is a relative path.
 func dependsOnWorkDir(n *setup.Node) bool { return !filepath.IsAbs(n.Config.LogDirs()[0]) }
 
-// checkMeant returns an error if the user may mean a running broker that has another data directory
-// than n, because of its working directory, flags or variables. A command on n would report success
-// and leave that broker as it is.
-func (s source) checkMeant(n *setup.Node) error {
+// checkAmbiguous returns an error if the user may mean a running broker that has another data
+// directory than n, because of its working directory, flags or variables. A command on n would
+// report success and leave that broker as it is.
+func (s source) checkAmbiguous(n *setup.Node) error {
 	named := !dependsOnWorkDir(n) &&
 		slices.ContainsFunc(s.Set, func(s string) bool { return strings.HasPrefix(s, "log.dir") })
 	if s.dir != "" || !s.repeatable() || named || n.Running() {
 		return nil
 	}
-	given, _, err := config.Load(s.LoadOptions) // without the lock's listeners
+	given, _, err := config.Load(s.LoadOptions) // without the security policy's listeners
 	if err != nil {
 		return err
 	}

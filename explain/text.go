@@ -29,7 +29,7 @@ func who(clientID, host string) string {
 
 func clientName(c *report.Client) string { return who(c.ID, c.Host) }
 
-// span returns a duration in its largest unit that gives at least two.
+// span formats a duration in the largest unit of which it has at least two.
 func span(d time.Duration) string {
 	switch d = max(d, 0); {
 	case d < 2*time.Second:

@@ -13,10 +13,10 @@ import (
 
 const (
 	// spanBytes is the size up to which spans are merged. A span is read again when a consumer
-	// stops within it. A tally of more than maxSpans such spans has larger ones.
+	// stops within it. A countIndex of more than maxSpans such spans has larger ones.
 	spanBytes = 256 << 10
 	maxSpans  = 1024
-	// keepConsumed is how long a span outlives the last question about it.
+	// keepConsumed is how long a span outlives the last query about it.
 	keepConsumed = 2 * time.Minute
 	// nearOffsets is the distance within which several cuts are served by one read.
 	nearOffsets = 10_000
@@ -31,14 +31,14 @@ type span struct {
 	used             time.Time
 }
 
-// A tally holds what has been counted in one partition. It is owned by one goroutine.
-type tally struct {
+// A countIndex holds what has been counted in one partition. It is owned by one goroutine.
+type countIndex struct {
 	spans []span  // sorted and disjoint; none has a cut inside
-	cuts  []int64 // sorted: the bounds of the questions, and the last stable offset between them
+	cuts  []int64 // sorted: the bounds of the queries, and the last stable offset between them
 }
 
-// cutAt prepares for questions with the given bounds, and drops the spans that cannot serve them.
-func (t *tally) cutAt(bounds []int64, e *extent, now time.Time) {
+// cutAt prepares for queries with the given bounds, and drops the spans that cannot serve them.
+func (t *countIndex) cutAt(bounds []int64, e *offsetRange, now time.Time) {
 	if slices.Min(bounds) < e.stable && e.stable < slices.Max(bounds) {
 		bounds = append(bounds, e.stable)
 	}
@@ -56,7 +56,7 @@ func (t *tally) cutAt(bounds []int64, e *extent, now time.Time) {
 }
 
 // cutAfter returns the first cut above offset.
-func (t *tally) cutAfter(offset int64) int64 {
+func (t *countIndex) cutAfter(offset int64) int64 {
 	if i, _ := slices.BinarySearch(t.cuts, offset+1); i < len(t.cuts) {
 		return t.cuts[i]
 	}
@@ -64,7 +64,7 @@ func (t *tally) cutAfter(offset int64) int64 {
 }
 
 // spanAt returns the index of the first span that begins at offset or later.
-func (t *tally) spanAt(offset int64) int {
+func (t *countIndex) spanAt(offset int64) int {
 	i, _ := slices.BinarySearchFunc(t.spans, offset, func(s span, offset int64) int {
 		return cmp.Compare(s.from, offset)
 	})
@@ -73,7 +73,7 @@ func (t *tally) spanAt(offset int64) int {
 
 // nextRead returns the range within [low, high) to count next, which is empty if none is left. It
 // works backwards from cut to cut, so that a large lag does not starve the small ones.
-func (t *tally) nextRead(low, high int64) (from, to int64) {
+func (t *countIndex) nextRead(low, high int64) (from, to int64) {
 	from, to = max(low, t.cuts[0]), min(high, t.cuts[len(t.cuts)-1])
 	i := t.spanAt(to) - 1
 	for ; i >= 0 && t.spans[i].to >= to; i-- {
@@ -94,7 +94,7 @@ func (t *tally) nextRead(low, high int64) (from, to int64) {
 
 // add counts the records of a fetch within [from, to), which no span overlaps. It reports whether
 // that was any progress. decided is true for a fetch at read_committed.
-func (t *tally) add(
+func (t *countIndex) add(
 	fetched *kmsg.FetchResponseTopicPartition, from, to int64, decided bool, now time.Time,
 ) bool {
 	var added []span
@@ -143,7 +143,7 @@ func recordsWithin(b protocol.Batch, h *protocol.BatchHeader, from, to int64) in
 }
 
 // appendMerged appends s to spans, or extends their last one up to a size of limit.
-func (t *tally) appendMerged(spans []span, s span, limit int64) []span {
+func (t *countIndex) appendMerged(spans []span, s span, limit int64) []span {
 	if len(spans) == 0 {
 		return append(spans, s)
 	}
@@ -158,7 +158,7 @@ func (t *tally) appendMerged(spans []span, s span, limit int64) []span {
 }
 
 // merge joins small neighbours, which bounds the number of spans.
-func (t *tally) merge() {
+func (t *countIndex) merge() {
 	bytes, _ := t.size()
 	limit, merged := max(spanBytes, bytes/maxSpans), t.spans[:0]
 	for _, s := range t.spans {
@@ -168,7 +168,7 @@ func (t *tally) merge() {
 }
 
 // size returns how much of the log the spans cover.
-func (t *tally) size() (bytes, offsets int64) {
+func (t *countIndex) size() (bytes, offsets int64) {
 	for i := range t.spans {
 		bytes, offsets = bytes+t.spans[i].bytes, offsets+t.spans[i].to-t.spans[i].from
 	}
@@ -177,7 +177,7 @@ func (t *tally) size() (bytes, offsets int64) {
 
 // counts returns a function that counts between two cuts. An offset that no span covers counts as a
 // record.
-func (t *tally) counts(stable int64) func(from, to int64) Count {
+func (t *countIndex) counts(stable int64) func(from, to int64) Count {
 	type sum struct{ offsets, records, aborted int64 }
 	sums := make([]sum, len(t.spans)+1)
 	for i, s := range t.spans {

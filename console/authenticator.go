@@ -23,8 +23,8 @@ const (
 	maxLoginsPerSource = 16
 )
 
-// gate authenticates requests.
-type gate struct {
+// An authenticator admits a request if its host name, login and permission are acceptable.
+type authenticator struct {
 	pending      func() error
 	authenticate func(ctx context.Context, user, password string) (bool, error)
 	authorize    func(user string, state *tls.ConnectionState, source netip.Addr) bool
@@ -40,10 +40,10 @@ type gate struct {
 	logins map[string]int // in progress, by source
 }
 
-func newGate(
+func newAuthenticator(
 	o Options, pending func() error, registry prometheus.Registerer, log *slog.Logger,
-) *gate {
-	g := &gate{
+) *authenticator {
+	a := &authenticator{
 		authenticate: o.Authenticate, authorize: o.Authorize, delay: o.FailureDelay, log: log,
 		pagesOnly: o.PagesOnly, names: ownNames(o.Address),
 		pending: pending, logins: map[string]int{},
@@ -55,22 +55,22 @@ func newGate(
 		}),
 	}
 	if o.PagesOnly && o.As == nil {
-		g.authenticate = nil // the pages are off
+		a.authenticate = nil // the pages are off
 	}
-	if g.authenticate != nil || o.TLS != nil {
-		registry.MustRegister(g.failures)
+	if a.authenticate != nil || o.TLS != nil {
+		registry.MustRegister(a.failures)
 	}
-	return g
+	return a
 }
 
-func (g *gate) protect(next http.Handler) http.Handler {
+func (a *authenticator) protect(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ContentLength != 0 {
 			// Waiting for a body that the handler has not read would only hold the connection.
 			w.Header().Set("Connection", "close")
 			defer http.NewResponseController(w).SetReadDeadline(time.Now())
 		}
-		status, reason := g.decide(r)
+		status, reason := a.decide(r)
 		switch status {
 		case http.StatusOK:
 			next.ServeHTTP(w, r)
@@ -84,67 +84,67 @@ func (g *gate) protect(next http.Handler) http.Handler {
 	})
 }
 
-func (g *gate) decide(r *http.Request) (status int, reason string) {
+func (a *authenticator) decide(r *http.Request) (status int, reason string) {
 	host, _, _ := net.SplitHostPort(r.RemoteAddr)
 	source := loglimit.Source(host)
 	user, password, given := r.BasicAuth()
-	switch pending := g.pending(); {
+	switch pending := a.pending(); {
 	case isProbe(r):
 		return http.StatusOK, ""
-	case g.isForeign(r):
+	case a.isForeign(r):
 		return http.StatusForbidden, fmt.Sprintf("this port serves only its own machine: "+
 			"address it as localhost or 127.0.0.1 instead of %.100q, or set http.listener to an "+
 			"address on the network", hostName(r.Host))
 	case pending != nil: // the users and ACLs may be outdated
 		return http.StatusServiceUnavailable, "not ready: " + pending.Error()
-	case g.skips(r):
+	case a.skips(r):
 		return http.StatusOK, ""
 	case lacksCertificate(r):
 		status, reason = http.StatusForbidden, "a client certificate is required"
-	case g.authenticate == nil:
+	case a.authenticate == nil:
 		status, user = http.StatusOK, ""
 	case !given: // no failure: a browser's first request looks like this
 		return http.StatusUnauthorized, "a user name and password are required"
 	default:
-		status, reason = g.login(r.Context(), source, user, password)
+		status, reason = a.login(r.Context(), source, user, password)
 	}
-	if status == http.StatusOK && g.authorize != nil && !g.authorize(user, r.TLS, sourceOf(r)) {
+	if status == http.StatusOK && a.authorize != nil && !a.authorize(user, r.TLS, sourceOf(r)) {
 		status, reason = http.StatusForbidden, "the permission DESCRIBE on the cluster is required"
 	}
 	if status != http.StatusOK {
-		g.failures.Inc()
-		g.log.Log(r.Context(), g.logLimiter.Level(source, nil), "HTTP login failed",
+		a.failures.Inc()
+		a.log.Log(r.Context(), a.logLimiter.Level(source, nil), "HTTP login failed",
 			"source", host, "reason", reason)
 	}
 	return status, reason
 }
 
-func (g *gate) login(ctx context.Context, source, user, password string) (int, string) {
-	defer g.addLogins(source, -1)
-	if g.addLogins(source, 1) > maxLoginsPerSource {
+func (a *authenticator) login(ctx context.Context, source, user, password string) (int, string) {
+	defer a.addLogins(source, -1)
+	if a.addLogins(source, 1) > maxLoginsPerSource {
 		return http.StatusTooManyRequests, "too many logins from this address"
 	}
-	// A peer that hangs up keeps its place, or it could guess without the delay.
+	// A peer that disconnects still counts, or it could guess passwords without the delay.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), loginTimeout)
 	defer cancel()
-	switch ok, err := g.authenticate(ctx, user, password); {
+	switch ok, err := a.authenticate(ctx, user, password); {
 	case err != nil:
 		return http.StatusServiceUnavailable, "the password cannot be checked now"
 	case ok:
 		return http.StatusOK, ""
 	}
 	select {
-	case <-time.After(g.delay):
+	case <-time.After(a.delay):
 	case <-ctx.Done():
 	}
 	return http.StatusUnauthorized, "wrong user name or password"
 }
 
-func (g *gate) addLogins(source string, n int) int {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.logins[source] += n; g.logins[source] == 0 {
-		delete(g.logins, source)
+func (a *authenticator) addLogins(source string, n int) int {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.logins[source] += n; a.logins[source] == 0 {
+		delete(a.logins, source)
 	}
-	return g.logins[source]
+	return a.logins[source]
 }

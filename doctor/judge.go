@@ -143,14 +143,5 @@ func (r Result) Print(w io.Writer) {
 }
 
 func printWrapped(w io.Writer, head, text string) {
-	const width = 100
-	line := head
-	for word := range strings.FieldsSeq(prose.Visible(text)) {
-		if len(line) > len(head) && len(line)+len(word) > width {
-			fmt.Fprintln(w, strings.TrimRight(line, " "))
-			line = strings.Repeat(" ", len(head))
-		}
-		line += word + " "
-	}
-	fmt.Fprintln(w, strings.TrimRight(line, " "))
+	fmt.Fprintln(w, prose.Wrap(head, prose.Visible(text)))
 }

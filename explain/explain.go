@@ -94,47 +94,27 @@ func Explain(
 
 // Print writes e for a terminal.
 func (e Explanation) Print(w io.Writer) {
-	fmt.Fprintln(w, wrap("", e.Summary))
+	fmt.Fprintln(w, prose.Wrap("", e.Summary))
 	for i, f := range e.Findings {
 		label := map[Severity]string{Warning: "Warning: ", Healthy: "Note: "}[f.Severity]
-		fmt.Fprintf(w, "\n%s\n", wrap(fmt.Sprintf("%d. ", i+1), label+f.Cause))
+		fmt.Fprintf(w, "\n%s\n", prose.Wrap(fmt.Sprintf("%d. ", i+1), label+f.Cause))
 		for _, line := range f.Evidence {
-			fmt.Fprintln(w, wrap("   - ", line))
+			fmt.Fprintln(w, prose.Wrap("   - ", line))
 		}
 		if f.Remedy != "" {
-			fmt.Fprintln(w, wrap("   ", "Fix: "+f.Remedy))
+			fmt.Fprintln(w, prose.Wrap("   ", "Fix: "+f.Remedy))
 		}
 		for _, command := range f.Commands {
 			fmt.Fprintf(w, "     %s\n", command)
 		}
 	}
 	if len(e.InOrder) > 0 {
-		fmt.Fprintf(w, "\n%s\n", wrap("Passed: ", strings.Join(e.InOrder, ", ")+"."))
+		fmt.Fprintf(w, "\n%s\n", prose.Wrap("Passed: ", strings.Join(e.InOrder, ", ")+"."))
 	}
 	for _, gap := range e.NotChecked {
 		text := strings.Join(gap.Checks, ", ") + " (" + gap.Reason + ")."
-		fmt.Fprintf(w, "\n%s\n", wrap("Not checked: ", text))
+		fmt.Fprintf(w, "\n%s\n", prose.Wrap("Not checked: ", text))
 	}
-}
-
-// wrap breaks text into lines that are indented to the width of prefix.
-func wrap(prefix, text string) string {
-	const width = 100
-	var b strings.Builder
-	b.WriteString(prefix)
-	column := len(prefix)
-	for i, word := range strings.Split(text, " ") {
-		if i > 0 && column+1+len(word) > width {
-			b.WriteString("\n" + strings.Repeat(" ", len(prefix)))
-			column = len(prefix)
-		} else if i > 0 {
-			b.WriteByte(' ')
-			column++
-		}
-		b.WriteString(word)
-		column += len(word)
-	}
-	return b.String()
 }
 
 // maxEvidence bounds the lines of a finding.

@@ -72,31 +72,18 @@ func lookUp(
 	if len(led) == 0 {
 		return nil
 	}
-	req := &kmsg.ListOffsetsRequest{Version: 6, ReplicaID: -1}
-	for _, p := range slices.SortedFunc(maps.Keys(led), survey.TopicPartition.Compare) {
-		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != p.Topic {
-			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: p.Topic})
-		}
-		t := &req.Topics[len(req.Topics)-1]
-		t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{
-			Partition: p.Partition, CurrentLeaderEpoch: -1, Timestamp: timestamp,
-		})
-	}
-	resp, err := req.RequestWith(ctx, at)
-	if err != nil {
-		return err
-	}
-	for _, t := range resp.Topics {
-		for _, row := range t.Partitions {
-			p := led[survey.TopicPartition{Topic: t.Topic, Partition: row.Partition}]
-			if err := survey.CodeError(row.ErrorCode, nil); p != nil && err != nil {
-				p.Error = err.Error()
-			} else if p != nil {
-				set(p, row.Offset)
-			}
+	partitions := slices.Collect(maps.Keys(led))
+	offsets, failed, err := survey.ListOffsets(ctx, at, partitions, timestamp, 0)
+	for key, p := range led {
+		if offset, found := offsets[key]; found {
+			set(p, offset)
+		} else if failed[key] != nil {
+			p.Error = failed[key].Error()
+		} else if err == nil {
+			set(p, -1)
 		}
 	}
-	return nil
+	return err
 }
 
 func (g gatherer) findSettings() {

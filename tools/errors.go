@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"oncelog/survey"
 )
 
 var (
@@ -39,14 +41,7 @@ func failf(format string, args ...any) error {
 
 // codeError returns the error for a response's code and optional message, or nil for code 0.
 func codeError(code int16, message *string) error {
-	if code == 0 {
-		return nil
-	}
-	e := kerr.TypedErrorForCode(code)
-	if message != nil && *message != "" {
-		return failure{*message, e}
-	}
-	return failure{e.Description, e}
+	return plainError(survey.CodeError(code, message))
 }
 
 // plainError removes the name of the code from a broker's error as survey and franz-go word it.

@@ -4,9 +4,12 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
+
+	"oncelog/survey"
 )
 
 // A Tone colors a badge or a notice. The text must say the same without the color.
@@ -29,6 +32,14 @@ func Badge(tone Tone, text string) g.Node {
 // Notice shows a message in a box.
 func Notice(tone Tone, content ...g.Node) g.Node {
 	return h.Div(h.Class("notice "+string(tone)), g.Group(content))
+}
+
+// Silences shows a notice for each node whose data is missing.
+func Silences(silent []survey.Silence) g.Node {
+	return g.Map(silent, func(s survey.Silence) g.Node {
+		return Notice(Warn, g.Textf("The data of node %d is missing: ", s.Node),
+			Name(strings.TrimSuffix(s.Reason, ".")), g.Text("."))
+	})
 }
 
 // Empty stands in for a list without entries. Its content says what to do next.

@@ -34,3 +34,23 @@ func Abridge(names []string) string {
 	}
 	return text
 }
+
+// Wrap breaks text into lines of 100 columns that are indented to the width of prefix.
+func Wrap(prefix, text string) string {
+	const width = 100
+	var b strings.Builder
+	b.WriteString(prefix)
+	column := len(prefix)
+	for i, word := range strings.Split(text, " ") {
+		if i > 0 && column+1+len(word) > width {
+			b.WriteString("\n" + strings.Repeat(" ", len(prefix)))
+			column = len(prefix)
+		} else if i > 0 {
+			b.WriteByte(' ')
+			column++
+		}
+		b.WriteString(word)
+		column += len(word)
+	}
+	return b.String()
+}

@@ -137,7 +137,7 @@ func renderList(r *ui.Request, l list) ui.View {
 		}
 	}
 	return ui.View{Title: "Clients", Lead: lead, Body: g.Group{
-		silences(l.Silent),
+		ui.Silences(l.Silent),
 		g.If(l.Omitted > 0, ui.Notice(ui.Warn, g.Textf(
 			"There are too many to list: at least %s that were quiet for longest are missing.",
 			ui.Count(l.Omitted, "client")))),
@@ -184,11 +184,4 @@ func state(c survey.Client) g.Node {
 	}
 	return ui.Row(badge,
 		g.If(len(c.Problems) > 0, ui.Badge(ui.Warn, ui.Count(len(c.Problems), "problem"))))
-}
-
-func silences(silent []survey.Silence) g.Node {
-	return g.Map(silent, func(s survey.Silence) g.Node {
-		return ui.Notice(ui.Warn, g.Textf("The data of node %d is missing: %s.",
-			s.Node, strings.TrimSuffix(s.Reason, ".")))
-	})
 }

@@ -55,7 +55,7 @@ func renderView(s *ui.Site, r *ui.Request, v view) ui.View {
 	}
 	topic := func(name string) g.Node { return link("/ui/topics/view", name) }
 	return ui.View{Title: cmp.Or(c.ID, c.Name()), Lead: state(c), Body: g.Group{
-		silences(v.Silent),
+		ui.Silences(v.Silent),
 		g.If(c.Stranded() != "", ui.Notice(ui.Info, g.Text(c.Stranded()))),
 		section("Problems in the last hour", c.Problems, problemColumns(r)),
 		ui.Section("Connections", facts(r, c)),

@@ -81,7 +81,7 @@ func (p pages) groupsView(r *ui.Request, d groupList) ui.View {
 		Lead: g.Text("Lag counts the messages that a consumer has yet to get, without " +
 			"transaction markers and compacted records."),
 		Body: g.Group{
-			silences(d.Silent, "groups"), table.Paged(r, d.Groups),
+			ui.Silences(d.Silent), table.Paged(r, d.Groups),
 			estimateNote(slices.ContainsFunc(d.Groups.Items,
 				func(group survey.Group) bool { return group.Lag.Estimated })),
 		},

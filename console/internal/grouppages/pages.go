@@ -94,13 +94,6 @@ func estimateNote(estimated bool) g.Node {
 		"records have not been read. Each reload reads more of the topics that you may read.")))
 }
 
-func silences(silent []survey.Silence, missing string) g.Node {
-	return g.Map(silent, func(s survey.Silence) g.Node {
-		return ui.Notice(ui.Warn, g.Textf("The %s of node %d are missing: ", missing, s.Node),
-			ui.Name(s.Reason), g.Text("."))
-	})
-}
-
 func itoa[N int16 | int32 | int64](n N) string { return strconv.FormatInt(int64(n), 10) }
 
 // required returns a parameter that must be a number from 0 to limit.

@@ -33,7 +33,7 @@ func (p pages) transactionsView(r *ui.Request, all survey.Transactions) ui.View 
 			"transaction, the last stable offset. " + abortEffect),
 		Actions: ui.Button(r.With(), "Refresh"),
 		Body: g.Group{
-			silences(all.Silent, "transactions"),
+			ui.Silences(all.Silent),
 			ui.Stats(ui.Stat("Open", ui.Number(len(all.Open))),
 				ui.Stat("Oldest", ui.Duration(oldest)),
 				ui.Stat("Hanging", ui.Number(all.Hanging())),

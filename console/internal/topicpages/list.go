@@ -138,7 +138,7 @@ func renderList(r *ui.Request, page listPage) ui.View {
 					Hint: "Optional, one on each line, such as cleanup.policy=compact."}),
 		},
 		Body: g.Group{
-			silences(page.Silent), table.Paged(r, page.Topics),
+			ui.Silences(page.Silent), table.Paged(r, page.Topics),
 			g.If(page.Internal > 0, h.P(internal)),
 			g.If(page.Topics.Total > 0, h.P(ui.Muted(recordsNote))),
 		},
@@ -156,12 +156,6 @@ func badges(t survey.Topic) g.Node {
 
 // badge is a badge that follows other content.
 func badge(tone ui.Tone, text string) g.Node { return g.Group{g.Text(" "), ui.Badge(tone, text)} }
-
-func silences(silent []survey.Silence) g.Node {
-	return g.Map(silent, func(s survey.Silence) g.Node {
-		return notice(ui.Warn, "the data of node %d is missing: %s", s.Node, s.Reason)
-	})
-}
 
 func notice(tone ui.Tone, format string, args ...any) g.Node {
 	return ui.Notice(tone, g.Text(ui.Sentence(fmt.Sprintf(format, args...))))

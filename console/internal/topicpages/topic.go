@@ -220,7 +220,7 @@ func renderGroups(r *ui.Request, page groupsPage) ui.View {
 			}},
 		},
 	}
-	return page.view(r, silences(page.Silent), table.Paged(r, page.Groups))
+	return page.view(r, ui.Silences(page.Silent), table.Paged(r, page.Groups))
 }
 
 type settingsPage struct {

@@ -151,7 +151,10 @@ func (k *recordClient) produce(
 	timeout := max(k.settings.retryTimeout, queryTimeout)
 	err = k.within(ctx, timeout, func(ctx context.Context) (first error) {
 		isNew, sent, errs := !k.hasMetadata(topic), slices.Clone(records), map[*kgo.Record]error{}
+		var pending sync.WaitGroup
+		pending.Add(len(sent))
 		done := func(r *kgo.Record, err error) { // franz-go calls it serially
+			defer pending.Done()
 			if err != nil {
 				errs[r] = err
 			}
@@ -170,6 +173,7 @@ func (k *recordClient) produce(
 		if err := k.Flush(ctx); err != nil {
 			return err
 		}
+		pending.Wait() // Flush does not wait for records that Produce has rejected
 		for i := range sent {
 			if err := errs[&sent[i]]; err != nil {
 				failed, first = append(failed, records[i]), cmp.Or(first, err)

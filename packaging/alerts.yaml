@@ -128,7 +128,7 @@ groups:
           summary: >-
             A transaction has blocked {{ $labels.topic }} for {{ $value | humanizeDuration }}
           description: >-
-            The last stable offset stands still, and with it every read_committed consumer.
+            The last stable offset is stalled, and with it every read_committed consumer.
           runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogtransactionopen
 
       - alert: OncelogTransactionHanging
@@ -164,7 +164,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            {{ $labels.group }} stands still in {{ $value }} partitions of {{ $labels.topic }}
+            {{ $labels.group }} is stalled in {{ $value }} partitions of {{ $labels.topic }}
           description: >-
             It has members and records to read, but commits nothing.
           runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogconsumerstalled

@@ -20,7 +20,7 @@ install: ## build and install under PREFIX (/usr/local), staged in DESTDIR if th
 uninstall: ## remove the installation under PREFIX; configuration and data stay
 	packaging/uninstall
 
-check: ## formatting, vet, staticcheck, layer rules and all tests: run it before every commit
+check: ## formatting, vet, staticcheck, deadcode, layer rules and all tests: run it before every commit
 	.ci/lint
 	$(GO) test -C tests/compat -count=1 ./...
 	$(GO) test ./...

@@ -10,10 +10,9 @@ broker_pid=
 size() { if [ -z "$long" ]; then echo "$1"; else echo "$2"; fi; }
 
 # The Go tools spend less time collecting garbage. Only for commands that run no tests.
-roomy=(env GOGC=400 GOMEMLIMIT=3GiB)
+roomy=(env GOGC=200)
 
 step_lint() { limit 30m "${roomy[@]}" .ci/lint; }
-step_deadcode() { limit 15m .ci/deadcode; }
 
 # The oldest Go to build releases with. The machine's own may lack its fixes.
 step_vuln() { limit 15m env GOVERSION=go1.26.10 .ci/vuln; }

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/config"
+	"oncelog/internal/testenv"
 	"oncelog/internal/testenv/memraft"
 	"oncelog/internal/vfs"
 	"oncelog/server"
@@ -166,16 +167,14 @@ func (c *Cluster) run(t testing.TB) {
 	}
 }
 
-func awaitBrokers(ctx context.Context, s *server.Server, n int) error {
-	for {
-		resp, err := kmsg.NewPtrDescribeClusterRequest().RequestWith(ctx, s)
-		if err != nil || len(resp.Brokers) == n {
-			return err
-		}
-		select {
-		case <-time.After(5 * time.Millisecond):
-		case <-ctx.Done():
-			return ctx.Err()
-		}
+func awaitBrokers(ctx context.Context, s *server.Server, n int) (err error) {
+	deadline, _ := ctx.Deadline()
+	if !testenv.Poll(time.Until(deadline), func() bool {
+		var resp *kmsg.DescribeClusterResponse
+		resp, err = kmsg.NewPtrDescribeClusterRequest().RequestWith(ctx, s)
+		return err != nil || len(resp.Brokers) == n
+	}) {
+		return context.DeadlineExceeded
 	}
+	return err
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"runtime"
 	"slices"
 	"strconv"
 	"sync/atomic"
@@ -111,12 +110,10 @@ func mustProduce(t *testing.T, ctx context.Context, cl *kgo.Client, rs ...*kgo.R
 	// franz-go sends a topic's first records before it stores the topic's partitions. Until then,
 	// EndTransaction sees no records and silently aborts.
 	for _, r := range rs {
-		for ctx.Err() == nil {
-			if leader, _, _ := cl.PartitionLeader(r.Topic, r.Partition); leader >= 0 {
-				break
-			}
-			runtime.Gosched()
-		}
+		testenv.WaitFor(t, time.Minute, "the partitions of "+r.Topic, func() bool {
+			leader, _, _ := cl.PartitionLeader(r.Topic, r.Partition)
+			return leader >= 0
+		})
 	}
 }
 

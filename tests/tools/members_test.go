@@ -8,6 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/testenv"
 )
 
 // members are group members with fixed ids, for the transcripts. "join TYPE GROUP TOPIC" adds one
@@ -47,9 +49,10 @@ func (ms *members) run(script string) bool {
 	case "join":
 		m := &member{kind: words[1], group: words[2], topic: words[3]}
 		ms.all = append(ms.all, m)
-		for tick := time.Tick(10 * time.Millisecond); !m.assigned; <-tick {
+		testenv.WaitFor(ms.t, time.Minute, "an assignment", func() bool {
 			ms.heartbeat(m)
-		}
+			return m.assigned
+		})
 	default:
 		return false
 	}

@@ -250,3 +250,36 @@ func TestStreamsResetDeletesOnlyInternalTopics(t *testing.T) {
 			--delete-internal-topic $P-in | grep -c 'not inferred as internal' >&3
 		topics --list | grep -c $P-in >&3`, "1\n1\n")
 }
+
+// The node that fails is the leader, and the only one that the tools were given.
+func TestConsoleToolsSurviveAFailover(t *testing.T) {
+	brokertest.NeedOwn(t)
+	t.Parallel()
+	c := brokertest.StartCluster(t, 3, "group.initial.rebalance.delay.ms=0",
+		"offsets.topic.num.partitions=1", "share.coordinator.state.topic.num.partitions=1")
+	s := newShell(t, c.Addrs()[0])
+	s.expect(`exec >/dev/null; cub kafka-ready -b $B 3 60
+		topics --create --topic t --replica-assignment 1:2:3`, "")
+	producer := s.start("console-producer", "--topic t")
+	fmt.Fprintln(producer.stdin, "before")
+	s.await(`share_groups --reset-offsets --group q --topic t --to-earliest --execute |
+		grep -c '^q'`, "1\n")
+	consumers := []*process{
+		s.start("console-consumer", "--topic t --group g --from-beginning"),
+		s.start("console-share-consumer", "--topic t --group q"),
+	}
+	for _, consumer := range consumers {
+		consumer.expect(consumer.stdout, "before")
+	}
+	c.Node(1).Kill()
+	fmt.Fprintln(producer.stdin, "after")
+	for _, consumer := range consumers {
+		for consumer.stdout.Scan() && consumer.stdout.Text() == "before" { // not yet acknowledged
+		}
+		if got := consumer.stdout.Text(); got != "after" {
+			t.Fatalf("got the line %q", got)
+		}
+		consumer.interrupt()
+	}
+	producer.interrupt()
+}

@@ -28,4 +28,5 @@
 //
 // console.go has the server and the probes, authenticator.go the logins, index.go the front page
 // and lag.go the metrics of groups. Package ui is the frame of the pages, which are below internal.
+// Page tests that need no unexported name are here, because each test binary links a whole broker.
 package console

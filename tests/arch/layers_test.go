@@ -163,7 +163,9 @@ func TestImportsFollowTheLayers(t *testing.T) {
 			continue
 		}
 		if f.test {
-			allowed = slices.Concat(allowed, strings.Fields(testImports), []string{f.dir()})
+			// A package may hold the tests of its internal packages, which saves linking each.
+			allowed = slices.Concat(allowed, strings.Fields(testImports), []string{f.dir()},
+				layers[f.dir()+"/internal/"])
 		}
 		for _, spec := range f.ast.Imports {
 			name, ours := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), "oncelog/")

@@ -1,4 +1,4 @@
-package grouppages
+package console_test
 
 import (
 	"fmt"
@@ -8,20 +8,36 @@ import (
 	"strings"
 	"testing"
 
+	"oncelog/console/internal/grouppages"
 	"oncelog/console/ui"
 	"oncelog/console/ui/uitest"
 	"oncelog/survey"
 	"oncelog/survey/surveytest"
 )
 
+const (
+	groupsPath        = "/ui/groups"
+	groupPath         = "/ui/groups/view"
+	previewPath       = "/ui/groups/preview"
+	movePath          = "/ui/groups/move"
+	deletePath        = "/ui/groups/delete"
+	deleteOffsetsPath = "/ui/groups/delete-offsets"
+	transactionsPath  = "/ui/transactions"
+	transactionPath   = "/ui/transactions/view"
+	abortPath         = "/ui/transactions/abort"
+	abortHangingPath  = "/ui/transactions/abort-hanging"
+)
+
 const hostile = "../<script>\"&\x00\xff"
 
 var orders = survey.TopicPartition{Topic: "orders"}
 
-func register(s *ui.Site) { Register(s, survey.NewCounter().Thorough()) }
+func registerGroups(s *ui.Site) {
+	grouppages.Register(s, survey.NewCounter().Thorough())
+}
 
-func start(t *testing.T) *uitest.Browser {
-	b := uitest.New(t, register, "transaction.partition.verification.enable=false")
+func startGroups(t *testing.T) *uitest.Browser {
+	b := uitest.New(t, registerGroups, "transaction.partition.verification.enable=false")
 	surveytest.NewTopics(t, b.Cluster, 2, "orders")
 	return b
 }
@@ -60,7 +76,7 @@ func wantPost(t *testing.T, b *uitest.Browser, want int, action string, fields .
 }
 
 func TestOffsetsAreMovedAsPreviewed(t *testing.T) {
-	b := start(t)
+	b := startGroups(t)
 	wantText(t, b.Get(groupsPath), "No groups yet")
 	w := surveytest.NewWriter(t, b.Cluster, "w")
 	w.Write(orders, 5)
@@ -90,8 +106,8 @@ func TestOffsetsAreMovedAsPreviewed(t *testing.T) {
 	}
 }
 
-func TestPreviewSaysWhatIsWrongWithItsForm(t *testing.T) {
-	b := start(t)
+func TestOffsetPreviewSaysWhatIsWrongWithItsForm(t *testing.T) {
+	b := startGroups(t)
 	surveytest.Commit(t, b.Cluster, "g", orders, 0)
 	for query, want := range map[string]string{
 		"to=time&value=2026":                        "must be a time",
@@ -115,7 +131,7 @@ func TestPreviewSaysWhatIsWrongWithItsForm(t *testing.T) {
 }
 
 func TestTransactionsAreAbortedFromTheirPage(t *testing.T) {
-	b := start(t)
+	b := startGroups(t)
 	wantText(t, b.Get(transactionsPath), "No transaction is open")
 	w := surveytest.NewWriter(t, b.Cluster, hostile)
 	w.Write(orders, 5)
@@ -138,7 +154,7 @@ func TestTransactionsAreAbortedFromTheirPage(t *testing.T) {
 
 // Every page starts with a cold cache. The first 50 groups lag by 4 MB each, and 200 transactions
 // are open.
-func BenchmarkPages(b *testing.B) {
+func BenchmarkGroupPages(b *testing.B) {
 	c := surveytest.Start(b)
 	topics := make([]string, 10_000)
 	for i := range topics {
@@ -165,7 +181,8 @@ func BenchmarkPages(b *testing.B) {
 	} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
-				uitest.Over(b, c, func(s *ui.Site) { Register(s, survey.NewCounter()) }).Get(url)
+				cold := func(s *ui.Site) { grouppages.Register(s, survey.NewCounter()) }
+				uitest.Over(b, c, cold).Get(url)
 			}
 		})
 	}

@@ -1,4 +1,4 @@
-package profiles
+package console_test
 
 import (
 	"context"
@@ -12,15 +12,16 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/console/internal/profiles"
 	"oncelog/console/ui"
 	"oncelog/survey"
 	"oncelog/survey/surveytest"
 )
 
-func expect(t *testing.T, h *Handler, c ui.Caller, path string, status int, text string) {
+func expect(t *testing.T, h *profiles.Handler, c ui.Caller, path string, status int, text string) {
 	t.Helper()
 	w := httptest.NewRecorder()
-	h.ServeHTTP(w, ui.WithCaller(httptest.NewRequest("GET", Root+path, nil), c))
+	h.ServeHTTP(w, ui.WithCaller(httptest.NewRequest("GET", profiles.Root+path, nil), c))
 	if w.Code != status || !strings.Contains(w.Body.String(), text) {
 		t.Errorf("%s as %s: %d %.100q", path, c.Principal, w.Code, w.Body)
 	}
@@ -49,7 +50,7 @@ func TestOnlyALoginWithAlterGetsProfiles(t *testing.T) {
 			Cluster: c.Servers[0].As("User:"+user, netip.IPv6Loopback()),
 		}
 	}
-	h := New()
+	h := profiles.New()
 	h.Close() // recordings end at once
 	for path, text := range map[string]string{
 		"": "go tool pprof", "heap": "\x1f\x8b", "goroutine?debug=2": "goroutine ",
@@ -63,7 +64,7 @@ func TestOnlyALoginWithAlterGetsProfiles(t *testing.T) {
 	expect(t, h, as("root"), "cmdline", 404, "no such profile")
 	expect(t, h, as("root"), "profile?seconds=301", 400, "1 to 300")
 	expect(t, h, ui.Caller{LoggedIn: true}, "heap", 404, "http.console.enable")
-	_, route := http.DefaultServeMux.Handler(httptest.NewRequest("GET", Root, nil))
+	_, route := http.DefaultServeMux.Handler(httptest.NewRequest("GET", profiles.Root, nil))
 	if route != "" {
 		t.Errorf("the default mux serves %s", route)
 	}
@@ -71,7 +72,7 @@ func TestOnlyALoginWithAlterGetsProfiles(t *testing.T) {
 
 func TestOneRecordingRunsAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h, admin := New(), ui.Caller{LoggedIn: true, Cluster: survey.ClusterFunc(
+		h, admin := profiles.New(), ui.Caller{LoggedIn: true, Cluster: survey.ClusterFunc(
 			func(context.Context, int32, kmsg.Request) (kmsg.Response, error) {
 				return &kmsg.DescribeClusterResponse{ClusterAuthorizedOperations: -1}, nil
 			})}

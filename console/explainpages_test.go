@@ -1,10 +1,11 @@
-package explainpages
+package console_test
 
 import (
 	"net/http"
 	"strings"
 	"testing"
 
+	"oncelog/console/internal/explainpages"
 	"oncelog/console/ui"
 	"oncelog/console/ui/uitest"
 	"oncelog/explain"
@@ -12,12 +13,14 @@ import (
 	"oncelog/survey/surveytest"
 )
 
-func TestPageShowsTheCauseAndKeepsNamesText(t *testing.T) {
+const explainPath = "/ui/explain"
+
+func TestExplainPageShowsTheCauseAndKeepsNamesText(t *testing.T) {
 	const name = "<b>a'"
-	b, p := uitest.New(t, Register), survey.TopicPartition{Topic: "orders"}
+	b, p := uitest.New(t, explainpages.Register), survey.TopicPartition{Topic: "orders"}
 	surveytest.NewTopics(t, b.Cluster, 1, p.Topic)
 	surveytest.Commit(t, b.Cluster, name, p, 7)
-	url := ui.URL(path, "group", name)
+	url := ui.URL(explainPath, "group", name)
 	page := b.Get(url)
 	for _, want := range []string{"is stalled", "the log ends at 0", "groups move", b.Addr} {
 		if !strings.Contains(page, want) || strings.Contains(page, "<b>a") {
@@ -28,14 +31,15 @@ func TestPageShowsTheCauseAndKeepsNamesText(t *testing.T) {
 	if b.JSON(url, &e); e.Name != name || e.Findings[0].Code != "offset-beyond-end" {
 		t.Errorf("%+v", e)
 	}
-	if page := b.Get(path + "?subject=topic&name=ordres"); !strings.Contains(page, "Did you mean") {
+	page := b.Get(explainPath + "?subject=topic&name=ordres")
+	if !strings.Contains(page, "Did you mean") {
 		t.Error(page)
 	}
 	for query, want := range map[string]int{
 		"": http.StatusOK, "?subject=x&name=y": http.StatusBadRequest,
 		"?group=g&patience=soon": http.StatusBadRequest,
 	} {
-		if got, _ := b.Status(path + query); got != want {
+		if got, _ := b.Status(explainPath + query); got != want {
 			t.Errorf("%q: status %d, want %d", query, got, want)
 		}
 	}

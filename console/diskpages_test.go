@@ -1,4 +1,4 @@
-package diskpages
+package console_test
 
 import (
 	"fmt"
@@ -11,9 +11,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"oncelog/console/internal/diskpages"
 	"oncelog/console/ui/uitest"
 	"oncelog/survey"
 )
+
+const diskPath = "/ui/disk"
 
 func connect(t testing.TB, addr string) (*kgo.Client, *kadm.Client) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.DisableIdempotentWrite(),
@@ -25,8 +28,9 @@ func connect(t testing.TB, addr string) (*kgo.Client, *kadm.Client) {
 	return client, kadm.NewClient(client)
 }
 
-func TestPreviewNamesSegmentsAndTheGroupsBehind(t *testing.T) {
-	b := uitest.New(t, Register, "log.segment.bytes=1048576", "log.disk.budget.min.age.ms=0")
+func TestDiskPreviewNamesSegmentsAndTheGroupsBehind(t *testing.T) {
+	b := uitest.New(t, diskpages.Register,
+		"log.segment.bytes=1048576", "log.disk.budget.min.age.ms=0")
 	client, admin := connect(t, b.Addr)
 	if _, err := admin.CreateTopic(t.Context(), 1, 1, nil, "big"); err != nil {
 		t.Fatal(err)
@@ -45,7 +49,7 @@ func TestPreviewNamesSegmentsAndTheGroupsBehind(t *testing.T) {
 		}
 	}
 	var got survey.Disks
-	b.JSON(path+"?budget=16MiB", &got)
+	b.JSON(diskPath+"?budget=16MiB", &got)
 	var rows []string
 	for _, s := range got.Nodes[0].Disks[0].Next {
 		rows = append(rows, fmt.Sprint(s.FirstOffset, " ", s.When(), " ", s.Unread))
@@ -57,22 +61,22 @@ func TestPreviewNamesSegmentsAndTheGroupsBehind(t *testing.T) {
 	if !slices.Equal(rows, want) {
 		t.Errorf("got %q, want %q", rows, want)
 	}
-	if page := b.Get(path + "?budget=16+MiB"); !strings.Contains(page, "&lt;behind&gt;") ||
+	if page := b.Get(diskPath + "?budget=16+MiB"); !strings.Contains(page, "&lt;behind&gt;") ||
 		!strings.Contains(page, "log.disk.budget=16MiB") {
 		t.Error(page)
 	}
 	var after survey.Disks
-	b.JSON(path, &after)
+	b.JSON(diskPath, &after)
 	if d := after.Nodes[0].Disks[0]; d.Stage != "off" || d.Topics[0].Bytes < 20*900_000 {
 		t.Errorf("after the preview: %+v", d)
 	}
-	if status, _ := b.Status(path + "?budget=80"); status != http.StatusBadRequest {
+	if status, _ := b.Status(diskPath + "?budget=80"); status != http.StatusBadRequest {
 		t.Errorf("a budget without a unit: status %d", status)
 	}
 }
 
-func BenchmarkPage(b *testing.B) {
-	site := uitest.New(b, Register, "log.disk.budget=16MiB")
+func BenchmarkDiskPage(b *testing.B) {
+	site := uitest.New(b, diskpages.Register, "log.disk.budget=16MiB")
 	client, admin := connect(b, site.Addr)
 	var names []string
 	var records []*kgo.Record
@@ -96,6 +100,6 @@ func BenchmarkPage(b *testing.B) {
 		}
 	}
 	for b.Loop() {
-		site.Get(path)
+		site.Get(diskPath)
 	}
 }

@@ -31,7 +31,7 @@ func TestExplainPageShowsTheCauseAndKeepsNamesText(t *testing.T) {
 	if b.JSON(url, &e); e.Name != name || e.Findings[0].Code != "offset-beyond-end" {
 		t.Errorf("%+v", e)
 	}
-	page := b.Get(explainPath + "?subject=topic&name=ordres")
+	page = b.Get(explainPath + "?subject=topic&name=ordres")
 	if !strings.Contains(page, "Did you mean") {
 		t.Error(page)
 	}

@@ -2,10 +2,11 @@ package config
 
 import (
 	"errors"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
+
+	"oncelog/internal/java"
 )
 
 // value is a parsed value.
@@ -38,7 +39,7 @@ func (d *Def) parse(s string) (value, error) {
 		if v.f, err = parseDouble(v.text); err != nil {
 			return v, invalid(d.Name, s, "Not a number of type DOUBLE")
 		}
-		v.text = formatDouble(v.f)
+		v.text = java.FormatFloat(v.f, 64)
 	case List:
 		v.list = splitList(v.text, d.check.keepDuplicates)
 		v.text = strings.Join(v.list, ",")
@@ -92,31 +93,6 @@ func parseDouble(s string) (float64, error) {
 		err = nil // Java returns infinity
 	}
 	return f, err
-}
-
-// formatDouble is like Java's Double.toString.
-func formatDouble(f float64) string {
-	switch {
-	case math.IsNaN(f):
-		return "NaN"
-	case math.IsInf(f, 1):
-		return "Infinity"
-	case math.IsInf(f, -1):
-		return "-Infinity"
-	}
-	if a := math.Abs(f); a == 0 || a >= 1e-3 && a < 1e7 {
-		s := strconv.FormatFloat(f, 'f', -1, 64)
-		if !strings.Contains(s, ".") {
-			s += ".0"
-		}
-		return s
-	}
-	mantissa, exponent, _ := strings.Cut(strconv.FormatFloat(f, 'E', -1, 64), "E")
-	if !strings.Contains(mantissa, ".") {
-		mantissa += ".0"
-	}
-	n, _ := strconv.Atoi(exponent)
-	return mantissa + "E" + strconv.Itoa(n)
 }
 
 // number returns the value of any numeric type as a float64.

@@ -1,14 +1,13 @@
 package inspect
 
 import (
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
-	"unicode/utf16"
 	"unicode/utf8"
+
+	"oncelog/internal/java"
 )
 
 // This file formats values as Java does, so that Dump matches Kafka's tool byte for byte.
@@ -64,31 +63,6 @@ func invalidPrefixLen(b []byte) int {
 	return n
 }
 
-// javaFloat formats v as Double.toString does.
-func javaFloat(v float64) string {
-	switch {
-	case math.IsNaN(v):
-		return "NaN"
-	case math.IsInf(v, 1):
-		return "Infinity"
-	case math.IsInf(v, -1):
-		return "-Infinity"
-	}
-	if a := math.Abs(v); a != 0 && (a < 1e-3 || a >= 1e7) {
-		digits, exponent, _ := strings.Cut(strconv.FormatFloat(v, 'E', -1, 64), "E")
-		if !strings.Contains(digits, ".") {
-			digits += ".0"
-		}
-		n, _ := strconv.Atoi(exponent)
-		return digits + "E" + strconv.Itoa(n)
-	}
-	s := strconv.FormatFloat(v, 'f', -1, 64)
-	if !strings.Contains(s, ".") {
-		s += ".0"
-	}
-	return s
-}
-
 // appendQuoted appends a string as Jackson writes it.
 func appendQuoted(dst []byte, s string) []byte {
 	const hex = "0123456789ABCDEF"
@@ -124,20 +98,9 @@ func javaMapOrder(keys []string, calls int) []string {
 	if calls == 1 {
 		size--
 	}
-	buckets := 16
-	for size > buckets*3/4 {
-		buckets *= 2
-	}
-	bucket := func(s string) int {
-		h := uint32(0)
-		for _, c := range utf16.Encode([]rune(s)) {
-			h = 31*h + uint32(c)
-		}
-		return int(h^h>>16) & (buckets - 1)
-	}
 	sorted := slices.Clone(keys)
 	slices.Reverse(sorted)
-	slices.SortStableFunc(sorted, func(a, b string) int { return bucket(a) - bucket(b) })
+	java.SortByBucket(sorted, size)
 	return sorted
 }
 

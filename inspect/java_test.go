@@ -30,17 +30,6 @@ func TestJavaMapOrder(t *testing.T) {
 	}
 }
 
-func TestJavaFloat(t *testing.T) {
-	for v, want := range map[float64]string{
-		0: "0.0", 1: "1.0", 1.5: "1.5", 1e7: "1.0E7", 123456789: "1.23456789E8", 1e-3: "0.001",
-		9.9e-4: "9.9E-4", 1e300: "1.0E300", -0.5: "-0.5", 100: "100.0",
-	} {
-		if got := javaFloat(v); got != want {
-			t.Errorf("%v: %s, want %s", v, got, want)
-		}
-	}
-}
-
 func TestQuotedAsJackson(t *testing.T) {
 	got := string(appendQuoted(nil, "a\"\\/\b\t\n\f\r\x01\x1f\x7fü"))
 	want := `"a\"\\/\b\t\n\f\r\u0001\u001F` + "\x7fü\""

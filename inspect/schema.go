@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"oncelog/internal/java"
 	"oncelog/protocol"
 )
 
@@ -217,7 +218,7 @@ func appendJSON(dst []byte, value any) []byte {
 	case int64:
 		return strconv.AppendInt(dst, v, 10)
 	case float64:
-		return append(dst, javaFloat(v)...)
+		return append(dst, java.FormatFloat(v, 64)...)
 	case string:
 		return appendQuoted(dst, v)
 	case []byte:

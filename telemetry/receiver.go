@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-	"unicode/utf16"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -16,6 +15,7 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/config"
+	"oncelog/internal/java"
 	"oncelog/protocol"
 )
 
@@ -357,17 +357,6 @@ func javaSet(list []string) []string {
 			set = append(set, s)
 		}
 	}
-	buckets := uint32(16)
-	for float64(len(set)) > 0.75*float64(buckets) {
-		buckets *= 2
-	}
-	bucket := func(s string) uint32 {
-		var h uint32
-		for _, unit := range utf16.Encode([]rune(s)) {
-			h = 31*h + uint32(unit)
-		}
-		return (h ^ h>>16) & (buckets - 1)
-	}
-	slices.SortStableFunc(set, func(a, b string) int { return int(bucket(a)) - int(bucket(b)) })
+	java.SortByBucket(set, len(set))
 	return set
 }

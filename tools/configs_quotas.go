@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/java"
 )
 
 func (c *client) quotas(
@@ -64,7 +66,7 @@ func formatQuota(entry kmsg.DescribeClientQuotasResponseEntry) string {
 		names = slices.Insert(names, at, name)
 	}
 	for _, v := range entry.Values {
-		pairs = append(pairs, v.Key+"="+javaFloat(v.Value, 64))
+		pairs = append(pairs, v.Key+"="+java.FormatFloat(v.Value, 64))
 	}
 	return fmt.Sprintf("Quota configs for %s are %s",
 		strings.Join(names, ", "), joinAsHashMap(pairs, len(pairs), ", "))

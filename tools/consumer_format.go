@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"oncelog/internal/java"
 )
 
 // formatter turns records into lines, as Kafka's DefaultMessageFormatter does.
@@ -78,9 +80,10 @@ func (d deserializer) append(dst, data []byte) ([]byte, error) {
 	case d == "Long" && len(data) == 8:
 		return fmt.Append(dst, int64(be.Uint64(data))), nil
 	case d == "Float" && len(data) == 4:
-		return append(dst, javaFloat(float64(math.Float32frombits(be.Uint32(data))), 32)...), nil
+		f := math.Float32frombits(be.Uint32(data))
+		return append(dst, java.FormatFloat(float64(f), 32)...), nil
 	case d == "Double" && len(data) == 8:
-		return append(dst, javaFloat(math.Float64frombits(be.Uint64(data)), 64)...), nil
+		return append(dst, java.FormatFloat(math.Float64frombits(be.Uint64(data)), 64)...), nil
 	}
 	return dst, fmt.Errorf("%sDeserializer cannot read %d bytes", d, len(data))
 }

@@ -2,9 +2,7 @@ package tools
 
 import (
 	"fmt"
-	"math"
 	"slices"
-	"strconv"
 	"strings"
 )
 
@@ -36,25 +34,6 @@ func joinAsHashMap(pairs []string, size int, separator string) string {
 	}
 	slices.SortStableFunc(pairs, func(a, b string) int { return bucket(a) - bucket(b) })
 	return strings.Join(pairs, separator)
-}
-
-// javaFloat formats f as Java's Double.toString (64 bits) or Float.toString (32 bits) does.
-func javaFloat(f float64, bits int) string {
-	if math.IsNaN(f) || math.IsInf(f, 0) {
-		return strings.NewReplacer("+", "", "Inf", "Infinity").Replace(fmt.Sprint(f))
-	}
-	format := byte('E')
-	if abs := math.Abs(f); abs == 0 || abs >= 1e-3 && abs < 1e7 {
-		format = 'f'
-	}
-	s, exponent, _ := strings.Cut(strconv.FormatFloat(f, format, -1, bits), "E")
-	if !strings.Contains(s, ".") {
-		s += ".0"
-	}
-	if e, err := strconv.Atoi(exponent); err == nil {
-		s += fmt.Sprint("E", e)
-	}
-	return s
 }
 
 // column is a column of a table. It grows to fit its cells, unless its width is 0.

@@ -41,7 +41,7 @@ server/internal/handler  -> network coordinator txncoordinator groupcoordinator 
 server/internal/watchdog -> server/internal/handler cluster cluster/quorum peer internal/diskwatch
                       internal/vfs
 inspect            -> cluster partition logdir log idempotence controlmarkers config protocol
-                      internal/vfs security internal/prose
+                      internal/vfs security internal/prose internal/java
 console/internal/  -> schema explain
                       console/ui survey survey/health protocol protocol/report config doctor
 console/ui         -> survey internal/prose
@@ -57,7 +57,7 @@ explain            -> survey protocol protocol/report internal/prose internal/sp
 doctor             -> survey survey/health protocol protocol/report internal/prose
 doctor/host        -> logdir config protocol/report internal/cgroup internal/vfs
 tools              -> config protocol internal/spelling security security/sasl security/tlsconfig
-                      survey survey/health internal/prose
+                      survey survey/health internal/prose internal/java
 testbroker         -> server faults cluster config internal/vfs internal/testenv/memraft
 faults             -> network txncoordinator groupcoordinator sharepartition sharecoordinator
                       coordinator cluster partition protocol internal/clock internal/spelling
@@ -74,7 +74,7 @@ activity           -> network internal/fetch protocol/report
 budget             -> partition log cluster config protocol/report internal/vfs
 quota              -> network cluster config protocol
 network            -> protocol internal/loglimit internal/cgroup
-telemetry          -> cluster config protocol internal/prose
+telemetry          -> cluster config protocol internal/prose internal/java
 tracing            -> network config internal/loglimit
 txncoordinator     -> coordinator controlmarkers protocol protocol/report internal/timerheap
 groupcoordinator   -> groupcoordinator/ coordinator config internal/flex internal/timerheap
@@ -103,7 +103,7 @@ logdir             -> protocol internal/vfs
 log                -> protocol internal/vfs
 idempotence        -> controlmarkers protocol
 controlmarkers     -> protocol
-config             -> internal/spelling
+config             -> internal/spelling internal/java
 protocol           ->
 protocol/report    ->
 internal/clock     ->
@@ -112,6 +112,7 @@ internal/docstest  ->
 internal/fetch     -> network partition protocol
 internal/flex      ->
 internal/cgroup    ->
+internal/java      ->
 internal/loglevel  ->
 internal/loglimit  ->
 internal/prose     ->

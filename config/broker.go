@@ -3,7 +3,6 @@ package config
 import (
 	"maps"
 	"slices"
-	"strings"
 	"sync/atomic"
 )
 
@@ -73,6 +72,10 @@ func (b *Broker) setting(d *Def) setting {
 			return setting{value: v, source: layer.source}
 		}
 	}
+	return b.defaultSetting(d)
+}
+
+func (b *Broker) defaultSetting(d *Def) setting {
 	if d.NullDefault || d.NoDefault {
 		return setting{null: true, source: Default}
 	}
@@ -223,7 +226,7 @@ func (b *Broker) extraLayers() []layer {
 
 // ListenerValue returns the value of listener.name.LISTENER.KEY, and whether it is set.
 func (b *Broker) ListenerValue(listener, key string) (string, bool) {
-	s, ok := b.extra[listenerPrefix+strings.ToLower(listener)+"."+key]
+	s, ok := b.extra[prefixOf(listener)+key]
 	return s, ok
 }
 

@@ -23,11 +23,7 @@ func CheckBroker(name, value string) error {
 
 // CheckTopic validates a topic setting, with Kafka's error messages.
 func CheckTopic(name, value string) error {
-	d := topicKeys().find(name)
-	if d == nil {
-		return fmt.Errorf("Unknown topic config name: %s", name)
-	}
-	if _, err := d.parse(value); err != nil {
+	if err := topicKeys().check(name, value, "Unknown topic config name"); err != nil {
 		return err
 	}
 	if name == "remote.storage.enable" && strings.EqualFold(strings.TrimSpace(value), "true") {
@@ -72,20 +68,20 @@ func CheckTopicConfigs(overrides map[string]string) error {
 
 // CheckGroup validates a group setting, with Kafka's error messages.
 func CheckGroup(name, value string) error {
-	d := groupKeys().find(name)
-	if d == nil {
-		return fmt.Errorf("Unknown group config name: %s", name)
-	}
-	_, err := d.parse(value)
-	return err
+	return groupKeys().check(name, value, "Unknown group config name")
 }
 
 // CheckClientMetrics validates a setting of a client metrics subscription, with Kafka's error
 // messages.
 func CheckClientMetrics(name, value string) error {
-	d := metricsKeys().find(name)
+	return metricsKeys().check(name, value, "Unknown client metrics configuration")
+}
+
+// check validates a setting. unknown is the message for a key that t lacks.
+func (t *table) check(name, value, unknown string) error {
+	d := t.find(name)
 	if d == nil {
-		return fmt.Errorf("Unknown client metrics configuration: %s", name)
+		return fmt.Errorf("%s: %s", unknown, name)
 	}
 	_, err := d.parse(value)
 	return err

@@ -111,31 +111,23 @@ func (b *Broker) Synonyms(name string) []Synonym {
 // DescribeTopic returns the entry for a topic key, given the topic's overrides, or false if the key
 // is unknown. It also describes internal keys, which Kafka does not list.
 func (b *Broker) DescribeTopic(name string, overrides map[string]string) (Entry, bool) {
-	d := topicKeys().find(name)
-	if d == nil {
-		return Entry{}, false
-	}
-	s, null := b.topicSetting(d, overrides)
-	return b.describe(d, s, null, DynamicTopic), true
+	return b.describe(topicKeys().find(name), overrides, DynamicTopic)
 }
 
 // DescribeGroup returns the entry for a group key, given the group's overrides, or false if the key
 // is unknown.
 func (b *Broker) DescribeGroup(name string, overrides map[string]string) (Entry, bool) {
-	d := groupKeys().find(name)
+	return b.describe(groupKeys().find(name), overrides, DynamicGroup)
+}
+
+// describe reports an override with the source own. d is nil for an unknown key.
+func (b *Broker) describe(d *Def, overrides map[string]string, own Source) (Entry, bool) {
 	if d == nil {
 		return Entry{}, false
 	}
 	s, null := b.topicSetting(d, overrides)
-	if s.source == DynamicTopic {
-		s.source = DynamicGroup
-	}
-	return b.describe(d, s, null, DynamicGroup), true
-}
-
-func (b *Broker) describe(d *Def, s setting, null bool, own Source) Entry {
 	e := Entry{Def: *d, Value: s.text, Null: null, Source: Default}
-	if s.source == own {
+	if s.source == DynamicTopic {
 		e.Synonyms = []Synonym{{Name: d.Name, Value: s.text, Source: own}}
 	}
 	switch {
@@ -147,5 +139,5 @@ func (b *Broker) describe(d *Def, s setting, null bool, own Source) Entry {
 	if len(e.Synonyms) > 0 {
 		e.Source = e.Synonyms[0].Source
 	}
-	return e
+	return e, true
 }

@@ -121,12 +121,9 @@ func (b *Broker) readListeners() (listeners, error) {
 		for _, other := range all[:i] {
 			if l.Port != 0 && l.Port == other.Port &&
 				(l.Host == other.Host || l.Host == "" || other.Host == "") {
-				return r, &Error{
-					Key:     "listeners",
-					Value:   b.String("listeners"),
-					Reason:  fmt.Sprintf("%s and %s have the same port", other.Name, l.Name),
-					Allowed: "one port per listener",
-				}
+				return r, b.reject("listeners",
+					fmt.Sprintf("%s and %s have the same port", other.Name, l.Name),
+					"one port per listener")
 			}
 		}
 	}
@@ -139,12 +136,9 @@ func (b *Broker) readListeners() (listeners, error) {
 		isController := slices.Contains(controllers, l.Name)
 		if l.Protocol = protocols[l.Name]; l.Protocol == "" {
 			if !isController {
-				return r, &Error{
-					Key:     "listeners",
-					Value:   b.String("listeners"),
-					Reason:  "no security protocol is defined for listener " + l.Name,
-					Allowed: "a name in listener.security.protocol.map",
-				}
+				return r, b.reject("listeners",
+					"no security protocol is defined for listener "+l.Name,
+					"a name in listener.security.protocol.map")
 			}
 			l.Protocol = plaintext
 		}
@@ -155,12 +149,8 @@ func (b *Broker) readListeners() (listeners, error) {
 		}
 	}
 	if len(r.clients) == 0 {
-		return r, &Error{
-			Key:     "listeners",
-			Value:   b.String("listeners"),
-			Reason:  "no listener for clients",
-			Allowed: "at least one that is not in controller.listener.names",
-		}
+		return r, b.reject("listeners", "no listener for clients",
+			"at least one that is not in controller.listener.names")
 	}
 	name := strings.ToUpper(b.String("inter.broker.listener.name"))
 	if name != "" && !hasListener(r.clients, name) {
@@ -204,19 +194,10 @@ func (b *Broker) readAdvertised(clients []Listener, controllers []string) ([]Lis
 		case slices.Contains(controllers, l.Name):
 			continue
 		case i < 0:
-			return nil, &Error{
-				Key:     key,
-				Value:   b.String(key),
-				Reason:  "no listener is named " + l.Name,
-				Allowed: "a name in listeners: " + listenerNames(clients),
-			}
+			return nil, b.reject(key, "no listener is named "+l.Name,
+				"a name in listeners: "+listenerNames(clients))
 		case l.Host == "0.0.0.0" || l.Host == "::":
-			return nil, &Error{
-				Key:     key,
-				Value:   b.String(key),
-				Reason:  "clients cannot connect to " + l.Host,
-				Allowed: "a routable address",
-			}
+			return nil, b.reject(key, "clients cannot connect to "+l.Host, "a routable address")
 		}
 		l.Protocol = clients[i].Protocol
 		advertised = append(advertised, l)
@@ -232,8 +213,8 @@ var securityProtocols = []string{plaintext, "SSL", "SASL_PLAINTEXT", "SASL_SSL"}
 func (b *Broker) protocols() (map[string]string, error) {
 	const key = "listener.security.protocol.map"
 	protocols := map[string]string{}
-	for _, entry := range strings.Split(b.String(key), ",") {
-		if entry = strings.TrimSpace(entry); entry == "" {
+	for _, entry := range splitList(b.String(key), true) {
+		if entry == "" {
 			continue
 		}
 		name, protocol, ok := strings.Cut(entry, ":")

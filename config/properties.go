@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -23,8 +24,9 @@ func parseProperties(text string) (map[string]string, error) {
 	props := map[string]string{}
 	for _, l := range logicalLines(text) {
 		key, value, _ := splitProperty(l.text)
-		key, value, err := unescapePair(key, value)
-		if err != nil {
+		key, keyErr := unescape(key)
+		value, valueErr := unescape(value)
+		if err := cmp.Or(keyErr, valueErr); err != nil {
 			return nil, fmt.Errorf("line %d: %w", l.number, err)
 		}
 		props[key] = value
@@ -68,13 +70,6 @@ func logicalLines(text string) []line {
 		parts = nil
 	}
 	return lines
-}
-
-func unescapePair(key, value string) (k, v string, err error) {
-	if k, err = unescape(key); err == nil {
-		v, err = unescape(value)
-	}
-	return k, v, err
 }
 
 func unescape(s string) (string, error) {

@@ -40,6 +40,11 @@ func (e *Error) Error() string {
 	return printable(s)
 }
 
+// reject returns an *Error about the value of a key that is not sensitive.
+func (b *Broker) reject(key, reason, allowed string) error {
+	return &Error{Key: key, Value: b.String(key), Reason: reason, Allowed: allowed}
+}
+
 // withOrigin fills in the Origin of an *Error.
 func withOrigin(err error, entries map[string]entry) error {
 	if e, ok := errors.AsType[*Error](err); ok {

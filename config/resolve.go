@@ -138,20 +138,12 @@ func (b *Broker) validate(report *Report) error {
 	}
 	for _, p := range orderedKeys {
 		if low, high := b.Int(p[0]), b.Int(p[1]); low > high {
-			return &Error{
-				Key:    p[0],
-				Value:  b.String(p[0]),
-				Reason: fmt.Sprintf("greater than %s, which is %d", p[1], high),
-			}
+			return b.reject(p[0], fmt.Sprintf("greater than %s, which is %d", p[1], high), "")
 		}
 	}
 	if b.Int("max.connections.per.ip") == 0 && b.String("max.connections.per.ip.overrides") == "" {
-		return &Error{
-			Key:     "max.connections.per.ip",
-			Value:   "0",
-			Reason:  "no client could connect",
-			Allowed: "0 only with max.connections.per.ip.overrides",
-		}
+		return b.reject("max.connections.per.ip", "no client could connect",
+			"0 only with max.connections.per.ip.overrides")
 	}
 	var err error
 	b.listeners, err = b.readListeners()
@@ -177,12 +169,8 @@ func (b *Broker) reconcileIDs() error {
 	broker, brokerSet := b.static["broker.id"]
 	switch {
 	case nodeSet && brokerSet && node != broker && b.Int("broker.id") >= 0:
-		return &Error{
-			Key:     "broker.id",
-			Value:   broker,
-			Reason:  "differs from node.id, which is " + node,
-			Allowed: "the same value or none",
-		}
+		return b.reject("broker.id", "differs from node.id, which is "+node,
+			"the same value or none")
 	case nodeSet:
 		b.static["broker.id"] = node
 	case brokerSet && b.Int("broker.id") >= 0:

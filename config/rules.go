@@ -37,13 +37,10 @@ func (d *Def) Allowed() string {
 		Class:    "a class name",
 		Password: "a string",
 	}
-	if d.check.allowed == "" {
-		return words[d.Type]
+	if whole, ok := strings.CutPrefix(d.check.allowed, "="); ok {
+		return whole
 	}
-	if strings.HasPrefix(d.check.allowed, "=") {
-		return d.check.allowed[1:]
-	}
-	return words[d.Type] + " " + d.check.allowed
+	return strings.TrimSuffix(words[d.Type]+" "+d.check.allowed, " ")
 }
 
 func formatBound(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) }

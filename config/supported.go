@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 )
 
 // Supported returns an *Error if the configuration needs a feature that is not implemented and is
@@ -15,20 +14,10 @@ func (b *Broker) Supported() error { return withOrigin(b.checkSupported(), b.ent
 func (b *Broker) checkSupported() error {
 	const standard = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 	if s := b.String("authorizer.class.name"); s != "" && s != standard {
-		return &Error{
-			Key:     "authorizer.class.name",
-			Value:   s,
-			Reason:  "Java classes cannot be loaded",
-			Allowed: standard,
-		}
+		return b.reject("authorizer.class.name", "Java classes cannot be loaded", standard)
 	}
-	if b.Bool("remote.log.storage.system.enable") {
-		return &Error{
-			Key:     "remote.log.storage.system.enable",
-			Value:   "true",
-			Reason:  "tiered storage is not supported yet",
-			Allowed: "false",
-		}
+	if key := "remote.log.storage.system.enable"; b.Bool(key) {
+		return b.reject(key, "tiered storage is not supported yet", "false")
 	}
 	return cmp.Or(b.checkSecurity(), b.checkQuorum())
 }
@@ -40,33 +29,19 @@ func (b *Broker) checkQuorum() error {
 	isSelf := func(v Voter) bool { return v.ID == b.NodeID() }
 	outsider := b.Clustered() && !slices.ContainsFunc(b.Voters(), isSelf)
 	if roles := b.List("process.roles"); len(roles) == 1 && !(outsider && roles[0] == "broker") {
-		return &Error{
-			Key:     "process.roles",
-			Value:   roles[0],
-			Reason:  reason,
-			Allowed: "broker,controller",
-		}
+		return b.reject("process.roles", reason, "broker,controller")
 	}
 	if b.Clustered() {
 		return b.checkVoters()
 	}
 	for _, voter := range b.List("controller.quorum.voters") {
 		if id, _, _ := splitVoter(voter); id != b.NodeID() {
-			return &Error{
-				Key:     "controller.quorum.voters",
-				Value:   b.String("controller.quorum.voters"),
-				Reason:  reason,
-				Allowed: fmt.Sprintf("only this node, %d@host:port", b.NodeID()),
-			}
+			return b.reject("controller.quorum.voters", reason,
+				fmt.Sprintf("only this node, %d@host:port", b.NodeID()))
 		}
 	}
-	if servers := b.List("controller.quorum.bootstrap.servers"); len(servers) > 1 {
-		return &Error{
-			Key:     "controller.quorum.bootstrap.servers",
-			Value:   strings.Join(servers, ","),
-			Reason:  reason,
-			Allowed: "only this node, or controller.quorum.voters instead",
-		}
+	if key := "controller.quorum.bootstrap.servers"; len(b.List(key)) > 1 {
+		return b.reject(key, reason, "only this node, or controller.quorum.voters instead")
 	}
 	return nil
 }

@@ -1,6 +1,9 @@
 package config
 
-import "math"
+import (
+	"math"
+	"slices"
+)
 
 // minIndexBytes is the minimum size of a segment's indexes: one time index entry. Kafka accepts
 // smaller values and then fails to start.
@@ -82,10 +85,9 @@ func (b *Broker) topic(overrides map[string]string) *Topic {
 		DeadLetterQueue:             get("errors.deadletterqueue.group.enable").i != 0,
 		DiskBudgetExempt:            get("disk.budget.exempt").i != 0,
 	}
-	for _, policy := range get("cleanup.policy").list {
-		t.CleanupCompact = t.CleanupCompact || policy == "compact"
-		t.CleanupDelete = t.CleanupDelete || policy == "delete"
-	}
+	policies := get("cleanup.policy").list
+	t.CleanupCompact = slices.Contains(policies, "compact")
+	t.CleanupDelete = slices.Contains(policies, "delete")
 	if v, null := b.topicSetting(topicKeys().find("internal.segment.bytes"), overrides); !null {
 		t.SegmentBytes = max(int32(v.i), 1)
 	}
@@ -102,14 +104,7 @@ func (b *Broker) topicSetting(d *Def, overrides map[string]string) (s setting, n
 	if d.Broker != "" {
 		return b.family(d.Broker), false
 	}
-	if d.NullDefault {
-		return setting{null: true, source: Default}, true
-	}
-	v, err := d.parse(d.Default)
-	if err != nil {
-		panic(err) // the table is inconsistent; a test parses every default
-	}
-	return setting{value: v, source: Default}, false
+	return b.defaultSetting(d), d.NullDefault
 }
 
 // A unit is a setting that expresses another setting in a different unit of time.

@@ -47,9 +47,7 @@ func (d *Def) parse(s string) (value, error) {
 		v.text = s
 	}
 	if d.check.check != nil {
-		if err := d.check.check(d.Name, v); err != nil {
-			return v, err
-		}
+		return v, d.check.check(d.Name, v)
 	}
 	return v, nil
 }

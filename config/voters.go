@@ -47,24 +47,17 @@ func (b *Broker) checkVoters() error {
 	voters := b.Voters()
 	if mechanism := b.String(controllerMechanismKey); voters[0].Listener.UsesSASL() &&
 		mechanism != "PLAIN" && mechanism != "OAUTHBEARER" {
-		return &Error{
-			Key: controllerMechanismKey, Value: mechanism,
-			Reason: "voters log in before they have metadata", Allowed: "PLAIN or OAUTHBEARER",
-		}
+		return b.reject(controllerMechanismKey, "voters log in before they have metadata",
+			"PLAIN or OAUTHBEARER")
 	}
 	for i, v := range voters {
 		if reason := v.invalidReason(voters[:i]); reason != "" {
-			return &Error{
-				Key: key, Value: b.String(key), Reason: reason,
-				Allowed: "one id@host:port per node, with the address of its controller listener",
-			}
+			return b.reject(key, reason,
+				"one id@host:port per node, with the address of its controller listener")
 		}
 		if v.ID == b.NodeID() && !hasListener(b.ControllerListeners(), v.Listener.Name) {
-			return &Error{
-				Key: "controller.listener.names", Value: b.String("controller.listener.names"),
-				Reason:  "a voter needs a controller listener",
-				Allowed: "the name of an entry of listeners, such as CONTROLLER://:9093",
-			}
+			return b.reject("controller.listener.names", "a voter needs a controller listener",
+				"the name of an entry of listeners, such as CONTROLLER://:9093")
 		}
 	}
 	return nil

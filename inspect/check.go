@@ -157,9 +157,7 @@ func (c *checker) lock() (release func(), err error) {
 	switch {
 	case err == nil:
 		return func() { lock.Close() }, nil
-	case !errors.Is(err, vfs.ErrLocked): // a read-only copy needs no lock
-		return release, nil
-	case c.o.Live:
+	case c.o.Live, !errors.Is(err, vfs.ErrLocked): // a read-only copy needs no lock
 		return release, nil
 	}
 	return nil, fmt.Errorf("%s: %w", c.dir, ErrInUse)
@@ -218,10 +216,12 @@ func logBytes(fsys vfs.FS, dir string) (total int64) {
 // checkPartitions checks the partitions in parallel and reports their findings in order.
 func (c *checker) checkPartitions(partitions []partitionDir) {
 	results := make([]chan *partitionCheck, len(partitions))
+	next := make(chan int, len(partitions))
 	for i := range results {
 		results[i] = make(chan *partitionCheck, 1) // the send never blocks
+		next <- i
 	}
-	next := make(chan int) // unbuffered: the next idle worker receives
+	close(next)
 	var workers sync.WaitGroup
 	for range min(len(partitions), runtime.GOMAXPROCS(0)) {
 		workers.Go(func() {
@@ -236,12 +236,6 @@ func (c *checker) checkPartitions(partitions []partitionDir) {
 			}
 		})
 	}
-	workers.Go(func() {
-		defer close(next)
-		for i := range partitions {
-			next <- i
-		}
-	})
 	for _, result := range results {
 		p := <-result
 		for _, f := range p.findings {
@@ -261,15 +255,6 @@ func (c *checker) advance(n int64) {
 	if c.o.Progress != nil {
 		c.o.Progress(done, c.total)
 	}
-}
-
-// readFile reads a small file in the log directory. It returns nil if the file is missing.
-func (c *checker) readFile(name string, maxBytes int64) ([]byte, error) {
-	data, err := vfs.ReadFile(c.fsys, filepath.Join(c.dir, name), maxBytes)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	return data, err
 }
 
 func isEOF(err error) bool { return errors.Is(err, io.EOF) }

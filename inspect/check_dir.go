@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"oncelog/cluster"
+	"oncelog/internal/vfs"
 	"oncelog/logdir"
 )
 
@@ -33,17 +34,16 @@ func (c *checker) checkCleanShutdown() {
 	if c.o.Live {
 		return
 	}
-	data, err := c.readFile(logdir.CleanShutdownFile, maxMarkerBytes)
+	path := filepath.Join(c.dir, logdir.CleanShutdownFile)
+	data, err := vfs.ReadFile(c.fsys, path, maxMarkerBytes)
+	c.clean = err == nil
 	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		c.reportf(Note, logdir.CleanShutdownFile, "missing: the next start runs crash recovery")
 	case err != nil:
 		c.reportf(Error, logdir.CleanShutdownFile, "%v", err)
-	case data == nil:
-		c.reportf(Note, logdir.CleanShutdownFile, "missing: the next start runs crash recovery")
 	case len(data) > 0 && !json.Valid(data):
 		c.reportf(Note, logdir.CleanShutdownFile, "malformed: the broker epoch is unknown")
-		c.clean = true
-	default:
-		c.clean = true
 	}
 }
 
@@ -61,12 +61,6 @@ func (c *checker) readCheckpoints() {
 		}
 		c.checkpoints[name] = offsets
 	}
-}
-
-// checkpoint returns a partition's offset in a checkpoint file.
-func (c *checker) checkpoint(file, partition string) (offset int64, ok bool) {
-	offset, ok = c.checkpoints[file][partition]
-	return offset, ok
 }
 
 // defaultMetadataDir is the default metadata directory, relative to the log directory.

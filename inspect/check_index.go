@@ -1,6 +1,8 @@
 package inspect
 
 import (
+	"bytes"
+
 	"oncelog/log"
 	"oncelog/protocol"
 )
@@ -79,14 +81,7 @@ func (s *segmentCheck) readIndex(name, ext string, entryLen int64) []byte {
 	return entries
 }
 
-func isZero(b []byte) bool {
-	for _, c := range b {
-		if c != 0 {
-			return false
-		}
-	}
-	return true
-}
+func isZero(b []byte) bool { return bytes.Count(b, []byte{0}) == len(b) }
 
 // readPrefix reads up to n bytes from the start of a file.
 func (p *partitionCheck) readPrefix(name string, n int64) []byte {

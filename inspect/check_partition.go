@@ -65,9 +65,9 @@ func newPartitionCheck(c *checker, part partitionDir) *partitionCheck {
 	p.leftovers = leftovers{swaps: map[string]int64{}, renamed: map[string]string{}}
 	p.offsets = map[string]int64{}
 	for _, file := range checkpointFiles {
-		p.offsets[file], _ = c.checkpoint(file, part.name)
+		p.offsets[file] = c.checkpoints[file][part.name]
 	}
-	_, cleaned := c.checkpoint(logdir.CleanerFile, part.name)
+	_, cleaned := c.checkpoints[logdir.CleanerFile][part.name]
 	p.compacted = cleaned || cluster.IsInternal(part.topic) ||
 		strings.Contains(c.topicConfig(part.topic, "cleanup.policy"), "compact")
 	return p
@@ -314,14 +314,14 @@ func (p *partitionCheck) checkOffsets(bases []int64) {
 	if p.o.Live {
 		return // the other files may be newer than the segments that were read
 	}
-	if mark, ok := p.checkpoint(logdir.HighWatermarkFile, p.part.name); ok && mark > p.end {
+	if mark := p.offsets[logdir.HighWatermarkFile]; mark > p.end {
 		p.reportf(Warning, "", "the high watermark is %d, the log ends at %d", mark, p.end)
 	}
-	if start, ok := p.checkpoint(logdir.LogStartFile, p.part.name); ok && start > p.end {
+	if start := p.offsets[logdir.LogStartFile]; start > p.end {
 		p.reportf(Warning, "", "the log start is %d, the log ends at %d: the next start resets "+
 			"the log to that offset", start, p.end)
 	}
-	if cleaned, ok := p.checkpoint(logdir.CleanerFile, p.part.name); ok && cleaned > p.end {
+	if cleaned := p.offsets[logdir.CleanerFile]; cleaned > p.end {
 		p.reportf(Warning, "", "compacted up to %d, the log ends at %d", cleaned, p.end)
 	}
 	if n := len(p.epochs); n > 0 && p.epochs[n-1].Start > p.end {

@@ -81,14 +81,14 @@ func (d *dumper) contents(r *protocol.Record, offset int64) (key, value *string,
 	switch d.o.Decoder {
 	case DecodeText:
 		if r.Key != nil {
-			key = text(javaText(r.Key))
+			key = new(javaText(r.Key))
 		}
 		if r.Value != nil {
-			value = text(javaText(r.Value))
+			value = new(javaText(r.Value))
 		}
 		return key, value, nil
 	case DecodeMetadata:
-		return nil, text(metadataText(r, offset)), nil
+		return nil, new(metadataText(r, offset)), nil
 	}
 	if r.Key == nil {
 		return nil, nil, kafkaError(fmt.Sprintf("Failed to decode message at offset %d using the "+
@@ -97,22 +97,21 @@ func (d *dumper) contents(r *protocol.Record, offset int64) (key, value *string,
 	c, err := decodeCoordinatorRecord(families[d.o.Decoder], r.Key, r.Value)
 	switch {
 	case errors.Is(err, errUnknownType):
-		return text(fmt.Sprintf("Unknown record type %d at offset %d, skipping.",
+		return new(fmt.Sprintf("Unknown record type %d at offset %d, skipping.",
 			c.apiKey, offset)), nil, nil
 	case err != nil:
-		return text(fmt.Sprintf("Error at offset %d, skipping. %v", offset, err)), nil, nil
+		return new(fmt.Sprintf("Error at offset %d, skipping. %v", offset, err)), nil, nil
 	}
-	quoted := func(n int16) string { return fmt.Sprint(n) }
-	key = text(string(appendJSON(nil, object{{"type", quoted(c.apiKey)}, {"data", c.key}})))
+	format := func(label string, n int16, data object) *string {
+		return new(string(appendJSON(nil, object{{label, fmt.Sprint(n)}, {"data", data}})))
+	}
+	key = format("type", c.apiKey, c.key)
 	if c.value == nil {
-		return key, text("<DELETE>"), nil
+		return key, new("<DELETE>"), nil
 	}
 	c.expand(d.o.Decoder)
-	value = text(string(appendJSON(nil, object{{"version", quoted(c.version)}, {"data", c.value}})))
-	return key, value, nil
+	return key, format("version", c.version, c.value), nil
 }
-
-func text(s string) *string { return &s }
 
 // expand decodes the numbers and byte fields that Kafka's tool prints symbolically.
 func (c *coordinatorRecord) expand(d Decoder) {

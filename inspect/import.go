@@ -176,11 +176,11 @@ func rejectf(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrImport, fmt.Sprintf(format, args...))
 }
 
-// execute performs steps 2 to 6 of the import.
+// execute locks the node's log directories and performs steps 2 to 6 of the import.
 func (m *importer) execute(ctx context.Context, resumed bool) error {
-	sessions, err := m.openSessions()
+	sessions, err := partition.OpenForImport(m.fsys, m.dirs, m.journal.ClusterID, m.nodeID)
 	if err != nil {
-		return err
+		return fmt.Errorf("%w: %w", ErrImport, err)
 	}
 	defer func() {
 		for _, session := range sessions {
@@ -222,15 +222,6 @@ func (m *importer) committed() (bool, error) {
 		known := image.Topic(t.Name)
 		return known != nil && protocol.UUID(known.ID).String() == t.ID
 	}), err
-}
-
-// openSessions locks the node's log directories.
-func (m *importer) openSessions() (map[string]*partition.ImportSession, error) {
-	sessions, err := partition.OpenForImport(m.fsys, m.dirs, m.journal.ClusterID, m.nodeID)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrImport, err)
-	}
-	return sessions, nil
 }
 
 func (m *importer) journalName() string { return filepath.Join(m.dirs[0], JournalFile) }
@@ -378,10 +369,6 @@ func (m *importer) reportPlan() {
 			t.Name, t.ID, len(t.Partitions), len(t.Epochs), records, settings)
 		m.records += records
 	}
-}
-
-func sortTopics(topics []plannedTopic) {
-	slices.SortFunc(topics, func(a, b plannedTopic) int { return cmp.Compare(a.Name, b.Name) })
 }
 
 // formatConfigs returns the configs as sorted, space-separated key=value pairs.

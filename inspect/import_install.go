@@ -35,7 +35,7 @@ func (m *importer) install(p *plannedPartition) error {
 		if err != nil {
 			return err
 		}
-		return m.syncParent(p.From)
+		return m.fsys.SyncDir(filepath.Dir(p.From))
 	}
 	staged := filepath.Join(p.Dir, stagingPrefix+filepath.Base(to))
 	if err := m.fsys.RemoveAll(staged); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -46,9 +46,6 @@ func (m *importer) install(p *plannedPartition) error {
 	}
 	return m.fsys.Rename(staged, to)
 }
-
-// syncParent syncs the directory that contains name.
-func (m *importer) syncParent(name string) error { return m.fsys.SyncDir(filepath.Dir(name)) }
 
 func exists(fsys vfs.FS, name string) (bool, error) {
 	_, err := fsys.Stat(name)
@@ -133,5 +130,5 @@ func (m *importer) undo(p *plannedPartition) error {
 	if err := m.fsys.Rename(p.destination(), p.From); err != nil {
 		return err
 	}
-	return errors.Join(m.syncParent(p.From), m.fsys.SyncDir(p.Dir))
+	return errors.Join(m.fsys.SyncDir(filepath.Dir(p.From)), m.fsys.SyncDir(p.Dir))
 }

@@ -86,7 +86,6 @@ func (m *importer) plan() error {
 			return err
 		}
 	}
-	sortTopics(m.journal.Topics)
 	m.reportPlan()
 	m.planGroupConfigs(image, sources)
 	if err := m.planAccess(image, sources); err != nil {
@@ -205,7 +204,7 @@ func (m *importer) openSource(s *source) (release func(), err error) {
 func (m *importer) checkOwner(dir string) error {
 	p, err := logdir.ReadProperties(m.fsys, dir)
 	switch {
-	case err != nil || !slices.Contains(m.dirs, dir): // openSessions reports a bad file
+	case err != nil || !slices.Contains(m.dirs, dir): // execute reports a bad file
 	case p.NodeID != m.nodeID:
 		return rejectf("%s belongs to node %d, but node.id is %d", dir, p.NodeID, m.nodeID)
 	case m.journal.ClusterID == "":

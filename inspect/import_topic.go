@@ -163,9 +163,8 @@ func (m *importer) internalConfigs(name string, configs map[string]string) {
 }
 
 func (m *importer) planPartition(c candidate) plannedPartition {
-	checker := c.source.checker
 	at := func(file string, missing int64) int64 {
-		if offset, ok := checker.checkpoint(file, c.part.name); ok {
+		if offset, ok := c.source.checker.checkpoints[file][c.part.name]; ok {
 			return offset
 		}
 		return missing

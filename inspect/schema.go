@@ -100,13 +100,14 @@ func mustVersion(s string) int16 {
 // parseFields parses fields up to a closing brace. rest starts at that brace.
 func parseFields(words []string) (fields []field, rest []string) {
 	for len(words) > 0 && words[0] != "}" {
-		f := parseField(strings.TrimSuffix(words[0], "{"))
-		opens := strings.HasSuffix(words[0], "{")
+		word, opens := strings.CutSuffix(words[0], "{")
+		word, defaultText, _ := strings.Cut(word, "=")
+		f := parseField(word)
 		if words = words[1:]; opens {
 			f.fields, words = parseFields(words)
 			words = words[1:]
 		}
-		f.defaultValue = f.parseDefault(f.defaultValue)
+		f.defaultValue = f.parseDefault(defaultText)
 		fields = append(fields, f)
 	}
 	return fields, words
@@ -114,10 +115,6 @@ func parseFields(words []string) (fields []field, rest []string) {
 
 func parseField(word string) field {
 	f := field{to: never, nullable: never, tag: -1}
-	word, value, given := strings.Cut(word, "=")
-	if given {
-		f.defaultValue = value
-	}
 	word, tag, tagged := strings.Cut(word, "#")
 	if tagged {
 		f.tag = int(mustVersion(tag))
@@ -139,9 +136,8 @@ func parseField(word string) field {
 	return f
 }
 
-// parseDefault returns the field's default value. given is its text in the table, or nil.
-func (f *field) parseDefault(given any) any {
-	text, _ := given.(string)
+// parseDefault returns the field's default value. text is "" if the table has none.
+func (f *field) parseDefault(text string) any {
 	switch {
 	case text == "null":
 		return nil

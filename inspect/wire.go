@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"slices"
 
 	"oncelog/protocol"
 )
@@ -112,23 +113,12 @@ func (r *wireReader) tags(fields []field, o object) {
 
 // withoutDefaults removes the tagged members that have their default value.
 func (o object) withoutDefaults(fields []field) object {
-	kept := o[:0]
-	for _, m := range o {
-		f := fieldNamed(fields, m.name)
-		if f.tag < 0 || !isDefault(m.value, f.defaultValue) {
-			kept = append(kept, m)
-		}
-	}
-	return kept
-}
-
-func fieldNamed(fields []field, name string) *field {
 	for i := range fields {
-		if fields[i].name == name {
-			return &fields[i]
+		if f := &fields[i]; f.tag >= 0 && isDefault(o.get(f.name), f.defaultValue) {
+			o = slices.DeleteFunc(o, func(m member) bool { return m.name == f.name })
 		}
 	}
-	panic("no field " + name)
+	return o
 }
 
 // isDefault reports whether a equals the default value b. A default list is always empty.
@@ -136,7 +126,7 @@ func isDefault(a, b any) bool {
 	switch b := b.(type) {
 	case []any:
 		list, ok := a.([]any)
-		return ok && len(list) == 0 && len(b) == 0
+		return ok && len(list) == 0
 	case []byte:
 		bytes, ok := a.([]byte)
 		return ok && string(bytes) == string(b)
@@ -151,10 +141,6 @@ func isDefault(a, b any) bool {
 			}
 		}
 		return true
-	}
-	switch a.(type) {
-	case []any, []byte, object:
-		return false
 	}
 	return a == b
 }

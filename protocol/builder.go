@@ -170,29 +170,15 @@ func (b Batch) Rebuild(
 		max: start + max(maxBytes, BatchHeaderLen),
 	}
 	h := b.Header()
-	if codec == CodecNone {
-		err = c.renumber(&out, int(h.NumRecords), limit)
-	} else {
-		err = c.renumberCompressed(&out, codec, level, int(h.NumRecords), limit)
-	}
+	err = encode(&out, codec, level, func(w io.Writer) error {
+		return c.renumber(w, int(h.NumRecords), limit)
+	})
 	if err != nil {
 		return nil, err
 	}
 	h.Attributes = h.Attributes&^attrCodecMask | int16(codec)
 	h.LastOffsetDelta = h.NumRecords - 1
 	return finish(out.dst[start:len(out.dst):len(out.dst)], h)
-}
-
-func (c *cursor) renumberCompressed(out *appender, codec Codec, level, n int, limit int64) error {
-	e, err := newEncoder(codec, level, out)
-	if err != nil {
-		return err
-	}
-	defer e.free()
-	if err := c.renumber(e, n, limit); err != nil {
-		return err
-	}
-	return e.Close()
 }
 
 // renumber copies n records to w, numbering their offset deltas from 0.

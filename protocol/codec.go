@@ -1,6 +1,9 @@
 package protocol
 
-import "strconv"
+import (
+	"slices"
+	"strconv"
+)
 
 // Codec is a compression codec, numbered as in a batch's attributes.
 type Codec int8
@@ -32,10 +35,8 @@ func ParseCodec(name string) (Codec, bool) {
 	if name == "uncompressed" {
 		return CodecNone, true
 	}
-	for c, n := range codecNames {
-		if n == name {
-			return Codec(c), true
-		}
+	if c := slices.Index(codecNames[:], name); c >= 0 {
+		return Codec(c), true
 	}
 	return 0, false
 }

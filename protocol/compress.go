@@ -23,7 +23,7 @@ const zstdWindow = 2 << 20
 // pool.
 type encoder interface {
 	io.WriteCloser
-	reset(dst io.Writer)
+	Reset(dst io.Writer)
 	free()
 }
 
@@ -47,8 +47,24 @@ func newEncoder(c Codec, level int, dst io.Writer) (encoder, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s level %d: %w", c, level, err)
 	}
-	e.reset(dst)
+	e.Reset(dst)
 	return e, nil
+}
+
+// encode calls write with a writer that compresses to dst, and then finishes the payload.
+func encode(dst io.Writer, c Codec, level int, write func(io.Writer) error) error {
+	if c == CodecNone {
+		return write(dst)
+	}
+	e, err := newEncoder(c, level, dst)
+	if err != nil {
+		return err
+	}
+	defer e.free()
+	if err := write(e); err != nil {
+		return err
+	}
+	return e.Close()
 }
 
 // appender is an io.Writer that appends to a slice.
@@ -72,15 +88,11 @@ func Compress(dst, src []byte, c Codec, level int) ([]byte, error) {
 		return append(dst, src...), nil
 	}
 	out := appender{dst: dst, max: -1}
-	e, err := newEncoder(c, level, &out)
+	err := encode(&out, c, level, func(w io.Writer) error {
+		_, err := w.Write(src)
+		return err
+	})
 	if err != nil {
-		return dst, err
-	}
-	defer e.free()
-	if _, err := e.Write(src); err != nil {
-		return dst, err
-	}
-	if err := e.Close(); err != nil {
 		return dst, err
 	}
 	return out.dst, nil
@@ -106,8 +118,6 @@ func newGzipEncoder(level int) (encoder, error) {
 	w, err := gzip.NewWriterLevel(nil, level)
 	return &gzipEncoder{Writer: w, pool: pool}, err
 }
-
-func (e *gzipEncoder) reset(dst io.Writer) { e.Reset(dst) }
 
 func (e *gzipEncoder) free() {
 	e.Reset(nil)
@@ -136,8 +146,6 @@ func newLZ4Encoder(level int) (encoder, error) {
 		lz4.BlockSizeOption(lz4.Block64Kb), lz4.ChecksumOption(false), lz4.ConcurrencyOption(1))
 }
 
-func (e *lz4Encoder) reset(dst io.Writer) { e.Reset(dst) }
-
 func (e *lz4Encoder) free() {
 	e.Reset(nil)
 	lz4Writers.Put(e)
@@ -165,8 +173,6 @@ func newZstdEncoder(level int) (encoder, error) {
 		zstd.WithEncoderCRC(false), zstd.WithZeroFrames(true))
 	return &zstdEncoder{Encoder: w, pool: pool}, err
 }
-
-func (e *zstdEncoder) reset(dst io.Writer) { e.Reset(dst) }
 
 func (e *zstdEncoder) free() {
 	e.Reset(nil)

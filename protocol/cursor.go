@@ -171,15 +171,6 @@ func (c *cursor) copyTo(w io.Writer, n int64) error {
 	return nil
 }
 
-// more reports whether unread bytes remain.
-func (c *cursor) more() (bool, error) {
-	err := c.fill(1)
-	if err == io.EOF {
-		return false, nil
-	}
-	return err == nil, err
-}
-
 // noEOF converts io.EOF to errRecordsTruncated.
 func noEOF(err error) error {
 	if err == io.EOF {

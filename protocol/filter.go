@@ -32,11 +32,7 @@ func (b Batch) Filter(dst []byte, o FilterOptions) (Batch, error) {
 	n := h.NumRecords
 	h.Attributes &= attrCodecMask | attrAppendTime | attrTxn | attrControl | attrHorizon
 	h.NumRecords = 0
-	if codec := h.Codec(); codec == CodecNone {
-		err = c.filter(&out, &h, int(n), o)
-	} else {
-		err = c.filterCompressed(&out, codec, &h, int(n), o)
-	}
+	err = encode(&out, h.Codec(), 0, func(w io.Writer) error { return c.filter(w, &h, int(n), o) })
 	if err != nil {
 		return nil, err
 	}
@@ -47,20 +43,6 @@ func (b Batch) Filter(dst []byte, o FilterOptions) (Batch, error) {
 		h.BaseTimestamp, h.NumRecords = -1, 0
 	}
 	return finish(out.dst[start:len(out.dst):len(out.dst)], h)
-}
-
-func (c *cursor) filterCompressed(
-	out *appender, codec Codec, h *BatchHeader, n int, o FilterOptions,
-) error {
-	e, err := newEncoder(codec, 0, out)
-	if err != nil {
-		return err
-	}
-	defer e.free()
-	if err := c.filter(e, h, n, o); err != nil {
-		return err
-	}
-	return e.Close()
 }
 
 // filter reads n records, copies the selected ones to w and updates h to match. h must be the

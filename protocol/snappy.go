@@ -118,7 +118,7 @@ type snappyEncoder struct {
 	packed  []byte // scratch space for a length-prefixed block
 }
 
-func (e *snappyEncoder) reset(dst io.Writer) {
+func (e *snappyEncoder) Reset(dst io.Writer) {
 	e.dst, e.started, e.pending = dst, false, e.pending[:0]
 }
 

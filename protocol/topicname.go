@@ -5,6 +5,7 @@ package protocol
 import (
 	"errors"
 	"fmt"
+	"unicode/utf16"
 )
 
 // MaxTopicNameLen is the maximum length of a topic name, in characters.
@@ -40,10 +41,7 @@ func legalTopicByte(c byte) bool {
 func utf16Len(s string) int {
 	n := 0
 	for _, r := range s {
-		n++
-		if r > 0xffff {
-			n++
-		}
+		n += utf16.RuneLen(r)
 	}
 	return n
 }

@@ -49,9 +49,7 @@ func AppendUvarint(dst []byte, v uint32) []byte { return binary.AppendUvarint(ds
 func AppendVarint(dst []byte, v int32) []byte { return AppendVarlong(dst, int64(v)) }
 
 // AppendVarlong appends a zig-zag varint.
-func AppendVarlong(dst []byte, v int64) []byte {
-	return binary.AppendUvarint(dst, uint64(v<<1)^uint64(v>>63))
-}
+func AppendVarlong(dst []byte, v int64) []byte { return binary.AppendVarint(dst, v) }
 
 // varintLen returns the size of v as a zig-zag varint.
 func varintLen(v int64) int {

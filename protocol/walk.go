@@ -3,6 +3,7 @@ package protocol
 import (
 	"crypto/sha256"
 	"fmt"
+	"io"
 	"math"
 )
 
@@ -81,14 +82,14 @@ func (b Batch) walk(
 
 // checkEnd verifies that no data follows the last record.
 func (c *cursor) checkEnd() error {
-	more, err := c.more()
-	if err != nil {
+	err := c.fill(1)
+	if err != nil && err != io.EOF {
 		return err
 	}
 	if d, ok := c.src.(*lz4Decoder); ok && d.javaEnd == c.offset() {
 		return nil // Kafka appends a batch without looking beyond its first frame
 	}
-	if more {
+	if err == nil {
 		return fmt.Errorf("%w: trailing bytes after the last record", ErrInvalid)
 	}
 	return nil

@@ -3,6 +3,7 @@ package loglevel
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -158,7 +159,7 @@ func (r *Registry) publishLocked() {
 
 // Logger returns the logger of a component.
 func (r *Registry) Logger(c Component) *slog.Logger {
-	return slog.New(&componentHandler{lowest: &r.lowest[c], inner: r.handler})
+	return slog.New(&componentHandler{lowest: &r.lowest[c], Handler: r.handler})
 }
 
 // Enabled reports whether a component logs at the given level.
@@ -169,33 +170,26 @@ func (r *Registry) Enabled(c Component, level slog.Level) bool {
 // A componentHandler filters by its component's level instead of the inner handler's.
 type componentHandler struct {
 	lowest *atomic.Int64
-	inner  slog.Handler
+	slog.Handler
 }
 
 func (h *componentHandler) Enabled(_ context.Context, level slog.Level) bool {
 	return int64(level) >= h.lowest.Load()
 }
 
-func (h *componentHandler) Handle(ctx context.Context, r slog.Record) error {
-	return h.inner.Handle(ctx, r)
-}
-
 func (h *componentHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return &componentHandler{h.lowest, h.inner.WithAttrs(attrs)}
+	return &componentHandler{h.lowest, h.Handler.WithAttrs(attrs)}
 }
 
 func (h *componentHandler) WithGroup(name string) slog.Handler {
-	return &componentHandler{h.lowest, h.inner.WithGroup(name)}
+	return &componentHandler{h.lowest, h.Handler.WithGroup(name)}
 }
 
 // Describe returns the sorted names of all loggers and the names of their levels.
 func (r *Registry) Describe() (names, levels []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	names = append(names, Root)
-	for name := range r.component {
-		names = append(names, name)
-	}
+	names = append(slices.Collect(maps.Keys(r.component)), Root)
 	slices.Sort(names)
 	for _, name := range names {
 		level := r.root

@@ -3,6 +3,7 @@ package vfs
 import (
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -113,16 +114,21 @@ func (m *Mem) lookupLocked(parts []string) (*node, error) {
 	return n, nil
 }
 
+func (m *Mem) dirLocked(parts []string) (*node, error) {
+	dir, err := m.lookupLocked(parts)
+	if err == nil && !dir.isDir() {
+		err = syscall.ENOTDIR
+	}
+	return dir, err
+}
+
 // parentLocked returns the parent directory and the last element of name.
 func (m *Mem) parentLocked(name string) (*node, string, error) {
 	parts := split(name)
 	if len(parts) == 0 {
 		return nil, "", fs.ErrInvalid
 	}
-	dir, err := m.lookupLocked(parts[:len(parts)-1])
-	if err == nil && !dir.isDir() {
-		err = syscall.ENOTDIR
-	}
+	dir, err := m.dirLocked(parts[:len(parts)-1])
 	return dir, parts[len(parts)-1], err
 }
 
@@ -268,10 +274,7 @@ func (m *Mem) MkdirAll(name string, _ fs.FileMode) error {
 func (m *Mem) ReadDir(name string) ([]fs.DirEntry, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	dir, err := m.lookupLocked(split(name))
-	if err == nil && !dir.isDir() {
-		err = syscall.ENOTDIR
-	}
+	dir, err := m.dirLocked(split(name))
 	if err != nil {
 		return nil, pathError("readdir", name, err)
 	}
@@ -310,10 +313,7 @@ func (m *Mem) SetModTime(name string, t time.Time) error {
 func (m *Mem) SyncDir(name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	dir, err := m.lookupLocked(split(name))
-	if err == nil && !dir.isDir() {
-		err = syscall.ENOTDIR
-	}
+	dir, err := m.dirLocked(split(name))
 	if err != nil {
 		return pathError("syncdir", name, err)
 	}
@@ -375,14 +375,7 @@ func (m *Mem) Usage(string) (total, usable int64, err error) {
 	return total, max(0, total-m.mu.used), nil
 }
 
-func sortedNames(entries map[string]*node) []string {
-	names := make([]string, 0, len(entries))
-	for name := range entries {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	return names
-}
+func sortedNames(entries map[string]*node) []string { return slices.Sorted(maps.Keys(entries)) }
 
 type memInfo struct {
 	node    *node

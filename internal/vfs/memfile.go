@@ -44,13 +44,7 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 	}
 	f.m.mu.RLock()
 	defer f.m.mu.RUnlock()
-	if off >= int64(len(f.n.data)) {
-		if len(p) == 0 {
-			return 0, nil
-		}
-		return 0, io.EOF
-	}
-	n := copy(p, f.n.data[off:])
+	n := copy(p, f.n.data[min(off, int64(len(f.n.data))):])
 	if n < len(p) {
 		return n, io.EOF
 	}

@@ -1,7 +1,6 @@
 package vfs
 
 import (
-	"io"
 	"io/fs"
 	"os"
 	"time"
@@ -33,6 +32,3 @@ func (osFS) Stat(name string) (fs.FileInfo, error)        { return os.Stat(name)
 func (osFS) SetModTime(name string, t time.Time) error {
 	return os.Chtimes(name, time.Time{}, t)
 }
-func (osFS) SyncDir(name string) error               { return syncDir(name) }
-func (osFS) Lock(name string) (io.Closer, error)     { return lock(name) }
-func (osFS) Usage(name string) (int64, int64, error) { return usage(name) }

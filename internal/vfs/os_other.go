@@ -7,15 +7,15 @@ import (
 	"os"
 )
 
-// syncDir does nothing on platforms that cannot sync a directory.
-func syncDir(string) error { return nil }
+// SyncDir does nothing on platforms that cannot sync a directory.
+func (osFS) SyncDir(string) error { return nil }
 
-// lock only holds the file open. It does not exclude other processes.
-func lock(name string) (io.Closer, error) {
+// Lock only holds the file open. It does not exclude other processes.
+func (osFS) Lock(name string) (io.Closer, error) {
 	return os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o644)
 }
 
-func usage(string) (total, usable int64, err error) { return -1, -1, nil }
+func (osFS) Usage(string) (total, usable int64, err error) { return -1, -1, nil }
 
 // Device returns 0, because the platform does not identify file systems.
 func Device(os.FileInfo) uint64 { return 0 }

@@ -3,6 +3,7 @@
 package vfs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -12,40 +13,34 @@ import (
 	"syscall"
 )
 
-func syncDir(name string) error {
+func (osFS) SyncDir(name string) error {
 	d, err := os.Open(name)
 	if err != nil {
 		return err
 	}
-	err = d.Sync()
-	if closeErr := d.Close(); err == nil {
-		err = closeErr
-	}
-	return err
+	return cmp.Or(d.Sync(), d.Close())
 }
 
-// lock takes an flock and, where possible, a record lock. Java's FileChannel.lock uses record
+// Lock takes an flock and, where possible, a record lock. Java's FileChannel.lock uses record
 // locks, so the second one excludes an Apache Kafka broker.
-func lock(name string) (io.Closer, error) {
+func (osFS) Lock(name string) (io.Closer, error) {
 	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o644)
 	if err != nil {
 		return nil, err
 	}
-	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		f.Close()
-		if errors.Is(err, syscall.EWOULDBLOCK) {
-			err = ErrLocked
-		}
-		return nil, &fs.PathError{Op: "lock", Path: name, Err: err}
+	if err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err == nil {
+		err = lockRecord(f)
+	} else if errors.Is(err, syscall.EWOULDBLOCK) {
+		err = ErrLocked
 	}
-	if err := lockRecord(f); err != nil {
+	if err != nil {
 		f.Close()
 		return nil, &fs.PathError{Op: "lock", Path: name, Err: err}
 	}
 	return f, nil
 }
 
-func usage(name string) (total, usable int64, err error) {
+func (osFS) Usage(name string) (total, usable int64, err error) {
 	var st syscall.Statfs_t
 	if err := syscall.Statfs(name, &st); err != nil {
 		return 0, 0, fmt.Errorf("statfs %s: %w", name, err)

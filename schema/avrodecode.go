@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -31,11 +32,7 @@ type avroDecoder struct {
 	trial  avroEncoder // determines which union branch accepts a value
 }
 
-func (d *avroDecoder) fail(err error) {
-	if d.err == nil {
-		d.err = err
-	}
-}
+func (d *avroDecoder) fail(err error) { d.err = cmp.Or(d.err, err) }
 
 func (d *avroDecoder) take(n int64) (taken []byte) {
 	if n < 0 || n > int64(len(d.data)) {

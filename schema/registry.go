@@ -32,7 +32,7 @@ var (
 // registry is a client of Confluent's schema registry.
 type registry struct {
 	base     string
-	user     *url.Userinfo
+	userInfo string // user:password
 	client   http.Client
 	mu       sync.Mutex
 	cache    map[schemaID]cached
@@ -64,11 +64,7 @@ func newRegistry(address, userInfo string) (*registry, error) {
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 		return nil, errors.New("the registry's address must start with http:// or https://")
 	}
-	r := &registry{cache: map[schemaID]cached{}}
-	if userInfo != "" {
-		user, password, _ := strings.Cut(userInfo, ":")
-		r.user = url.UserPassword(user, password)
-	}
+	r := &registry{userInfo: userInfo, cache: map[schemaID]cached{}}
 	r.base = u.Scheme + "://" + u.Host + strings.TrimRight(u.EscapedPath(), "/")
 	r.client.Transport = &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
 	r.client.CheckRedirect = func(*http.Request, []*http.Request) error {
@@ -177,9 +173,9 @@ func (r *registry) get(ctx context.Context, path string) (entry registryEntry, e
 		return entry, err
 	}
 	req.Header.Set("Accept", "application/vnd.schemaregistry.v1+json, application/json")
-	if r.user != nil {
-		password, _ := r.user.Password()
-		req.SetBasicAuth(r.user.Username(), password)
+	if r.userInfo != "" {
+		user, password, _ := strings.Cut(r.userInfo, ":")
+		req.SetBasicAuth(user, password)
 	}
 	resp, err := r.client.Do(req)
 	if err == nil {

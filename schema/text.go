@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 	"unicode"
@@ -21,16 +22,7 @@ func isControl(r rune) bool {
 	return unicode.IsControl(r) && r != '\t' && r != '\n' && r != '\r'
 }
 
-func isText(data []byte) bool {
-	for len(data) > 0 {
-		r, n := utf8.DecodeRune(data)
-		if r == utf8.RuneError && n == 1 || isControl(r) {
-			return false
-		}
-		data = data[n:]
-	}
-	return true
-}
+func isText(data []byte) bool { return utf8.Valid(data) && !bytes.ContainsFunc(data, isControl) }
 
 // printable returns at most limit bytes of text. It escapes invalid bytes, and the characters that
 // are invisible or reorder the text around them.

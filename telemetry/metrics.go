@@ -150,13 +150,6 @@ func (r *Receiver) newSeriesLocked(
 	}
 }
 
-func (r *Receiver) dropLocked(s *series) {
-	r.series--
-	if s.family.series--; s.family.series == 0 {
-		delete(r.families, s.family.name)
-	}
-}
-
 // metricName converts a client's metric name to its exported name.
 func metricName(name string) string {
 	return "kafka_client_" + prometheusName(strings.TrimPrefix(name, "org.apache.kafka."))

@@ -163,16 +163,13 @@ func (r *Receiver) clientLocked(
 // subscribeLocked merges the subscriptions that match c.
 func (r *Receiver) subscribeLocked(c *client) {
 	c.version, c.interval = r.version, maxInterval
-	all := false
 	for _, s := range r.subscriptions {
-		if !s.match.Selects(c.properties) {
-			continue
+		if s.match.Selects(c.properties) {
+			c.prefixes = append(c.prefixes, s.metrics...)
+			c.interval = min(c.interval, s.interval)
 		}
-		all = all || slices.Contains(s.metrics, "*")
-		c.prefixes = append(c.prefixes, s.metrics...)
-		c.interval = min(c.interval, s.interval)
 	}
-	if all {
+	if slices.Contains(c.prefixes, "*") {
 		c.prefixes = []string{"*"}
 	}
 	c.prefixes = javaSet(c.prefixes)
@@ -205,10 +202,13 @@ func (r *Receiver) evictLocked() {
 
 func (r *Receiver) removeLocked(c *client) {
 	delete(r.clients, c.id)
-	for key, s := range c.series {
-		r.dropLocked(s)
-		delete(c.series, key)
+	r.series -= len(c.series)
+	for _, s := range c.series {
+		if s.family.series--; s.family.series == 0 {
+			delete(r.families, s.family.name)
+		}
 	}
+	clear(c.series)
 }
 
 // Subscribe returns the subscription of a client instance. A request within one push interval of

@@ -103,6 +103,6 @@ func (o options) loadSome(
 	if err := cl.ProduceSync(ctx, records...).FirstErr(); err != nil {
 		return 0, nil, err
 	}
-	cl.PurgeTopicsFromProducing("") // see "Faults of clients" in docs/compatibility.md
+	cl.PurgeTopicsFromProducing("") // see "Known client bugs" in docs/compatibility.md
 	return chunks, files, cl.EndTransaction(ctx, kgo.TryCommit)
 }

@@ -59,7 +59,7 @@ func callsTime(e ast.Expr, name string) bool {
 	return ok && types.ExprString(call.Fun) == "time."+name
 }
 
-// See "Faults of clients" in docs/compatibility.md. Tests use brokertest.ExactCommits.
+// See "Known client bugs" in docs/compatibility.md. Tests use brokertest.ExactCommits.
 func TestCommitsWaitForTheMetadataUpdate(t *testing.T) {
 	fset, files := tree(t)
 	exact := map[string]bool{}

@@ -41,7 +41,7 @@ func attempt(ctx context.Context, broker, order string, charge func()) error {
 	if err != nil {
 		return errors.Join(errAborted, err) // by the next client with this id, or by the timeout
 	}
-	client.PurgeTopicsFromProducing("") // see "Faults of clients" in docs/compatibility.md
+	client.PurgeTopicsFromProducing("") // see "Known client bugs" in docs/compatibility.md
 	// After an error here the transaction may have committed, so another attempt could repeat it.
 	return client.EndTransaction(ctx, kgo.TryCommit)
 }

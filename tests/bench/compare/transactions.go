@@ -82,7 +82,7 @@ func (l txnLoad) transact(ctx context.Context, cl *kgo.Client, i int) error {
 	if err := cl.ProduceSync(ctx, records...).FirstErr(); err != nil {
 		return err
 	}
-	cl.PurgeTopicsFromProducing("") // see "Faults of clients" in docs/compatibility.md
+	cl.PurgeTopicsFromProducing("") // see "Known client bugs" in docs/compatibility.md
 	return cl.EndTransaction(ctx, kgo.TryCommit)
 }
 

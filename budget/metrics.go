@@ -30,7 +30,7 @@ func newMetrics(k *Keeper) *metrics {
 	m.refused = counter("refused_batches_total", "Batches refused for lack of space.")
 	m.throttled = counter("throttle_seconds_total", "Time by which producers were slowed.")
 	m.paused = counter("paused_fetches_total",
-		"Fetched records that a follower did not append for lack of space, in responses.")
+		"Fetched partition responses that a follower did not append for lack of space.")
 	return m
 }
 

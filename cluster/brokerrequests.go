@@ -69,8 +69,8 @@ func parseRegistration(req *kmsg.BrokerRegistrationRequest) (Registration, error
 	return r, nil
 }
 
-// checkRegistration rejects a broker that is not a voter of this cluster, whose id another
-// running process has, or that fails checkCapabilities.
+// checkRegistration rejects a broker that is not a voter of this cluster, uses the id of another
+// running process, or fails checkCapabilities.
 func (c *Controller) checkRegistration(im *Image, req *kmsg.BrokerRegistrationRequest) error {
 	running := c.member.Peer(req.BrokerID).Incarnation
 	switch {

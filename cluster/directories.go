@@ -11,13 +11,13 @@ import (
 // to the directory with the fewest replicas and stays there. While that directory is unusable the
 // replica is offline, and a partition without another replica has no leader.
 
-// The ids of directories that no broker has. A replica in one of them is offline.
+// Reserved directory ids. A replica in one of them is offline.
 var (
 	// LostDirectory is Kafka's id for a replica that has failed.
 	LostDirectory = [16]byte{15: 1}
 	// DiscardedDirectory makes the broker replace its replica with a new copy. The replica stops
-	// being eligible to lead, so the assignment is ignored unless two others are in sync, or one if
-	// the replica is in LostDirectory.
+	// being eligible to lead, so the assignment is ignored unless two other replicas are in sync.
+	// For a replica in LostDirectory, one is enough.
 	DiscardedDirectory = [16]byte{15: 3}
 )
 

@@ -17,7 +17,7 @@ type Feature struct {
 // Names of features.
 const (
 	GroupVersion   = "group.version"   // 1: consumer groups (KIP-848)
-	ShareVersion   = "share.version"   // 1: share groups (KIP-932); 2: dead letters (KIP-1191)
+	ShareVersion   = "share.version"   // 1: share groups (KIP-932); 2: their DLQs (KIP-1191)
 	StreamsVersion = "streams.version" // 1: streams groups (KIP-1071)
 
 	// ELRVersion is always at level 1: eligible leader replicas (KIP-966). It is not stored, so it

@@ -10,9 +10,8 @@ import (
 
 const maxConnections = 512
 
-// connections bounds the open connections. Above the limit, it closes the oldest waiting or the
-// oldest active one, from the larger list. So peers that never send or never read cannot lock out
-// probes.
+// connections bounds the open connections. Above the limit, it closes the oldest connection of the
+// longer list, waiting or active. So peers that never send or never read cannot lock out probes.
 type connections struct {
 	limit int
 

@@ -11,21 +11,21 @@ import (
 )
 
 const (
-	// A large disk is not short of space while it has this much.
+	// A disk with this much free space passes the check, whatever its size.
 	ampleBytes = 100 << 30
 
 	slowSync, stuckSync = 50 * time.Millisecond, time.Second
 	someSkew, grossSkew = time.Second, 5 * time.Minute
 
-	// filesPerPartition keeps a busy partition's files open. Segments do not count, because the
-	// logs close the files of older ones to stay within half of the limit.
+	// filesPerPartition is the open file limit needed per busy partition. Older segments add
+	// nothing, because logs close their files to stay within half of the limit.
 	filesPerPartition = 12
 
 	minCacheBytes = 128 << 20
 	maxSwapBytes  = 16 << 20
 )
 
-// below reports whether part is less than the given percentage of a whole that is known.
+// below reports whether part is less than percent of whole. A whole of 0 or less is unknown.
 func below(part, whole, percent int64) bool {
 	return whole > 0 && float64(part) < float64(whole)*float64(percent)/100
 }
@@ -166,7 +166,7 @@ func judgeCPU(v reporter, n Node) {
 	}
 	evidence := fmt.Sprintf("Its quota of %.3g CPUs ran out in %d of %s.", n.CPUQuota,
 		n.Throttled, prose.Count(n.Periods, "period"))
-	if n.Periods < 100 || below(n.Throttled, n.Periods, 10) { // a start alone may be throttled
+	if n.Periods < 100 || below(n.Throttled, n.Periods, 10) { // ignore throttling at startup
 		v.ok(evidence)
 		return
 	}

@@ -28,7 +28,7 @@ const DefaultPatience = time.Minute
 
 // Options adjusts the checks, and the commands in fixes.
 type Options struct {
-	// Patience is the timeout for which a record may wait for its consumer. A transaction or a
+	// Patience is how long a record may wait for its consumer. A transaction or a
 	// rebalance gets a quarter of it, because the broker ends those by itself. The default is
 	// DefaultPatience.
 	Patience time.Duration

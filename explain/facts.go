@@ -17,27 +17,27 @@ const (
 	fromClients     source = iota // the nodes' reports of their clients
 	fromCoordinator               // the report of the subject's coordinator
 	fromTopics                    // the metadata and offsets of all its topics
-	fromSettings                  // those of its topics
+	fromSettings                  // the settings of its topics
 	fromTransactions
 	fromQuotas
 	fromQueues
 	fromDisks
 )
 
-// facts is all that the checks see. It is immutable once gathered.
+// facts is the input of all checks. It is immutable once gathered.
 type facts struct {
 	Options
 	subject Subject
 	name    string
 	exists  bool
 	missing map[source]string // why a source is missing
-	now     time.Time         // of the nodes, for the times of clients
+	now     time.Time         // on the nodes' clock, like the times in client reports
 
 	nodes       []survey.Node
 	unreachable []survey.Silence // nodes that are up, but not at their advertised address
-	others      []string         // of the subject's kind, if it does not exist
-	suggestion  string           // the nearest of them, or ""
-	topicNames  []string         // all, if a topic is missing or empty
+	others      []string         // other names of the subject's kind, if it does not exist
+	suggestion  string           // the most similar of others, or ""
+	topicNames  []string         // all topics; set only if one is missing or empty
 
 	group   survey.Group
 	history report.Group
@@ -68,7 +68,7 @@ type partitionFacts struct {
 
 	leader        int32
 	replicas, isr []int32
-	// firstRecent is the offset of the first record whose timestamp is within the timeout, or End.
+	// firstRecent is the offset of the first record whose timestamp is within Patience, or End.
 	firstRecent int64
 	moved       time.Time // when the committed offset last changed, on the coordinator's clock
 	queue       protocol.QueueCounts
@@ -86,7 +86,7 @@ func (f *facts) has(s source) bool { return f.missing[s] == "" }
 // hold is how long a transaction or a rebalance may take.
 func (f *facts) hold() time.Duration { return f.Patience / 4 }
 
-// recent is how long the problem of a client counts.
+// recent is the age up to which a client's problem is reported.
 func (f *facts) recent() time.Duration { return max(5*time.Minute, f.Patience) }
 
 // ago returns the age of a time in a client's report.
@@ -113,8 +113,8 @@ func (f *facts) settledFor() time.Duration {
 	return f.since(last)
 }
 
-// advancing reports whether an offset of the group has moved within the timeout. One at the log
-// start has been set, not reached.
+// advancing reports whether an offset of the group has moved within Patience. An offset at the log
+// start does not count, because it results from a reset and not from consuming.
 func (f *facts) advancing() bool {
 	return slices.ContainsFunc(f.partitions, func(p partitionFacts) bool {
 		return p.Offset > p.Start && !p.moved.IsZero() && f.since(p.moved) < f.Patience
@@ -123,7 +123,7 @@ func (f *facts) advancing() bool {
 
 func (f *facts) caughtUp() bool { return f.group.Lag.Records == 0 }
 
-// working reports whether any client does the subject's work.
+// working reports whether a client is using the group, topic or transactional id.
 func (f *facts) working() bool {
 	switch f.subject {
 	case Group:
@@ -184,8 +184,8 @@ func (f *facts) position(p survey.TopicPartition) (last report.PartitionUse, by 
 	return last, by
 }
 
-// overdue returns how many records wait for the group in p, if one of them has waited beyond the
-// timeout while the offset did not move. Otherwise it returns 0.
+// overdue returns how many records wait for the group in p, if one of them has waited longer than
+// Patience while the offset did not move. Otherwise it returns 0.
 func (f *facts) overdue(p *partitionFacts) int64 {
 	waiting, end := p.Lag.Records, p.End
 	if _, uncommitted := f.isolation(p.Topic); !uncommitted {

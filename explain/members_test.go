@@ -28,14 +28,14 @@ type consumer struct {
 	isolation int8
 }
 
-func (s *stage) consumer(kind survey.GroupType, id string) *consumer {
+func (s *scenario) consumer(kind survey.GroupType, id string) *consumer {
 	return &consumer{
 		client: s.connect(id), kind: kind, topics: []string{orders.Topic}, maxBytes: 1 << 20,
 	}
 }
 
 // member returns a consumer that has joined as the only member, and has its assignment.
-func (s *stage) member(kind survey.GroupType, id string) *consumer {
+func (s *scenario) member(kind survey.GroupType, id string) *consumer {
 	c := s.consumer(kind, id)
 	c.start()
 	return c

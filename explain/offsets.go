@@ -164,7 +164,7 @@ func sharedClientID(f *facts) []Finding {
 	return withEvidence(x)
 }
 
-// busyMembers returns the members whose offset in some partition has moved within the timeout.
+// busyMembers returns the members whose offset in some partition has moved within Patience.
 func (f *facts) busyMembers() map[string]bool {
 	busy := map[string]bool{}
 	for _, p := range f.partitions {

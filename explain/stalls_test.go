@@ -21,12 +21,12 @@ const (
 
 type scene struct {
 	name, settings string
-	play           func(s *stage)
+	body           func(s *scenario)
 }
 
 func perform(t *testing.T, scenes []scene) {
 	for _, sc := range scenes {
-		t.Run(sc.name, func(t *testing.T) { onStage(t, strings.Fields(sc.settings), sc.play) })
+		t.Run(sc.name, func(t *testing.T) { runScenario(t, strings.Fields(sc.settings), sc.body) })
 	}
 }
 
@@ -34,7 +34,7 @@ var groupTypes = []survey.GroupType{classic, modern, survey.ShareGroup, survey.S
 
 func TestHealthyGroupsAreCalledHealthy(t *testing.T) {
 	for _, kind := range groupTypes {
-		perform(t, []scene{{string(kind), "", func(s *stage) {
+		perform(t, []scene{{string(kind), "", func(s *scenario) {
 			c := s.member(kind, "app")
 			s.pass(3*time.Minute, c.poll)
 			s.expect(Group, "g", Healthy, "nobody-produces", "orders has never had a record")
@@ -50,7 +50,7 @@ func TestHealthyGroupsAreCalledHealthy(t *testing.T) {
 			s.healthy(Topic, "orders", "1 partition")
 		}}})
 	}
-	perform(t, []scene{{"after a marker", "", func(s *stage) {
+	perform(t, []scene{{"after a marker", "", func(s *scenario) {
 		c, w := s.member(classic, "app"), surveytest.NewWriter(s, s.connect("shop"), "tx")
 		w.Write(orders, 1)
 		s.must(w.Commit())
@@ -60,7 +60,7 @@ func TestHealthyGroupsAreCalledHealthy(t *testing.T) {
 		s.healthy(Transaction, "tx", "Ongoing")
 		s.must(w.Commit())
 		s.healthy(Group, "g", "1 record behind")
-	}}, {"one partition at a time", "", func(s *stage) {
+	}}, {"one partition at a time", "", func(s *scenario) {
 		s.addPartition()
 		s.write(200)
 		c := s.member(modern, "app")
@@ -68,7 +68,7 @@ func TestHealthyGroupsAreCalledHealthy(t *testing.T) {
 		s.healthy(Group, "g", "advancing")
 		s.pass(4*time.Minute, c.work)
 		s.expect(Group, "g", Warning, "not-fetching", "orders-1 has no committed offset")
-	}}, {"without joining", "", func(s *stage) {
+	}}, {"without joining", "", func(s *scenario) {
 		s.write(100)
 		c := s.consumer(classic, "app")
 		c.epoch = -1
@@ -79,7 +79,7 @@ func TestHealthyGroupsAreCalledHealthy(t *testing.T) {
 
 func TestMembershipStalls(t *testing.T) { perform(t, membershipScenes) }
 
-var membershipScenes = []scene{{"no member", "", func(s *stage) {
+var membershipScenes = []scene{{"no member", "", func(s *scenario) {
 	s.write(5)
 	c := s.member(classic, "app")
 	c.work()
@@ -87,13 +87,13 @@ var membershipScenes = []scene{{"no member", "", func(s *stage) {
 	s.stalled("no-member", `"app" at 10.0.0.7 left: "closing"`, "4 records waiting")
 	c.start()
 	s.healthy(Group, "g", "1 member")
-}}, {"only reset", "", func(s *stage) {
+}}, {"only reset", "", func(s *scenario) {
 	s.write(5)
 	tool := s.consumer(classic, "tool")
 	tool.epoch = -1
 	tool.commit()
 	s.stalled("no-member", "5 records waiting")
-}}, {"not rejoined", "", func(s *stage) {
+}}, {"not rejoined", "", func(s *scenario) {
 	a, b := s.member(classic, "busy"), s.consumer(classic, "new")
 	joined := b.joinLater()
 	s.pass(6*time.Second, a.beat)
@@ -104,14 +104,14 @@ var membershipScenes = []scene{{"no member", "", func(s *stage) {
 	joined()
 	b.sync()
 	s.healthy(Group, "g", "Stable")
-}}, {"leader does not sync", "", func(s *stage) {
+}}, {"leader does not sync", "", func(s *scenario) {
 	c := s.consumer(classic, "leader")
 	c.join()
 	s.pass(30*time.Second, c.beat)
 	s.stalled("leader-not-synced", `client "leader"`, "for 30 s")
 	c.sync()
 	s.healthy(Group, "g", "Stable")
-}}, {"does not revoke", "", func(s *stage) {
+}}, {"does not revoke", "", func(s *scenario) {
 	surveytest.NewTopics(s, s.admin, 2, "wide")
 	a, b := s.consumer(modern, "greedy"), s.consumer(modern, "new")
 	a.topics, b.topics = []string{"wide"}, []string{"wide"}
@@ -120,7 +120,7 @@ var membershipScenes = []scene{{"no member", "", func(s *stage) {
 	b.start()
 	s.pass(30*time.Second, a.beat, b.beat)
 	s.stalled("not-revoked", `Member "greedy"`)
-}}, {"static member is away", "", func(s *stage) {
+}}, {"static member is away", "", func(s *scenario) {
 	c := s.consumer(modern, "app")
 	c.instance = new("pod-1")
 	c.start()
@@ -128,11 +128,11 @@ var membershipScenes = []scene{{"no member", "", func(s *stage) {
 	c.beat()
 	s.pass(20 * time.Second)
 	s.stalled("static-member-away", "for 20 s")
-}}, {"member has crashed", "", func(s *stage) {
+}}, {"member has crashed", "", func(s *scenario) {
 	s.member(survey.ShareGroup, "app").close()
 	s.pass(30 * time.Second)
 	s.stalled("silent-member", "last heard 30 s ago", "ends in 15 s")
-}}, {"polls too late", "", func(s *stage) {
+}}, {"polls too late", "", func(s *scenario) {
 	s.write(5)
 	c := s.member(classic, "slow")
 	for range 3 {
@@ -141,14 +141,14 @@ var membershipScenes = []scene{{"no member", "", func(s *stage) {
 		c.start()
 	}
 	s.stalled("endless-rebalances", "did not poll in time", "max.poll.interval.ms")
-}}, {"crashes again and again", "", func(s *stage) {
+}}, {"crashes again and again", "", func(s *scenario) {
 	s.write(5)
 	for range 3 {
 		s.member(modern, "app").close()
 		s.pass(time.Minute)
 	}
 	s.stalled("endless-rebalances", "its heartbeats stopped")
-}}, {"no common assignor", "", func(s *stage) {
+}}, {"no common assignor", "", func(s *scenario) {
 	s.member(classic, "old")
 	c := s.consumer(classic, "new")
 	req := c.joinRequest()
@@ -156,17 +156,17 @@ var membershipScenes = []scene{{"no member", "", func(s *stage) {
 	c.send(req)
 	s.expect(Group, "g", Warning, "join-refused", "INCONSISTENT_GROUP_PROTOCOL",
 		"assignment.strategy")
-}}, {"more members than partitions", "", func(s *stage) {
+}}, {"more members than partitions", "", func(s *scenario) {
 	a, b := s.member(modern, "a"), s.member(modern, "b")
 	s.pass(30*time.Second, a.beat, b.beat)
 	s.expect(Group, "g", Warning, "more-members-than-partitions", "2 members for 1 partition",
 		`"b"`, "--partitions 2")
-}}, {"partition without owner", "", func(s *stage) {
+}}, {"partition without owner", "", func(s *scenario) {
 	c := s.member(classic, "app")
 	s.addPartition()
 	s.pass(2*time.Minute, c.poll)
 	s.stalled("unowned-partition", "orders-1 has no owner")
-}}, {"streams group is not ready", "", func(s *stage) {
+}}, {"streams group is not ready", "", func(s *scenario) {
 	surveytest.NewTopics(s, s.admin, 2, "wide")
 	c := s.consumer(survey.StreamsGroup, "app")
 	c.topics = []string{"orders", "wide"}
@@ -176,7 +176,7 @@ var membershipScenes = []scene{{"no member", "", func(s *stage) {
 
 func TestMisspeltTopicIsSuggested(t *testing.T) {
 	for _, kind := range groupTypes {
-		perform(t, []scene{{string(kind), "", func(s *stage) {
+		perform(t, []scene{{string(kind), "", func(s *scenario) {
 			c := s.consumer(kind, "app")
 			c.topics = []string{"ordres"}
 			c.start()
@@ -188,7 +188,7 @@ func TestMisspeltTopicIsSuggested(t *testing.T) {
 
 func TestStuckMemberIsNamed(t *testing.T) {
 	for _, kind := range groupTypes {
-		perform(t, []scene{{string(kind), "", func(s *stage) {
+		perform(t, []scene{{string(kind), "", func(s *scenario) {
 			c := s.member(kind, "app")
 			c.poll()
 			for range 50 {
@@ -207,7 +207,7 @@ func TestStuckMemberIsNamed(t *testing.T) {
 
 func TestOffsetStalls(t *testing.T) { perform(t, offsetScenes) }
 
-var offsetScenes = []scene{{"started at the end", "", func(s *stage) {
+var offsetScenes = []scene{{"started at the end", "", func(s *scenario) {
 	s.write(10)
 	c := s.member(classic, "app")
 	c.send(&kmsg.ListOffsetsRequest{Version: 1, ReplicaID: -1,
@@ -220,7 +220,7 @@ var offsetScenes = []scene{{"started at the end", "", func(s *stage) {
 	s.write(1)
 	c.fetch()
 	s.healthy(Group, "g", "1 member")
-}}, {"one client id for two groups", "", func(s *stage) {
+}}, {"one client id for two groups", "", func(s *scenario) {
 	s.write(10)
 	c, other := s.member(classic, "rdkafka"), s.consumer(classic, "rdkafka")
 	other.send(&kmsg.HeartbeatRequest{Group: "other"})
@@ -230,25 +230,25 @@ var offsetScenes = []scene{{"started at the end", "", func(s *stage) {
 	s.expect(Group, "g", Warning, "shared-client-id", "is used by 2 groups")
 	c.commit()
 	s.healthy(Group, "g", "1 member")
-}}, {"waits for its topic", "", func(s *stage) {
+}}, {"waits for its topic", "", func(s *scenario) {
 	c := s.connect("app")
 	c.send(&kmsg.FindCoordinatorRequest{CoordinatorKey: "g"})
 	c.send(&kmsg.MetadataRequest{
 		Version: 4, Topics: []kmsg.MetadataRequestTopic{{Topic: new("odres")}},
 	})
 	s.stalled("missing-topic", `asked for the topic "odres"`, "--create --topic odres")
-}}, {"no offset and no policy", "", func(s *stage) {
+}}, {"no offset and no policy", "", func(s *scenario) {
 	c := s.member(classic, "app")
 	c.send(&kmsg.OffsetFetchRequest{Version: 7, Group: "g"})
 	s.pass(20*time.Second, c.beat)
 	s.stalled("no-offset", "auto.offset.reset=none", "--to earliest --topic orders")
-}}, {"expired", "offsets.retention.minutes=60", func(s *stage) {
+}}, {"expired", "offsets.retention.minutes=60", func(s *scenario) {
 	s.write(10)
 	surveytest.Commit(s, s.admin, "g", orders, 7)
 	s.pass(75 * time.Minute)
 	s.stalled("offsets-expired", "Offset 7 of orders-0 expired",
 		"--to 7 --topic orders --partition 0")
-}}, {"below the start", "", func(s *stage) {
+}}, {"below the start", "", func(s *scenario) {
 	s.write(10)
 	c := s.member(classic, "app")
 	c.work()
@@ -260,23 +260,23 @@ var offsetScenes = []scene{{"started at the end", "", func(s *stage) {
 	c.offset = 6
 	c.work()
 	s.healthy(Group, "g", "3 records behind")
-}}, {"beyond the end", "", func(s *stage) {
+}}, {"beyond the end", "", func(s *scenario) {
 	surveytest.Commit(s, s.admin, "g", orders, 70)
 	s.stalled("offset-beyond-end", "is 70, but the log ends at 0")
-}}, {"never commits", "", func(s *stage) {
+}}, {"never commits", "", func(s *scenario) {
 	s.write(500)
 	c := s.member(modern, "app")
 	s.pass(6*time.Minute, func() { c.offset++; c.beat(); c.fetch() })
 	s.stalled("not-committing", "no committed offset", "has read up to offset 120")
 	c.commit()
 	s.healthy(Group, "g", "advancing")
-}}, {"fails on one record", "", func(s *stage) {
+}}, {"fails on one record", "", func(s *scenario) {
 	s.write(5)
 	c := s.member(classic, "app")
 	c.offset = 3
 	s.pass(2*time.Minute, c.poll)
 	s.stalled("same-record", "fetched offset 3 40 times in a row", "--to 4")
-}}, {"too large for the consumer", "", func(s *stage) {
+}}, {"too large for the consumer", "", func(s *scenario) {
 	s.connect("shop").produce(5000)
 	c := s.member(classic, "app")
 	c.maxBytes = 1024
@@ -284,7 +284,7 @@ var offsetScenes = []scene{{"started at the end", "", func(s *stage) {
 	s.stalled("too-large-to-read", "asks for 1024", "max.partition.fetch.bytes")
 	c.work()
 	s.healthy(Group, "g", "no lag")
-}}, {"share locks", "group.share.partition.max.record.locks=100", func(s *stage) {
+}}, {"share locks", "group.share.partition.max.record.locks=100", func(s *scenario) {
 	c := s.member(survey.ShareGroup, "hoarder")
 	c.poll()
 	s.write(100)
@@ -299,7 +299,7 @@ var offsetScenes = []scene{{"started at the end", "", func(s *stage) {
 
 func TestTransactionStalls(t *testing.T) { perform(t, transactionScenes) }
 
-var transactionScenes = []scene{{"open", "", func(s *stage) {
+var transactionScenes = []scene{{"open", "", func(s *scenario) {
 	c, w := s.member(classic, "app"), surveytest.NewWriter(s, s.connect("shop"), "tx")
 	w.Write(orders, 3)
 	s.pass(30*time.Second, c.poll)
@@ -315,13 +315,13 @@ var transactionScenes = []scene{{"open", "", func(s *stage) {
 	s.must(w.Commit())
 	s.healthy(Group, "g", "3 records")
 	s.healthy(Transaction, "tx", "CompleteCommit")
-}}, {"hanging", "transaction.partition.verification.enable=false", func(s *stage) {
+}}, {"hanging", "transaction.partition.verification.enable=false", func(s *scenario) {
 	c := s.member(modern, "app")
 	c.isolation = 1
 	surveytest.NewWriter(s, s.admin, "tx").Hanging().Write(orders, 3)
 	s.pass(2*time.Minute, c.poll)
 	s.stalled("hanging-transaction", "abort --topic orders --partition 0 --offset 0")
-}}, {"pending offsets", "", func(s *stage) {
+}}, {"pending offsets", "", func(s *scenario) {
 	s.member(classic, "app").leave("")
 	surveytest.NewWriter(s, s.admin, "tx")
 	txn, err := survey.DescribeTransaction(s.Context(), s.admin, "tx")
@@ -337,7 +337,7 @@ var transactionScenes = []scene{{"open", "", func(s *stage) {
 	})
 	s.pass(time.Minute)
 	s.stalled("pending-offsets", "orders-0 have been pending for 60 s", `"processor"`, "abort tx")
-}}, {"timed out", "", func(s *stage) {
+}}, {"timed out", "", func(s *scenario) {
 	w := surveytest.NewWriter(s, s.connect("shop"), "tx")
 	w.Write(orders, 1)
 	s.pass(16 * time.Minute)
@@ -348,7 +348,7 @@ var transactionScenes = []scene{{"open", "", func(s *stage) {
 	surveytest.NewWriter(s, s.connect("shop"), "tx")
 	s.pass(6 * time.Minute)
 	s.healthy(Transaction, "tx", "Empty")
-}}, {"fenced", "", func(s *stage) {
+}}, {"fenced", "", func(s *scenario) {
 	w := surveytest.NewWriter(s, s.connect("first"), "tx")
 	w.Write(orders, 1)
 	surveytest.NewWriter(s, s.connect("second"), "tx")
@@ -362,7 +362,7 @@ var transactionScenes = []scene{{"open", "", func(s *stage) {
 
 func TestClientStalls(t *testing.T) { perform(t, clientScenes) }
 
-var clientScenes = []scene{{"ACLs of a consumer", withACLs, func(s *stage) {
+var clientScenes = []scene{{"ACLs of a consumer", withACLs, func(s *scenario) {
 	c := s.consumer(classic, "app")
 	c.join()
 	s.stalled("denied", `User:ANONYMOUS may not read the group "g"`, "--operation READ --group g")
@@ -374,7 +374,7 @@ var clientScenes = []scene{{"ACLs of a consumer", withACLs, func(s *stage) {
 	s.allow(anonymous, kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "orders")
 	s.pass(time.Second, c.poll)
 	s.healthy(Group, "g", "1 member")
-}}, {"ACLs of a producer", withACLs, func(s *stage) {
+}}, {"ACLs of a producer", withACLs, func(s *scenario) {
 	c := s.connect("shop")
 	c.produce(1)
 	s.expect(Topic, "orders", Standstill, "denied", "--operation WRITE --topic orders")
@@ -385,16 +385,16 @@ var clientScenes = []scene{{"ACLs of a consumer", withACLs, func(s *stage) {
 	s.healthy(Topic, "orders", "")
 }}, {"login", "listeners=SASL_PLAINTEXT://10.0.0.1:9092 sasl.enabled.mechanisms=SCRAM-SHA-256 " +
 	"inter.broker.listener.name=SASL_PLAINTEXT sasl.mechanism.inter.broker.protocol=SCRAM-SHA-256",
-	func(s *stage) {
+	func(s *scenario) {
 		s.connect("app").send(&kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "PLAIN"})
 		s.pass(time.Second)
 		s.stalled("login", "at 10.0.0.7", "PLAIN")
 	},
-}, {"advertised address", "advertised.listeners=PLAINTEXT://localhost:9092", func(s *stage) {
+}, {"advertised address", "advertised.listeners=PLAINTEXT://localhost:9092", func(s *scenario) {
 	c := s.connect("app")
 	s.pass(20*time.Second, func() { c.send(&kmsg.MetadataRequest{Version: 9}) })
 	s.stalled("advertised-address", "connected to 10.0.0.1:9092 and was told to use localhost:9092")
-}}, {"quota", "", func(s *stage) {
+}}, {"quota", "", func(s *scenario) {
 	s.connect("shop").produce(500_000)
 	op := kmsg.AlterClientQuotasRequestEntryOp{Key: "consumer_byte_rate", Value: 1000}
 	req := &kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{{
@@ -408,7 +408,7 @@ var clientScenes = []scene{{"ACLs of a consumer", withACLs, func(s *stage) {
 	req.Entries[0].Ops[0].Remove = true
 	s.do(req)
 	s.healthy(Group, "g", "1 member")
-}}, {"too large for the topic", "", func(s *stage) {
+}}, {"too large for the topic", "", func(s *scenario) {
 	c := s.member(classic, "app")
 	s.set(kmsg.ConfigResourceTypeTopic, "orders", "max.message.bytes", "1000")
 	s.connect("shop").produce(2000)
@@ -416,7 +416,7 @@ var clientScenes = []scene{{"ACLs of a consumer", withACLs, func(s *stage) {
 		"max.message.bytes=1048576")
 	s.pass(3*time.Second, c.beat)
 	s.stalled("too-large-to-write", `Client "shop"`)
-}}, {"disk budget", "", func(s *stage) {
+}}, {"disk budget", "", func(s *scenario) {
 	c := s.connect("shop")
 	s.set(kmsg.ConfigResourceTypeTopic, "orders", "retention.ms", "-1")
 	for range 20 {
@@ -429,14 +429,14 @@ var clientScenes = []scene{{"ACLs of a consumer", withACLs, func(s *stage) {
 	s.set(kmsg.ConfigResourceTypeBroker, "", "log.disk.budget", "1GB")
 	s.pass(10*time.Second, func() { c.produce(1000) })
 	s.healthy(Topic, "orders", "")
-}}, {"invalid records", "", func(s *stage) {
+}}, {"invalid records", "", func(s *scenario) {
 	s.set(kmsg.ConfigResourceTypeTopic, "orders", "cleanup.policy", "compact")
 	s.connect("shop").produce(1)
 	s.expect(Topic, "orders", Standstill, "errors", "INVALID_RECORD")
 }}}
 
 func TestMissingRightsAreNamed(t *testing.T) {
-	onStage(t, []string{withACLs}, func(s *stage) {
+	runScenario(t, []string{withACLs}, func(s *scenario) {
 		s.write(3)
 		surveytest.Commit(s, s.admin, "g", orders, 1)
 		ops := s.admin.Servers[0].As("User:ops", netip.MustParseAddr("10.0.0.8"))

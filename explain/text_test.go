@@ -22,7 +22,7 @@ func TestACommandHasExactlyItsNamesOrIsLeftOut(t *testing.T) {
 
 func TestNamesStayTextInATerminal(t *testing.T) {
 	const name = "a\x1b[2J\r\u202e"
-	onStage(t, nil, func(s *stage) {
+	runScenario(t, nil, func(s *scenario) {
 		s.write(1)
 		surveytest.Commit(s, s.admin, name, orders, 0)
 		c := s.consumer(classic, name)

@@ -119,7 +119,7 @@ func openTransactions(f *facts) (found []Finding) {
 	return slices.Concat(withEvidence(hanging), found, withEvidence(unknown))
 }
 
-// oldAt reports whether the record at the last stable offset has waited beyond the timeout.
+// oldAt reports whether the record at the last stable offset has waited longer than Patience.
 func (f *facts) oldAt(b survey.BlockedPartition) bool {
 	return slices.ContainsFunc(f.partitions, func(p partitionFacts) bool {
 		return p.TopicPartition == b.TopicPartition && p.firstRecent > b.LastStable

@@ -38,8 +38,8 @@ func (f *Fetch) MaxBytes() int64 {
 	return int64(min(max(burst, 1), math.MaxInt32))
 }
 
-// Charge counts a response of the given size, and mutes the connection for the throttle time that
-// it returns. If send is false, nothing was counted, and the response must be sent empty.
+// Charge counts a response of the given size, and mutes the connection for the returned throttle
+// time. If send is false, nothing was counted, and the response must be sent empty.
 func (f *Fetch) Charge(size int, now time.Time) (throttle time.Duration, send bool) {
 	throttle = f.m.counters[requestTime].chargeBriefly(f.time, now, 0)
 	send = throttle == 0

@@ -55,7 +55,7 @@ func (d *directory) sources() []*source {
 	return r.snapshot()
 }
 
-// shorten returns an earlier deadline for a page that may have waited for the files already.
+// shorten moves deadline up if the caller may already have waited for the current scan.
 func (d *directory) shorten(deadline time.Time) time.Time {
 	const spare = 150 * time.Millisecond
 	if d == nil {
@@ -109,8 +109,8 @@ func (r *dirScan) expired() bool {
 		slices.ContainsFunc(r.snapshot(), func(s *source) bool { return s.retry })
 }
 
-// read compiles each file alone, and then those that use others with them. Two versions of a schema
-// define the same names, so a file is compiled only with the files that it needs.
+// read compiles each file alone, and again with its dependencies if it has any. Two versions of a
+// schema define the same names, so the files cannot all be compiled together.
 func (d *directory) read(ctx context.Context, r *dirScan, names []string) {
 	publish := func(i int, s *source) {
 		r.mu.Lock()

@@ -22,7 +22,7 @@ import (
 	"oncelog/internal/testenv"
 )
 
-// random makes schemas and data. Its few names and values often collide, which is what is hard.
+// random makes schemas and data. Its few names and values often collide, which is the hard case.
 type random struct {
 	*rand.Rand
 	types int
@@ -195,11 +195,11 @@ func TestShownAvroProducesTheSameBytes(t *testing.T) {
 	for seed := range testenv.Size[uint64](200, 1000) {
 		r := &random{Rand: rand.New(rand.NewPCG(seed, 0))}
 		sample := r.avro(3)
-		c, judge := upload(t, new(Library), sample.schema), must(avro.Parse(sample.schema))
+		c, reference := upload(t, new(Library), sample.schema), must(avro.Parse(sample.schema))
 		for range 10 {
 			data := sample.write([]byte{})
 			// The other library cannot represent every time of day.
-			rest, err := judge.Decode(data, new(any))
+			rest, err := reference.Decode(data, new(any))
 			if err != nil && !strings.Contains(err.Error(), "overflow") || len(rest) > 0 {
 				t.Fatalf("seed %d: %x is invalid for %s: %v", seed, data, sample.schema, err)
 			}
@@ -374,7 +374,7 @@ func FuzzJSON(f *testing.F) {
 		if (err == nil) != json.Valid([]byte(text)) {
 			t.Fatal(err)
 		} else if err != nil || strings.Contains(strings.ToLower(text), `\udc`) {
-			return // encoding/json replaces what stands for a byte
+			return // encoding/json replaces the escapes of non-UTF-8 bytes
 		}
 		read := func(text []byte) (v any) {
 			d := json.NewDecoder(bytes.NewReader(text))

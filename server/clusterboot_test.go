@@ -24,7 +24,7 @@ func (l *fullLog) StoreLogs(logs []*raft.Log) error {
 	return l.LogStore.StoreLogs(logs)
 }
 
-// Otherwise a kill would cost the node its place in the ELR, although it has lost nothing.
+// Without the recorded epoch, a kill would remove the node from the ELR although it lost nothing.
 func TestBrokerEpochIsRecordedBeforeTheImageHasIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t)

@@ -30,7 +30,7 @@ func always(f func()) func(context.Context) error {
 // voters for that. On an error it stops everything that it has started.
 // ctx bounds only the startup.
 func (s *Server) Start(ctx context.Context) error {
-	// A step may wait for other nodes, which may refuse this one instead.
+	// A step may wait for other nodes. Stop waiting if they refuse this node.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.failure, cancel)()

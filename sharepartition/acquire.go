@@ -27,8 +27,8 @@ type logBatch struct {
 	pos, end    int  // its bytes in the slice that was read
 }
 
-// holder returns the last batch that starts at or before offset.
-func holder(batches []logBatch, offset int64) logBatch {
+// batchAt returns the last batch that starts at or before offset.
+func batchAt(batches []logBatch, offset int64) logBatch {
 	i := sort.Search(len(batches), func(i int) bool { return batches[i].first > offset })
 	return batches[max(i-1, 0)]
 }
@@ -126,7 +126,7 @@ func (m *machine) chooseAvailable(
 		if d.Exact {
 			last = min(last, s.first+left-1)
 		} else if s.count == 0 {
-			last = min(last, max(s.first, holder(batches, s.first+left-1).last))
+			last = min(last, max(s.first, batchAt(batches, s.first+left-1).last))
 		}
 		if s.count < careful {
 			runs, left = append(runs, run{first: s.first, last: last}), left-(last-s.first+1)

@@ -30,15 +30,15 @@ type span struct {
 }
 
 type condition struct {
-	// batch and size are the first offset and the length of the range that was first acquired
-	// together with this one. chooseAvailable halves that length.
+	// batch and size are the first offset and the length of the range in which these records were
+	// first acquired. chooseAvailable halves that length.
 	batch, size int64
 
 	owner    string    // the member, while acquired
 	deadline time.Time // of the lock, while acquired
 
-	// write, if not 0, numbers the write that holds an acknowledgement of the span. The span stays
-	// acquired until that write succeeds, and then takes the state next.
+	// write, if not 0, is the number of the write that holds an acknowledgement of the span. The
+	// span stays acquired until that write succeeds, and then takes the state next.
 	write int64
 	next  state
 
@@ -162,7 +162,7 @@ func (m *machine) update(runs []run, change func(s *span, kind int8)) {
 	m.spans, m.scratch = slices.Replace(m.spans, from, to, out...), out
 }
 
-// settle moves the start over the records that are done, and joins equal neighbors.
+// settle advances the start past the records that are done, and joins equal neighbors.
 func (m *machine) settle() {
 	kept := m.spans[:0]
 	for _, s := range m.spans {
@@ -198,7 +198,7 @@ func (m *machine) note(s *span, to state) {
 }
 
 // beginWrite returns the changes since the last write. The caller must call endWrite before it
-// begins another. As in Kafka, the start is that from before the write.
+// begins another. As in Kafka, the write carries the start offset from before its changes.
 func (m *machine) beginWrite() (w sharecoordinator.State) {
 	m.writes++
 	var complete int64

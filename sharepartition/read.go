@@ -36,7 +36,7 @@ func (r *Records) Count() (n int64) {
 	return n
 }
 
-// nextLocked returns where a fetch reads. ok is false if it can get nothing now.
+// nextLocked returns the offset at which a fetch reads. ok is false if nothing is available.
 func (p *Partition) nextLocked(s *Settings) (offset int64, ok bool, err error) {
 	o, err := p.checkLocked()
 	if err != nil || p.machine == nil {
@@ -76,7 +76,7 @@ func (p *Partition) tryAcquire(f *Fetch) (r Records, again bool, err error) {
 	p.mu.Lock()
 	defer p.unlock()
 	from, ok, err := p.nextLocked(f.Settings)
-	if !ok || f.Session.Ended() { // its end has released the member's records, or waits for mu
+	if !ok || f.Session.Ended() { // nothing would release the locks of an ended session
 		return r, false, err
 	}
 	if p.host.options.Lease > 0 && !f.Received.Before(p.leased) {
@@ -104,8 +104,8 @@ func (p *Partition) tryAcquire(f *Fetch) (r Records, again bool, err error) {
 		next, _ := m.next(limits)
 		return Records{}, next > from, nil
 	}
-	first := holder(batches, r.Acquired[0].First)
-	last := holder(batches, r.Acquired[len(r.Acquired)-1].Last)
+	first := batchAt(batches, r.Acquired[0].First)
+	last := batchAt(batches, r.Acquired[len(r.Acquired)-1].Last)
 	r.Slice.Pos, r.Slice.Len = r.Slice.Pos+int64(first.pos), last.end-first.pos
 	p.armLocked(now.Add(limits.LockDuration))
 	p.host.metrics.delivered(r.Acquired)

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// One fetch of a Counter has at most these sizes.
+	// Limits of one fetch by a Counter.
 	countFetchBytes      = 4 << 20
 	countPartitionBytes  = 1 << 20
 	countFetchPartitions = 512
@@ -26,8 +26,8 @@ const (
 	recountBytes = 256 << 10
 )
 
-// A Count is a number of records. Transaction markers and compacted records take offsets, but no
-// consumer gets them, so they are not counted.
+// A Count is a number of records. Transaction markers and compacted records occupy offsets, but
+// consumers never receive them, so they are not counted.
 type Count struct {
 	Records int64 `json:"records"`
 	// ReadCommitted leaves out aborted records and everything from the last stable offset on.
@@ -45,17 +45,17 @@ func (n Count) Plus(m Count) Count {
 
 // A Counter counts records by reading their batches, within a budget for each query. It caches
 // the counts, so a later query reads only what has changed or was left over. It is safe for
-// concurrent use. A nil *Counter is a thorough one with an empty cache.
+// concurrent use. A nil *Counter acts like [Counter.Thorough] with an empty cache.
 type Counter struct {
 	cache    *countCache
 	maxBytes int
 	maxTime  time.Duration // after which no further fetch begins
 }
 
-// NewCounter returns a counter whose budget suits a page.
+// NewCounter returns a counter with a small budget, for a page of the console.
 func NewCounter() *Counter { return &Counter{new(countCache), 32 << 20, 50 * time.Millisecond} }
 
-// Thorough returns a counter with the cache of n, whose budget suits a command or a scrape.
+// Thorough returns a counter with n's cache and a larger budget, for commands and scrapes.
 func (n *Counter) Thorough() *Counter {
 	return &Counter{cmp.Or(n, NewCounter()).cache, 64 << 20, NodeTimeout / 2}
 }
@@ -204,7 +204,7 @@ func forgetCompacted(
 }
 
 // read counts at one leader until nothing is left or the budget is spent. Only a fetch at
-// read_committed lists aborted transactions, and only the other kind passes the last stable offset.
+// read_committed lists aborted transactions, and only read_uncommitted reads past the LSO.
 func (n *Counter) read(
 	ctx context.Context, leader kmsg.Requestor, led []*partitionCount, budget int, now time.Time,
 ) error {
@@ -235,8 +235,8 @@ type countRead struct {
 	from, to int64
 }
 
-// planReads returns the partitions that have offsets left on one side of the last stable offset,
-// and the shortest of their next reads.
+// planReads returns the partitions with uncounted offsets below the last stable offset (or from it
+// on, unless stable is set), and the shortest of their next reads.
 func planReads(queue []*partitionCount, stable bool) (left []*partitionCount, reads []countRead) {
 	left = queue[:0]
 	for _, l := range queue {
@@ -299,7 +299,7 @@ func fetchAndCount(
 			progress = progress || !r.noBatch
 		}
 	}
-	for _, r := range reads { // the first partition with data returns a batch, so these have none
+	for _, r := range reads { // a fetch without any batch means that none of them has data
 		r.failed = r.failed || !progress
 	}
 	return bytes, CodeError(resp.ErrorCode, nil)

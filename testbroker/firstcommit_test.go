@@ -34,7 +34,7 @@ func (s *holdingPartitioner) Partition(*kgo.Record, int) int {
 func TestFirstCommitOfFranzGoNeedsTheMetadataUpdate(t *testing.T) {
 	b := testbroker.New(t, testbroker.Topic("t", 1))
 	for id, want := range map[string]string{
-		"plain": "CompleteAbort", "remedy": "CompleteCommit",
+		"plain": "CompleteAbort", "workaround": "CompleteCommit",
 	} {
 		hold, gate := &holdingPartitioner{release: make(chan struct{})}, new(metadataGate)
 		c, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.TransactionalID(id),
@@ -49,7 +49,7 @@ func TestFirstCommitOfFranzGoNeedsTheMetadataUpdate(t *testing.T) {
 		c.Produce(t.Context(), &kgo.Record{Topic: "t"}, nil)
 		gate.Unlock()
 		must(t, <-acknowledged)
-		if id == "remedy" {
+		if id == "workaround" {
 			go close(hold.release)
 			c.PurgeTopicsFromProducing("")
 		}

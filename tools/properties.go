@@ -65,7 +65,7 @@ func (c *command) finish(p *properties) error {
 	if p.err == nil && len(p.values) > 0 {
 		keys := sortedKeys(p.values)
 		for i, key := range keys {
-			if strings.Trim(p.values[key], "= ") == "" { // a stray password, or a line of a key
+			if strings.Trim(p.values[key], "= ") == "" { // may be a password, or a PEM line
 				keys[i] = "(one without a value)"
 			}
 		}

@@ -162,7 +162,7 @@ func TestManualRejectionsAreNotDeadLetters(t *testing.T) {
 		wantMap(t, sentByKey(d, accepted), map[string][]Order{"1": {{"ada", 1}}})
 		wantMap(t, sentByKey(d, rejected), map[string][]Order{"2": {{"bob", 0}}})
 		if dead := d.DeadLetters("check"); len(dead) != 1 || dead[0].Value != "{" {
-			t.Errorf("dead letters are %v", dead)
+			t.Errorf("dead-letter records are %v", dead)
 		}
 	})
 }

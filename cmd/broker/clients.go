@@ -16,7 +16,7 @@ func clientsCommand() command {
 	return command{
 		name:    "clients",
 		usage:   "[CLIENT-ID] [flags]",
-		summary: "show who is connected, what they do and what goes wrong for them",
+		summary: "show the connected clients, their requests and their errors",
 		details: `Lists the clients of all nodes, including those that left in the last hour. With
 a CLIENT-ID it shows all that is known of the clients with that id. Pass
 --bootstrap-server, or on a node its settings. It needs DESCRIBE on the cluster.
@@ -44,7 +44,7 @@ func setupClients(p *process, fs *flag.FlagSet) func([]string) int {
 	selector("group", report.ByGroup, "only the clients of the group `NAME`")
 	selector("transaction", report.ByTransaction, "only the clients with the transactional `ID`")
 	withNodes := fs.Bool("nodes", false, "also list the connections between the nodes")
-	asJSON := fs.Bool("json", false, "print one JSON object instead")
+	asJSON := fs.Bool("json", false, "print the result as one JSON object")
 	return func(args []string) int {
 		for _, id := range args {
 			filters = append(filters, report.ByID+id)

@@ -34,7 +34,7 @@ Examples:
 func setupCluster(p *process, fs *flag.FlagSet) func([]string) int {
 	var t target
 	t.define(fs)
-	asJSON := fs.Bool("json", false, "print one JSON object instead")
+	asJSON := fs.Bool("json", false, "print the result as one JSON object")
 	return func(args []string) int {
 		if !impliesServe(args) {
 			return p.usageError("unexpected %q: use replace, verify, or a FILE", args[0])

@@ -69,7 +69,7 @@ var configCheckCommand = command{
 	summary: "show the effective settings and their sources",
 	details: `It reads the file, environment and flags like serve, but starts nothing.
 Warnings go to standard error. The exit code is 1 if serve would reject the
-settings, also for what its data directory holds. The broker may be running.
+settings or find them in conflict with the data. The broker may be running.
 Settings that were altered at run time are not shown.`,
 	setup: func(p *process, fs *flag.FlagSet) func([]string) int {
 		var f configFlags

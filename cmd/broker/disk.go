@@ -39,7 +39,7 @@ Examples:
 func setupDisk(p *process, fs *flag.FlagSet) func([]string) int {
 	var t target
 	t.define(fs)
-	asJSON := fs.Bool("json", false, "print one JSON object instead")
+	asJSON := fs.Bool("json", false, "print the result as one JSON object")
 	preview := fs.String("budget", "", "preview a `VALUE` of log.disk.budget, such as 80% or 500GB")
 	return func(args []string) int {
 		if _, err := config.ParseDiskBudget(*preview); err != nil {

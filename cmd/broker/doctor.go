@@ -32,7 +32,7 @@ Examples:
 func setupDoctor(p *process, fs *flag.FlagSet) func([]string) int {
 	var t target
 	t.define(fs)
-	asJSON := fs.Bool("json", false, "print one JSON object instead")
+	asJSON := fs.Bool("json", false, "print the result as one JSON object")
 	return func(args []string) int {
 		if err := t.takeFile(args); err != nil {
 			return p.usageError("%v", err)

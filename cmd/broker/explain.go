@@ -36,8 +36,8 @@ func setupExplain(p *process, fs *flag.FlagSet, subject explain.Subject) func([]
 	var t target
 	t.define(fs)
 	patience := fs.Duration("patience", explain.DefaultPatience,
-		"let a record wait for `DURATION`, and a transaction or rebalance for a quarter of it")
-	asJSON := fs.Bool("json", false, "print one JSON object instead")
+		"the `DURATION` after which a record is overdue; a quarter for transactions and rebalances")
+	asJSON := fs.Bool("json", false, "print the result as one JSON object")
 	return func(args []string) int {
 		if len(args) != 1 || args[0] == "" {
 			return p.usageError("expected the name of one %s", subject)

@@ -25,8 +25,8 @@ func groupsCommand() command {
 		details: `Pass --bootstrap-server, or on a node its settings. The exit code is 1 if a
 node or a number is missing.
 
-    LAG             messages still to get, without markers and compacted records
-    READ_COMMITTED  the same without aborted ones and those that must wait
+    LAG             records left to read, without markers and compacted records
+    READ_COMMITTED  the same, without aborted records and those that are held back
     <=              an upper bound, because not all records could be read
 
 Examples:
@@ -40,7 +40,7 @@ Examples:
 func setupGroups(p *process, fs *flag.FlagSet) func([]string) int {
 	var t target
 	t.define(fs)
-	asJSON := fs.Bool("json", false, "print one JSON object instead")
+	asJSON := fs.Bool("json", false, "print the result as one JSON object")
 	return func(args []string) int {
 		if len(args) > 1 {
 			return p.usageError("expected the name of one group, or none")
@@ -229,7 +229,7 @@ func setupGroupsMove(p *process, fs *flag.FlagSet) func([]string) int {
 	})
 	partitionFlag(fs, &q.Partition, "only the partition `N` of that topic")
 	execute := fs.Bool("execute", false, "apply the preview")
-	asJSON := fs.Bool("json", false, "print one JSON object instead")
+	asJSON := fs.Bool("json", false, "print the result as one JSON object")
 	return func(args []string) int {
 		var err error
 		if len(args) != 1 || *to == "" {

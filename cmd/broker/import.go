@@ -43,7 +43,7 @@ func setupImport(p *process, fs *flag.FlagSet) func([]string) int {
 	fs.BoolVar(&o.Copy, "copy", false, "copy the directories instead of moving them")
 	fs.BoolVar(&o.DryRun, "dry-run", false, "only print what would be done")
 	fs.BoolVar(&o.Partial, "partial", false, "create missing partitions empty instead of failing")
-	fs.BoolFunc("access", "import users, ACLs, tokens and quotas in any case; =false: never",
+	fs.BoolFunc("access", "always import users, ACLs, tokens and quotas; never if =false",
 		func(value string) error {
 			wanted, err := strconv.ParseBool(value)
 			o.Access = &wanted

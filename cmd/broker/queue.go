@@ -35,7 +35,7 @@ Examples:
 func setupQueue(p *process, fs *flag.FlagSet) func([]string) int {
 	var t target
 	t.define(fs)
-	asJSON := fs.Bool("json", false, "print one JSON object instead")
+	asJSON := fs.Bool("json", false, "print the result as one JSON object")
 	return func(args []string) int {
 		if len(args) != 1 {
 			return p.usageError("expected the name of one share group")
@@ -84,7 +84,7 @@ func setupQueueRedrive(p *process, fs *flag.FlagSet) func([]string) int {
 	var o tools.RedriveOptions
 	t.define(fs)
 	fs.BoolVar(&o.DryRun, "dry-run", false, "only print what would be put back")
-	fs.BoolVar(&o.Force, "force", false, "write to compacted topics and ones that it does not read")
+	fs.BoolVar(&o.Force, "force", false, "allow compacted topics, or ones the group does not read")
 	return func(args []string) int {
 		if len(args) != 1 {
 			return p.usageError("expected the name of one share group")

@@ -58,7 +58,7 @@ func revokeCommand() command {
 		usage:   ruleUsage,
 		summary: "undo an allow or a deny",
 		details: `It takes effect on open connections. The groups and transactional ids that allow
-added by default go with the user's last topic.` + ruleDetails,
+added by default are revoked with the user's last topic.` + ruleDetails,
 		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
 			denial := fs.Bool("deny", false, "undo a deny instead of an allow")
 			return setupRule(func(r *setup.Rights, ctx context.Context, rule setup.Rule) error {
@@ -91,8 +91,8 @@ func setupRule(action ruleAction) func(*process, *flag.FlagSet) func([]string) i
 		var rule setup.Rule
 		t.define(fs)
 		fs.StringVar(&rule.From, "from", "", "only for clients at this IP `ADDRESS` or range")
-		listFlag(fs, &rule.Groups, "group", "also reading as the group `NAME`")
-		listFlag(fs, &rule.TransactionalIDs, "transactional-id", "also writing with this `ID`")
+		listFlag(fs, &rule.Groups, "group", "also cover reading as the group `NAME`")
+		listFlag(fs, &rule.TransactionalIDs, "transactional-id", "also cover writing as `ID`")
 		return func(args []string) int {
 			if len(args) < 3 {
 				return p.usageError("expected a user, an action and a topic: alice read orders")
@@ -117,7 +117,7 @@ type target struct {
 
 func (t *target) define(fs *flag.FlagSet) {
 	t.configFlags.define(fs)
-	fs.StringVar(&t.server, "bootstrap-server", "", "manage the broker at `HOST:PORT` instead")
+	fs.StringVar(&t.server, "bootstrap-server", "", "connect to the broker at `HOST:PORT`")
 	fs.StringVar(&t.properties,
 		"command-config", "", "connect with the client properties in `FILE`")
 }

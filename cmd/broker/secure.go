@@ -194,7 +194,7 @@ func secureRenewCommand() command {
 		name:    "secure renew",
 		usage:   "[flags] [FILE]",
 		summary: "replace the broker's key and certificate",
-		details: `A running broker takes them within seconds, and clients need no change. Each
+		details: `A running broker loads them within seconds, and clients need no change. Each
 start does the same if the certificate is over 410 days old or lacks one of the
 machine's names and addresses.`,
 		setup: func(p *process, fs *flag.FlagSet) func([]string) int {

@@ -18,8 +18,8 @@ func transactionsCommand() command {
 		name:    "transactions",
 		usage:   "[flags]",
 		summary: "show open and hanging transactions, and what they hold back",
-		details: `A read_committed consumer stops at the first record of an open transaction. One
-that hangs is unknown to its coordinator, so no timeout ends it. Pass
+		details: `A read_committed consumer stops at the first record of an open transaction. A
+hanging transaction is unknown to its coordinator, so no timeout ends it. Pass
 --bootstrap-server, or on a node its settings. The exit code is 1 if a
 transaction hangs or a node did not answer.
 
@@ -33,7 +33,7 @@ Examples:
 func setupTransactions(p *process, fs *flag.FlagSet) func([]string) int {
 	var t target
 	t.define(fs)
-	asJSON := fs.Bool("json", false, "print one JSON object instead")
+	asJSON := fs.Bool("json", false, "print the result as one JSON object")
 	return func(args []string) int {
 		if len(args) > 0 {
 			return p.usageError("unexpected argument %q", args[0])

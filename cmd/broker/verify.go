@@ -21,7 +21,7 @@ func clusterVerifyCommand() command {
 		summary: "check that all replicas serve the same records",
 		details: `Reads every in-sync replica as a read_committed consumer, while clients run.
 It compares the last stable offset, and each record or, in a compacted topic,
-the last value of each key. Without a TOPIC it checks all, also internal ones.
+the last value of each key. The default is all topics, including internal ones.
 
 The exit code is 0 only if all replicas were compared and are equal.
 
@@ -35,7 +35,7 @@ Examples:
 func setupClusterVerify(p *process, fs *flag.FlagSet) func([]string) int {
 	var t target
 	t.define(fs)
-	asJSON := fs.Bool("json", false, "print one JSON object instead")
+	asJSON := fs.Bool("json", false, "print the result as one JSON object")
 	rate := fs.Uint("rate", 50, "read at most this many `MB` a second; 0 for no limit")
 	repair := fs.Bool("repair", false, "copy a replica again if it differs from two that agree")
 	return func(topics []string) int {

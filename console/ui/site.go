@@ -27,24 +27,24 @@ const (
 	noticeCookie = "oncelog_notice"
 
 	maxBodyBytes = 4 << 20
-	maxWorking   = 8 // concurrent requests; others wait
-	turnTimeout  = 10 * time.Second
+	maxActive    = 8 // concurrent requests; others wait
+	queueTimeout = 10 * time.Second
 	workTimeout  = 30 * time.Second
 )
 
-// A Site serves the pages and actions that are registered with it. Its requests must have passed
-// WithCaller.
+// A Site serves the pages and actions that are registered with it. Each request must carry a
+// caller; see WithCaller.
 type Site struct {
 	NodeID  int32 // of the node that serves it
 	Version string
-	// Audit, if not nil, logs each action that has run, with keys and values.
+	// Audit, if not nil, logs each action that has run. details alternates keys and values.
 	Audit func(principal string, source netip.Addr, details ...any)
 
 	pages   map[string]page
 	actions map[string]func(*Request) (Done, error)
 	long    shortcuts
 	key     string        // signs tokens; a restart invalidates them
-	working chan struct{} // a semaphore for maxWorking
+	active  chan struct{} // a semaphore for maxActive
 }
 
 // A page loads its data, and returns it with the function that renders it.
@@ -54,7 +54,7 @@ type page func(*Request) (data any, render func() View, err error)
 func NewSite() *Site {
 	return &Site{
 		pages: map[string]page{}, actions: map[string]func(*Request) (Done, error){},
-		key: rand.Text(), working: make(chan struct{}, maxWorking),
+		key: rand.Text(), active: make(chan struct{}, maxActive),
 		long: shortcuts{queries: map[string]string{}},
 	}
 }
@@ -116,14 +116,14 @@ func (s *Site) ServeHTTP(w http.ResponseWriter, hr *http.Request) {
 	r := s.newRequest(hr.WithContext(ctx), hr.URL)
 	w.Header().Set(TokenHeader, s.Token(r.Caller))
 	// The semaphore is released before the response is written, so a slow peer does not hold it.
-	s.inTurn(w, r).write(w)
+	s.serveLimited(w, r).write(w)
 }
 
-func (s *Site) inTurn(w http.ResponseWriter, r *Request) response {
+func (s *Site) serveLimited(w http.ResponseWriter, r *Request) response {
 	select {
-	case s.working <- struct{}{}:
-		defer func() { <-s.working }()
-	case <-time.After(turnTimeout):
+	case s.active <- struct{}{}:
+		defer func() { <-s.active }()
+	case <-time.After(queueTimeout):
 		w.Header().Set("Retry-After", "1")
 		return r.failure(Errorf(http.StatusServiceUnavailable, "the console is busy; try again"))
 	}
@@ -202,7 +202,7 @@ func (s *Site) audit(r *Request, done Done, err error) {
 	}
 	outcome := "OK"
 	if err != nil {
-		outcome = "FAILED" // a part of it may have taken effect
+		outcome = "FAILED" // the action may have taken effect in part
 	}
 	s.Audit(r.Caller.Principal, r.Caller.Source, "action", r.url.Path, "name", r.Param("name"),
 		"result", done.Message, "outcome", outcome)

@@ -37,7 +37,7 @@ func TestTransfersHappenOnceOrAreRejected(t *testing.T) {
 			t.Errorf("rejections are %v", reasons)
 		}
 		if dead := d.DeadLetters("route"); len(dead) != 1 {
-			t.Errorf("dead letters are %v", dead)
+			t.Errorf("dead-letter records are %v", dead)
 		}
 	})
 }

@@ -52,8 +52,8 @@ type class struct {
 // Begin records the start of an operation.
 func (d *Disk) Begin(c Class) { d.classes[c].pending.Add(1) }
 
-// End records the result of an operation and returns err. It tracks only the errors listed below;
-// others take a replica offline.
+// End records the result of an operation and returns err. It tracks only a full disk and failed
+// reads; other errors take a replica offline.
 func (d *Disk) End(c Class, err error) error {
 	k := &d.classes[c]
 	k.done.Add(1)

@@ -144,7 +144,7 @@ func (a attempt) step(
 // maxLifetime keeps the end of a session within a time.Duration, here and in clients.
 const maxLifetime = 100 * 365 * 24 * time.Hour
 
-// lifetime returns the shorter of the configured session and the rest of the credential's validity.
+// lifetime returns the session's length: the configured one, or less if the credential expires.
 func (a attempt) lifetime(expiry time.Time) time.Duration {
 	if a.reauthMillis <= 0 && expiry.IsZero() {
 		return 0

@@ -14,8 +14,8 @@ import (
 )
 
 // Sockets opens a server's listening sockets, and keeps them open for its successor in the same
-// process. Clients then wait in the kernel's queue during a restart, whereas some report a refused
-// connection to the application. The zero value is ready, and calls must not overlap.
+// process. During a restart, clients then wait in the accept queue instead of being refused, which
+// some report to the application. The zero value is usable. Calls must not overlap.
 type Sockets struct {
 	opened []socket
 	kept   map[string][]*os.File // by configured address, in the order of use; nil for a new one
@@ -26,7 +26,7 @@ type socket struct {
 	host string // as configured
 }
 
-// Listen is for server.Options.
+// Listen implements server.Options.Listen. It reuses a kept socket if there is one.
 func (s *Sockets) Listen(ctx context.Context, kind, address string) (l net.Listener, err error) {
 	var f *os.File
 	if queue := s.kept[address]; len(queue) > 0 {
@@ -53,7 +53,7 @@ func (s *Sockets) HandOver(addrs map[string]net.Addr, next *config.Broker) (*Soc
 	if l, ok := next.AlternateListener(); ok {
 		wanted = append(wanted, l)
 	}
-	heir := &Sockets{kept: map[string][]*os.File{}}
+	successor := &Sockets{kept: map[string][]*os.File{}}
 	var files []*os.File
 	for i, l := range wanted {
 		address := l.Address()
@@ -67,9 +67,9 @@ func (s *Sockets) HandOver(addrs map[string]net.Addr, next *config.Broker) (*Soc
 			}
 			return nil, err
 		}
-		files, heir.kept[address] = append(files, f), append(heir.kept[address], f)
+		files, successor.kept[address] = append(files, f), append(successor.kept[address], f)
 	}
-	return heir, nil
+	return successor, nil
 }
 
 // duplicate returns the socket at the address of l, or nil if a new one can be opened there.
@@ -79,7 +79,7 @@ func (s *Sockets) duplicate(l config.Listener) (*os.File, error) {
 			if old.host == l.Host {
 				return old.File()
 			}
-			l.Port = 0 // it becomes free, so only the host is in doubt
+			l.Port = 0 // the old socket will free the port, so test only the host
 		}
 	}
 	trial, err := net.Listen("tcp", l.Address())
@@ -89,9 +89,9 @@ func (s *Sockets) duplicate(l config.Listener) (*os.File, error) {
 	return nil, trial.Close()
 }
 
-// Refuse records for Apply why the broker does not restart.
+// Refuse records why the broker does not restart, for Apply to report.
 func (n *Node) Refuse(reason error) {
-	_ = n.write(refusalFile, []byte(reason.Error()), secret) // Apply then times out
+	_ = n.write(refusalFile, []byte(reason.Error()), secret) // if this fails, Apply times out
 }
 
 // Apply calls restart and waits until the broker has started again. alive reports whether its

@@ -16,7 +16,7 @@ func (s settings) list(key string) []string {
 	return strings.Fields(strings.ReplaceAll(s.values[key], ",", " "))
 }
 
-// restrict applies the enabled protocols and cipher suites. It never allows more than they do.
+// restrict applies the enabled protocols and cipher suites. It never enables an unlisted one.
 func (m *material) restrict(s settings) error {
 	protocols := s.list(protocolsKey)
 	tls12, tls13 := len(protocols) == 0, len(protocols) == 0

@@ -21,7 +21,7 @@ import (
 	"oncelog/tools"
 )
 
-// A Cluster is a survey.Cluster that enters at node 1, in process and with all rights.
+// A Cluster is a survey.Cluster that sends in-process requests through node 1, with all rights.
 type Cluster struct {
 	Servers []*server.Server // node i is at index i-1
 	Addrs   []string         // of their client listeners
@@ -56,7 +56,7 @@ func (c *Cluster) Request(
 	return c.Servers[0].RequestAt(ctx, node, req)
 }
 
-// OverSockets returns the cluster as the commands see it.
+// OverSockets returns a client that connects over TCP, as the commands do.
 func (c *Cluster) OverSockets(t testing.TB) survey.Cluster {
 	admin, err := tools.NewAdmin(map[string]string{"bootstrap.servers": strings.Join(c.Addrs, ",")})
 	if err != nil {

@@ -1,11 +1,11 @@
 // Package assignors compares the broker's assignors with those of Apache Kafka 4.4.
 //
-// A seed stands for a random group and its history: joins, leaves, static members that return,
+// A seed determines a random group and its history: joins, leaves, static members that return,
 // changed subscriptions, and topics that appear, grow and vanish. Members and replicas have racks.
 // testdata holds Kafka's results for each seed, so a test needs no Java.
 //
-// Recorder.java runs Kafka's group coordinator without a broker. To record, which takes about two
-// minutes and is needed after a change of the generator or of a result:
+// Recorder.java runs Kafka's group coordinator without a broker. Record again after a change of the
+// generator or of a result. It takes about two minutes:
 //
 //	go test ./tests/assignors -skip Broker -libs /opt/kafka/libs
 //

@@ -86,7 +86,7 @@ func (r *run) equalLogs(p kadm.PartitionDetail) error {
 	return nil
 }
 
-// readLog returns the batches of a replica, after one that stands for the empty log.
+// readLog returns the batches of a replica, preceded by a sentinel for the empty log.
 func readLog(dir string, compacted bool) ([]batch, error) {
 	if _, err := os.Stat(dir); err != nil {
 		return nil, err

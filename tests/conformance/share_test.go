@@ -99,7 +99,7 @@ func TestShareGroupRetriesAndGivesUp(t *testing.T) {
 		reader.PollFetches(ctx).EachRecord(func(r *kgo.Record) { dead += string(r.Value) })
 	}
 	if dead != "35" {
-		t.Errorf("dead letters %q", dead)
+		t.Errorf("dead-letter records %q", dead)
 	}
 }
 

@@ -49,7 +49,7 @@ func TestScripts(t *testing.T) {
 	}
 	quick := !testenv.Exhaustive() && *kafkaFlag == "" && !*rewriteFlag
 	broker := sharedBroker(t)
-	var shortDelayBroker, lockedBroker peer
+	var shortDelayBroker, securedBroker peer
 	if quick {
 		shortDelayBroker = dedicatedBroker(t, []string{shortRebalanceDelay})
 	}
@@ -58,8 +58,8 @@ func TestScripts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if s.locked && lockedBroker == nil && *kafkaFlag == "" {
-			lockedBroker = dedicatedBroker(t, lockedSettings)
+		if s.locked && securedBroker == nil && *kafkaFlag == "" {
+			securedBroker = dedicatedBroker(t, securedSettings)
 		}
 		t.Run(s.name, func(t *testing.T) {
 			if *kafkaFlag == "" {
@@ -79,7 +79,7 @@ func TestScripts(t *testing.T) {
 			}
 			covered := &seen
 			if s.locked {
-				p, covered = cmp.Or(lockedBroker, p), nil // coverage is that of an open broker
+				p, covered = cmp.Or(securedBroker, p), nil // coverage is that of an open broker
 			}
 			r := newRunner(t, s, p, covered)
 			r.run()

@@ -11,12 +11,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// superUser is the user of a locked broker's connections, unless the script names another.
+// superUser is the user of a secured broker's connections, unless the script names another.
 const superUser = "admin"
 
-// lockedSettings configure the broker of "broker locked". Unsecured tokens let each script invent
+// securedSettings configure the broker of "broker locked". Unsecured tokens let each script invent
 // its own users.
-var lockedSettings = []string{
+var securedSettings = []string{
 	"listeners=BROKER://127.0.0.1:0,CONTROLLER://127.0.0.1:0",
 	"listener.security.protocol.map=BROKER:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT",
 	"inter.broker.listener.name=BROKER",

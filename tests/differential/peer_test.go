@@ -18,7 +18,7 @@ var (
 	kafkaFlag = flag.String("kafka", "",
 		"`address` of an Apache Kafka with default settings, to test instead of Oncelog")
 	lockedFlag = flag.Bool("locked", false,
-		"the Apache Kafka has lockedSettings, so run only the scripts that need them")
+		"the Apache Kafka has securedSettings, so run only the scripts that need them")
 	peersFlag = flag.String("peers", "",
 		"`directory` with kafka-up and kafka-down, for scripts that need their own broker")
 	portFlag    = flag.String("peer-port", "22090", "`port` for kafka-up")
@@ -42,7 +42,7 @@ func sharedBroker(t *testing.T) peer {
 	return brokertest.Start(t)
 }
 
-// controllerAddr returns the address of a locked broker's controller listener.
+// controllerAddr returns the address of a secured broker's controller listener.
 func controllerAddr(p peer) string {
 	if b, ok := p.(*brokertest.Broker); ok {
 		return regexp.MustCompile(`msg=ready .*CONTROLLER://([\d.:]+)`).FindStringSubmatch(

@@ -281,7 +281,7 @@ func (r *runner) conn(name string) (*conn, error) {
 // toController ends the names of connections to the controller listener.
 const toController = "-controller"
 
-// open dials the named connection, and logs in if the broker is locked.
+// open dials the named connection, and logs in if the broker is secured.
 func (r *runner) open(name string, client *string) (*conn, error) {
 	addr := r.peer.Addr()
 	base, controller := strings.CutSuffix(name, toController)

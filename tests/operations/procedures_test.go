@@ -48,7 +48,7 @@ func TestReplaceADeadNode(t *testing.T) {
 	o.produce()
 	dead.Launch()
 	if log := dead.WaitRefused(); !strings.Contains(log, "cluster replace 3") {
-		t.Errorf("the refusal does not name the remedy:\n%s", log)
+		t.Errorf("the refusal does not name the fix:\n%s", log)
 	}
 	o.await("cluster replace 3", 0, "Node 3 is no longer registered")
 	o.await("cluster", 1, "Node 3 is not registered")

@@ -83,7 +83,7 @@ func TestScenario(t *testing.T) {
 // not cause another outage.
 func (m *nemesis) expectRecovery(p *probe, faulty *node, goal time.Duration) {
 	if result, err := p.watch(faulty, 50*time.Second, goal); err != nil {
-		m.failf("node %d is sick: %v", faulty.id, err)
+		m.failf("recovery from a fault of node %d: %v", faulty.id, err)
 	} else {
 		fmt.Println("result", result)
 	}

@@ -11,7 +11,7 @@ import (
 // Behavior
 //   - Returns the tokens, with their HMACs, that the client owns, has requested or may renew, and
 //     those for which it has DESCRIBE on the token or DESCRIBE_TOKENS on the owner.
-//   - Owners also matches requesters and renewers. Null selects all tokens, and empty none.
+//   - The Owners filter also matches requesters and renewers. Null selects all, and empty none.
 
 func (h *Handler) DescribeDelegationToken(
 	r *network.Request, req *kmsg.DescribeDelegationTokenRequest,

@@ -9,7 +9,7 @@ import (
 // AlterPartitionReassignments (45), versions 0 and 1.
 //
 // Behavior
-//   - Assigning a partition to the only broker changes nothing. Any other assignment is
+//   - Assigning a partition to its current replicas changes nothing. Any other assignment is
 //     INVALID_REPLICA_ASSIGNMENT. Null replicas cancel a reassignment, but none is ever in
 //     progress.
 //   - A timeout of 0 or less is REQUEST_TIMED_OUT, at the top level and for each partition.

@@ -17,9 +17,9 @@ import (
 	"oncelog/survey/surveytest"
 )
 
-// A stage is a whole node in a synctest bubble, with the topic "orders" of one partition. Clients
+// A scenario is a whole node in a synctest bubble, with the topic "orders" of one partition. Clients
 // connect through pipes, from 10.0.0.7.
-type stage struct {
+type scenario struct {
 	*testing.T
 	admin *surveytest.Cluster // in process, so it is not among the clients
 	pipes *testenv.Listener
@@ -36,9 +36,9 @@ type serverEnd struct{ net.Conn }
 func (serverEnd) LocalAddr() net.Addr  { return tcp("10.0.0.1:9092") }
 func (serverEnd) RemoteAddr() net.Addr { return tcp("10.0.0.7:40000") }
 
-func onStage(t *testing.T, settings []string, play func(s *stage)) {
+func runScenario(t *testing.T, settings []string, body func(s *scenario)) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &stage{T: t, pipes: testenv.NewListener("10.0.0.1:9092")}
+		s := &scenario{T: t, pipes: testenv.NewListener("10.0.0.1:9092")}
 		s.admin = surveytest.StartOn(t, s.pipes, append([]string{
 			"auto.create.topics.enable=false", "group.initial.rebalance.delay.ms=0",
 			"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1",
@@ -50,11 +50,11 @@ func onStage(t *testing.T, settings []string, play func(s *stage)) {
 			return err
 		})
 		s.pass(time.Second)
-		play(s)
+		body(s)
 	})
 }
 
-func (s *stage) must(err error) {
+func (s *scenario) must(err error) {
 	s.Helper()
 	if err != nil {
 		s.Fatal(err)
@@ -62,7 +62,7 @@ func (s *stage) must(err error) {
 }
 
 // pass lets time pass. It runs the steps every 3 s, as a consumer's loop would.
-func (s *stage) pass(d time.Duration, steps ...func()) {
+func (s *scenario) pass(d time.Duration, steps ...func()) {
 	for end := time.Now().Add(d); time.Now().Before(end); {
 		time.Sleep(min(3*time.Second, time.Until(end)))
 		for _, step := range steps {
@@ -72,7 +72,7 @@ func (s *stage) pass(d time.Duration, steps ...func()) {
 	synctest.Wait()
 }
 
-func (s *stage) do(req kmsg.Request) kmsg.Response {
+func (s *scenario) do(req kmsg.Request) kmsg.Response {
 	s.Helper()
 	resp, err := s.admin.Request(s.Context(), survey.AnyNode, req)
 	s.must(err)
@@ -80,7 +80,7 @@ func (s *stage) do(req kmsg.Request) kmsg.Response {
 }
 
 // set sets a dynamic config.
-func (s *stage) set(kind kmsg.ConfigResourceType, name, key, value string) {
+func (s *scenario) set(kind kmsg.ConfigResourceType, name, key, value string) {
 	resp := s.do(&kmsg.IncrementalAlterConfigsRequest{
 		Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
 			ResourceType: kind, ResourceName: name,
@@ -91,7 +91,7 @@ func (s *stage) set(kind kmsg.ConfigResourceType, name, key, value string) {
 	s.must(survey.CodeError(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage))
 }
 
-func (s *stage) allow(
+func (s *scenario) allow(
 	principal string, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string,
 ) {
 	s.do(&kmsg.CreateACLsRequest{Version: 1, Creations: []kmsg.CreateACLsRequestCreation{{
@@ -102,10 +102,10 @@ func (s *stage) allow(
 	}}})
 }
 
-func (s *stage) write(n int) { surveytest.NewWriter(s, s.admin, "").Write(orders, n) }
+func (s *scenario) write(n int) { surveytest.NewWriter(s, s.admin, "").Write(orders, n) }
 
 // addPartition adds orders-1, with three records.
-func (s *stage) addPartition() {
+func (s *scenario) addPartition() {
 	s.do(&kmsg.CreatePartitionsRequest{
 		TimeoutMillis: 9000,
 		Topics:        []kmsg.CreatePartitionsRequestTopic{{Topic: "orders", Count: 2}},
@@ -114,13 +114,13 @@ func (s *stage) addPartition() {
 	surveytest.NewWriter(s, s.admin, "").Write(added, 3)
 }
 
-func (s *stage) topicID() [16]byte {
+func (s *scenario) topicID() [16]byte {
 	meta, err := survey.Metadata(s.Context(), s.admin, []string{orders.Topic})
 	s.must(err)
 	return meta.Topics[0].TopicID
 }
 
-func (s *stage) explain(c survey.Cluster, subject Subject, name string) (Explanation, string) {
+func (s *scenario) explain(c survey.Cluster, subject Subject, name string) (Explanation, string) {
 	s.Helper()
 	e, err := Explain(s.Context(), c, subject, name, Options{})
 	s.must(err)
@@ -131,7 +131,7 @@ func (s *stage) explain(c survey.Cluster, subject Subject, name string) (Explana
 }
 
 // expect checks the verdict, the first finding's code, and texts that the finding must contain.
-func (s *stage) expect(
+func (s *scenario) expect(
 	subject Subject, name string, verdict Severity, code string, texts ...string,
 ) {
 	s.Helper()
@@ -149,13 +149,13 @@ func (s *stage) expect(
 	}
 }
 
-// stalled checks that the group "g" is at a stall.
-func (s *stage) stalled(code string, texts ...string) {
+// stalled checks that the group "g" is stalled.
+func (s *scenario) stalled(code string, texts ...string) {
 	s.Helper()
 	s.expect(Group, "g", Standstill, code, texts...)
 }
 
-func (s *stage) healthy(subject Subject, name, summary string) {
+func (s *scenario) healthy(subject Subject, name, summary string) {
 	s.Helper()
 	if e, _ := s.explain(s.admin, subject, name); e.Verdict != Healthy || e.NotChecked != nil ||
 		!strings.Contains(e.Summary, summary) {
@@ -165,12 +165,12 @@ func (s *stage) healthy(subject Subject, name, summary string) {
 
 // A client is one connection. It is a survey.Cluster, so that a surveytest.Writer can use it.
 type client struct {
-	*stage
+	*scenario
 	conn *protocol.Client
 	id   string
 }
 
-func (s *stage) connect(id string) *client {
+func (s *scenario) connect(id string) *client {
 	near, far := net.Pipe()
 	s.must(s.pipes.Offer(serverEnd{far}))
 	c := &client{s, protocol.NewClient(near, id), id}
@@ -191,7 +191,7 @@ func (c *client) send(req kmsg.Request) kmsg.Response {
 	return resp
 }
 
-// produce sends one record of the given size, whatever comes of it.
+// produce sends one record of the given size, and ignores the result.
 func (c *client) produce(size int) {
 	spec := protocol.BatchSpec{
 		ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, BaseTimestamp: time.Now().UnixMilli(),

@@ -143,12 +143,12 @@ type voting interface {
 	suspects() []quorum.Suspect
 	collectors() []prometheus.Collector
 	confirm(ctx context.Context) error // see Controller.Confirm
-	// forget frees the id of a dead node for one with another disk. It reports whether the id was
-	// taken.
+	// forget frees the id of a dead node, so that a node with a new disk can take it. It reports
+	// whether the id was taken.
 	forget(ctx context.Context, id int32) (wasVoter bool, err error)
 
-	prepare(d *decider)           // adds what the controller knows of the other nodes
-	committed(term, index uint64) // follows each entry that this node has committed
+	prepare(d *decider)           // adds the controller's view of the other nodes
+	committed(term, index uint64) // is called after each entry that this node commits
 }
 
 // proposal is a request that waits for a decision.

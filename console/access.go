@@ -84,8 +84,8 @@ func ownNames(address string) []string {
 }
 
 // isForeign reports whether r reaches an open loopback port under a name that a foreign site may
-// control. A port on the network is scraped under any name. The pages and /faults have their own
-// refusals.
+// control. A port on the network accepts any name, for scrapers. The pages and /faults have their
+// own checks.
 func (g *authenticator) isForeign(r *http.Request) bool {
 	host := hostName(r.Host)
 	open := r.TLS == nil && (g.authenticate == nil || g.pagesOnly)
@@ -100,8 +100,8 @@ func (g *authenticator) skips(r *http.Request) bool {
 	return g.pagesOnly && !(isPage && g.needsPassword(r))
 }
 
-// needsPassword reports whether a login would get r's client the pages, although the port is open.
-// Another machine is not asked, because its password would travel without TLS.
+// needsPassword reports whether r's client must log in for the pages, although the port is open. A
+// remote client is not prompted, because its password would travel without TLS.
 func (g *authenticator) needsPassword(r *http.Request) bool {
 	return g.pagesOnly && g.authenticate != nil && whyNotLocal(r) == ""
 }

@@ -60,8 +60,8 @@ type Options struct {
 	// Authenticate turns on basic authentication for all but the probes. An error means that it
 	// could not decide, and is not shown to the client.
 	Authenticate func(ctx context.Context, user, password string) (bool, error)
-	// Authorize, if not nil, decides on a client that has passed the other checks. user is empty
-	// without Authenticate, and state is nil without TLS.
+	// Authorize, if not nil, decides whether to admit a client that has passed the other checks.
+	// user is empty without Authenticate, and state is nil without TLS.
 	Authorize    func(user string, state *tls.ConnectionState, source netip.Addr) bool
 	FailureDelay time.Duration // how long the answer to a wrong password waits
 	// PagesOnly limits the login to the pages and the profiles, which are then for local clients

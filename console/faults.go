@@ -3,7 +3,7 @@ package console
 import "net/http"
 
 // routeFaults adds /faults. Unlike the pages, it is open to other machines when the port has no
-// users: tests run outside the broker's container, and test.faults.enable is the consent.
+// users: tests run outside the broker's container, and test.faults.enable is an explicit opt-in.
 func routeFaults(mux *http.ServeMux, o Options) {
 	if o.Faults == nil {
 		return

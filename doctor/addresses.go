@@ -76,7 +76,7 @@ func judgeAttempt(v reporter, a Attempt, container, fromNode bool) {
 		"run oncelog doctor where its clients are. Otherwise: "+fix)
 }
 
-// judgeListener finds what is wrong for other machines, even if it works from here.
+// judgeListener finds addresses that other machines cannot use, even if they work from here.
 func judgeListener(v reporter, n Node, l report.HostListener, stopped bool) {
 	subject := fmt.Sprintf("%s advertises %s", l.Name, joinAddress(l.Host, l.Port))
 	switch {
@@ -110,7 +110,7 @@ func isContainerID(name string) bool {
 const linkFix = "Check its address in advertised.listeners and controller.quorum.voters, the " +
 	"firewall, and the nodes' certificates and logins."
 
-// judgeSilence includes a failed link to the node, so that one dead node is one finding.
+// judgeSilence reports a silent node together with a failed link to it, as one finding.
 func judgeSilence(v reporter, s survey.Silence, nodes []Node) {
 	evidence := "The node does not respond: " + strings.TrimSuffix(s.Reason, ".") + "."
 	failed := func(l report.HostLink) bool { return l.Node == s.Node && l.Error != "" }

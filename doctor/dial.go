@@ -73,7 +73,7 @@ func (n Network) tryAll(ctx context.Context, clusterID string, attempts []Attemp
 	return attempts
 }
 
-// try names the expected node in ApiVersions (KIP-1242), which needs no login.
+// try sends the id of the expected node in ApiVersions (KIP-1242), which needs no login.
 func (n Network) try(ctx context.Context, clusterID string, a *Attempt) (Outcome, error) {
 	conn, err := n(ctx, "tcp", a.address())
 	if _, ok := errors.AsType[*net.DNSError](err); ok {

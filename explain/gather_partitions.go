@@ -34,7 +34,7 @@ func (g gatherer) atLeaders(
 	return g.silence(silent)
 }
 
-// findOffsets sets firstRecent, and the extent of the partitions that the group's description
+// findOffsets sets firstRecent, and the offsets of the partitions that the group's description
 // lacks.
 func (g gatherer) findOffsets() {
 	const earliest, latest = -2, -1

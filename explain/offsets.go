@@ -91,8 +91,8 @@ func (f *facts) skipped(p *partitionFacts) (int64, *report.Client) {
 	return at.Offset - p.Start, by
 }
 
-// lost reports whether a client has asked for its offsets, and has never begun to read.
-func (f *facts) lost(c *report.Client) bool {
+// neverRead reports whether a client has asked for its offsets, and has never begun to read.
+func (f *facts) neverRead(c *report.Client) bool {
 	asked := lastUse(c, "OffsetFetch")
 	return !asked.IsZero() && lastUse(c, "ListOffsets", "Fetch").IsZero() &&
 		(c.Open == 0 || f.ago(c.Since) >= f.hold()) && f.ago(c.LastSeen) < f.recent() &&
@@ -129,7 +129,7 @@ func resetPolicy(f *facts) []Finding {
 		}
 	}
 	for _, c := range f.own {
-		if without && f.lost(c) {
+		if without && f.neverRead(c) {
 			none.show("Client %s asked for its offsets %s ago, and has not looked up or fetched "+
 				"anything.", clientName(c), span(f.ago(lastUse(c, "OffsetFetch"))))
 		}

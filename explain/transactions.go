@@ -49,8 +49,8 @@ func (f *facts) describeOpen(x *Finding, t *survey.Transaction) {
 	x.run(f.command("transactions abort", &t.ID))
 }
 
-// waitsAt reports whether the subject has nothing else to read before a blocked partition's last
-// stable offset.
+// waitsAt reports whether the subject has read a blocked partition up to its last stable offset,
+// and is therefore waiting.
 func (f *facts) waitsAt(b survey.BlockedPartition) bool {
 	if f.subject != Group {
 		return true

@@ -12,7 +12,7 @@ type replicaRoles interface {
 	// resign ends the leadership of p, and follow then starts to copy the new leader.
 	resign(p *partition.Partition, state *cluster.Partition) error
 	follow(p *partition.Partition, state *cluster.Partition)
-	// forget precedes the deletion of p.
+	// forget is called before p is deleted.
 	forget(p *partition.Partition)
 }
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// encodeAvro takes what decodeAvro returns, and Avro's own JSON encoding.
+// encodeAvro accepts both the trees that decodeAvro returns and Avro's own JSON encoding.
 func encodeAvro(t *avroType, tree any) ([]byte, error) {
 	e := avroEncoder{budget: maxBudget}
 	return e.value(nil, t, tree, 0)

@@ -78,7 +78,7 @@ func (c *compiled) selected(j job) (_ []protoreflect.MessageDescriptor, data []b
 		}
 	}
 	if j.Framing == inHeader {
-		indexes = append(slices.Clip(j.Indexes), 0) // none stand for the first message
+		indexes = append(slices.Clip(j.Indexes), 0) // no indexes mean the first message
 	}
 	path, data, err := splitIndexes(indexes)
 	if err != nil {

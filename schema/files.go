@@ -24,7 +24,7 @@ type source struct {
 	document   document
 	standalone summary // of the document without others
 	bundle     *bundle
-	retry      bool // Problem is that of a limit, which a busy machine can cause
+	retry      bool // Problem is an exceeded limit, possibly from a busy machine
 }
 
 // load compiles s with the documents that it needs, and returns the result.

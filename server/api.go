@@ -27,8 +27,8 @@ const (
 	zeroCopy                          // see network.Route.ZeroCopy
 	onController                      // also served on controller listeners, for admin tools
 	forwarded                         // like onController, and accepted in an Envelope
-	betweenNodes                      // only on controller listeners, and from the start
-	greeting                          // precedes other requests, so it is served from the start
+	betweenNodes                      // only on controller listeners, even during startup
+	negotiation                       // opens a connection, so it is served during startup
 	ifTelemetry                       // advertised only while a subscription requests metrics
 	advertiseV0                       // advertised from version 0, regardless of min
 )
@@ -59,7 +59,7 @@ func (a *api) servedOn(l *network.Listener) bool {
 // An apiTable is indexed by API key. Unsupported keys are nil.
 type apiTable []*api
 
-// lookup returns the row of any key, or nil.
+// lookup returns the row of key, or nil if key is unsupported or out of range.
 func (t apiTable) lookup(key int16) *api {
 	if key < 0 || int(key) >= len(t) {
 		return nil

@@ -33,7 +33,7 @@ func (d *dispatcher) Route(s *network.Session, key, version int16) (network.Rout
 	switch {
 	case a == nil || !a.servedOn(s.Listener):
 		return network.Route{}, fmt.Errorf("API key %d is not served", key)
-	case s.Listener.Controller && !d.ready.Load() && !a.has(betweenNodes|greeting):
+	case s.Listener.Controller && !d.ready.Load() && !a.has(betweenNodes|negotiation):
 		return network.Route{}, errors.New("the node is not ready")
 	case a.supports(version):
 		return network.Route{MayBlock: a.has(blocks), ZeroCopy: a.has(zeroCopy)}, nil

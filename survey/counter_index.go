@@ -13,7 +13,7 @@ import (
 
 const (
 	// spanBytes is the size up to which spans are merged. A span is read again when a consumer
-	// stops within it. A countIndex of more than maxSpans such spans has larger ones.
+	// stops within it. If that would take more than maxSpans, spans are larger.
 	spanBytes = 256 << 10
 	maxSpans  = 1024
 	// keepConsumed is how long a span outlives the last query about it.

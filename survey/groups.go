@@ -133,8 +133,8 @@ func GroupsAt(ctx context.Context, c Cluster, node int32) ([]Group, error) {
 	return groups, CodeError(resp.ErrorCode, nil)
 }
 
-// DescribeGroups adds members, partitions and lag to listed groups. What fails for one group is in
-// its Error.
+// DescribeGroups adds members, partitions and lag to listed groups. A failure for one group is
+// stored in its Error.
 func DescribeGroups(ctx context.Context, c Cluster, groups []Group, counter *Counter) error {
 	atCoordinators(ctx, c, groups, describeMembers, fetchOffsets)
 	x, err := addRanges(ctx, c, groups)

@@ -32,7 +32,7 @@ const (
 	Committed = "committed"
 	Aborted   = "aborted"
 	StillOpen = "open"
-	Ended     = "ended" // but its marker was not found within the budget
+	Ended     = "ended" // its marker was not found within the budget
 )
 
 // A Record is a record or a transaction marker. Nil keys and values are null.

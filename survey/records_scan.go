@@ -81,8 +81,8 @@ func (l *partitionCursor) plan(backward bool) {
 
 // fetched is what a leader returned for a cursor.
 type fetched struct {
-	batches []protocol.Batch // those that start below the cursor's to
-	reached int64            // the offset up to which they are all that the log has
+	batches []protocol.Batch // those that start below partitionCursor.to
+	reached int64            // batches holds every batch below this offset
 	aborted []kmsg.FetchResponseTopicPartitionAbortedTransaction
 	bytes   int
 	err     error

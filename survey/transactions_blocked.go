@@ -46,7 +46,7 @@ type Holder struct {
 	LastTimestamp    time.Time `json:"lastTimestamp,omitzero"` // of its last record
 	TransactionalID  string    `json:"transactionalId,omitempty"`
 	Verdict          Verdict   `json:"verdict"`
-	Reason           string    `json:"reason,omitempty"` // unless it is live
+	Reason           string    `json:"reason,omitempty"` // empty if the verdict is Live
 }
 
 func (b BlockedPartition) hanging() (n int) {

@@ -51,7 +51,7 @@ func (c *client) owner(ctx context.Context, e entity) (kmsg.Requestor, error) {
 	case len(c.brokers) > 1:
 		return c.at(address), nil
 	}
-	// A single broker must be the bootstrap server, regardless of the address that it advertises.
+	// The only broker is the bootstrap server, whatever address it advertises.
 	return c, nil
 }
 

@@ -45,7 +45,7 @@ func parseOffsets(text string, separator rune, group string) (resetPlan, *lineEr
 	r := csv.NewReader(strings.NewReader(text))
 	r.Comma, r.FieldsPerRecord, r.TrimLeadingSpace = separator, -1, separator != '\t'
 	t := offsetTable{group: group, positions: resetPlan{}}
-	var title error // a line before any other, which a header excuses
+	var title error // of an invalid first line; dropped if a header follows
 	for cells := 0; ; {
 		row, err := r.Read()
 		if errors.Is(err, io.EOF) && title == nil {
@@ -72,7 +72,7 @@ func parseOffsets(text string, separator rune, group string) (resetPlan, *lineEr
 		if line, _ := r.FieldPos(0); title == nil {
 			title = fmt.Errorf("line %d: '%s' %w", line, strings.Join(row, string(separator)), err)
 		}
-		// A title has no column of numbers.
+		// A row with a numeric column is data, not a title.
 		isNumber := func(cell string) bool { return validValue("LONG", strings.TrimSpace(cell)) }
 		isData := len(row) > 2 && separator != ' ' && slices.ContainsFunc(row[1:], isNumber)
 		if t.rows > 0 || t.header != nil || isData {

@@ -58,7 +58,7 @@ type redrive struct {
 	readers map[partition]*logReader
 
 	sent map[partition]int64
-	lost map[string][]string // offsets of the originals, by sentence
+	lost map[string][]string // offsets of the originals, by the message to print
 }
 
 // Redrive appends a share group's dead-letter records to the partitions that they came

@@ -62,7 +62,7 @@ func (t *target) gatherFacts(p *process) (facts doctor.Facts, err error) {
 		if cfg := t.node.Config; !t.node.Running() && !host.Foreign(cfg) {
 			prober := host.Prober{FS: vfs.OS}
 			h := prober.Describe(context.Background(), cfg, host.Listeners(cfg))
-			h.OpenFiles, h.ResidentBytes, h.SwappedBytes = 0, 0, 0 // they are this command's
+			h.OpenFiles, h.ResidentBytes, h.SwappedBytes = 0, 0, 0 // these describe this process
 			return doctor.Facts{Stopped: true, Nodes: []doctor.Node{{Host: h}}}, nil
 		}
 	}

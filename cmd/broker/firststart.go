@@ -15,7 +15,7 @@ import (
 // other stores and hold changed users.
 func prepareFirstStart(cfg *config.Broker) error {
 	if used, err := cluster.HasMetadata(server.MetadataDir(cfg)); used || err != nil {
-		return nil // the server explains an unreadable directory
+		return nil // the server reports an unreadable directory
 	}
 	err := login.Check(cfg, slog.New(slog.DiscardHandler))
 	if err != nil || len(cfg.InitialUsers()) == 0 {

@@ -20,7 +20,7 @@ const (
 	installedEnvironment = "/etc/oncelog/environment"
 )
 
-// A source is where a broker takes its settings from.
+// A source holds the flags, environment and directory that a broker's settings come from.
 type source struct {
 	config.LoadOptions
 	dir string // the working directory; "" for this process's
@@ -78,8 +78,8 @@ func (p *process) locate(f configFlags) source {
 	return p.search(f, func(n *setup.Node) bool { return n.Policy != nil })
 }
 
-// locateOwn is like locate, but for a command that may mean a new directory. It takes an unrelated
-// running broker only in the image, where there is no other.
+// locateOwn is like locate, for a command that may create a new directory. It selects a running
+// broker with another directory only in the container image, which has just one broker.
 func (p *process) locateOwn(f configFlags) source {
 	return p.search(f, func(*setup.Node) bool { return p.getenv("ONCELOG_DEFAULTS") != "" })
 }

@@ -88,7 +88,7 @@ func newNode(
 	return n, nil
 }
 
-// startConsole opens the console, unless the server's start has.
+// startConsole opens the console, unless it was opened during the server's start.
 func (n *node) startConsole(ctx context.Context) error {
 	if n.console != nil {
 		return nil

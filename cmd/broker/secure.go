@@ -110,7 +110,7 @@ func (p *process) exit(err error) int {
 	case err == nil:
 		return 0
 	case errors.Is(err, setup.ErrDenied), errors.Is(err, errOpen), errors.Is(err, errUnhealthy):
-		return 1 // the output says so
+		return 1 // the reason is already printed
 	}
 	return p.fail(1, err)
 }

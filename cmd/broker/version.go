@@ -12,7 +12,7 @@ import (
 	"oncelog/tools"
 )
 
-// version is the release that this source is, or with -dev the one that it leads to. It matches the
+// version is the release number, with -dev while that release is in development. It matches the
 // first entry of CHANGELOG.md. packaging/lib.sh reads this line.
 var version = "v0.5.0-dev"
 

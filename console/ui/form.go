@@ -64,7 +64,7 @@ func hidden(name, value string) g.Node {
 }
 
 // justFailed reports whether the page is shown again because action failed. A request without the
-// token may be forged, so its values are not offered for sending.
+// token may be forged, so its values are not filled in again.
 func (r *Request) justFailed(action string) bool {
 	return r.failed != nil && !r.failed.stale && r.failed.With() == action
 }

@@ -114,7 +114,7 @@ const assetPath = Root + "assets/"
 //go:embed assets
 var assets embed.FS
 
-// assetVersion changes with the content of the assets, so that browsers may keep them for good.
+// assetVersion changes with the content of the assets, so that browsers may cache them forever.
 var assetVersion = sync.OnceValue(func() string {
 	sum := crc32.NewIEEE()
 	entries, _ := assets.ReadDir("assets")

@@ -14,11 +14,11 @@ import (
 	"oncelog/survey"
 )
 
-// keepParam holds an encoded query, whose parameters count unless the request has them itself. A
-// GET form passes on names in it, because browsers change line ends and invalid UTF-8 in fields.
+// keepParam holds an encoded query, which supplies the parameters that the request lacks. A GET
+// form passes names in it, because browsers change line ends and invalid UTF-8 in fields.
 const keepParam = "_keep"
 
-// A Caller is whoever sent a request.
+// A Caller identifies the sender of a request.
 type Caller struct {
 	Principal string // User:ANONYMOUS without a login
 	Source    netip.Addr
@@ -76,7 +76,7 @@ func (s *Site) newRequest(hr *http.Request, u *url.URL) *Request {
 	}
 }
 
-// Context ends when the caller hangs up or the request has taken too long.
+// Context ends when the caller disconnects or the request has taken too long.
 func (r *Request) Context() context.Context { return r.HTTP.Context() }
 
 // WantsJSON reports whether the response will be JSON.

@@ -8,7 +8,7 @@ const KindGroup Kind = "group"
 // Group holds the state of a group that Kafka's APIs do not expose. Events and Expired are soft
 // state: they start empty when the coordinator moves or restarts.
 type Group struct {
-	Now   time.Time `json:"now"`  // the coordinator's clock, to which all other times relate
+	Now   time.Time `json:"now"`  // the coordinator's clock, which all other times use
 	Type  string    `json:"type"` // "" if the group does not exist
 	State string    `json:"state"`
 	// Problem explains why a streams group is not ready or is shutting down.

@@ -102,7 +102,7 @@ func describeTopicPartitions(c check, req *kmsg.DescribeTopicPartitionsRequest) 
 	})
 }
 
-// failDuplicates gives a repeated topic one INVALID_REQUEST, which in Kafka precedes its denial.
+// failDuplicates returns one INVALID_REQUEST for a repeated topic, even if denied, as Kafka does.
 func failDuplicates[T any](removed []refused[T], key func(T) topicKey) []refused[T] {
 	return merge(removed, func(r refused[T]) topicKey { return key(r.entry) },
 		func(first *refused[T], _ refused[T]) {
@@ -173,7 +173,7 @@ func deleteTopics(c check, req *kmsg.DeleteTopicsRequest) network.Pending {
 	removed := split(&req.Topics, func(t entry) *refusal {
 		switch hasID := t.TopicID != [16]byte{}; {
 		case hasID == (t.Topic != nil):
-			return nil // the handler rejects both and neither, without a lookup
+			return nil // the handler rejects an entry with both or neither
 		case hasID:
 			return c.requireTopic(opDelete, true, "", t.TopicID)
 		}

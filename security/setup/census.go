@@ -35,7 +35,7 @@ type clientKey struct {
 
 type visit struct {
 	clientKey
-	Last time.Time `json:"last"` // up to censusQuantum too early
+	Last time.Time `json:"last"` // may lag by up to censusQuantum
 }
 
 // A Census records who uses the listeners that are kept open.

@@ -42,7 +42,7 @@ func (n *Node) Login(user, password string) (l Login, err error) {
 	return l, err
 }
 
-// Settings returns the login in one of the Formats. That for Java contains the authority.
+// Settings returns the login in one of the Formats. The Java format includes the authority.
 func (l Login) Settings(format string) string {
 	var lines []string
 	switch format {

@@ -22,8 +22,8 @@ const (
 	firstNewPort = 9094
 )
 
-// A Policy says how a broker is secured. With the zero value, every plaintext listener keeps its
-// address and requires TLS and a password.
+// A Policy describes how a broker is secured. With the zero value, every plaintext listener keeps
+// its address and requires TLS and a password.
 type Policy struct {
 	Listen    []string `json:"listen,omitempty"`    // addresses that replace those listeners
 	Advertise []string `json:"advertise,omitempty"` // parallel to Listen; may be shorter or hold ""
@@ -163,7 +163,7 @@ func (p *Policy) clientEndpoints(base *config.Broker) (all []endpoint, err error
 				continue
 			}
 			if e.Protocol = saslSSL; strings.Contains(l.Name, plaintext) {
-				e.Name = "" // it would mislead
+				e.Name = "" // a name that contains PLAINTEXT would now be misleading
 			}
 		}
 		all = append(all, e)

@@ -178,7 +178,7 @@ func (r *Rights) add(ctx context.Context, rule Rule, permission kmsg.ACLPermissi
 	return nil
 }
 
-// Revoke undoes Allow. The user's own groups and transactional ids go with the last topic.
+// Revoke undoes Allow. Revoking the last topic also revokes the default groups and ids.
 func (r *Rights) Revoke(ctx context.Context, rule Rule) error { return r.revoke(ctx, rule, allow) }
 
 // RevokeDenial undoes Deny.
@@ -258,7 +258,7 @@ func (r *Rights) decide(a security.ACL) (allowed bool, sentence string) {
 	who, resource := security.Subject{Principal: a.Principal}, a.Resource
 	who.Addr, _ = netip.ParseAddr(address)
 	if a.Pattern == prefixed {
-		resource.Name += "*" // a name that only the prefix determines
+		resource.Name += "*" // a name that matches the prefix and no longer pattern
 	}
 	d := cmp.Or(r.authorizer, new(security.Authorizer)).Authorize(r.acls, who,
 		a.Operation, resource)

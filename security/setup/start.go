@@ -30,8 +30,8 @@ type run struct {
 	Policy     Policy    `json:"policy"`
 }
 
-// Prepare readies a secured node for its start: it applies a pending admin password, and keeps the
-// certificate in line with the machine's names and addresses.
+// Prepare readies a secured node for its start: it applies a pending admin password, and renews the
+// certificate if the machine's names or addresses have changed.
 func (n *Node) Prepare(ctx context.Context, stopped Stopped, log *slog.Logger) error {
 	if n.Running() {
 		// If the other process ended now, the server would start without the steps below.
@@ -57,8 +57,8 @@ func (n *Node) WasOpen() bool {
 	return n.readJSON(runningFile, &r) != nil || r.Policy.KeepOpen
 }
 
-// revokeLogins removes the hidden credentials that anyone could have stored on an open broker,
-// including another password for the admin. Only the operator can judge the other users.
+// revokeLogins removes the tokens and dynamic settings that anyone could have stored on an open
+// broker, and resets the admin's password. The operator has to review the other users.
 func (n *Node) revokeLogins(ctx context.Context, stopped Stopped, log *slog.Logger) error {
 	file := passwordFile
 	if n.exists(pendingFile) {
@@ -104,7 +104,7 @@ func (n *Node) Started(addrs map[string]net.Addr) error {
 	return n.writeClientFiles()
 }
 
-// run returns the start of the broker, or nil unless it is running and secured.
+// run returns the record of the current start, or nil unless the broker is running and secured.
 func (n *Node) run() *run {
 	var r run
 	if n.started == nil && n.Running() && n.readJSON(runningFile, &r) == nil {
@@ -137,7 +137,7 @@ func (n *Node) addresses() (all []string) {
 	return all
 }
 
-// Authorizer returns the settings that decide besides the ACLs.
+// Authorizer returns the settings that apply in addition to the ACLs, such as super.users.
 func (n *Node) Authorizer() *security.Authorizer {
 	if r := n.run(); r != nil {
 		return &security.Authorizer{SuperUsers: r.SuperUsers}
@@ -165,7 +165,7 @@ func (n *Node) password(file string) (string, error) {
 	return text, err
 }
 
-// applyPassword makes the pending password that of the admin.
+// applyPassword sets the admin's password to the pending one.
 func (n *Node) applyPassword(ctx context.Context, s Store) error {
 	password, err := n.password(pendingFile)
 	if err != nil {

@@ -176,7 +176,7 @@ func (r *reader) check(read []*kgo.Record, log []entry) error {
 		case here:
 			read = read[1:]
 		case want:
-			return fmt.Errorf("%s has not read offset %d in its turn", r.name, e.offset)
+			return fmt.Errorf("%s has skipped offset %d", r.name, e.offset)
 		}
 	}
 	if len(read) > 0 {
@@ -211,7 +211,7 @@ func (h *history) checkWrites(logs map[topicPartition][]entry) (visible []bool, 
 		for _, e := range log {
 			w := h.writes[e.write]
 			if w.to != tp || offsets[e.write] >= 0 || e.write < last[w.producer] {
-				return nil, fmt.Errorf("%v: record %d of %s at %d is doubled or out of order",
+				return nil, fmt.Errorf("%v: record %d of %s at %d is duplicated or out of order",
 					tp, e.write, w.producer, e.offset)
 			}
 			offsets[e.write], visible[e.write], last[w.producer] = e.offset, e.visible, e.write

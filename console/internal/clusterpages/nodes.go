@@ -30,7 +30,7 @@ func loadNodes(r *ui.Request) (nodes, error) {
 		Text: func(p health.PartitionStatus) string { return p.Topic + " " + p.State },
 		Sorts: map[string]func(a, b health.PartitionStatus) int{
 			"topic": func(a, b health.PartitionStatus) int { return cmp.Compare(a.Topic, b.Topic) },
-			// The names of the states sort from the worst.
+			// Alphabetical order puts the worst state first.
 			"state": func(a, b health.PartitionStatus) int { return cmp.Compare(a.State, b.State) },
 		},
 		Default: "state",

@@ -21,9 +21,9 @@ const (
 	nodesPath   = "/ui/nodes"
 	trafficPath = "/ui/traffic"
 
-	// longOpen is the age from which a transaction is a concern: the clients' default timeout.
+	// longOpen is the age from which a transaction is reported: the clients' default timeout.
 	longOpen = time.Minute
-	// lowDiskPercent is the share of free space below which a disk is a concern.
+	// lowDiskPercent is the share of free space below which a disk is reported.
 	lowDiskPercent = 5
 )
 

@@ -20,14 +20,14 @@ import (
 	"oncelog/survey"
 )
 
-// Root is the path below which the profiles are.
+// Root is the path prefix of the profiles.
 const Root = "/debug/pprof/"
 
 const (
 	maxSeconds = 300
 	sendTime   = time.Minute // after a recording
 
-	// In a recording, one in so many nanoseconds of blocking and lock conflicts is sampled.
+	// A recording takes one sample per blockRate ns of blocking and per mutexRate lock conflicts.
 	blockRate, mutexRate = 10_000, 10
 )
 

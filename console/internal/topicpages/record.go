@@ -82,8 +82,8 @@ func (d decoder) show(
 
 func (rec record) hasData() bool { return !rec.Marker && rec.Error == "" }
 
-// instead describes a record without data.
-func (rec record) instead() string {
+// placeholder returns the text for a record without data: a marker, or an unreadable batch.
+func (rec record) placeholder() string {
 	if rec.Error != "" {
 		return ui.Sentence("the rest of this batch cannot be shown: " + rec.Error)
 	}
@@ -114,7 +114,7 @@ func (rec record) badges() g.Node {
 	}
 }
 
-// inline shows data within a line, and tells null and empty from any text.
+// inline shows data within a line, and marks null and empty so that they differ from text.
 func inline(s schema.Shown) g.Node {
 	switch {
 	case s.Null:
@@ -217,7 +217,7 @@ func renderRecord(r *ui.Request, page recordPage) ui.View {
 			g.If(len(rec.Headers) > 0, ui.Section("Headers", headers.Of(rec.Headers),
 				g.If(rec.MoreHeaders > 0, h.P(g.Textf("%d more are left out.", rec.MoreHeaders))))))
 	} else {
-		body = append(body, h.P(g.Text(rec.instead())))
+		body = append(body, h.P(g.Text(rec.placeholder())))
 	}
 	return ui.View{
 		Title: fmt.Sprintf("Offset %d in partition %d", rec.Offset, rec.Partition),

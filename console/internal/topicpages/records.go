@@ -140,7 +140,7 @@ func renderRecords(r *ui.Request, page recordsPage) ui.View {
 			g.Text("Add an Avro or Protobuf schema"))))
 }
 
-// progress says how far a search has come.
+// progress describes how far a search has come.
 func (page recordsPage) progress() g.Node {
 	scanned := ui.Count(int(page.Scanned), "offset")
 	next := page.Newer
@@ -188,7 +188,7 @@ func (page recordsPage) table(r *ui.Request) g.Node {
 		}},
 		{Title: "Value", Cell: func(rec record) g.Node {
 			if !rec.hasData() {
-				return ui.Muted(rec.instead())
+				return ui.Muted(rec.placeholder())
 			}
 			return g.Group{cell(rec, rec.Value), rec.headerLine()}
 		}},

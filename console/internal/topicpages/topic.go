@@ -60,8 +60,8 @@ func (hd head) view(r *ui.Request, body ...g.Node) ui.View {
 	}
 }
 
-// ownTopic returns the topic of a change that would damage an internal topic.
-func ownTopic(r *ui.Request) (survey.Topic, error) {
+// changeableTopic returns the topic that r names, or an error if it is internal.
+func changeableTopic(r *ui.Request) (survey.Topic, error) {
 	t, err := survey.FindTopic(r.Context(), r.Cluster, r.Param("name"))
 	if err == nil && t.Internal {
 		err = invalid("%s holds the broker's own state, and the console does not change it", t.Name)
@@ -70,7 +70,7 @@ func ownTopic(r *ui.Request) (survey.Topic, error) {
 }
 
 func deleteTopic(r *ui.Request) (ui.Done, error) {
-	t, err := ownTopic(r)
+	t, err := changeableTopic(r)
 	if err != nil {
 		return ui.Done{}, err
 	} else if strings.TrimSpace(r.Param("confirm")) != t.Name {
@@ -158,7 +158,7 @@ func joinIDs(ids []int32) string {
 }
 
 func addPartitions(r *ui.Request) (ui.Done, error) {
-	t, err := ownTopic(r)
+	t, err := changeableTopic(r)
 	total, totalErr := number(r, "total", 1, math.MaxInt32)
 	if err = cmp.Or(err, totalErr); err != nil {
 		return ui.Done{}, err
@@ -295,7 +295,7 @@ func setSetting(r *ui.Request) (ui.Done, error) {
 func resetSetting(r *ui.Request) (ui.Done, error) { return changeSetting(r, nil, "Reset %s.") }
 
 func changeSetting(r *ui.Request, value *string, message string) (ui.Done, error) {
-	t, err := ownTopic(r)
+	t, err := changeableTopic(r)
 	if err == nil {
 		err = survey.SetTopicSetting(r.Context(), r.Cluster, t.Name, r.Param("setting"), value)
 	}

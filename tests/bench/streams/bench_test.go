@@ -56,7 +56,7 @@ func sentence(i int) string {
 	return string(text[1:])
 }
 
-// uniqueWord returns another word for each i, in scattered order.
+// uniqueWord returns a distinct word for each i, in scattered order.
 func uniqueWord(i int) string { return fmt.Sprintf("key-%08x", uint32(i)*2654435761) }
 
 // send appends text(0) to text(n-1) to the input.

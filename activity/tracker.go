@@ -14,7 +14,7 @@ import (
 const (
 	// retention is how long problems and disconnected clients are kept.
 	retention = time.Hour
-	// maxClosedBytes bounds the disconnected clients, as estimated by size.
+	// maxClosedBytes bounds the estimated memory of the disconnected clients.
 	maxClosedBytes = 8 << 20
 )
 

@@ -69,7 +69,7 @@ type Victim struct {
 	level int64     // the size of its topic just before it is deleted
 }
 
-// A Plan is what to do about a disk, in the order of its fields.
+// A Plan lists the actions for one disk, in the order of its fields.
 type Plan struct {
 	Roll    []*Log   // close the active segment
 	Expired []Victim // delete, as retention would

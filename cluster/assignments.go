@@ -62,7 +62,7 @@ func addAssignmentResults(
 	}
 }
 
-// alterAssignments only validates the request: with one broker, replicas cannot move.
+// alterAssignments only validates the request, because replicas cannot move between brokers.
 func (d *decider) alterAssignments(
 	req *kmsg.AlterPartitionAssignmentsRequest,
 ) *kmsg.AlterPartitionAssignmentsResponse {

@@ -157,8 +157,8 @@ func (d *decider) createTopic(
 }
 
 // needsSafeMinimum reports whether t gets three replicas by default, and no broker setting chooses
-// its min.insync.replicas. Every cluster is formatted with a cluster-wide value, so 1 there is no
-// choice. The minimum becomes an override, because other topics must keep theirs.
+// its min.insync.replicas. Every cluster is formatted with a cluster-wide value, so a value of 1
+// counts as unset. The minimum is a topic override, so that other topics keep theirs.
 func (d *decider) needsSafeMinimum(t *kmsg.CreateTopicsRequestTopic) bool {
 	byDefault := t.ReplicationFactor == -1 && len(t.ReplicaAssignment) == 0 ||
 		t.Topic == ConsumerOffsets && t.ReplicationFactor == d.replicationFactor() &&

@@ -91,7 +91,7 @@ func (e *elector) config(t *Topic) *config.Topic {
 	return e.settings
 }
 
-// change adds the record that fulfills w, if one is needed, and returns the resulting partition.
+// change adds the record that applies w, if one is needed, and returns the resulting partition.
 func (e *elector) change(t *Topic, index int32, w changeRequest) Partition {
 	p := t.Partitions[index]
 	next := e.next(&p, e.config(t), w)

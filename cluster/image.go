@@ -71,7 +71,7 @@ type Partition struct {
 	ELR []int32
 	// LastKnownELR lists the former members of the ISR in a cluster, latest first, except those
 	// whose disk was replaced. The first is elected once the ISR and the ELR are empty. If
-	// all three are empty, the replica with the longest log is.
+	// all three are empty, the longest log is elected.
 	LastKnownELR []int32
 	Adding       []int32 // replicas that a reassignment adds
 	Removing     []int32 // replicas that a reassignment removes

@@ -112,7 +112,7 @@ func (c memberVoter) forget(ctx context.Context, id int32) (wasVoter bool, err e
 		return false, err
 	}
 	if b := c.Image().Broker(id); b != nil && !b.Fenced {
-		// If it were fenced before the next step, the broker would be removed but not the voter.
+		// Reject it now. If it were fenced before unregister runs, its voter would be left behind.
 		return false, errRunning(id)
 	}
 	wasVoter, err = c.member.Forget(id)
@@ -122,7 +122,7 @@ func (c memberVoter) forget(ctx context.Context, id int32) (wasVoter bool, err e
 	return wasVoter, storageError(err)
 }
 
-// close stops raft last, because a shutdown can leave a write without a result for ever.
+// close stops raft last, because a shutdown can leave a write without a result forever.
 // Without its connections, raft fails the write when its lease ends.
 func (c memberVoter) close() error {
 	if c.stores.Interrupt != nil {

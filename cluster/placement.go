@@ -191,8 +191,8 @@ func newRackSpreader(brokers []*Broker) *rackSpreader {
 }
 
 // spread reorders brokers so that the first factor of them are the replicas of a partition. The
-// leader must be first, and the active brokers must precede the others. Each follower comes from
-// the first of the racks with the fewest replicas, and is its broker that follows the least.
+// leader must be first, and the active brokers must precede the others. Each follower is the broker
+// with the fewest follower replicas, in the first rack with the fewest replicas.
 func (s *rackSpreader) spread(brokers []*Broker, factor int) {
 	used := map[string]int{brokers[0].rack(): 1} // replicas by rack
 	for i := 1; i < factor; i++ {

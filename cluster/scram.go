@@ -222,8 +222,8 @@ func (as *credentialAlterations) response(
 	return resp
 }
 
-// alterCredentials decides each user's alteration independently. A user's delegation tokens go with
-// the last credential. Kafka keeps them, and not even a super user could expire them.
+// alterCredentials decides each user's alteration independently. A user's delegation tokens are
+// removed with the last credential. Kafka keeps them, and not even a super user could expire them.
 func (d *decider) alterCredentials(
 	requested []credentialAlteration,
 ) (as credentialAlterations, records []record) {

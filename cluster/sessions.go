@@ -77,7 +77,7 @@ func (c *Controller) newDuties() *duties {
 	return du
 }
 
-// interval returns a setting that is given in units of so many milliseconds.
+// interval returns a setting as a duration. Its unit is unitMillis milliseconds.
 func (c *Controller) interval(key string, unitMillis int64) time.Duration {
 	n := min(c.options.Config.Int(key), math.MaxInt32)
 	return time.Duration(max(n, 1)*unitMillis) * time.Millisecond

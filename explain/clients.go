@@ -148,8 +148,8 @@ func (f *facts) needed(t clientProblem) (kind, name, operation string) {
 	return kind, "", "" // such as CREATE or ALTER, which cannot cause a stall
 }
 
-// mayBeNeeded reports whether a client that has done no work may be one that the subject needs.
-func (f *facts) mayBeNeeded(c *report.Client) bool {
+// mayMatter reports whether a client that has done no work may be one that the subject needs.
+func (f *facts) mayMatter(c *report.Client) bool {
 	return f.ago(c.LastSeen) < f.recent() && (slices.Contains(f.own, c) ||
 		!f.working() && f.suggestion == "" && len(c.Groups)+len(c.Transactions) == 0)
 }
@@ -168,7 +168,7 @@ func logins(f *facts) []Finding {
 		}
 		for _, p := range c.Problems {
 			if (p.Kind == report.LoginFailed || p.Kind == report.Unreadable && c.Principal == "") &&
-				f.mayBeNeeded(c) && !slices.ContainsFunc(f.clients, succeeded) {
+				f.mayMatter(c) && !slices.ContainsFunc(f.clients, succeeded) {
 				x.show("Client %s failed on listener %s %s: %s", clientName(c), c.Listener,
 					f.often(clientProblem{p, c}), p.Message)
 				x.stallIf(p.Kind == report.LoginFailed && (f.subject == Group || !f.exists))
@@ -202,7 +202,7 @@ func advertised(f *facts) []Finding {
 			return a == c.Dialed || isLoopback(a) && isLoopback(c.Host) &&
 				strings.HasSuffix(a, ":"+port)
 		}
-		if !c.OnlyAsked() || len(c.Problems) > 0 || !f.mayBeNeeded(c) || f.ago(c.Since) < f.hold() ||
+		if !c.OnlyAsked() || len(c.Problems) > 0 || !f.mayMatter(c) || f.ago(c.Since) < f.hold() ||
 			slices.ContainsFunc(c.Advertised, reached) {
 			continue
 		}

@@ -17,7 +17,7 @@ import (
 	"oncelog/survey/surveytest"
 )
 
-// A scenario is a whole node in a synctest bubble, with the topic "orders" of one partition. Clients
+// A scenario is a node in a synctest bubble, with the topic "orders" of one partition. Clients
 // connect through pipes, from 10.0.0.7.
 type scenario struct {
 	*testing.T

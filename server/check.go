@@ -77,7 +77,7 @@ func rehearse(ctx context.Context, cfg *config.Broker) (*config.Broker, error) {
 	c, err := cluster.Open(cluster.Options{
 		NodeID: nodeID, ClusterID: clusterID, Dir: scratch, Config: cfg,
 		Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry(),
-		// The copy must never pass for the voter.
+		// The copy must not contact other nodes as if it were this voter.
 		Dial: func(context.Context, int32) (net.Conn, error) { return nil, net.ErrClosed },
 	})
 	if err != nil {

@@ -126,7 +126,7 @@ func (m *member) replicaOptions(o *partition.Options) error {
 	return err
 }
 
-// join keeps a new node from formatting its directories until the cluster has taken it.
+// join keeps a new node from formatting its directories until the cluster has admitted it.
 func (m *member) join(ctx context.Context) error {
 	secured := func(l *network.Listener) bool {
 		return l.Name == m.Config().InterBrokerListener() && l.Protocol != "PLAINTEXT"

@@ -23,7 +23,7 @@
 //   - That includes a deposed leader that has not noticed yet. A request gets records only under a
 //     lease, which runs from the start of a successful write. A load fences such writes and then
 //     waits for a lease's length. Acknowledgements renew the lease, or else an empty write does.
-//   - Locks are never stored. After a load, a delivery without an outcome has not happened, so no
+//   - Locks are never stored. After a load, a delivery without an outcome is forgotten, so no
 //     record is lost. The end of a lock takes effect at once, and is stored afterwards.
 //   - The start passes only records that are done, or that are no longer in the log.
 //   - A Partition serves one leader epoch, and its load fences the writes of earlier ones. On the

@@ -157,7 +157,7 @@ func (t *countIndex) appendMerged(spans []span, s span, limit int64) []span {
 	return spans
 }
 
-// merge joins small neighbours, which bounds the number of spans.
+// merge joins small neighbors, which bounds the number of spans.
 func (t *countIndex) merge() {
 	bytes, _ := t.size()
 	limit, merged := max(spanBytes, bytes/maxSpans), t.spans[:0]

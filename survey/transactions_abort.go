@@ -96,7 +96,7 @@ func AbortHanging(
 	return holders[i], writeAbortMarker(ctx, At(c, x.of(p).leader), p, holders[i])
 }
 
-// writeAbortMarker uses the epochs that the partition has, so the marker fences nobody, and is
+// writeAbortMarker uses the partition's current epochs, so the marker fences nobody, and is
 // rejected if the producer has moved on to a later epoch.
 func writeAbortMarker(
 	ctx context.Context, leader kmsg.Requestor, p TopicPartition, h Holder,

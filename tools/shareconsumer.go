@@ -117,7 +117,7 @@ func (s *shareConsumer) consume(ctx context.Context) error {
 
 // prepareGroup joins a group that has not read the topic yet, waits until the broker has created
 // the state for it, and leaves. franz-go would get its first assignment a whole heartbeat interval
-// later, and it retries for ever if a group of another type has the name.
+// later, and it retries forever if a group of another type has the name.
 func (s *shareConsumer) prepareGroup(ctx context.Context, topic kmsg.MetadataResponseTopic) error {
 	g := s.group(s.groupName)
 	ready := func() bool {

@@ -48,8 +48,8 @@ type refusal string
 
 func (r refusal) Error() string { return string(r) }
 
-// A misdirection is the refusal of another node than the one that was dialed. A stale name causes
-// it, so it says nothing about the caller.
+// A misdirection is a refusal by a node other than the one that was dialed. A stale name causes it,
+// so it says nothing about the caller.
 type misdirection string
 
 func (m misdirection) Error() string { return string(m) }

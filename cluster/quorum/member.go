@@ -164,7 +164,7 @@ func (m *Member) Close() error {
 	return errors.Join(err, m.transport.Close())
 }
 
-// Disconnect cuts this node off from the other voters for good.
+// Disconnect cuts this node off from the other voters permanently.
 func (m *Member) Disconnect() {
 	m.mu.Lock()
 	m.cancel()

@@ -148,8 +148,8 @@ func (mo *monitor) listen(elapsed time.Duration) (pulses map[int32]*pulse, leade
 	return pulses, leaders
 }
 
-// flushesSlowly compares a node's best recent flushes with the worst of the others. So neither a
-// load nor a kind of disk that all nodes share counts.
+// flushesSlowly compares a node's best recent flushes with the worst of the others. So load or a
+// slow disk model that all nodes share makes no node suspect.
 func flushesSlowly(self int32, best time.Duration, pulses map[int32]*pulse) bool {
 	var others time.Duration
 	for id, p := range pulses {

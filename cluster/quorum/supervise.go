@@ -168,7 +168,7 @@ var ErrNotRemovable = errors.New("the voter cannot be removed")
 
 // forgetStaleLeader makes a candidate forget a leader that no longer says that it leads. After
 // startElection, raft notes the winner of the same term but stays a candidate, and a candidate has
-// no timer for its leader. If that one fails, it would refuse every vote for ever.
+// no timer for its leader. If that one fails, it would refuse every vote forever.
 func (m *Member) forgetStaleLeader() {
 	leader := m.Leader()
 	if leader < 0 || m.raft.State() != raft.Candidate {
@@ -210,7 +210,7 @@ func (m *Member) rank(lost int32) (n int) {
 }
 
 // takeTurn starts an election, unless this node is faulty or another voter has started one after
-// term. On slow disks its request takes longer than a turn.
+// term. With a slow disk, that voter's vote request can take longer than a turn to arrive.
 func (m *Member) takeTurn(term uint64) {
 	if m.assessment.Load().selfFault {
 		return

@@ -166,7 +166,7 @@ func (m *Member) serveWatch(ctx context.Context, conn *stream) {
 	defer tick.Stop()
 	var sent []byte
 	for {
-		// Most changes concern other watches, and are no news to this one.
+		// Most changes concern other watches, and leave this status unchanged.
 		changed := m.Changed()
 		if message := appendMessage(nil, m.status()); !bytes.Equal(message, sent) {
 			if _, err := conn.Write(message); err != nil {

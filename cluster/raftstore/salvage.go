@@ -95,7 +95,7 @@ func (s *salvagedLog) collect(p page) {
 	}
 	for i := range min(p.count(), len(p)/elementSize) {
 		e, _ := p.element(i)
-		// The checksum does not cover the index, so a neighbour has to confirm it.
+		// The checksum does not cover the index, so a neighbor has to confirm it.
 		index := indexOf(e.key)
 		if index <= s.after || p.count() > 1 && indexAt(i-1) != index-1 && indexAt(i+1) != index+1 {
 			continue

@@ -3,9 +3,9 @@ package assignor
 import "slices"
 
 // An editor moves partitions between members. Kafka does that in a HashMap of HashSets for each
-// member, and its record lists them as Java walks those. The next assignment loads the record into
-// new tables and gives up the partitions that come last. So the editor tracks what determines the
-// iteration order: the size of each table, which never shrinks, and the order of insertion.
+// member, and its record lists them in Java's iteration order. The next assignment loads the record
+// into new tables and gives up the partitions that come last. So the editor tracks what determines
+// the iteration order: the size of each table, which never shrinks, and the order of insertion.
 type editor struct {
 	Group
 	order  []int32 // indexes of the members, by rank

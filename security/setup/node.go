@@ -93,8 +93,7 @@ func (n *Node) checkSingle(base *config.Broker, change *Change) error {
 	case n.Running():
 		return nil // its metadata cannot be read
 	}
-	// The caller may have passed only the directory. The server's start reports unreadable
-	// metadata.
+	// The caller may have passed only the directory. Startup reports unreadable metadata.
 	dir := filepath.Join(cmp.Or(base.String("metadata.log.dir"), n.logDir), "raft")
 	if im, _ := (Stopped{MetadataDir: dir}).image(); im != nil && len(im.Brokers()) > 1 {
 		return errClustered

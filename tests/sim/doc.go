@@ -50,7 +50,7 @@
 //
 // # Checks
 //
-//   - Every acknowledged record is at its offset. No record is doubled or out of order.
+//   - Every acknowledged record is at its offset. No record is duplicated or out of order.
 //   - The segment files of all replicas are equal below the high watermark.
 //   - All replicas serve the same committed records, or the same last value of each key, and have
 //     the same last stable offset. If nothing was removed from their logs, they also have the same

@@ -177,7 +177,7 @@ func TestBitFlips(t *testing.T) {
 	}
 }
 
-// pickOffset returns a random offset in file. In a store it favours the headers of the first and
+// pickOffset returns a random offset in file. In a store it favors the headers of the first and
 // last pages, because compaction has freed most of the others.
 func pickOffset(rng *rand.Rand, file []byte) int {
 	const pageSize = 4096

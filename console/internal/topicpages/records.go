@@ -16,7 +16,7 @@ import (
 	"oncelog/survey"
 )
 
-// The most text of one key or value.
+// Limits on the text shown for one key or value.
 const (
 	listKeyBytes   = 120
 	listValueBytes = 400

@@ -46,7 +46,7 @@ func (hd head) view(r *ui.Request, body ...g.Node) ui.View {
 	if !t.Internal {
 		tabs = append(tabs, tab("Produce", producePath))
 		actions = append(actions, r.Confirm(topicURL(listPath+"/delete", t.Name), "Delete topic",
-			"This deletes "+t.Name+" and all its records for good.",
+			"This deletes "+t.Name+" and all its records permanently.",
 			ui.Field{Name: "confirm", Label: "Type the topic's name", Required: true}))
 	}
 	return ui.View{

@@ -62,7 +62,7 @@ func (h *Discovery) Metadata(r *network.Request, req *kmsg.MetadataRequest) netw
 		m.addTopicsByID()
 	case allTopics(req):
 		for t := range m.im.Topics() {
-			if !h.Guard.Hides(r, t.Name) { // saves building what the guard would remove
+			if !h.Guard.Hides(r, t.Name) { // the guard would remove it anyway
 				m.addTopic(t)
 			}
 		}

@@ -9,9 +9,9 @@ import (
 // ElectLeaders (43), versions 0 to 2.
 //
 // Behavior
-//   - A partition whose only replica is the leader gets ELECTION_NOT_NEEDED. If that replica is
-//     offline, it gets PREFERRED_LEADER_NOT_AVAILABLE, or ELIGIBLE_LEADERS_NOT_AVAILABLE in an
-//     unclean election.
+//   - A partition gets ELECTION_NOT_NEEDED if its first replica leads or, in an unclean election,
+//     if any replica does. Without a candidate it gets PREFERRED_LEADER_NOT_AVAILABLE, or
+//     ELIGIBLE_LEADERS_NOT_AVAILABLE in an unclean election.
 //   - A null topic list selects all partitions. The response then lists every topic, but omits
 //     partitions that need no election.
 //   - A timeout of 0 or less is REQUEST_TIMED_OUT, and an unknown election type INVALID_REQUEST.

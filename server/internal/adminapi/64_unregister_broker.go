@@ -11,7 +11,7 @@ import (
 // Behavior: removes the registration of a broker. An unknown broker gets BROKER_ID_NOT_REGISTERED.
 // ErrorMessage is "" on success.
 //
-// Where we differ: a broker rejects its own ID with INVALID_REQUEST. Kafka unregisters the broker,
+// Where we differ: a running broker's ID gets INVALID_REQUEST. Kafka unregisters the broker,
 // which then serves no clients until it restarts.
 
 func (h *Handler) UnregisterBroker(

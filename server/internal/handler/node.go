@@ -66,7 +66,7 @@ func (n *Node) Image() *cluster.Image { return n.Metadata.Load().Image() }
 // Config returns the node's configuration, including dynamic configs.
 func (n *Node) Config() *config.Broker { return n.Settings.Load() }
 
-// Authorized is for the checks that need a handler's own state. The guard has made all others.
+// Authorized makes the checks that need a handler's own state. The guard has made all others.
 func (n *Node) Authorized(r *network.Request, op kmsg.ACLOperation, res security.Resource) bool {
 	return n.Guard.Authorized(r, op, res)
 }

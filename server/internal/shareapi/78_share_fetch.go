@@ -27,7 +27,7 @@ import (
 //   - Long-polls for up to MaxWaitMs until there are records and MinBytes. A partition that has
 //     another leader ends the wait. Other errors end it only if no partition is left.
 //   - A response lists the partitions that have records or an error, that the request has added or
-//     acknowledged, or whose error is over.
+//     acknowledged, or whose error has cleared.
 //   - A response beyond the client's quota keeps its records, because they are locked.
 //   - If there are too many sessions, the error is sent after MaxWaitMs, which paces the retries.
 //

@@ -24,7 +24,7 @@ type DeadLetters struct {
 	Send func(ctx context.Context, node int32, req kmsg.Request) (kmsg.Response, error)
 }
 
-// Open checks a dead letter topic, which it creates if it is missing and the settings allow that.
+// Open checks a dead-letter topic, which it creates if it is missing and the settings allow that.
 func (q *DeadLetters) Open(ctx context.Context, topic string) (maxBytes int, err error) {
 	const prefixKey = "errors.deadletterqueue.topic.name.prefix"
 	cfg := q.Config()

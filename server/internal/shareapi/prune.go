@@ -7,7 +7,7 @@ import (
 )
 
 // PruneState deletes the records of p below offset. It syncs first, so that a power loss
-// cannot take the snapshots together with the records that they replace.
+// cannot lose the snapshots after the records that they replace are deleted.
 func PruneState(p *partition.Partition, offset int64, log *slog.Logger) {
 	if p == nil || offset <= p.Offsets().Start {
 		return

@@ -14,7 +14,7 @@ import (
 )
 
 // completionWait bounds how long a request waits for a transaction whose markers are being written.
-// It is far more than three rounds of healthy replication need, and little compared to a client's
+// It is much longer than three healthy replication round trips, and short compared to a client's
 // retry.
 const completionWait = 50 * time.Millisecond
 

@@ -26,7 +26,7 @@ func groupsCommand() command {
 node or a number is missing.
 
     LAG             records left to read, without markers and compacted records
-    READ_COMMITTED  the same, without aborted records and those that are held back
+    READ_COMMITTED  the same, without aborted and held-back records
     <=              an upper bound, because not all records could be read
 
 Examples:

@@ -72,7 +72,7 @@ func (p pages) groupsView(r *ui.Request, d groupList) ui.View {
 			}},
 			{Title: "Type", Sort: "type", Cell: groupType},
 			{Title: "Topics", Cell: func(group survey.Group) g.Node {
-				return firstN(group.Topics(), 2, p.topicLink)
+				return upTo(group.Topics(), 2, p.topicLink)
 			}},
 		},
 	}
@@ -88,8 +88,8 @@ func (p pages) groupsView(r *ui.Request, d groupList) ui.View {
 	}
 }
 
-// firstN shows the first n items, and the number of the others.
-func firstN[T any](items []T, n int, show func(T) g.Node) g.Node {
+// upTo shows the first n items, and the number of the others.
+func upTo[T any](items []T, n int, show func(T) g.Node) g.Node {
 	if len(items) == 0 {
 		return ui.Muted("–")
 	}
@@ -203,7 +203,7 @@ func (p pages) partitionTable(r *ui.Request, group survey.Group) g.Node {
 			offset("Last stable", func(p row) int64 { return p.LastStable }),
 			offset("End", func(p row) int64 { return p.End }),
 			{Title: "Assigned to", Cell: func(p row) g.Node {
-				return firstN(p.Members, 2, func(id string) g.Node {
+				return upTo(p.Members, 2, func(id string) g.Node {
 					return ui.Name(cmp.Or(members[id].InstanceID, members[id].ClientID, id))
 				})
 			}},
@@ -257,9 +257,9 @@ func (p pages) memberTable(r *ui.Request, group survey.Group) g.Node {
 			}},
 			{Title: "Subscription", Cell: func(m row) g.Node {
 				if m.Pattern != "" {
-					return twoLines(h.Code(ui.Name(m.Pattern)), firstN(m.Topics, 3, p.topicLink))
+					return twoLines(h.Code(ui.Name(m.Pattern)), upTo(m.Topics, 3, p.topicLink))
 				}
-				return firstN(m.Topics, 3, p.topicLink)
+				return upTo(m.Topics, 3, p.topicLink)
 			}},
 			{Title: "Assigned", Cell: func(m row) g.Node {
 				if slices.Equal(m.Assigned, m.Target) {
@@ -277,7 +277,7 @@ func (p pages) memberTable(r *ui.Request, group survey.Group) g.Node {
 }
 
 func partitionNames(partitions []survey.TopicPartition) g.Node {
-	return firstN(partitions, 4, func(p survey.TopicPartition) g.Node { return ui.Name(p.String()) })
+	return upTo(partitions, 4, func(p survey.TopicPartition) g.Node { return ui.Name(p.String()) })
 }
 
 func (p pages) topicTable(r *ui.Request, group survey.Group) g.Node {

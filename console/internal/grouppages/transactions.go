@@ -79,7 +79,7 @@ func (p pages) openTable(r *ui.Request, open []survey.Transaction) g.Node {
 			{Title: "State", Cell: transactionState},
 			{Title: "Owner", Cell: func(t row) g.Node { return p.owner(t.Owner) }},
 			{Title: "Partitions", Cell: func(t row) g.Node {
-				return firstN(t.Partitions, 2, p.partitionLink)
+				return upTo(t.Partitions, 2, p.partitionLink)
 			}},
 			{Cell: func(t row) g.Node { return ui.Row(abortButton(r, t)) }},
 		},
@@ -194,7 +194,7 @@ func (p pages) blockedTable(r *ui.Request, blocked []survey.BlockedPartition) g.
 		}},
 		{Title: "End", Numeric: true, Cell: func(b row) g.Node { return ui.Number(b.End) }},
 		{Title: "Next in line", Cell: func(b row) g.Node {
-			return firstN(b.Holders[min(1, len(b.Holders)):], 2, shortName)
+			return upTo(b.Holders[min(1, len(b.Holders)):], 2, shortName)
 		}},
 	}}.Paged(r, ui.Paginate(r, blocked, ui.Listing[row]{
 		Prefix: "blocked.", Text: searchIfLong(blocked, row.String),

@@ -428,3 +428,19 @@ func TestListTransactionsAcceptsUnterminatedQuote(t *testing.T) {
 		t.Errorf("got %+v", rows)
 	}
 }
+
+// A leader confirms a rejection at its current epoch, which each restart raises.
+func TestFailedVerificationIsReportedAfterARestart(t *testing.T) {
+	cfg := testConfig(t, t.TempDir())
+	s, stop := startStoppable(t, Options{Config: cfg})
+	dial(t, s).createTopic("t", 1)
+	stop()
+
+	c := txnClient{dial(t, startServerWith(t, Options{Config: cfg}))}
+	c.findCoordinator()
+	p := c.mustInit("a")
+	equal(t, "a partition outside the transaction", c.write(9, "a", p, 0, 0),
+		"t-0 INVALID_TXN_STATE@-1 Partition was not added to the transaction")
+	equal(t, "a first sequence above 0", c.write(12, "a", p, 0, 7),
+		"t-0 OUT_OF_ORDER_SEQUENCE_NUMBER@-1")
+}

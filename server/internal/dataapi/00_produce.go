@@ -54,7 +54,7 @@ type produceEntry struct {
 	batch    protocol.Batch
 	header   protocol.BatchHeader
 	guard    partition.Guard
-	epoch    int32    // the leader epoch in which guard is valid, or -1
+	epoch    int32    // the leader epoch of the verification, or -1
 	at       [2]int32 // topic and partition position in the response
 	appended partition.Appended
 	written  bool // the append succeeded, even if a later wait failed
@@ -278,7 +278,9 @@ func (p *produceOp) verify(ctx context.Context) error {
 		epoch := e.replica.Offsets().LeaderEpoch
 		e.guard, needed, e.err = e.replica.Verify(e.header.ProducerID, e.header.ProducerEpoch,
 			e.header.BaseSequence, op == txnapi.OpAdd, p.h.Clock.At(p.request.Received))
-		if e.err == nil && needed {
+		if e.err != nil {
+			e.epoch = epoch
+		} else if needed {
 			e.epoch = epoch // a truncation between two terms voids the guard
 			check.Partitions = append(check.Partitions, handler.KeyOf(e.topic, e.replica.Index()))
 			unverified = append(unverified, e)
@@ -301,7 +303,7 @@ func (p *produceOp) verify(ctx context.Context) error {
 }
 
 func (p *produceOp) append(e *produceEntry) {
-	e.appended = partition.Appended{LogStart: -1}
+	e.appended = partition.Appended{LogStart: -1, LeaderEpoch: e.epoch}
 	switch {
 	case e.err != nil:
 		return

@@ -113,11 +113,11 @@ func (h *Handler) Fetch(r *network.Request, req *kmsg.FetchRequest) network.Pend
 		f.finish()
 		return network.Respond(f)
 	}
-	if !ready {
-		f.ReleaseRecords()
-	}
+	f.ReleaseRecords() // the wait may be skipped
 	return network.LongPoll(func(ctx context.Context) kmsg.Response {
-		if !ready {
+		if ready {
+			f.read(true)
+		} else {
 			f.longPoll(ctx)
 		}
 		f.confirm(ctx)

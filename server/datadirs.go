@@ -44,21 +44,12 @@ type dataDirs struct {
 // check rejects partitions without metadata, which a start would mark as strays. Either
 // Kafka wrote them or the metadata was lost.
 func (d dataDirs) check(context.Context) error {
-	exists := func(name string) (bool, error) {
-		_, err := d.fs.Stat(name)
-		if errors.Is(err, fs.ErrNotExist) {
-			return false, nil
-		}
-		return err == nil, err
-	}
 	first := d.cfg.LogDirs()[0]
-	interrupted, err := exists(filepath.Join(first, importJournal))
-	if err != nil {
-		return err
-	}
-	if interrupted {
+	if _, err := d.fs.Stat(filepath.Join(first, importJournal)); err == nil {
 		return fmt.Errorf("an import into %s was interrupted: run \"broker import\" to finish it",
 			first)
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return err
 	}
 	if d.customStores {
 		return nil

@@ -14,10 +14,9 @@ import (
 )
 
 func (f *frontend) openListeners(ctx context.Context) error {
-	controllers := f.opts.Config.List("controller.listener.names")
 	for _, c := range slices.Concat(f.opts.Config.Listeners(),
 		f.opts.Config.ControllerListeners()) {
-		l, err := f.openListener(ctx, c, controllers)
+		l, err := f.openListener(ctx, c)
 		if err != nil {
 			return errors.Join(err, f.closeListeners(ctx))
 		}
@@ -27,9 +26,7 @@ func (f *frontend) openListeners(ctx context.Context) error {
 	return nil
 }
 
-func (f *frontend) openListener(
-	ctx context.Context, c config.Listener, controllers []string,
-) (*network.Listener, error) {
+func (f *frontend) openListener(ctx context.Context, c config.Listener) (*network.Listener, error) {
 	socket, err := f.opts.Listen(ctx, "tcp", c.Address())
 	l := &network.Listener{Name: c.Name, Protocol: c.Protocol}
 	if alternate, ok := f.opts.Config.AlternateListener(); ok {
@@ -47,7 +44,7 @@ func (f *frontend) openListener(
 		return nil, fmt.Errorf("%s: %w", c, err)
 	}
 	l.Sockets = slices.Insert(l.Sockets, 0, socket)
-	for _, name := range controllers {
+	for _, name := range f.opts.Config.List("controller.listener.names") {
 		l.Controller = l.Controller || strings.EqualFold(name, c.Name)
 	}
 	f.node.Log.Debug("listening", slog.String("listener", c.Name),

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"oncelog/cluster"
 	"oncelog/config"
@@ -53,9 +54,7 @@ func (s *Server) Start(ctx context.Context) error {
 // log directories as cleanly shut down. A clustered node first hands over its partitions.
 func (s *Server) Stop(ctx context.Context) error {
 	var errs []error
-	for len(s.started) > 0 {
-		st := s.started[len(s.started)-1]
-		s.started = s.started[:len(s.started)-1]
+	for _, st := range slices.Backward(s.started) {
 		if st.stop == nil {
 			continue
 		}
@@ -63,6 +62,7 @@ func (s *Server) Stop(ctx context.Context) error {
 			errs = append(errs, fmt.Errorf("stop %s: %w", st.name, err))
 		}
 	}
+	s.started = nil
 	s.cancel()
 	s.tracer.Close()
 	return errors.Join(errs...)

@@ -1,6 +1,7 @@
 package adminapi
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -98,12 +99,9 @@ func rejectMetadata(req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) kmsg
 	resp.ErrorCode = kerr.InvalidRequest.Code
 	for _, t := range req.Topics {
 		result := kmsg.NewMetadataResponseTopic()
-		result.Topic = t.Topic
+		result.Topic = cmp.Or(t.Topic, new(""))
 		result.TopicID = t.TopicID
 		result.ErrorCode = kerr.InvalidRequest.Code
-		if result.Topic == nil {
-			result.Topic = new("")
-		}
 		resp.Topics = append(resp.Topics, result)
 	}
 	return resp
@@ -114,14 +112,11 @@ func metadataNames(req *kmsg.MetadataRequest) []string {
 	if metadataByID(req) {
 		return nil
 	}
-	names := make([]string, 0, len(req.Topics))
-	seen := make(map[string]bool, len(req.Topics))
-	for _, t := range req.Topics {
-		if !seen[*t.Topic] {
-			seen[*t.Topic] = true
-			names = append(names, *t.Topic)
-		}
+	names := make([]string, len(req.Topics))
+	for i, t := range req.Topics {
+		names[i] = *t.Topic
 	}
+	names, _ = handler.Distinct(names)
 	return names
 }
 
@@ -169,8 +164,7 @@ func (m *metadataBuilder) addBrokers() {
 			continue
 		}
 		m.reachable[b.ID] = true
-		result := kmsg.NewMetadataResponseBroker()
-		result.NodeID, result.Host, result.Port, result.Rack = b.ID, host, port, b.Rack
+		result := kmsg.MetadataResponseBroker{NodeID: b.ID, Host: host, Port: port, Rack: b.Rack}
 		m.resp.Brokers = append(m.resp.Brokers, result)
 	}
 	if m.reachable[m.im.ControllerID] {

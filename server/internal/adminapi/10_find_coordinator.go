@@ -133,8 +133,7 @@ func (h *Discovery) findCoordinators(
 func (h *Discovery) findCoordinator(
 	r *network.Request, req *kmsg.FindCoordinatorRequest, key string,
 ) kmsg.FindCoordinatorResponseCoordinator {
-	result := kmsg.NewFindCoordinatorResponseCoordinator()
-	result.Key, result.NodeID, result.Host, result.Port = key, -1, "", -1
+	result := kmsg.FindCoordinatorResponseCoordinator{Key: key, NodeID: -1, Port: -1}
 	result.ErrorMessage = new("")
 	fail := func(err *kerr.Error) kmsg.FindCoordinatorResponseCoordinator {
 		result.ErrorCode = err.Code

@@ -52,10 +52,9 @@ func (h *Handler) DescribeConfigs(
 	budget := new(network.ResponseBudget)
 	topics := make(map[string]bool)
 	for _, rr := range req.Resources {
-		result := kmsg.NewDescribeConfigsResponseResource()
-		result.ResourceType = rr.ResourceType
-		result.ResourceName = rr.ResourceName
-		result.ErrorMessage = new("")
+		result := kmsg.DescribeConfigsResponseResource{
+			ResourceType: rr.ResourceType, ResourceName: rr.ResourceName, ErrorMessage: new(""),
+		}
 		if known {
 			first := rr.ResourceType == kmsg.ConfigResourceTypeTopic && !topics[rr.ResourceName]
 			topics[rr.ResourceName] = topics[rr.ResourceName] || first
@@ -210,8 +209,7 @@ func (d *configDescriber) checkBroker(name, unexpected string) error {
 
 func (d *configDescriber) loggers(name string) ([]configResult, error) {
 	if name == "" {
-		return nil, handler.WithMessage(kerr.InvalidRequest,
-			"Broker id must not be empty")
+		return nil, handler.WithMessage(kerr.InvalidRequest, "Broker id must not be empty")
 	}
 	if err := d.checkBroker(name, "Unexpected broker id, expected %d but received %s"); err != nil {
 		return nil, err

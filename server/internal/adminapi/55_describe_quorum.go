@@ -48,15 +48,13 @@ func (h *Handler) quorumResponse(
 	valid := len(req.Topics) == 1 && req.Topics[0].Topic == metadataTopic &&
 		len(req.Topics[0].Partitions) == 1 && req.Topics[0].Partitions[0].Partition == 0
 	for _, t := range req.Topics {
-		rt := kmsg.NewDescribeQuorumResponseTopic()
-		rt.Topic = t.Topic
+		rt := kmsg.DescribeQuorumResponseTopic{Topic: t.Topic}
 		for _, p := range t.Partitions {
 			if valid {
 				rt.Partitions = append(rt.Partitions, h.describeQuorum())
 				continue
 			}
-			rp := kmsg.NewDescribeQuorumResponseTopicPartition()
-			rp.Partition = p.Partition
+			rp := kmsg.DescribeQuorumResponseTopicPartition{Partition: p.Partition}
 			rp.ErrorCode = kerr.UnknownTopicOrPartition.Code
 			rp.ErrorMessage = new(kerr.UnknownTopicOrPartition.Description)
 			rt.Partitions = append(rt.Partitions, rp)
@@ -86,8 +84,7 @@ func ConfiguredVoters(
 
 func (h *Handler) describeQuorum() kmsg.DescribeQuorumResponseTopicPartition {
 	q := h.Controller.Quorum()
-	p := kmsg.NewDescribeQuorumResponseTopicPartition()
-	p.ErrorMessage = new("")
+	p := kmsg.DescribeQuorumResponseTopicPartition{ErrorMessage: new("")}
 	p.LeaderID, p.LeaderEpoch, p.HighWatermark = q.LeaderID, q.LeaderEpoch, q.HighWatermark
 	if !h.Controller.Active() {
 		p.ErrorCode = kerr.NotLeaderForPartition.Code
@@ -119,13 +116,12 @@ func OnlyVoter(n *handler.Node, r *network.Request) []kmsg.DescribeQuorumRespons
 		if !l.Controller {
 			continue
 		}
-		result := kmsg.NewDescribeQuorumResponseNodeListener()
 		host, port := network.SplitAddr(l.Addr())
 		if ip := net.ParseIP(host); ip != nil && ip.IsUnspecified() && r.Session.LocalAddr != nil {
 			host, _ = network.SplitAddr(r.Session.LocalAddr)
 		}
-		result.Name, result.Host, result.Port = l.Name, host, uint16(port)
-		results = append(results, result)
+		results = append(results,
+			kmsg.DescribeQuorumResponseNodeListener{Name: l.Name, Host: host, Port: uint16(port)})
 	}
 	return []kmsg.DescribeQuorumResponseNode{{NodeID: n.NodeID, Listeners: results}}
 }

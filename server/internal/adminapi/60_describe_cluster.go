@@ -80,10 +80,9 @@ func (h *Discovery) describeBrokers(
 		if host == "" {
 			continue
 		}
-		node := kmsg.NewDescribeClusterResponseBroker()
-		node.NodeID, node.Host, node.Port = b.ID, host, port
-		node.Rack, node.IsFenced = b.Rack, b.Fenced
-		results = append(results, node)
+		results = append(results, kmsg.DescribeClusterResponseBroker{
+			NodeID: b.ID, Host: host, Port: port, Rack: b.Rack, IsFenced: b.Fenced,
+		})
 	}
 	return results
 }

@@ -47,8 +47,7 @@ func (h *Handler) ListConfigResources(
 			continue
 		}
 		for _, name := range h.configResources(kind) {
-			result := kmsg.NewListConfigResourcesResponseConfigResource()
-			result.Name, result.Type = name, int8(kind)
+			result := kmsg.ListConfigResourcesResponseConfigResource{Name: name, Type: int8(kind)}
 			resp.ConfigResources = append(resp.ConfigResources, result)
 		}
 	}

@@ -87,19 +87,15 @@ func selectTopicNames(
 	var names []string
 	if len(req.Topics) == 0 {
 		for t := range im.Topics() {
-			if t.Name >= from {
-				names = append(names, t.Name)
-			}
+			names = append(names, t.Name)
 		}
-		return names
 	}
 	for _, t := range req.Topics {
-		if t.Topic >= from {
-			names = append(names, t.Topic)
-		}
+		names = append(names, t.Topic)
 	}
 	slices.Sort(names)
-	return slices.Compact(names)
+	first, _ := slices.BinarySearch(names, from)
+	return slices.Compact(names[first:])
 }
 
 // topicDescriber fills a response up to its limit.

@@ -1,7 +1,6 @@
 package adminapi
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"sync"
@@ -46,30 +45,20 @@ func (c *TopicCreator) CreateForStreams(
 			denied = append(denied, t.Topic)
 		}
 	}
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.SetVersion(7) // has a strict quota
-	req.TimeoutMillis = int32(autoCreateTimeout.Milliseconds())
+	req := &kmsg.CreateTopicsRequest{Version: 7} // has a strict quota
 	if req.Topics, failures = c.streams.begin(allowed); len(req.Topics) == 0 {
 		return denied, failures
 	}
-	select {
-	case c.slots <- struct{}{}:
-	default:
-		c.streams.end(req.Topics, nil, 0)
+	done := func(results []kmsg.CreateTopicsResponseTopic) {
+		c.streams.end(req.Topics, results, backoff)
+	}
+	if !c.tryCreate(r, req, done) {
+		done(nil)
 		return denied, failures
 	}
 	for _, t := range req.Topics {
 		c.Guard.AuditAutoCreation(r, t.Topic)
 	}
-	controller, from := c.controller.Metered(c.Quotas.Mutations(r).Take), senderOf(r)
-	c.running.Go(func() {
-		ctx, cancel := context.WithTimeout(c.controller.Context, autoCreateTimeout)
-		defer cancel()
-		resp := decide(ctx, c.controller, from, controller.CreateTopics, req)
-		c.logFailures(ctx, resp)
-		c.streams.end(req.Topics, resp.Topics, backoff)
-		<-c.slots
-	})
 	return denied, failures
 }
 

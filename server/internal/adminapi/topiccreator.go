@@ -53,12 +53,11 @@ func (c *TopicCreator) EnsureInternalTopic(
 	if t := c.Image().Topic(topic); t != nil {
 		return t, nil
 	}
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.SetVersion(7)
-	req.Topics = append(req.Topics, c.InternalTopic(topic))
-	req.TimeoutMillis = int32(findCoordinatorTimeout.Milliseconds())
-	resp := c.Create(ctx, req)
-	for _, result := range resp.Topics {
+	req := &kmsg.CreateTopicsRequest{
+		Version: 7, TimeoutMillis: int32(findCoordinatorTimeout.Milliseconds()),
+		Topics: []kmsg.CreateTopicsRequestTopic{c.InternalTopic(topic)},
+	}
+	for _, result := range c.Create(ctx, req).Topics {
 		if result.ErrorCode == kerr.RequestTimedOut.Code && ctx.Err() != nil {
 			return nil, ctx.Err() // the caller gave up, which needs no warning
 		}
@@ -74,17 +73,7 @@ func (c *TopicCreator) EnsureInternalTopic(
 			"topic", topic, "error", err, "message", text)
 		return nil, fmt.Errorf("topic %s: %s: %w", topic, text, err)
 	}
-	for {
-		changed := c.controller.Changed()
-		if t := c.Image().Topic(topic); t != nil {
-			return t, nil
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
+	return c.AwaitTopic(ctx, topic)
 }
 
 // Create creates topics in the broker's own name.
@@ -96,45 +85,43 @@ func (c *TopicCreator) Create(
 
 // autoCreate creates topics in the background, within the mutation quota of r's sender.
 func (c *TopicCreator) autoCreate(r *network.Request, names []string) {
-	select {
-	case c.slots <- struct{}{}:
-	default:
-		return
-	}
-	controller, from := c.controller.Metered(c.Quotas.Mutations(r).Take), senderOf(r)
-	c.running.Go(func() {
-		c.createWithDefaults(controller, from, names)
-		<-c.slots
-	})
-}
-
-func (c *TopicCreator) createWithDefaults(
-	controller cluster.Metered, from membership.Client, names []string,
-) {
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.SetVersion(4) // the response omits configs
-	req.TimeoutMillis = int32(autoCreateTimeout.Milliseconds())
+	req := &kmsg.CreateTopicsRequest{Version: 4} // the response omits configs
 	for _, name := range names {
-		t := kmsg.NewCreateTopicsRequestTopic()
-		t.Topic, t.NumPartitions, t.ReplicationFactor = name, -1, -1
+		t := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: -1, ReplicationFactor: -1}
 		if cluster.IsInternal(name) {
 			t = c.InternalTopic(name)
 		}
 		req.Topics = append(req.Topics, t)
 	}
-	ctx, cancel := context.WithTimeout(c.controller.Context, autoCreateTimeout)
-	defer cancel()
-	c.logFailures(ctx, decide(ctx, c.controller, from, controller.CreateTopics, req))
+	c.tryCreate(r, req, func([]kmsg.CreateTopicsResponseTopic) {})
 }
 
-func (c *TopicCreator) logFailures(ctx context.Context, resp *kmsg.CreateTopicsResponse) {
-	for _, t := range resp.Topics {
-		if t.ErrorCode == 0 || t.ErrorCode == kerr.TopicAlreadyExists.Code {
-			continue
-		}
-		c.Log.Log(ctx, c.Warnings.Level(t.Topic), "topic was not created automatically",
-			slog.String("topic", t.Topic), slog.String("reason", CreationError(t)))
+// tryCreate sends req in the background, within the mutation quota of r's sender, and passes the
+// results to done. It reports false if too many creations are running.
+func (c *TopicCreator) tryCreate(
+	r *network.Request, req *kmsg.CreateTopicsRequest, done func([]kmsg.CreateTopicsResponseTopic),
+) bool {
+	select {
+	case c.slots <- struct{}{}:
+	default:
+		return false
 	}
+	req.TimeoutMillis = int32(autoCreateTimeout.Milliseconds())
+	controller, from := c.controller.Metered(c.Quotas.Mutations(r).Take), senderOf(r)
+	c.running.Go(func() {
+		ctx, cancel := context.WithTimeout(c.controller.Context, autoCreateTimeout)
+		defer cancel()
+		resp := decide(ctx, c.controller, from, controller.CreateTopics, req)
+		for _, t := range resp.Topics {
+			if t.ErrorCode != 0 && t.ErrorCode != kerr.TopicAlreadyExists.Code {
+				c.Log.Log(ctx, c.Warnings.Level(t.Topic), "topic was not created automatically",
+					slog.String("topic", t.Topic), slog.String("reason", CreationError(t)))
+			}
+		}
+		done(resp.Topics)
+		<-c.slots
+	})
+	return true
 }
 
 // CreateInitialTopics creates the missing topics of create.topics. It runs before connections are
@@ -148,8 +135,7 @@ func (c *TopicCreator) CreateInitialTopics(
 		if c.Image().Topic(initial.Name) != nil {
 			continue
 		}
-		t := kmsg.NewCreateTopicsRequestTopic()
-		t.Topic = initial.Name
+		t := kmsg.CreateTopicsRequestTopic{Topic: initial.Name}
 		t.NumPartitions = initial.Partitions
 		t.ReplicationFactor = initial.Replicas
 		if cluster.IsInternal(t.Topic) {

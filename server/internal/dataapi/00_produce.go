@@ -205,10 +205,8 @@ func (p *produceOp) resolve(
 		return kerr.UnsupportedCompressionType
 	case e.header.Transactional() && e.header.ProducerID < 0:
 		return kerr.InvalidRecord
-	case err != nil:
-		return err
 	}
-	return nil
+	return err
 }
 
 // corruptBatch returns the error for a malformed batch header, with Kafka's message if it has one.

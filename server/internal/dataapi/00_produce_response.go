@@ -42,7 +42,7 @@ func (p *produceOp) fail(e *produceEntry, err error, logStart int64) {
 	if out.LogStartOffset = logStart; logStart > 0 && p.req.TransactionID != nil {
 		out.LogStartOffset = -1
 	}
-	p.h.Metrics.produceError(out.ErrorCode)
+	p.h.Metrics.produceErrors.inc(out.ErrorCode)
 	if m, ok := errors.AsType[*handler.MessageError](err); ok {
 		out.ErrorMessage = &m.Message
 	}
@@ -72,8 +72,7 @@ func (p *produceOp) addLeaderHint(e *produceEntry, out *kmsg.ProduceResponseTopi
 	}) {
 		return
 	}
-	b := kmsg.NewProduceResponseBroker()
-	b.NodeID, b.Host, b.Port, b.Rack = leader, host, port, rack
+	b := kmsg.ProduceResponseBroker{NodeID: leader, Host: host, Port: port, Rack: rack}
 	p.resp.Brokers = append(p.resp.Brokers, b)
 }
 
@@ -81,7 +80,7 @@ func (p *produceOp) addLeaderHint(e *produceEntry, out *kmsg.ProduceResponseTopi
 func (p *produceOp) rejectAll(err error) {
 	p.failed = true
 	code := p.h.CodeOf(err)
-	p.h.Metrics.produceError(code)
+	p.h.Metrics.produceErrors.inc(code)
 	for i := range p.resp.Topics {
 		t := &p.resp.Topics[i]
 		for j := range t.Partitions {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -98,12 +99,12 @@ func (h *Handler) Fetch(r *network.Request, req *kmsg.FetchRequest) network.Pend
 	f.Version, f.Principal, f.access = req.Version, r.Session.Principal, h.Guard.Fetch(r, req)
 	if err := h.Sessions.Begin(&f.Response, req, time.Now()); err != nil {
 		f.ErrorCode = handler.ErrorCode(err)
-		h.Metrics.fetchError(f.ErrorCode)
+		h.Metrics.fetchErrors.inc(f.ErrorCode)
 		return network.Respond(f)
 	}
 	if !validIsolation(req.IsolationLevel) && f.readable() {
 		h.Sessions.Reject(&f.Response, req, kerr.UnknownServerError)
-		h.Metrics.fetchError(f.ErrorCode)
+		h.Metrics.fetchErrors.inc(f.ErrorCode)
 		return network.Respond(f)
 	}
 	f.setParams(req)
@@ -327,12 +328,9 @@ func (f *fetchOp) checkReplica(e *fetch.Entry) error {
 		return nil
 	}
 	t := f.h.Image().Topic(e.Topic)
-	if t != nil && int(e.Partition) < len(t.Partitions) && id != f.h.NodeID {
-		for _, replica := range t.Partitions[e.Partition].Replicas {
-			if replica == id {
-				return nil
-			}
-		}
+	if handler.HasPartition(t, e.Partition) && id != f.h.NodeID &&
+		slices.Contains(t.Partitions[e.Partition].Replicas, id) {
+		return nil
 	}
 	if e.CurrentLeaderEpoch >= 0 {
 		return kerr.UnknownLeaderEpoch
@@ -444,7 +442,7 @@ func (f *fetchOp) finish() {
 	for i := range f.Entries {
 		e := &f.Entries[i]
 		if e.ErrorCode != 0 {
-			m.fetchError(e.ErrorCode)
+			m.fetchErrors.inc(e.ErrorCode)
 			f.addLeaderHint(e)
 		}
 		if n := e.Result.Slice.Len; n > 0 && !f.fromFollower() {
@@ -462,19 +460,13 @@ func (f *fetchOp) addLeaderHint(e *fetch.Entry) {
 		return
 	}
 	e.Leader, e.LeaderEpoch = f.h.LeaderOf(e.Topic, e.Partition)
-	if f.params.replicaID >= 0 {
+	if f.fromFollower() {
 		return // followers have the endpoints
 	}
 	host, port, rack, ok := f.h.LeaderEndpoint(f.request, e.Leader)
-	if !ok {
-		return
+	listed := func(b kmsg.FetchResponseBroker) bool { return b.NodeID == e.Leader }
+	if ok && !slices.ContainsFunc(f.Brokers, listed) {
+		f.Brokers = append(f.Brokers,
+			kmsg.FetchResponseBroker{NodeID: e.Leader, Host: host, Port: port, Rack: rack})
 	}
-	for _, b := range f.Brokers {
-		if b.NodeID == e.Leader {
-			return
-		}
-	}
-	b := kmsg.NewFetchResponseBroker()
-	b.NodeID, b.Host, b.Port, b.Rack = e.Leader, host, port, rack
-	f.Brokers = append(f.Brokers, b)
 }

@@ -39,15 +39,18 @@ var timestampVersions = map[int64]int16{
 
 func (h *Handler) ListOffsets(r *network.Request, req *kmsg.ListOffsetsRequest) network.Pending {
 	resp := req.ResponseKind().(*kmsg.ListOffsetsResponse)
-	duplicates, leads := duplicatePartitions(req), h.LeadershipCheck(r)
-	var topics handler.TopicIndex
-	if !validIsolation(req.IsolationLevel) {
-		duplicates = nil // every entry fails, including duplicates
+	valid, leads := validIsolation(req.IsolationLevel), h.LeadershipCheck(r)
+	counts := make(map[handler.PartitionKey]int)
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			counts[handler.KeyOf(t.Topic, p.Partition)]++
+		}
 	}
+	var topics handler.TopicIndex
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		at, found := len(resp.Topics), false
-		if validIsolation(req.IsolationLevel) {
+		if valid { // otherwise every entry fails, including duplicates
 			if len(t.Partitions) == 0 {
 				continue
 			}
@@ -61,14 +64,11 @@ func (h *Handler) ListOffsets(r *network.Request, req *kmsg.ListOffsetsRequest) 
 			p := &t.Partitions[j]
 			result := kmsg.NewListOffsetsResponseTopicPartition()
 			result.Partition = p.Partition
-			result.Offset = -1
-			result.Timestamp = -1
-			result.LeaderEpoch = -1
-			if reported, duplicate := duplicates[handler.KeyOf(t.Topic, p.Partition)]; duplicate {
-				if reported {
-					continue
+			if key := handler.KeyOf(t.Topic, p.Partition); valid && counts[key] != 1 {
+				if counts[key] == 0 {
+					continue // a duplicate that already has its result
 				}
-				duplicates[handler.KeyOf(t.Topic, p.Partition)] = true
+				counts[key] = 0
 				result.ErrorCode = kerr.InvalidRequest.Code
 			} else if found, err := h.listOffset(req, t.Topic, p, leads); err != nil {
 				result.ErrorCode = h.listOffsetsCode(req.Version, err, t.Topic, p.Partition)
@@ -81,33 +81,6 @@ func (h *Handler) ListOffsets(r *network.Request, req *kmsg.ListOffsetsRequest) 
 		}
 	}
 	return network.Respond(resp)
-}
-
-// duplicatePartitions returns the partitions that req lists more than once, each mapped to false.
-func duplicatePartitions(req *kmsg.ListOffsetsRequest) map[handler.PartitionKey]bool {
-	n := 0
-	for i := range req.Topics {
-		n += len(req.Topics[i].Partitions)
-	}
-	if n < 2 {
-		return nil
-	}
-	seen := make(map[handler.PartitionKey]struct{}, n)
-	var duplicates map[handler.PartitionKey]bool
-	for i := range req.Topics {
-		t := &req.Topics[i]
-		for j := range t.Partitions {
-			key := handler.KeyOf(t.Topic, t.Partitions[j].Partition)
-			if _, ok := seen[key]; ok {
-				if duplicates == nil {
-					duplicates = make(map[handler.PartitionKey]bool)
-				}
-				duplicates[key] = false
-			}
-			seen[key] = struct{}{}
-		}
-	}
-	return duplicates
 }
 
 func (h *Handler) listOffset(

@@ -27,12 +27,11 @@ func (h *Handler) OffsetForLeaderEpoch(
 	leads := h.LeadershipCheck(r)
 	for i := range req.Topics {
 		t := &req.Topics[i]
-		rt := kmsg.NewOffsetForLeaderEpochResponseTopic()
-		rt.Topic = t.Topic
+		rt := kmsg.OffsetForLeaderEpochResponseTopic{Topic: t.Topic}
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
 			result := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
-			result.Partition, result.LeaderEpoch, result.EndOffset = p.Partition, -1, -1
+			result.Partition = p.Partition
 			if end, err := h.endOfEpoch(t.Topic, p, leads); err != nil {
 				result.ErrorCode = h.CodeOf(err, "topic", t.Topic, "partition", p.Partition)
 			} else {

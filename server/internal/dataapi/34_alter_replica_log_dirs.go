@@ -35,14 +35,20 @@ func (h *LogDirs) AlterReplicaLogDirs(
 	_ *network.Request, req *kmsg.AlterReplicaLogDirsRequest,
 ) network.Pending {
 	resp := req.ResponseKind().(*kmsg.AlterReplicaLogDirsResponse)
-	positions := map[string]int{}                    // position in resp.Topics
+	var positions handler.TopicIndex
 	targets := make(map[handler.PartitionKey]string) // destination path
 	for _, dir := range req.Dirs {
 		for _, t := range dir.Topics {
 			for _, index := range t.Partitions {
+				at, found := positions.Position(t.Topic, [16]byte{}, len(resp.Topics))
+				if !found {
+					resp.Topics = append(resp.Topics,
+						kmsg.AlterReplicaLogDirsResponseTopic{Topic: t.Topic})
+				}
 				to := handler.KeyOf(t.Topic, index)
-				if _, ok := targets[to]; !ok {
-					addMoveResult(resp, positions, t.Topic, index)
+				if _, duplicate := targets[to]; !duplicate {
+					resp.Topics[at].Partitions = append(resp.Topics[at].Partitions,
+						kmsg.AlterReplicaLogDirsResponseTopicPartition{Partition: index})
 				}
 				targets[to] = dir.Dir
 			}
@@ -57,22 +63,6 @@ func (h *LogDirs) AlterReplicaLogDirs(
 		}
 	}
 	return network.Respond(resp)
-}
-
-func addMoveResult(
-	resp *kmsg.AlterReplicaLogDirsResponse, positions map[string]int, topic string, index int32,
-) {
-	at, ok := positions[topic]
-	if !ok {
-		at = len(resp.Topics)
-		positions[topic] = at
-		rt := kmsg.NewAlterReplicaLogDirsResponseTopic()
-		rt.Topic = topic
-		resp.Topics = append(resp.Topics, rt)
-	}
-	rp := kmsg.NewAlterReplicaLogDirsResponseTopicPartition()
-	rp.Partition = index
-	resp.Topics[at].Partitions = append(resp.Topics[at].Partitions, rp)
 }
 
 // moveReplica queues the move of a replica to the log directory with the given absolute path.

@@ -47,7 +47,7 @@ func (h *LogDirs) DescribeLogDirs(
 				dir.TotalBytes, dir.UsableBytes = total, usable
 			}
 		}
-		dir.Topics = groupByTopic(h.entriesIn(d.ID, replicas, moving))
+		dir.Topics = h.describeReplicas(d.ID, replicas, moving)
 		resp.Dirs = append(resp.Dirs, dir)
 	}
 	return network.Respond(resp)
@@ -72,47 +72,30 @@ func (h *LogDirs) selectReplicas(topics []kmsg.DescribeLogDirsRequestTopic) []*p
 	return slices.Compact(found)
 }
 
-// A logDirEntry describes a replica or a future replica.
-type logDirEntry struct {
-	topic  string
-	result kmsg.DescribeLogDirsResponseDirTopicPartition
-}
-
-// entriesIn describes those replicas, and their future replicas, that are in dir.
-func (h *LogDirs) entriesIn(
+// describeReplicas describes those replicas, and their future replicas, that are in dir. replicas
+// must be sorted by topic.
+func (h *LogDirs) describeReplicas(
 	dir [16]byte, replicas []*partition.Partition, moving []partition.Move,
-) (results []logDirEntry) {
+) (topics []kmsg.DescribeLogDirsResponseDirTopic) {
+	add := func(p *partition.Partition, size, lag int64, future bool) {
+		if n := len(topics); n == 0 || topics[n-1].Topic != p.Topic() {
+			topics = append(topics, kmsg.DescribeLogDirsResponseDirTopic{Topic: p.Topic()})
+		}
+		t := &topics[len(topics)-1]
+		t.Partitions = append(t.Partitions, kmsg.DescribeLogDirsResponseDirTopicPartition{
+			Partition: p.Index(), Size: size, OffsetLag: max(lag, 0), IsFuture: future,
+		})
+	}
 	for _, p := range replicas {
+		o := p.Offsets()
 		if h.Replicas.DirectoryOf(p) == dir {
-			o := p.Offsets()
-			results = append(results, newLogDirEntry(p, p.Size(), max(o.HW-o.End, 0), false))
+			add(p, p.Size(), o.HW-o.End, false)
 		}
 		for _, m := range moving {
 			if m.Partition == p && m.Directory == dir {
-				results = append(results,
-					newLogDirEntry(p, m.Bytes, max(p.Offsets().End-m.End, 0), true))
+				add(p, m.Bytes, o.End-m.End, true)
 			}
 		}
-	}
-	return results
-}
-
-func newLogDirEntry(p *partition.Partition, size, lag int64, future bool) logDirEntry {
-	result := kmsg.NewDescribeLogDirsResponseDirTopicPartition()
-	result.Partition, result.Size, result.OffsetLag, result.IsFuture = p.Index(), size, lag, future
-	return logDirEntry{p.Topic(), result}
-}
-
-// groupByTopic groups entries that are sorted by topic.
-func groupByTopic(replicas []logDirEntry) (topics []kmsg.DescribeLogDirsResponseDirTopic) {
-	for _, r := range replicas {
-		if n := len(topics); n == 0 || topics[n-1].Topic != r.topic {
-			t := kmsg.NewDescribeLogDirsResponseDirTopic()
-			t.Topic = r.topic
-			topics = append(topics, t)
-		}
-		t := &topics[len(topics)-1]
-		t.Partitions = append(t.Partitions, r.result)
 	}
 	return topics
 }

@@ -23,11 +23,9 @@ func (h *Handler) DescribeProducers(
 	budget, seen := new(network.ResponseBudget), make(map[handler.PartitionKey]bool)
 	for i := range req.Topics {
 		t := &req.Topics[i]
-		rt := kmsg.NewDescribeProducersResponseTopic()
-		rt.Topic = t.Topic
+		rt := kmsg.DescribeProducersResponseTopic{Topic: t.Topic}
 		for _, index := range t.Partitions {
-			result := kmsg.NewDescribeProducersResponseTopicPartition()
-			result.Partition = index
+			result := kmsg.DescribeProducersResponseTopicPartition{Partition: index}
 			first := !seen[handler.KeyOf(t.Topic, index)]
 			seen[handler.KeyOf(t.Topic, index)] = true
 			err := handler.ErrResponseTooLarge

@@ -51,9 +51,6 @@ func NewMetrics(r prometheus.Registerer, sessions *fetch.Sessions) *Metrics {
 	return m
 }
 
-func (m *Metrics) produceError(code int16) { m.produceErrors.inc(code) }
-func (m *Metrics) fetchError(code int16)   { m.fetchErrors.inc(code) }
-
 // topic returns the counters of a topic, creating them if necessary.
 func (m *Metrics) topic(name string) *topicCounters {
 	m.mu.RLock()

@@ -23,7 +23,7 @@ type Mover struct {
 
 	mu      sync.Mutex // guards the fields below
 	targets map[handler.PartitionKey][16]byte
-	queue   []handler.PartitionKey // keys of targets, in arrival order; may include stale ones
+	queue   []handler.PartitionKey // keys of targets, in arrival order
 	current handler.PartitionKey
 	cancel  context.CancelFunc // cancels the current move; nil if there is none
 	running bool
@@ -80,17 +80,15 @@ func (m *Mover) run() {
 func (m *Mover) next() (ctx context.Context, name handler.PartitionKey, dir [16]byte, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for len(m.queue) > 0 && !m.closed {
-		name, m.queue = m.queue[0], m.queue[1:]
-		if dir, ok = m.targets[name]; ok {
-			delete(m.targets, name)
-			ctx, m.cancel = context.WithCancel(m.Context)
-			m.current = name
-			return ctx, name, dir, true
-		}
+	if len(m.queue) == 0 || m.closed {
+		m.running = false
+		return nil, name, dir, false
 	}
-	m.running = false
-	return nil, name, dir, false
+	m.current, m.queue = m.queue[0], m.queue[1:]
+	dir = m.targets[m.current]
+	delete(m.targets, m.current)
+	ctx, m.cancel = context.WithCancel(m.Context)
+	return ctx, m.current, dir, true
 }
 
 // Close cancels the current move and waits for the goroutine to exit.

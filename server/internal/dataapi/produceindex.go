@@ -57,8 +57,7 @@ func (idx *produceIndex) topic(resp *kmsg.ProduceResponse, t *kmsg.ProduceReques
 			}
 		}
 	}
-	rt := kmsg.NewProduceResponseTopic()
-	rt.Topic, rt.TopicID = t.Topic, t.TopicID
+	rt := kmsg.ProduceResponseTopic{Topic: t.Topic, TopicID: t.TopicID}
 	rt.Partitions = make([]kmsg.ProduceResponseTopicPartition, 0, len(t.Partitions))
 	resp.Topics = append(resp.Topics, rt)
 	return len(resp.Topics) - 1

@@ -32,8 +32,7 @@ func (h *Handler) OffsetCommit(
 	}
 	finish := func(resp *kmsg.OffsetCommitResponse, err error) kmsg.Response {
 		if err != nil {
-			code := h.CodeOf(err)
-			resp = handler.ErrorResponse(req, code).(*kmsg.OffsetCommitResponse)
+			resp = handler.ErrorResponse(req, h.CodeOf(err)).(*kmsg.OffsetCommitResponse)
 		}
 		resp.Topics = merge(resp.Topics)
 		return resp

@@ -137,8 +137,7 @@ func resolveTopicIDs(
 			keep = append(keep, t)
 			continue
 		}
-		result := kmsg.NewOffsetFetchResponseGroupTopic()
-		result.TopicID = t.TopicID
+		result := kmsg.OffsetFetchResponseGroupTopic{TopicID: t.TopicID}
 		for _, p := range t.Partitions {
 			result.Partitions = append(result.Partitions, noOffset(p, kerr.UnknownTopicID.Code))
 		}
@@ -166,9 +165,7 @@ func (h *Handler) finishOffsetFetch(
 		}
 	}
 	if err != nil {
-		g := kmsg.NewOffsetFetchResponseGroup()
-		g.Group, g.ErrorCode = f.group, h.CodeOf(err)
-		return g
+		return kmsg.OffsetFetchResponseGroup{Group: f.group, ErrorCode: h.CodeOf(err)}
 	}
 	g := *result
 	if req.Version >= 10 {
@@ -206,8 +203,7 @@ func flattenOffsetFetch(req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchResp
 			return
 		}
 		for _, t := range req.Topics {
-			result := kmsg.NewOffsetFetchResponseGroupTopic()
-			result.Topic = t.Topic
+			result := kmsg.OffsetFetchResponseGroupTopic{Topic: t.Topic}
 			for _, p := range t.Partitions {
 				result.Partitions = append(result.Partitions, noOffset(p, g.ErrorCode))
 			}
@@ -220,10 +216,7 @@ func flattenOffsetFetch(req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchResp
 		result.Topic = t.Topic
 		result.Partitions = make([]kmsg.OffsetFetchResponseTopicPartition, len(t.Partitions))
 		for j, p := range t.Partitions {
-			result.Partitions[j] = kmsg.OffsetFetchResponseTopicPartition{
-				Partition: p.Partition, Offset: p.Offset, LeaderEpoch: p.LeaderEpoch,
-				Metadata: p.Metadata, ErrorCode: p.ErrorCode,
-			}
+			result.Partitions[j] = kmsg.OffsetFetchResponseTopicPartition(p)
 		}
 	}
 }

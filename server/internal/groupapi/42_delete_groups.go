@@ -30,14 +30,11 @@ func (h *Handler) DeleteGroups(
 	return handler.RespondAfterAll(calls, func(ctx context.Context) kmsg.Response {
 		resp := req.ResponseKind().(*kmsg.DeleteGroupsResponse)
 		for i, group := range groups {
-			result := kmsg.NewDeleteGroupsResponseGroup()
-			deleted, err := calls[i].Await(ctx)
+			result, err := calls[i].Await(ctx)
 			if err != nil {
-				result.Group, result.ErrorCode = group, h.CodeOf(err)
-			} else {
-				result = *deleted
+				result = &kmsg.DeleteGroupsResponseGroup{Group: group, ErrorCode: h.CodeOf(err)}
 			}
-			resp.Groups = append(resp.Groups, result)
+			resp.Groups = append(resp.Groups, *result)
 		}
 		return resp
 	})

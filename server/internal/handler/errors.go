@@ -31,9 +31,6 @@ func ErrorCode(err error) int16 {
 // ErrorMessage returns the text to send with err's code. It returns nil if err is nil or a bare
 // sentinel, and for unexpected errors, whose text is only logged.
 func ErrorMessage(err error) *string {
-	if err == nil {
-		return nil
-	}
 	known, ok := errors.AsType[*kerr.Error](err)
 	if !ok || err == error(known) {
 		return nil
@@ -41,8 +38,7 @@ func ErrorMessage(err error) *string {
 	if m, ok := errors.AsType[*MessageError](err); ok {
 		return &m.Message
 	}
-	text := err.Error()
-	return &text
+	return new(err.Error())
 }
 
 // A MessageError is an error code with the exact message for the client.

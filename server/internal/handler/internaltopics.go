@@ -30,12 +30,9 @@ func (n *Node) InternalTopic(topic string) kmsg.CreateTopicsRequestTopic {
 		}
 		return max(limit, 1)
 	}
-	t := kmsg.NewCreateTopicsRequestTopic()
-	t.Topic = topic
+	t := kmsg.CreateTopicsRequestTopic{Topic: topic}
 	config := func(key, value string) {
-		c := kmsg.NewCreateTopicsRequestTopicConfig()
-		c.Name, c.Value = key, &value
-		t.Configs = append(t.Configs, c)
+		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})
 	}
 	switch topic {
 	case cluster.ConsumerOffsets:

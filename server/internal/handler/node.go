@@ -113,8 +113,7 @@ func (n *Node) RequestTimeout() time.Duration { return n.Duration("request.timeo
 
 // NoReplicaError returns the error for a partition that has no replica on this node.
 func (n *Node) NoReplicaError(topic string, index int32) error {
-	t := n.Image().Topic(topic)
-	if !HasPartition(t, index) {
+	if !HasPartition(n.Image().Topic(topic), index) {
 		return kerr.UnknownTopicOrPartition
 	}
 	return kerr.NotLeaderForPartition
@@ -127,6 +126,21 @@ func (n *Node) LeaderOf(topic string, index int32) (leader, epoch int32) {
 		return -1, -1
 	}
 	return t.Partitions[index].Leader, t.Partitions[index].LeaderEpoch
+}
+
+// AwaitTopic blocks until a topic is in the image or ctx is done.
+func (n *Node) AwaitTopic(ctx context.Context, topic string) (*cluster.Topic, error) {
+	for {
+		changed := n.Metadata.Load().Changed()
+		if t := n.Image().Topic(topic); t != nil {
+			return t, nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
 }
 
 // TopicID returns the id of a topic, or zero if it is unknown.

@@ -55,7 +55,6 @@ type shareFetch struct {
 	renewal sharepartition.Receipt // of a lease for which the last attempt has left records
 }
 
-// ShareFetch handles a ShareFetch request.
 func (d *Delivery) ShareFetch(r *network.Request, req *kmsg.ShareFetchRequest) network.Pending {
 	f := &shareFetch{exchange: exchange{d: d, request: r}}
 	f.Version, f.log = req.Version, d.Log

@@ -22,7 +22,6 @@ import (
 //
 // Version notes: v2 adds renewals (KIP-1222).
 
-// ShareAcknowledge handles a ShareAcknowledge request.
 func (d *Delivery) ShareAcknowledge(
 	r *network.Request, req *kmsg.ShareAcknowledgeRequest,
 ) network.Pending {

@@ -62,17 +62,10 @@ func (q *DeadLetters) create(ctx context.Context, topic string) error {
 			return fmt.Errorf("creating the topic: %w", kerr.ErrorForCode(t.ErrorCode))
 		}
 	}
-	for {
-		changed := q.Metadata.Load().Changed()
-		if q.Image().Topic(topic) != nil {
-			return nil
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return kerr.UnknownTopicOrPartition
-		}
+	if _, err := q.AwaitTopic(ctx, topic); err != nil {
+		return kerr.UnknownTopicOrPartition
 	}
+	return nil
 }
 
 // Produce writes a batch to the partition of the queue that the source partition maps to.

@@ -142,13 +142,10 @@ func (h *Handler) addPartitionsOfClient(
 	}
 	finish := func(results []txnTopicResult) kmsg.Response {
 		for _, t := range results {
-			result := kmsg.NewAddPartitionsToTxnResponseTopic()
-			result.Topic = t.Topic
+			result := kmsg.AddPartitionsToTxnResponseTopic{Topic: t.Topic}
 			for _, p := range t.Partitions {
 				result.Partitions = append(result.Partitions,
-					kmsg.AddPartitionsToTxnResponseTopicPartition{
-						Partition: p.Partition, ErrorCode: p.ErrorCode,
-					})
+					kmsg.AddPartitionsToTxnResponseTopicPartition(p))
 			}
 			resp.Topics = append(resp.Topics, result)
 		}

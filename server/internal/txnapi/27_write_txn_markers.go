@@ -267,7 +267,7 @@ func (mw *MarkerWriter) awaitMarker(ctx context.Context, w *markerWrite) {
 func (mw *MarkerWriter) Destination(topic string, index int32) (broker int32, exists bool) {
 	im := mw.Image()
 	t := im.Topic(topic)
-	if t == nil || int(index) >= len(t.Partitions) {
+	if !handler.HasPartition(t, index) {
 		return -1, false
 	}
 	b := im.Broker(t.Partitions[index].Leader)

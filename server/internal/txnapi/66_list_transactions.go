@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -83,17 +84,11 @@ func listFilter(req *kmsg.ListTransactionsRequest) (f txncoordinator.Filter, unk
 	if len(req.StateFilters) > 0 {
 		f.States = make(map[kmsg.TransactionState]bool)
 		known := kmsg.TransactionStateStrings()
-		reported := make(map[string]bool)
-	names:
-		for _, name := range req.StateFilters {
-			for state, k := range known {
-				if k == name {
-					f.States[kmsg.TransactionState(state)] = true
-					continue names
-				}
-			}
-			if !reported[name] {
-				reported[name] = true
+		names, _ := handler.Distinct(req.StateFilters)
+		for _, name := range names {
+			if state := slices.Index(known, name); state >= 0 {
+				f.States[kmsg.TransactionState(state)] = true
+			} else {
 				unknown = append(unknown, name)
 			}
 		}

@@ -144,11 +144,9 @@ func (p *ProducerIDs) fetch() {
 		p.mu.Unlock()
 		p.log.Warn("cannot allocate producer IDs",
 			slog.Any("error", err), slog.Duration("retry_in", backoff))
-		timer := time.NewTimer(backoff)
 		select {
-		case <-timer.C:
+		case <-time.After(backoff):
 		case <-p.ctx.Done():
-			timer.Stop()
 		}
 	}
 }

@@ -22,8 +22,7 @@ func (h *Handler) ReportOpen(ctx context.Context, r *network.Request, _ string) 
 			continue
 		}
 		t, name := im.Topic(p.Topic()), p.Topic()
-		if t != nil && int(p.Index()) < len(t.Partitions) &&
-			t.Partitions[p.Index()].Leader == h.NodeID &&
+		if handler.HasPartition(t, p.Index()) && t.Partitions[p.Index()].Leader == h.NodeID &&
 			h.Guard.Allows(r, kmsg.ACLOperationDescribe,
 				security.Resource{Type: kmsg.ACLResourceTypeTopic, Name: name}) {
 			answer.Unstable[name] = append(answer.Unstable[name], p.Index())

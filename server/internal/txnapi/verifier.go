@@ -167,13 +167,10 @@ func (v *Verifier) callRemote(
 func (v *Verifier) callRemoteOnce(
 	ctx context.Context, c Check, broker int32, set txncoordinator.Partitions,
 ) (txncoordinator.Partitions, error) {
-	req := kmsg.NewPtrAddPartitionsToTxnRequest()
-	req.SetVersion(5)
-	t := kmsg.NewAddPartitionsToTxnRequestTransaction()
-	t.TransactionalID = c.TransactionalID
-	t.ProducerID = c.ProducerID
-	t.ProducerEpoch = c.ProducerEpoch
-	t.VerifyOnly = c.Op != OpAdd
+	t := kmsg.AddPartitionsToTxnRequestTransaction{
+		TransactionalID: c.TransactionalID, ProducerID: c.ProducerID,
+		ProducerEpoch: c.ProducerEpoch, VerifyOnly: c.Op != OpAdd,
+	}
 	for _, topic := range set {
 		entry := kmsg.AddPartitionsToTxnRequestTransactionTopic{
 			Topic: topic.Name, Partitions: topic.Partitions,
@@ -181,6 +178,7 @@ func (v *Verifier) callRemoteOnce(
 		protocol.PutTopicID(&entry.UnknownTags, v.TopicID(topic.Name))
 		t.Topics = append(t.Topics, entry)
 	}
+	req := &kmsg.AddPartitionsToTxnRequest{Version: 5}
 	req.Transactions = append(req.Transactions, t)
 	got, err := v.Peers.Request(ctx, broker, req)
 	if err != nil {

@@ -34,12 +34,10 @@ func (d *decider) alterPartition(
 	e := d.elector()
 	for _, rt := range req.Topics {
 		t := d.im.TopicByID(rt.TopicID)
-		results := kmsg.NewAlterPartitionResponseTopic()
-		results.TopidID = rt.TopicID
+		results := kmsg.AlterPartitionResponseTopic{TopidID: rt.TopicID}
 		for i := range rt.Partitions {
 			rp := &rt.Partitions[i]
-			result := kmsg.NewAlterPartitionResponseTopicPartition()
-			result.Partition = rp.Partition
+			result := kmsg.AlterPartitionResponseTopicPartition{Partition: rp.Partition}
 			if isr, err := e.checkProposal(req, t, rp); err != nil {
 				result.ErrorCode = err.Code
 			} else {

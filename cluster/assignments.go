@@ -20,11 +20,10 @@ func (c *Controller) AlterAssignments(
 	if req.TimeoutMillis <= 0 && len(req.Topics) > 0 {
 		return failAssignments(req, kerr.RequestTimedOut)
 	}
-	var resp *kmsg.AlterPartitionAssignmentsResponse
-	err := c.propose(ctx, func(d *decider) []record {
-		resp = d.alterAssignments(req)
-		return nil
-	})
+	decide := func(d *decider) (*kmsg.AlterPartitionAssignmentsResponse, []record) {
+		return d.alterAssignments(req), nil
+	}
+	resp, err := proposeResult(ctx, c, decide)
 	if err != nil {
 		return failAssignments(req, err)
 	}
@@ -50,8 +49,7 @@ func addAssignmentResults(
 ) {
 	for i := range req.Topics {
 		t := &req.Topics[i]
-		rt := kmsg.NewAlterPartitionAssignmentsResponseTopic()
-		rt.Topic = t.Topic
+		rt := kmsg.AlterPartitionAssignmentsResponseTopic{Topic: t.Topic}
 		for j := range t.Partitions {
 			p := kmsg.NewAlterPartitionAssignmentsResponseTopicPartition()
 			p.Partition = t.Partitions[j].Partition

@@ -35,8 +35,7 @@ func (c *Controller) AlterConfigs(
 ) *kmsg.AlterConfigsResponse {
 	resp := req.ResponseKind().(*kmsg.AlterConfigsResponse)
 	for _, a := range c.alter(ctx, legacyAlterations(req), req.ValidateOnly) {
-		r := kmsg.NewAlterConfigsResponseResource()
-		r.ResourceType, r.ResourceName = a.kind, a.name
+		r := kmsg.AlterConfigsResponseResource{ResourceType: a.kind, ResourceName: a.name}
 		r.ErrorCode, r.ErrorMessage = codeAndMessage(a.err)
 		resp.Resources = append(resp.Resources, r)
 	}
@@ -162,19 +161,21 @@ func (d *decider) alterConfig(a *alteration) ([]record, error) {
 		}
 		d, target.checkConfig = &target, nil
 	}
-	v, ok := configValidators[a.kind]
+	check, ok := configChecks[a.kind]
 	if !ok {
 		return nil, reject(kerr.InvalidRequest, "Unknown resource type %d", a.kind)
 	}
-	if err := v.checkResource(d, a.name); err != nil {
-		return nil, err
+	if a.kind == kmsg.ConfigResourceTypeBroker {
+		if err := checkBrokerName(d, a.name); err != nil {
+			return nil, err
+		}
 	}
 	old := d.im.Config(a.kind, a.name)
-	changed, err := applyOps(v, a, old)
+	changed, err := applyOps(a, old)
 	if err != nil {
 		return nil, err
 	}
-	if err := v.check(d, a.name, changed, mergeConfigs(old, changed, a.replace)); err != nil {
+	if err := check(d, a.name, changed, mergeConfigs(old, changed, a.replace)); err != nil {
 		return nil, err
 	}
 	if a.replace {
@@ -221,7 +222,7 @@ func checkOps(ops []configOp) error {
 }
 
 // applyOps returns the new value of each key in a.ops. A nil value removes the key.
-func applyOps(v configValidator, a *alteration, old map[string]string) (map[string]*string, error) {
+func applyOps(a *alteration, old map[string]string) (map[string]*string, error) {
 	changed := make(map[string]*string, len(a.ops))
 	for _, o := range a.ops {
 		switch o.op {
@@ -230,12 +231,12 @@ func applyOps(v configValidator, a *alteration, old map[string]string) (map[stri
 		case kmsg.IncrementalAlterConfigOpDelete:
 			changed[o.key] = nil
 		default:
-			if err := v.checkList(o); err != nil {
+			list, err := defaultList(a.kind, o)
+			if err != nil {
 				return nil, err
 			}
-			list, ok := old[o.key]
-			if !ok {
-				list = v.defaultOf(o.key)
+			if current, ok := old[o.key]; ok {
+				list = current
 			}
 			value := editList(list, *o.value, o.op == kmsg.IncrementalAlterConfigOpAppend)
 			if len(value) > math.MaxInt16 {

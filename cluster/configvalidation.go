@@ -11,68 +11,35 @@ import (
 	"oncelog/config"
 )
 
-// configValidator validates the dynamic configs of one resource type.
-type configValidator struct {
-	// checkResource validates the resource's name. It runs first.
-	checkResource func(d *decider, name string) error
-	// check validates the changed keys, where nil is a removal, and the resulting configs.
-	check func(d *decider, name string, changed map[string]*string, merged map[string]string) error
-	// checkList returns an error if the key does not support APPEND and SUBTRACT.
-	checkList func(o configOp) error
-	// defaultOf returns the value that APPEND and SUBTRACT start from if the key is unset.
-	defaultOf func(key string) string
+// A configCheck validates the changed keys of a resource, where nil is a removal, and its resulting
+// configs.
+type configCheck func(
+	d *decider, name string, changed map[string]*string, merged map[string]string,
+) error
+
+var configChecks = map[kmsg.ConfigResourceType]configCheck{
+	kmsg.ConfigResourceTypeTopic:         checkTopicConfigs,
+	kmsg.ConfigResourceTypeBroker:        checkBrokerConfigs,
+	kmsg.ConfigResourceTypeGroupConfig:   checkGroupConfigs,
+	kmsg.ConfigResourceTypeClientMetrics: checkClientMetrics,
 }
 
-var configValidators = map[kmsg.ConfigResourceType]configValidator{
-	kmsg.ConfigResourceTypeTopic: {
-		checkResource: func(*decider, string) error { return nil },
-		check:         checkTopicConfigs,
-		checkList:     listOnly(config.TopicDef),
-		defaultOf:     defaultFrom(config.TopicDef),
-	},
-	kmsg.ConfigResourceTypeBroker: {
-		checkResource: checkBrokerName,
-		check:         checkBrokerConfigs,
-		checkList:     checkBrokerList,
-		defaultOf:     defaultFrom(config.BrokerDef),
-	},
-	kmsg.ConfigResourceTypeGroupConfig: {
-		checkResource: func(*decider, string) error { return nil },
-		check:         checkGroupConfigs,
-		checkList:     listOnly(noLists),
-		defaultOf:     defaultFrom(noLists),
-	},
-	kmsg.ConfigResourceTypeClientMetrics: {
-		checkResource: func(*decider, string) error { return nil },
-		check:         checkClientMetrics,
-		checkList:     listOnly(noLists),
-		defaultOf:     defaultFrom(noLists),
-	},
-}
-
-// listOnly allows APPEND and SUBTRACT only for keys that def defines as lists.
-func listOnly(def func(key string) (config.Def, bool)) func(configOp) error {
-	return func(o configOp) error {
-		if d, ok := def(o.key); ok && d.Type == config.List {
-			return nil
-		}
-		verb := "APPEND"
-		if o.op == kmsg.IncrementalAlterConfigOpSubtract {
-			verb = "SUBTRACT"
-		}
-		return reject(kerr.InvalidConfig, "Can't %s to key %s because its type is not LIST.",
-			verb, o.key)
+// defaultList returns the value that APPEND and SUBTRACT start from if the key is unset. It fails
+// unless the key is a list of a topic or a broker.
+func defaultList(kind kmsg.ConfigResourceType, o configOp) (string, error) {
+	if kind == kmsg.ConfigResourceTypeBroker {
+		return defaultBrokerList(o.key)
 	}
-}
-
-// noLists defines no keys. It serves the resource types that never allow APPEND or SUBTRACT.
-func noLists(string) (config.Def, bool) { return config.Def{}, false }
-
-func defaultFrom(def func(key string) (config.Def, bool)) func(key string) string {
-	return func(key string) string {
-		d, _ := def(key)
-		return d.Default
+	def, _ := config.TopicDef(o.key)
+	if kind == kmsg.ConfigResourceTypeTopic && def.Type == config.List {
+		return def.Default, nil
 	}
+	verb := "APPEND"
+	if o.op == kmsg.IncrementalAlterConfigOpSubtract {
+		verb = "SUBTRACT"
+	}
+	return "", reject(kerr.InvalidConfig, "Can't %s to key %s because its type is not LIST.",
+		verb, o.key)
 }
 
 func invalidConfig(err error) error {

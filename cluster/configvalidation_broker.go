@@ -30,16 +30,16 @@ func checkBrokerName(d *decider, name string) error {
 	return nil
 }
 
-func checkBrokerList(o configOp) error {
-	def, ok := config.BrokerDef(o.key)
+func defaultBrokerList(key string) (string, error) {
+	def, ok := config.BrokerDef(key)
 	switch {
 	case !ok:
-		return reject(kerr.InvalidConfig, "Unknown config name: %s", o.key)
+		return "", reject(kerr.InvalidConfig, "Unknown config name: %s", key)
 	case def.Type != config.List:
-		return reject(kerr.InvalidConfig, "Config value append is not allowed for config key: %s",
-			o.key)
+		return "", reject(kerr.InvalidConfig,
+			"Config value append is not allowed for config key: %s", key)
 	}
-	return nil
+	return def.Default, nil
 }
 
 // checkBrokerConfigs validates the keys that are set; removals are checked only through the
@@ -156,7 +156,7 @@ func checkLocalRetention(key string, local int64, totalKey string, total int64) 
 // overridden reports whether this broker has a dynamic config for key, which hides the cluster-wide
 // one.
 func (d *decider) overridden(key string) bool {
-	_, ok := d.im.Config(kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(d.nodeID)))[key]
+	_, ok := d.im.Config(kmsg.ConfigResourceTypeBroker, brokerName(d.nodeID))[key]
 	return ok
 }
 

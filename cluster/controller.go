@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -217,12 +218,11 @@ func (c *Controller) Close() error {
 
 // reportFailure calls Options.Failed if the stores have failed permanently.
 func (c *Controller) reportFailure() {
-	failure := c.stores.Err
-	if failure == nil || c.options.Failed == nil {
+	if c.stores.Err == nil {
 		return
 	}
-	if err := failure(); err != nil {
-		c.options.Failed(err)
+	if err := c.stores.Err(); err != nil {
+		c.fail(err)
 	}
 }
 
@@ -324,13 +324,10 @@ func (c *Controller) commitBatch(term uint64, ps []*proposal) error {
 		} else {
 			c.voting.committed(term, f.Index())
 		}
-		c.metrics.observeWrite(time.Since(start))
+		c.metrics.writes.Observe(time.Since(start).Seconds())
 	}
 	for i, p := range ps {
-		if results[i] == nil {
-			results[i] = storageError(err)
-		}
-		p.done <- results[i]
+		p.done <- cmp.Or(results[i], storageError(err))
 	}
 	if stepDown {
 		return err

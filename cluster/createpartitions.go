@@ -122,14 +122,9 @@ func (d *decider) addPartitions(t *kmsg.CreatePartitionsRequestTopic) (record, e
 	}
 	partitions := make([]Partition, n)
 	for i := range t.Assignment {
-		if err := d.checkReplicas(t.Assignment[i].Replicas, factor); err != nil {
+		p, err := d.placeOn(t.Assignment[i].Replicas, first+i, factor)
+		if err != nil {
 			return nil, err
-		}
-		p, ok := d.newPartition(t.Assignment[i].Replicas)
-		if !ok {
-			return nil, reject(kerr.InvalidReplicaAssignment,
-				"All brokers specified in the manual partition assignment for partition %d are "+
-					"fenced or in controlled shutdown.", first+i)
 		}
 		partitions[i] = p
 	}
@@ -137,8 +132,7 @@ func (d *decider) addPartitions(t *kmsg.CreatePartitionsRequestTopic) (record, e
 }
 
 func createPartitionsResult(name string, err error) kmsg.CreatePartitionsResponseTopic {
-	t := kmsg.NewCreatePartitionsResponseTopic()
-	t.Topic = name
+	t := kmsg.CreatePartitionsResponseTopic{Topic: name}
 	t.ErrorCode, t.ErrorMessage = codeAndMessage(err)
 	return t
 }

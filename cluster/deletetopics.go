@@ -35,27 +35,18 @@ func (m Metered) DeleteTopics(
 	return resp
 }
 
-// deletion counts the names and ids in a DeleteTopics request, and tracks which already have a
-// result.
-type deletion struct {
-	names, doneNames map[string]int
-	ids, doneIDs     map[[16]byte]int
+// A topicRef is how an entry of a DeleteTopics request refers to a topic.
+type topicRef struct {
+	byName bool
+	name   string
+	id     [16]byte
 }
 
-// listedOnce reports whether e is a valid entry without a duplicate.
-func (del *deletion) listedOnce(e kmsg.DeleteTopicsRequestTopic) bool {
-	if e.Topic == nil {
-		return hasNameOrID(e) && del.ids[e.TopicID] == 1
+func refOf(e kmsg.DeleteTopicsRequestTopic) topicRef {
+	if e.Topic != nil {
+		return topicRef{byName: true, name: *e.Topic}
 	}
-	return hasNameOrID(e) && del.names[*e.Topic] == 1
-}
-
-// hasResult reports whether e is a valid entry whose name or id is already in the response.
-func (del *deletion) hasResult(e kmsg.DeleteTopicsRequestTopic) bool {
-	if e.Topic == nil {
-		return hasNameOrID(e) && del.doneIDs[e.TopicID] > 0
-	}
-	return hasNameOrID(e) && del.doneNames[*e.Topic] > 0
+	return topicRef{id: e.TopicID}
 }
 
 // deleteTopics decides a DeleteTopics request. A duplicate name or id gets one result.
@@ -63,31 +54,29 @@ func (d *decider) deleteTopics(
 	req *kmsg.DeleteTopicsRequest,
 ) (*kmsg.DeleteTopicsResponse, []record) {
 	resp := req.ResponseKind().(*kmsg.DeleteTopicsResponse)
-	del := deletion{map[string]int{}, map[string]int{}, map[[16]byte]int{}, map[[16]byte]int{}}
-	entries := deleteEntries(req)
-	for i := range entries {
-		switch e := &entries[i]; {
-		case e.Topic == nil:
-			del.ids[e.TopicID]++
-		case e.TopicID == [16]byte{}:
-			del.names[*e.Topic]++
+	entries, counts := deleteEntries(req), map[topicRef]int{}
+	for _, e := range entries {
+		if hasNameOrID(e) {
+			counts[refOf(e)]++
 		}
 	}
-	if req.TimeoutMillis <= 0 && slices.ContainsFunc(entries, del.listedOnce) {
+	listedOnce := func(e kmsg.DeleteTopicsRequestTopic) bool {
+		return hasNameOrID(e) && counts[refOf(e)] == 1
+	}
+	if req.TimeoutMillis <= 0 && slices.ContainsFunc(entries, listedOnce) {
 		return failDeleteTopics(req, kerr.RequestTimedOut), nil
 	}
 	var records []record
-	for i := range entries {
-		e := &entries[i]
-		if del.hasResult(*e) {
+	done := map[topicRef]bool{} // has a result
+	for _, e := range entries {
+		if hasNameOrID(e) && done[refOf(e)] {
 			continue
 		}
-		t, err := d.resolveDeletion(e, &del)
+		t, err := d.resolveDeletion(e, counts)
 		if t == nil && err == nil {
 			continue
 		}
-		result := kmsg.NewDeleteTopicsResponseTopic()
-		result.Topic, result.TopicID = e.Topic, e.TopicID
+		result := kmsg.DeleteTopicsResponseTopic{Topic: e.Topic, TopicID: e.TopicID}
 		if t != nil {
 			result.Topic, result.TopicID = kmsg.StringPtr(t.Name), t.ID
 		}
@@ -99,11 +88,7 @@ func (d *decider) deleteTopics(
 		}
 		result.ErrorCode, result.ErrorMessage = codeAndMessage(err)
 		resp.Topics = append(resp.Topics, result)
-		if e.Topic == nil {
-			del.doneIDs[e.TopicID] = 1
-		} else {
-			del.doneNames[*e.Topic] = 1
-		}
+		done[refOf(e)] = true
 	}
 	return resp, records
 }
@@ -111,16 +96,18 @@ func (d *decider) deleteTopics(
 // resolveDeletion returns the topic that e refers to. It returns both a topic and an error if the
 // result must include the name and the id. It returns neither for an id whose topic is also listed
 // by name, because that entry carries the result.
-func (d *decider) resolveDeletion(e *kmsg.DeleteTopicsRequestTopic, del *deletion) (*Topic, error) {
+func (d *decider) resolveDeletion(
+	e kmsg.DeleteTopicsRequestTopic, counts map[topicRef]int,
+) (*Topic, error) {
 	zero := [16]byte{}
 	switch {
 	case e.Topic != nil && e.TopicID != zero:
 		return nil, reject(kerr.InvalidRequest, "You may not specify both topic name and topic id.")
 	case e.Topic == nil && e.TopicID == zero:
 		return nil, reject(kerr.InvalidRequest, "Neither topic name nor id were specified.")
-	case e.Topic != nil && del.names[*e.Topic] > 1:
+	case e.Topic != nil && counts[refOf(e)] > 1:
 		return nil, reject(kerr.InvalidRequest, "Duplicate topic name.")
-	case e.Topic == nil && del.ids[e.TopicID] > 1:
+	case e.Topic == nil && counts[refOf(e)] > 1:
 		return nil, reject(kerr.InvalidRequest, "Duplicate topic id.")
 	case e.Topic != nil:
 		t := d.im.Topic(*e.Topic)
@@ -128,7 +115,7 @@ func (d *decider) resolveDeletion(e *kmsg.DeleteTopicsRequestTopic, del *deletio
 			return nil, reject(kerr.UnknownTopicOrPartition,
 				"This server does not host this topic-partition.")
 		}
-		if del.ids[t.ID] > 0 {
+		if counts[topicRef{id: t.ID}] > 0 {
 			return t, reject(kerr.InvalidRequest,
 				"The provided topic name maps to an ID that was already supplied.")
 		}
@@ -138,7 +125,7 @@ func (d *decider) resolveDeletion(e *kmsg.DeleteTopicsRequestTopic, del *deletio
 	if t == nil {
 		return nil, reject(kerr.UnknownTopicID, "This server does not host this topic ID.")
 	}
-	if del.names[t.Name] == 1 {
+	if counts[topicRef{byName: true, name: t.Name}] == 1 {
 		return nil, nil
 	}
 	return t, nil
@@ -164,8 +151,7 @@ func deleteEntries(req *kmsg.DeleteTopicsRequest) []kmsg.DeleteTopicsRequestTopi
 func failDeleteTopics(req *kmsg.DeleteTopicsRequest, err error) *kmsg.DeleteTopicsResponse {
 	resp := req.ResponseKind().(*kmsg.DeleteTopicsResponse)
 	for _, e := range deleteEntries(req) {
-		t := kmsg.NewDeleteTopicsResponseTopic()
-		t.Topic, t.TopicID = e.Topic, e.TopicID
+		t := kmsg.DeleteTopicsResponseTopic{Topic: e.Topic, TopicID: e.TopicID}
 		t.ErrorCode, t.ErrorMessage = codeAndMessage(err)
 		resp.Topics = append(resp.Topics, t)
 	}

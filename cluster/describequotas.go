@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 
@@ -44,8 +43,7 @@ func checkQuotaFilter(components []kmsg.DescribeClientQuotasRequestComponent) er
 		case seen[c.EntityType]:
 			return reject(kerr.InvalidRequest,
 				"Entity type %s cannot appear more than once in the filter.", c.EntityType)
-		case c.EntityType != QuotaUser && c.EntityType != QuotaClientID &&
-			c.EntityType != QuotaIP:
+		case !slices.Contains(quotaOrder, c.EntityType):
 			return reject(kerr.UnsupportedVersion, "Unsupported entity type %s", c.EntityType)
 		}
 		seen[c.EntityType] = true
@@ -62,23 +60,16 @@ func checkQuotaFilter(components []kmsg.DescribeClientQuotasRequestComponent) er
 
 func checkQuotaMatch(c kmsg.DescribeClientQuotasRequestComponent) error {
 	const also = "Request specified %s, but also specified a match string."
-	switch c.MatchType {
-	case quotaMatchExact:
-		if c.Match == nil {
-			return reject(kerr.InvalidRequest,
-				"Request specified MATCH_TYPE_EXACT, but set match string to null.")
-		}
-	case quotaMatchDefault:
-		if c.Match != nil {
-			return reject(kerr.InvalidRequest, also, "MATCH_TYPE_DEFAULT")
-		}
-	case quotaMatchAny:
-		if c.Match != nil {
-			return reject(kerr.InvalidRequest, also, "MATCH_TYPE_SPECIFIED")
-		}
-	default:
-		return reject(kerr.InvalidRequest, "Unknown match type %s",
-			fmt.Sprint(int8(c.MatchType)))
+	switch {
+	case c.MatchType < quotaMatchExact || c.MatchType > quotaMatchAny:
+		return reject(kerr.InvalidRequest, "Unknown match type %d", c.MatchType)
+	case c.MatchType == quotaMatchExact && c.Match == nil:
+		return reject(kerr.InvalidRequest,
+			"Request specified MATCH_TYPE_EXACT, but set match string to null.")
+	case c.MatchType == quotaMatchDefault && c.Match != nil:
+		return reject(kerr.InvalidRequest, also, "MATCH_TYPE_DEFAULT")
+	case c.MatchType == quotaMatchAny && c.Match != nil:
+		return reject(kerr.InvalidRequest, also, "MATCH_TYPE_SPECIFIED")
 	}
 	return nil
 }
@@ -88,22 +79,17 @@ func matchesQuota(q *ClientQuota, req *kmsg.DescribeClientQuotasRequest) bool {
 		return false
 	}
 	for _, c := range req.Components {
-		i := slices.IndexFunc(q.Entity, func(p QuotaPart) bool {
+		matches := func(p QuotaPart) bool {
+			switch c.MatchType {
+			case quotaMatchExact:
+				return p.Type == c.EntityType && p.Name != nil && *p.Name == *c.Match
+			case quotaMatchDefault:
+				return p.Type == c.EntityType && p.Name == nil
+			}
 			return p.Type == c.EntityType
-		})
-		if i < 0 {
-			return false
 		}
-		name := q.Entity[i].Name
-		switch c.MatchType {
-		case quotaMatchExact:
-			if name == nil || *name != *c.Match {
-				return false
-			}
-		case quotaMatchDefault:
-			if name != nil {
-				return false
-			}
+		if !slices.ContainsFunc(q.Entity, matches) {
+			return false
 		}
 	}
 	return true
@@ -112,13 +98,11 @@ func matchesQuota(q *ClientQuota, req *kmsg.DescribeClientQuotasRequest) bool {
 func describeQuota(q *ClientQuota) kmsg.DescribeClientQuotasResponseEntry {
 	result := kmsg.NewDescribeClientQuotasResponseEntry()
 	for _, p := range q.Entity {
-		part := kmsg.NewDescribeClientQuotasResponseEntryEntity()
-		part.Type, part.Name = p.Type, p.Name
+		part := kmsg.DescribeClientQuotasResponseEntryEntity{Type: p.Type, Name: p.Name}
 		result.Entity = append(result.Entity, part)
 	}
 	for _, key := range slices.Sorted(maps.Keys(q.Limits)) {
-		v := kmsg.NewDescribeClientQuotasResponseEntryValue()
-		v.Key, v.Value = key, q.Limits[key]
+		v := kmsg.DescribeClientQuotasResponseEntryValue{Key: key, Value: q.Limits[key]}
 		result.Values = append(result.Values, v)
 	}
 	return result

@@ -42,8 +42,7 @@ func (im *Image) DescribeScramCredentials(
 		}
 		count[u.Name] = 0
 		if err != nil {
-			result := kmsg.NewDescribeUserSCRAMCredentialsResponseResult()
-			result.User = u.Name
+			result := kmsg.DescribeUserSCRAMCredentialsResponseResult{User: u.Name}
 			result.ErrorCode, result.ErrorMessage = codeAndMessage(err)
 			resp.Results = append(resp.Results, result)
 		}
@@ -52,8 +51,7 @@ func (im *Image) DescribeScramCredentials(
 }
 
 func describeUser(u *ScramUser) kmsg.DescribeUserSCRAMCredentialsResponseResult {
-	result := kmsg.NewDescribeUserSCRAMCredentialsResponseResult()
-	result.User, result.ErrorMessage = u.Name, new("")
+	result := kmsg.DescribeUserSCRAMCredentialsResponseResult{User: u.Name, ErrorMessage: new("")}
 	for _, mechanism := range slices.Sorted(maps.Keys(u.Credentials)) {
 		c := kmsg.NewDescribeUserSCRAMCredentialsResponseResultCredentialInfo()
 		c.Mechanism, c.Iterations = mechanism, u.Credentials[mechanism].Iterations

@@ -146,10 +146,13 @@ func (d *decider) setLogDirs(brokerID int32, brokerEpoch int64, dirs [][16]byte)
 // directoryFor chooses the directory of a new replica: the first usable one with the fewest
 // replicas.
 func (d *decider) directoryFor(b *Broker) [16]byte {
-	if len(b.LogDirs) == 0 {
+	switch len(b.LogDirs) {
+	case 0:
 		return [16]byte{}
+	case 1:
+		return b.LogDirs[0]
 	}
-	if len(b.LogDirs) > 1 && d.replicasPerDir == nil {
+	if d.replicasPerDir == nil {
 		d.replicasPerDir = map[[16]byte]int{}
 		for t := range d.im.Topics() {
 			for i := range t.Partitions {
@@ -159,14 +162,9 @@ func (d *decider) directoryFor(b *Broker) [16]byte {
 			}
 		}
 	}
-	best := b.LogDirs[0]
-	for _, dir := range b.LogDirs {
-		if d.replicasPerDir[dir] < d.replicasPerDir[best] {
-			best = dir
-		}
-	}
-	if len(b.LogDirs) > 1 {
-		d.replicasPerDir[best]++
-	}
+	best := slices.MinFunc(b.LogDirs, func(x, y [16]byte) int {
+		return d.replicasPerDir[x] - d.replicasPerDir[y]
+	})
+	d.replicasPerDir[best]++
 	return best
 }

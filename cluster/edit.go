@@ -167,12 +167,8 @@ func (e *edit) ownPartition(topicID [16]byte, index int32) (*Partition, error) {
 
 // changePartitions applies change to each partition that satisfies match.
 func (e *edit) changePartitions(match func(*Partition) bool, change func(*Partition)) {
-	var topics []*Topic // the tree must not change during the iteration
-	it := e.topics.Root().Iterator()
-	for _, v, ok := it.Next(); ok; _, v, ok = it.Next() {
-		topics = append(topics, v.(*Topic))
-	}
-	for _, t := range topics {
+	// The tree must not change during its iteration.
+	for _, t := range slices.Collect(treeValues[*Topic](e.topics.Root())) {
 		e.changeTopic(t, match, change)
 	}
 }
@@ -231,11 +227,9 @@ func (e *edit) replayRemoveTopic(rec removeTopicRecord) error {
 func (e *edit) replayConfig(rec configRecord) {
 	e.change.configs = append(e.change.configs, Resource{rec.resource, rec.name})
 	key := configKey(rec.resource, rec.name)
-	var values map[string]string
+	values := map[string]string{}
 	if v, ok := e.configs.Get(key); ok {
 		values = maps.Clone(v.(map[string]string))
-	} else {
-		values = map[string]string{}
 	}
 	if rec.value == nil {
 		delete(values, rec.key)
@@ -271,9 +265,8 @@ func (im *Image) records() []record {
 	for k, v, ok := it.Next(); ok; k, v, ok = it.Next() {
 		values := v.(map[string]string)
 		for _, key := range slices.Sorted(maps.Keys(values)) {
-			value := values[key]
 			rs = append(rs, configRecord{
-				kmsg.ConfigResourceType(int8(k[0])), string(k[1:]), key, &value,
+				kmsg.ConfigResourceType(int8(k[0])), string(k[1:]), key, new(values[key]),
 			})
 		}
 	}

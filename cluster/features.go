@@ -61,11 +61,8 @@ func (c *Controller) UpdateFeatures(
 		return records, err
 	})
 	resp := req.ResponseKind().(*kmsg.UpdateFeaturesResponse)
-	if err != nil {
-		resp.ErrorCode, resp.ErrorMessage = codeAndMessage(err)
-		return resp
-	}
-	if req.Version > 1 {
+	resp.ErrorCode, resp.ErrorMessage = codeAndMessage(err)
+	if err != nil || req.Version > 1 {
 		return resp
 	}
 	for _, u := range req.FeatureUpdates {

@@ -51,7 +51,7 @@ func (c *Controller) heartbeat(
 	case len(usable) > 0 && len(usable) < len(b.LogDirs):
 		records, _ := d.setLogDirs(b.ID, b.Epoch, usable)
 		return records
-	case req.WantShutdown && !b.Fenced && !b.InControlledShutdown:
+	case req.WantShutdown && b.active():
 		c.options.Logger.Info("a broker hands over its partitions", slog.Int("broker", int(b.ID)))
 		s.shutdownIndex, s.shutdownAt = d.index, now
 		return d.beginShutdown(b.ID)
@@ -94,8 +94,6 @@ func (c *Controller) handedOver(d *decider, s *session, now time.Time) bool {
 	if s.shutdownAt.IsZero() { // it began under an earlier controller
 		s.shutdownIndex, s.shutdownAt = d.im.Index, now
 	}
-	lags := func(b *Broker) bool {
-		return !b.Fenced && !b.InControlledShutdown && c.sessions.of(b).offset < s.shutdownIndex
-	}
+	lags := func(b *Broker) bool { return b.active() && c.sessions.of(b).offset < s.shutdownIndex }
 	return now.Sub(s.shutdownAt) >= handOverTimeout || !slices.ContainsFunc(d.im.Brokers(), lags)
 }

@@ -167,23 +167,17 @@ func (im *Image) Since(old *Image) (d Delta, ok bool) {
 
 // Topic returns the topic with the given name, or nil.
 func (im *Image) Topic(name string) *Topic {
-	if v, ok := im.topics.Get([]byte(name)); ok {
-		return v.(*Topic)
-	}
-	return nil
+	return treeValue[*Topic](im.topics, []byte(name))
 }
 
 // TopicByID returns the topic with the given id, or nil.
 func (im *Image) TopicByID(id [16]byte) *Topic {
-	if v, ok := im.ids.Get(id[:]); ok {
-		return v.(*Topic)
-	}
-	return nil
+	return treeValue[*Topic](im.ids, id[:])
 }
 
 // Topics yields all topics, sorted by name.
 func (im *Image) Topics() iter.Seq[*Topic] {
-	return treeValues[*Topic](im.topics)
+	return treeValues[*Topic](im.topics.Root())
 }
 
 // NumTopics returns the number of topics.
@@ -209,10 +203,7 @@ func (im *Image) Brokers() []*Broker { return im.brokers }
 // nil if it has none. A broker's name is its id, or "" for the cluster-wide default. The caller
 // must not modify the map.
 func (im *Image) Config(kind kmsg.ConfigResourceType, name string) map[string]string {
-	if v, ok := im.configs.Get(configKey(kind, name)); ok {
-		return v.(map[string]string)
-	}
-	return nil
+	return treeValue[map[string]string](im.configs, configKey(kind, name))
 }
 
 // BrokerConfig returns static with the dynamic configs of broker id applied.
@@ -288,10 +279,17 @@ func emptyImage() *Image {
 	}
 }
 
-// treeValues yields the values of tree in key order.
-func treeValues[T any](tree *iradix.Tree) iter.Seq[T] {
+// treeValue returns the value of key, or the zero value.
+func treeValue[T any](tree *iradix.Tree, key []byte) T {
+	v, _ := tree.Get(key)
+	value, _ := v.(T)
+	return value
+}
+
+// treeValues yields the values of a tree in key order.
+func treeValues[T any](root *iradix.Node) iter.Seq[T] {
 	return func(yield func(T) bool) {
-		it := tree.Root().Iterator()
+		it := root.Iterator()
 		for _, v, ok := it.Next(); ok; _, v, ok = it.Next() {
 			if !yield(v.(T)) {
 				return

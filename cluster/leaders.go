@@ -39,8 +39,7 @@ func failElectLeaders(req *kmsg.ElectLeadersRequest, err error) *kmsg.ElectLeade
 		resp.ErrorCode, _ = codeAndMessage(err)
 	}
 	for _, t := range req.Topics {
-		rt := kmsg.NewElectLeadersResponseTopic()
-		rt.Topic = t.Topic
+		rt := kmsg.ElectLeadersResponseTopic{Topic: t.Topic}
 		for _, index := range t.Partitions {
 			rt.Partitions = append(rt.Partitions, electionResult(index, err))
 		}
@@ -50,8 +49,7 @@ func failElectLeaders(req *kmsg.ElectLeadersRequest, err error) *kmsg.ElectLeade
 }
 
 func electionResult(index int32, err error) kmsg.ElectLeadersResponseTopicPartition {
-	p := kmsg.NewElectLeadersResponseTopicPartition()
-	p.Partition = index
+	p := kmsg.ElectLeadersResponseTopicPartition{Partition: index}
 	p.ErrorCode, p.ErrorMessage = codeAndMessage(err)
 	return p
 }
@@ -64,8 +62,7 @@ func (d *decider) electLeaders(
 	resp := req.ResponseKind().(*kmsg.ElectLeadersResponse)
 	e := d.elector()
 	for _, t := range req.Topics {
-		rt := kmsg.NewElectLeadersResponseTopic()
-		rt.Topic = t.Topic
+		rt := kmsg.ElectLeadersResponseTopic{Topic: t.Topic}
 		for _, index := range t.Partitions {
 			rt.Partitions = append(rt.Partitions,
 				electionResult(index, e.elect(t.Topic, index, req.ElectionType)))
@@ -76,8 +73,7 @@ func (d *decider) electLeaders(
 		return resp, e.records
 	}
 	for t := range d.im.Topics() {
-		rt := kmsg.NewElectLeadersResponseTopic()
-		rt.Topic = t.Name
+		rt := kmsg.ElectLeadersResponseTopic{Topic: t.Name}
 		for i := range t.Partitions {
 			result := electionResult(int32(i), e.elect(t.Name, int32(i), req.ElectionType))
 			if result.ErrorCode != kerr.ElectionNotNeeded.Code {

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"strings"
-	"time"
 
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
@@ -121,8 +120,6 @@ func (c *Controller) countPartitions(match func(*Partition) bool) func() float64
 		return n
 	}
 }
-
-func (m *metrics) observeWrite(d time.Duration) { m.writes.Observe(d.Seconds()) }
 
 func (m *metrics) close() {
 	if m.registerer == nil {

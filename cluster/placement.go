@@ -48,17 +48,11 @@ func (d *decider) placeManually(t *kmsg.CreateTopicsRequestTopic) ([]Partition, 
 			return nil, reject(kerr.InvalidReplicaAssignment,
 				"Found multiple manual partition assignments for partition %d", a.Partition)
 		}
-		if err := d.checkReplicas(a.Replicas, factor); err != nil {
+		p, err := d.placeOn(a.Replicas, int(a.Partition), factor)
+		if err != nil {
 			return nil, err
 		}
-		factor = len(a.Replicas)
-		p, ok := d.newPartition(a.Replicas)
-		if !ok {
-			return nil, reject(kerr.InvalidReplicaAssignment,
-				"All brokers specified in the manual partition assignment for partition %d are "+
-					"fenced or in controlled shutdown.", a.Partition)
-		}
-		byIndex[a.Partition] = p
+		byIndex[a.Partition], factor = p, len(a.Replicas)
 	}
 	partitions := make([]Partition, len(byIndex))
 	for i := range partitions {
@@ -70,6 +64,19 @@ func (d *decider) placeManually(t *kmsg.CreateTopicsRequestTopic) ([]Partition, 
 		partitions[i] = p
 	}
 	return partitions, nil
+}
+
+// placeOn returns the partition with the given index and manual replica list.
+func (d *decider) placeOn(replicas []int32, index, factor int) (Partition, error) {
+	if err := d.checkReplicas(replicas, factor); err != nil {
+		return Partition{}, err
+	}
+	if p, ok := d.newPartition(replicas); ok {
+		return p, nil
+	}
+	return Partition{}, reject(kerr.InvalidReplicaAssignment,
+		"All brokers specified in the manual partition assignment for partition %d are fenced or "+
+			"in controlled shutdown.", index)
 }
 
 // checkReplicas validates a manual replica list. A factor of 0 accepts any non-zero length.

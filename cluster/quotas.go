@@ -40,7 +40,7 @@ type ClientQuota struct {
 
 // ClientQuotas yields the quotas of all entities in a deterministic order.
 func (im *Image) ClientQuotas() iter.Seq[*ClientQuota] {
-	return treeValues[*ClientQuota](im.quotas)
+	return treeValues[*ClientQuota](im.quotas.Root())
 }
 
 // HasClientQuotas reports whether any entity has a quota.
@@ -61,12 +61,11 @@ type quotaRecord struct {
 
 func (q quotaRecord) encode(w *writer) {
 	w.plain(keyQuota, func() {
-		w.Count(len(q.entity))
-		for _, p := range q.entity {
+		flex.WriteList(&w.Writer, q.entity, func(p QuotaPart) {
 			w.Text(p.Type)
 			w.Optional(p.Name)
 			w.Tags()
-		}
+		})
 		w.Text(q.key)
 		w.Int64(int64(math.Float64bits(*cmp.Or(q.value, new(0.0)))))
 		w.Bool(q.value == nil)
@@ -270,8 +269,7 @@ func quotaResult(entity []QuotaPart, err error) kmsg.AlterClientQuotasResponseEn
 	e := kmsg.NewAlterClientQuotasResponseEntry()
 	e.ErrorCode, e.ErrorMessage = codeAndMessage(err)
 	for _, p := range entity {
-		part := kmsg.NewAlterClientQuotasResponseEntryEntity()
-		part.Type, part.Name = p.Type, p.Name
+		part := kmsg.AlterClientQuotasResponseEntryEntity{Type: p.Type, Name: p.Name}
 		e.Entity = append(e.Entity, part)
 	}
 	return e

@@ -50,21 +50,19 @@ func (r brokerRecord) encode(w *writer) {
 		w.Bool(false) // migrating from ZooKeeper
 		w.ID(b.Incarnation)
 		w.Int64(b.Epoch)
-		w.Count(len(b.Endpoints))
-		for _, e := range b.Endpoints {
+		flex.WriteList(&w.Writer, b.Endpoints, func(e Endpoint) {
 			w.Text(e.Name)
 			w.Text(e.Host)
 			w.Int16(int16(e.Port))
 			w.Int16(int16(slices.Index(securityProtocols, e.Protocol)))
 			w.Tags()
-		}
-		w.Count(len(r.features))
-		for _, f := range r.features {
+		})
+		flex.WriteList(&w.Writer, r.features, func(f Feature) {
 			w.Text(f.Name)
 			w.Int16(f.Min)
 			w.Int16(f.Max)
 			w.Tags()
-		}
+		})
 		w.Optional(b.Rack)
 		w.Bool(b.Fenced)
 		w.Bool(b.InControlledShutdown)

@@ -42,15 +42,12 @@ type ScramUser struct {
 
 // ScramUser returns the user with the given name, or nil.
 func (im *Image) ScramUser(name string) *ScramUser {
-	if v, ok := im.credentials.Get([]byte(name)); ok {
-		return v.(*ScramUser)
-	}
-	return nil
+	return treeValue[*ScramUser](im.credentials, []byte(name))
 }
 
 // ScramUsers yields all users that have a credential, sorted by name.
 func (im *Image) ScramUsers() iter.Seq[*ScramUser] {
-	return treeValues[*ScramUser](im.credentials)
+	return treeValues[*ScramUser](im.credentials.Root())
 }
 
 // credentialRecord sets a user's credential for one mechanism; a nil credential removes it.
@@ -204,8 +201,7 @@ func (as *credentialAlterations) response(
 ) *kmsg.AlterUserSCRAMCredentialsResponse {
 	resp := req.ResponseKind().(*kmsg.AlterUserSCRAMCredentialsResponse)
 	add := func(user string, err error) {
-		r := kmsg.NewAlterUserSCRAMCredentialsResponseResult()
-		r.User = user
+		r := kmsg.AlterUserSCRAMCredentialsResponseResult{User: user}
 		r.ErrorCode, r.ErrorMessage = codeAndMessage(err)
 		resp.Results = append(resp.Results, r)
 	}

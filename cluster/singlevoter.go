@@ -103,13 +103,12 @@ func (s *onlyVoter) elect(ctx context.Context) (err error) {
 
 // rejectFor fails all proposals with a retriable error for the duration of backoff.
 func (c *Controller) rejectFor(ctx context.Context, backoff time.Duration, err error) {
-	timer := time.NewTimer(backoff)
-	defer timer.Stop()
+	elapsed := time.After(backoff)
 	for {
 		select {
 		case p := <-c.proposals:
 			p.done <- storageError(err)
-		case <-timer.C:
+		case <-elapsed:
 			return
 		case <-ctx.Done():
 			return

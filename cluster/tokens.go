@@ -21,15 +21,12 @@ type DelegationToken struct {
 
 // DelegationToken returns the token with the given id, or nil. It may have expired.
 func (im *Image) DelegationToken(id string) *DelegationToken {
-	if v, ok := im.tokens.Get([]byte(id)); ok {
-		return v.(*DelegationToken)
-	}
-	return nil
+	return treeValue[*DelegationToken](im.tokens, []byte(id))
 }
 
 // DelegationTokens yields all tokens, sorted by id.
 func (im *Image) DelegationTokens() iter.Seq[*DelegationToken] {
-	return treeValues[*DelegationToken](im.tokens)
+	return treeValues[*DelegationToken](im.tokens.Root())
 }
 
 func (t *DelegationToken) expired(now int64) bool { return t.ExpiryMillis < now }
@@ -66,10 +63,7 @@ func (r tokenRecord) encode(w *writer) {
 	w.plain(keyToken, func() {
 		w.Text(t.Owner)
 		w.Text(t.Requester)
-		w.Count(len(t.Renewers))
-		for _, renewer := range t.Renewers {
-			w.Text(renewer)
-		}
+		flex.WriteList(&w.Writer, t.Renewers, w.Text)
 		w.Int64(t.IssueMillis)
 		w.Int64(t.MaxMillis)
 		w.Int64(t.ExpiryMillis)

@@ -26,8 +26,8 @@ func describeCluster(c check) network.Pending {
 
 // The functions below build the responses for onCluster, with errors in the same places as Kafka's.
 
-// denyBroker serves the APIs between brokers and controllers, which all have a top-level error.
-func denyBroker(req kmsg.Request, why *refusal) kmsg.Response {
+// denyTopLevel serves the APIs whose denial is only a top-level error code.
+func denyTopLevel(req kmsg.Request, why *refusal) kmsg.Response {
 	resp := req.ResponseKind()
 	reflect.ValueOf(resp).Elem().FieldByName("ErrorCode").SetInt(int64(why.code))
 	return resp
@@ -59,10 +59,6 @@ func denyAlterReplicaLogDirs(req *kmsg.AlterReplicaLogDirsRequest, why *refusal)
 		}
 	}
 	return resp
-}
-
-func denyDescribeLogDirs(_ kmsg.Request, why *refusal) kmsg.Response {
-	return &kmsg.DescribeLogDirsResponse{ErrorCode: why.code}
 }
 
 func denyElectLeaders(req *kmsg.ElectLeadersRequest, why *refusal) kmsg.Response {
@@ -107,10 +103,6 @@ func denyListReassignments(
 		})
 	}
 	return resp
-}
-
-func denyDescribeQuotas(_ kmsg.Request, why *refusal) kmsg.Response {
-	return &kmsg.DescribeClientQuotasResponse{ErrorCode: why.code}
 }
 
 func denyAlterQuotas(req *kmsg.AlterClientQuotasRequest, why *refusal) kmsg.Response {
@@ -162,8 +154,4 @@ func denyUpdateFeatures(_ kmsg.Request, why *refusal) kmsg.Response {
 
 func denyUnregisterBroker(_ kmsg.Request, why *refusal) kmsg.Response {
 	return &kmsg.UnregisterBrokerResponse{ErrorCode: why.code, ErrorMessage: why.message}
-}
-
-func denyListConfigResources(_ kmsg.Request, why *refusal) kmsg.Response {
-	return &kmsg.ListConfigResourcesResponse{ErrorCode: why.code}
 }

@@ -46,9 +46,7 @@ func consumerGroupDescribe(c check, req *kmsg.ConsumerGroupDescribeRequest) netw
 		}
 		return out
 	}
-	denied := results(split(&req.Groups, func(name string) *refusal {
-		return c.require(opDescribe, group(name))
-	}), deny)
+	denied := results(split(&req.Groups, c.requireDescribeGroup), deny)
 	return amend(c, func(resp *kmsg.ConsumerGroupDescribeResponse) {
 		visible := map[string]bool{}
 		for i := range resp.Groups {

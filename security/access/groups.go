@@ -69,9 +69,7 @@ func syncGroup(c check, req *kmsg.SyncGroupRequest) network.Pending {
 
 // describeGroups requires DESCRIBE on each group.
 func describeGroups(c check, req *kmsg.DescribeGroupsRequest) network.Pending {
-	removed := split(&req.Groups, func(name string) *refusal {
-		return c.require(opDescribe, group(name))
-	})
+	removed := split(&req.Groups, c.requireDescribeGroup)
 	denied := results(removed, func(name string, why *refusal) kmsg.DescribeGroupsResponseGroup {
 		out := kmsg.NewDescribeGroupsResponseGroup()
 		out.Group, out.ErrorCode = name, why.code
@@ -83,6 +81,10 @@ func describeGroups(c check, req *kmsg.DescribeGroupsRequest) network.Pending {
 		}
 		resp.Groups = append(denied, resp.Groups...)
 	})
+}
+
+func (c check) requireDescribeGroup(name string) *refusal {
+	return c.require(opDescribe, group(name))
 }
 
 // listGroups shows a group to clients with DESCRIBE on the cluster or on the group.

@@ -48,8 +48,8 @@ var matrix = [...]row{
 	32: {rule: by(describeConfigs)},
 	33: {by(alterConfigs), audited(auditAlterConfigs)},
 	34: {onCluster(opAlter, denyAlterReplicaLogDirs), audited(auditAlterReplicaLogDirs)},
-	35: {rule: onCluster(opDescribe, denyDescribeLogDirs)},
-	36: {rule: public}, // SaslAuthenticate
+	35: {rule: onCluster(opDescribe, denyTopLevel)}, // DescribeLogDirs
+	36: {rule: public},                              // SaslAuthenticate
 	37: {by(createPartitions), audited(auditCreatePartitions)},
 	38: {byTokenOwner, audited(auditCreateToken)},
 	39: {byTokenOwner, audited(auditRenewToken)},
@@ -61,28 +61,28 @@ var matrix = [...]row{
 	45: {onCluster(opAlter, denyAlterReassignments), audited(auditAlterReassignments)},
 	46: {rule: onCluster(opDescribe, denyListReassignments)},
 	47: {by(offsetDelete), audited(auditOffsetDelete)},
-	48: {rule: onCluster(opDescribeConfigs, denyDescribeQuotas)},
+	48: {rule: onCluster(opDescribeConfigs, denyTopLevel)}, // DescribeClientQuotas
 	49: {onCluster(opAlterConfigs, denyAlterQuotas), audited(auditAlterQuotas)},
 	50: {rule: onCluster(opDescribe, denyDescribeSCRAM)},
 	51: {onCluster(opAlter, denyAlterSCRAM), audited(auditAlterSCRAM)},
 	55: {rule: onCluster(opDescribe, denyDescribeQuorum)},
-	56: {rule: onCluster(opClusterAction, denyBroker)}, // AlterPartition
+	56: {rule: onCluster(opClusterAction, denyTopLevel)}, // AlterPartition
 	57: {onCluster(opAlter, denyUpdateFeatures), audited(auditUpdateFeatures)},
-	58: {rule: onCluster(opClusterAction, denyBroker)}, // Envelope
+	58: {rule: onCluster(opClusterAction, denyTopLevel)}, // Envelope
 	60: {rule: describeCluster},
 	61: {rule: by(describeProducers)},
-	62: {rule: onCluster(opClusterAction, denyBroker)}, // BrokerRegistration
-	63: {rule: onCluster(opClusterAction, denyBroker)}, // BrokerHeartbeat
+	62: {rule: onCluster(opClusterAction, denyTopLevel)}, // BrokerRegistration
+	63: {rule: onCluster(opClusterAction, denyTopLevel)}, // BrokerHeartbeat
 	64: {onCluster(opAlter, denyUnregisterBroker), audited(auditUnregisterBroker)},
 	65: {rule: by(describeTransactions)},
 	66: {rule: listTransactions},
-	67: {rule: onCluster(opClusterAction, denyBroker)}, // AllocateProducerIDs
+	67: {rule: onCluster(opClusterAction, denyTopLevel)}, // AllocateProducerIDs
 	68: {rule: by(consumerGroupHeartbeat)},
 	69: {rule: by(consumerGroupDescribe)},
-	71: {rule: public},                                 // GetTelemetrySubscriptions
-	72: {rule: public},                                 // PushTelemetry
-	73: {rule: onCluster(opClusterAction, denyBroker)}, // AssignReplicasToDirs
-	74: {rule: onCluster(opDescribeConfigs, denyListConfigResources)},
+	71: {rule: public},                                     // GetTelemetrySubscriptions
+	72: {rule: public},                                     // PushTelemetry
+	73: {rule: onCluster(opClusterAction, denyTopLevel)},   // AssignReplicasToDirs
+	74: {rule: onCluster(opDescribeConfigs, denyTopLevel)}, // ListConfigResources
 	75: {rule: by(describeTopicPartitions)},
 	76: {rule: by(shareGroupHeartbeat)},
 	77: {rule: by(shareGroupDescribe)},

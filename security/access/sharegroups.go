@@ -25,9 +25,7 @@ func shareGroupDescribe(c check, req *kmsg.ShareGroupDescribeRequest) network.Pe
 		out.GroupID, out.ErrorCode = name, why.code
 		return out
 	}
-	denied := results(split(&req.GroupIDs, func(name string) *refusal {
-		return c.require(opDescribe, group(name))
-	}), deny)
+	denied := results(split(&req.GroupIDs, c.requireDescribeGroup), deny)
 	return amend(c, func(resp *kmsg.ShareGroupDescribeResponse) {
 		for i := range resp.Groups {
 			g := &resp.Groups[i]

@@ -37,9 +37,7 @@ func (c check) lacksDescribe(name string) bool { return c.require(opDescribe, to
 // streamsGroupDescribe requires DESCRIBE on each group, and on every topic of its topology.
 func streamsGroupDescribe(c check, req *kmsg.StreamsGroupDescribeRequest) network.Pending {
 	type result = kmsg.StreamsGroupDescribeResponseGroup
-	removed := split(&req.Groups, func(name string) *refusal {
-		return c.require(opDescribe, group(name))
-	})
+	removed := split(&req.Groups, c.requireDescribeGroup)
 	failure := func(name string, why *refusal) result {
 		out := kmsg.NewStreamsGroupDescribeResponseGroup()
 		out.Group, out.ErrorCode = name, why.code

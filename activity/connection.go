@@ -156,11 +156,8 @@ func place[T any](list *[]T, limit int, last func(*T) time.Time) (oldest int) {
 func (c *connection) problem(cause report.Cause, now time.Time) *report.Problem {
 	cause.Topic, cause.Group = clip(cause.Topic), clip(cause.Group)
 	cause.TransactionalID = clip(cause.TransactionalID)
-	i := 0
-	for i < len(c.problems) && c.problems[i].Cause != cause {
-		i++
-	}
-	if i == len(c.problems) {
+	i := slices.IndexFunc(c.problems, func(p report.Problem) bool { return p.Cause == cause })
+	if i < 0 {
 		i = place(&c.problems, maxProblems, func(p *report.Problem) time.Time { return p.Last })
 		c.problems[i] = report.Problem{Cause: cause, First: now}
 	}

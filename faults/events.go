@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -140,11 +141,8 @@ func (n *attachedNode) runEverywhere(ctx context.Context, s step) (failed error)
 		return err
 	}
 	for _, b := range n.Controller.Image().Brokers() {
-		if b.Fenced {
-			continue
-		}
-		if err := n.runAt(ctx, b.ID, s); failed == nil {
-			failed = err
+		if !b.Fenced {
+			failed = cmp.Or(failed, n.runAt(ctx, b.ID, s))
 		}
 	}
 	return failed

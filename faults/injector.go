@@ -82,11 +82,6 @@ func (in *Injector) List() []*Fault {
 	return slices.Clone(in.rules)
 }
 
-func (in *Injector) changedLocked() {
-	close(in.changed)
-	in.changed = make(chan struct{})
-}
-
 // Remove ends the rule, and releases the requests that it delays.
 func (f *Fault) Remove() {
 	f.in.mu.Lock()
@@ -108,7 +103,8 @@ func (f *Fault) countHit() {
 	f.in.mu.Lock()
 	defer f.in.mu.Unlock()
 	f.hits++
-	f.in.changedLocked()
+	close(f.in.changed)
+	f.in.changed = make(chan struct{})
 }
 
 var errRemoved = errors.New("the rule has been removed")

@@ -100,9 +100,6 @@ func parseAPI(text string) (int16, error) {
 	return 0, fmt.Errorf("unknown API %.80q%s", text, spelling.Hint(text, names))
 }
 
-// renamedErrors holds Kafka's names where kerr has others.
-var renamedErrors = map[string]*kerr.Error{"NOT_LEADER_OR_FOLLOWER": kerr.NotLeaderForPartition}
-
 // parseError accepts a name or any number, since clients must cope with unknown codes.
 func parseError(text string) (*kerr.Error, error) {
 	if n, err := strconv.ParseInt(text, 10, 16); err == nil {
@@ -112,11 +109,9 @@ func parseError(text string) (*kerr.Error, error) {
 		return &kerr.Error{Message: text, Code: int16(n)}, nil
 	}
 	name := strings.ToUpper(text)
-	var names []string
-	for other, e := range renamedErrors {
-		if names = append(names, other); other == name {
-			return &kerr.Error{Message: name, Code: e.Code}, nil
-		}
+	names := []string{"NOT_LEADER_OR_FOLLOWER"} // kerr has another name for it
+	if name == names[0] {
+		return &kerr.Error{Message: name, Code: kerr.NotLeaderForPartition.Code}, nil
 	}
 	for code := int16(-1); code < 256; code++ {
 		if e := kerr.TypedErrorForCode(code); e != nil && e.Code == code {

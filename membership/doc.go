@@ -15,6 +15,6 @@
 //   - A forwarded request is authorized by the broker that received it. The controller requires
 //     CLUSTER_ACTION of that broker.
 //
-// Both types are safe for concurrent use. Lifecycle.mu is a leaf. A Lifecycle has one goroutine for
-// its heartbeats, and each request of a Link has one that watches for a change of the controller.
+// Both types are safe for concurrent use. A Lifecycle has one goroutine for its heartbeats, and
+// each request of a Link has one that watches for a change of the controller.
 package membership

@@ -57,8 +57,7 @@ type Lifecycle struct {
 	cancel   context.CancelFunc
 	running  sync.WaitGroup
 
-	mu                sync.Mutex // guards the fields below
-	serving, stopping bool
+	serving, stopping atomic.Bool
 }
 
 // Register registers the broker, which stays fenced, and starts its heartbeats. It blocks until
@@ -117,7 +116,8 @@ func (lc *Lifecycle) register(ctx context.Context) error {
 // In a cluster without topics it briefly waits for the other brokers too, so that the first topics
 // get all their replicas.
 func (lc *Lifecycle) Serve(ctx context.Context) error {
-	lc.set(&lc.serving)
+	lc.serving.Store(true)
+	lc.Wake()
 	l := lc.opts.Link
 	serves := func(im *cluster.Image, id int32) bool {
 		b := im.Broker(id)
@@ -139,7 +139,8 @@ func (lc *Lifecycle) Serve(ctx context.Context) error {
 // Shutdown has the controller move the broker's leaderships away, and blocks until the other
 // brokers have applied that. It gives up if no controller can be elected.
 func (lc *Lifecycle) Shutdown(ctx context.Context) error {
-	lc.set(&lc.stopping)
+	lc.stopping.Store(true)
+	lc.Wake()
 	ctx, cancel := context.WithTimeout(ctx, shutdownTimeout)
 	defer cancel()
 	for member := lc.opts.Link.Controller.Member(); ; {
@@ -161,13 +162,6 @@ func (lc *Lifecycle) Shutdown(ctx context.Context) error {
 func (lc *Lifecycle) Close() {
 	lc.cancel()
 	lc.running.Wait()
-}
-
-func (lc *Lifecycle) set(flag *bool) {
-	lc.mu.Lock()
-	*flag = true
-	lc.mu.Unlock()
-	lc.Wake()
 }
 
 // Wake sends a heartbeat now, which reports the log directories that have failed.
@@ -201,8 +195,7 @@ func (lc *Lifecycle) run(ctx context.Context) {
 // pause waits for the next heartbeat. That is due at once if an image shows that this broker is
 // fenced, or that another one waits to hear that it may stop.
 func (lc *Lifecycle) pause(ctx context.Context, d time.Duration, changed <-chan struct{}) {
-	l, timer := lc.opts.Link, time.NewTimer(d)
-	defer timer.Stop()
+	l, due := lc.opts.Link, time.After(d)
 	urgent := func(b *cluster.Broker) bool {
 		return b.ID == l.NodeID && b.Fenced || b.InControlledShutdown && !b.Fenced
 	}
@@ -213,7 +206,7 @@ func (lc *Lifecycle) pause(ctx context.Context, d time.Duration, changed <-chan 
 			if !slices.ContainsFunc(l.Controller.Image().Brokers(), urgent) {
 				continue
 			}
-		case <-timer.C:
+		case <-due:
 		case <-lc.wake:
 		case <-ctx.Done():
 		}
@@ -235,9 +228,7 @@ func (lc *Lifecycle) request(applied int64) *kmsg.BrokerHeartbeatRequest {
 			req.OfflineLogDirs = append(req.OfflineLogDirs, dir)
 		}
 	}
-	lc.mu.Lock()
-	defer lc.mu.Unlock()
-	req.WantFence, req.WantShutdown = !lc.serving, lc.stopping
+	req.WantFence, req.WantShutdown = !lc.serving.Load(), lc.stopping.Load()
 	return req
 }
 

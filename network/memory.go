@@ -2,6 +2,7 @@ package network
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 )
@@ -59,14 +60,12 @@ func (m *memoryPool) acquire(
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for i, other := range m.waiters {
-		if other == w {
-			m.waiters = append(m.waiters[:i], m.waiters[i+1:]...)
-			m.grantLocked()
-			return false, errStopping
-		}
+	if i := slices.Index(m.waiters, w); i >= 0 {
+		m.waiters = slices.Delete(m.waiters, i, i+1)
+		m.grantLocked()
+	} else {
+		m.releaseLocked(n, w.overdraftHolder) // granted concurrently
 	}
-	m.releaseLocked(n, w.overdraftHolder) // granted concurrently
 	return false, errStopping
 }
 
@@ -160,7 +159,7 @@ func (m *memoryPool) grantLocked() {
 		if w.partial {
 			m.overdrawn, w.overdraftHolder = true, true
 			m.used += w.n
-			m.waiters = append(m.waiters[:i], m.waiters[i+1:]...)
+			m.waiters = slices.Delete(m.waiters, i, i+1)
 			close(w.granted)
 			return
 		}

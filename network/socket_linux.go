@@ -1,6 +1,7 @@
 package network
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -54,8 +55,5 @@ func sendfile(
 		}
 		return true
 	})
-	if err == nil {
-		err = failed
-	}
-	return written, err
+	return written, cmp.Or(err, failed)
 }

@@ -70,10 +70,8 @@ func (k *sysmonKeeper) run() {
 
 // pause sleeps for d or until the service closes.
 func (k *sysmonKeeper) pause(d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(d):
 	case <-k.stop:
 	}
 }

@@ -51,9 +51,7 @@ func (f *Fetch) Charge(size int, now time.Time) (throttle time.Duration, send bo
 		throttle = f.m.counters[fetchBytes].update(f.bytes, now, charge)
 		f.m.metrics.throttled(fetchBytes, throttle)
 	}
-	if throttle > 0 {
-		f.request.Mute(throttle)
-	}
+	f.request.Mute(throttle)
 	return throttle, send
 }
 
@@ -61,10 +59,8 @@ func (f *Fetch) Charge(size int, now time.Time) (throttle time.Duration, send bo
 // for the client.
 func (f *Fetch) ChargeSent(size int, now time.Time) time.Duration {
 	throttle := f.m.counters[fetchBytes].charge(f.bytes, now, float64(size))
-	if throttle > 0 {
-		f.m.metrics.throttled(fetchBytes, throttle)
-		f.request.Mute(throttle)
-	}
+	f.m.metrics.throttled(fetchBytes, throttle)
+	f.request.Mute(throttle)
 	return throttle
 }
 

@@ -90,10 +90,8 @@ func (f *fetcher) setting(name string) time.Duration {
 
 // sleep blocks until the given time or a change of the assignments.
 func (f *fetcher) sleep(until time.Time) {
-	timer := time.NewTimer(time.Until(until))
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(time.Until(until)):
 	case <-f.wake:
 	case <-f.owner.ctx.Done():
 	}

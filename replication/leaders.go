@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -53,9 +54,7 @@ type Leaders struct {
 
 // NewLeaders returns a Leaders without partitions. The caller must close it.
 func NewLeaders(o LeaderOptions) *Leaders {
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.Suspect == nil {
 		o.Suspect = func(int32) bool { return false }
 	}

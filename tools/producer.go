@@ -84,8 +84,10 @@ func newProducer(c *command) (*producer, error) {
 	switch idempotent := p.flag("enable.idempotence", !weak); {
 	case idempotent && weak:
 		p.failf("Must set acks to all in order to use the idempotent producer.")
-	case idempotent: // without this option, a lost response is retried beyond the limit
-		w.opts = append(w.opts, kgo.AllowIdempotentProduceCancellation())
+	case idempotent:
+		// Otherwise a lost response is retried beyond the limit, and lost records go unnoticed.
+		w.opts = append(w.opts,
+			kgo.AllowIdempotentProduceCancellation(), kgo.StopProducerOnDataLossDetected())
 	case weak:
 		w.opts = append(w.opts, kgo.DisableIdempotentWrite(), kgo.RequiredAcks(acks))
 	default:
@@ -145,7 +147,7 @@ func (w *producer) open(ctx context.Context) error {
 				"Topic " + w.topic + " not present in metadata.", kerr.LeaderNotAvailable,
 			}
 		}
-		w.records, err = w.openRecords(w.opts...)
+		w.records, err = w.openRecords(append(w.opts, kgo.RetryTimeout(w.deliveryTimeout()))...)
 		return err
 	})
 }

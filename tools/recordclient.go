@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -44,6 +45,7 @@ func (c *client) openRecords(opts ...kgo.Opt) (k *recordClient, err error) {
 		kgo.WithContext(k.ctx), kgo.WithHooks(k), kgo.SeedBrokers(c.bootstrap...),
 		kgo.ClientID(c.clientID), kgo.SoftwareNameAndVersion(softwareName, KafkaVersion),
 		kgo.RequestTimeoutOverhead(timeout), kgo.ProduceRequestTimeout(timeout),
+		kgo.RecordDeliveryTimeout(c.deliveryTimeout()),
 		kgo.RetryBackoffFn(func(int) time.Duration { return backoff }),
 		kgo.RequestRetries(math.MaxInt32), kgo.AlwaysRetryEOF(), kgo.DisableClientMetrics(),
 		kgo.MetadataMinAge(minMetadataAge),
@@ -67,6 +69,10 @@ func (c *client) openRecords(opts ...kgo.Opt) (k *recordClient, err error) {
 	}
 	return k, nil
 }
+
+// deliveryTimeout is how long records are sent again. A retryTimeout of 0 forbids retries, but must
+// leave time for the first attempt.
+func (c *client) deliveryTimeout() time.Duration { return max(c.retryTimeout, queryTimeout) }
 
 // temporaryError makes franz-go retry a commit while its coordinator refuses connections.
 type temporaryError struct{ error }
@@ -107,15 +113,7 @@ func (k *recordClient) within(
 	ctx context.Context, timeout time.Duration, op func(context.Context) error,
 ) error {
 	defer context.AfterFunc(ctx, func() { k.stop(ctx.Err()) })()
-	defer time.AfterFunc(timeout, func() {
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		if k.dialErr != nil {
-			k.stop(timeoutError(timeout, networkError{k.dialErr}))
-		} else {
-			k.stop(timeoutError(timeout, errNotAcknowledged))
-		}
-	}).Stop()
+	defer time.AfterFunc(timeout, func() { k.stop(k.timedOut(timeout, errNoResponse)) }).Stop()
 	err := op(k.ctx)
 	if err != nil && k.ctx.Err() != nil {
 		return context.Cause(k.ctx)
@@ -123,8 +121,21 @@ func (k *recordClient) within(
 	return plainError(err)
 }
 
-var errNotAcknowledged = failf("no acknowledgement; the partition may have no leader, or fewer " +
-	"in-sync replicas than min.insync.replicas")
+// timedOut returns the error for a timeout. A failure to connect takes precedence over last.
+func (k *recordClient) timedOut(timeout time.Duration, last error) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.dialErr != nil {
+		last = networkError{k.dialErr}
+	}
+	return timeoutError(timeout, last)
+}
+
+var (
+	errNoResponse      = failf("the broker has not completed the request")
+	errNotAcknowledged = failf("no acknowledgement; the partition may have no leader, or fewer " +
+		"in-sync replicas than min.insync.replicas")
+)
 
 // close leaves the group, if there is one, and closes the connections.
 func (k *recordClient) close() {
@@ -147,9 +158,9 @@ func producerOptions(partitioner kgo.Partitioner, codec kgo.CompressionCodec) []
 func (k *recordClient) produce(
 	ctx context.Context, topic string, records []kgo.Record,
 ) (failed []kgo.Record, err error) {
-	// A timeout of 0 forbids retries, but must leave time for the first attempt.
-	timeout := max(k.settings.retryTimeout, queryTimeout)
-	err = k.within(ctx, timeout, func(ctx context.Context) (first error) {
+	// The timeout ends the retries, but the last attempt may still wait for its response.
+	start, timeout := time.Now(), k.settings.deliveryTimeout()
+	err = k.within(ctx, timeout+k.settings.timeout, func(ctx context.Context) (first error) {
 		isNew, sent, errs := !k.hasMetadata(topic), slices.Clone(records), map[*kgo.Record]error{}
 		var pending sync.WaitGroup
 		pending.Add(len(sent))
@@ -178,6 +189,12 @@ func (k *recordClient) produce(
 			if err := errs[&sent[i]]; err != nil {
 				failed, first = append(failed, records[i]), cmp.Or(first, err)
 			}
+		}
+		if errors.Is(first, kgo.ErrRecordTimeout) {
+			return k.timedOut(timeout, errNotAcknowledged)
+		} else if first != nil && time.Since(start) >= timeout &&
+			(kerr.IsRetriable(first) || !isBrokerError(first)) {
+			return k.timedOut(timeout, plainError(first)) // of a metadata request
 		}
 		return first
 	})

@@ -28,7 +28,7 @@ func (g *group) do(ctx context.Context, op func(coordinator endpoint) error) err
 			err = op(g.client.at(g.address))
 		}
 		if isTransient(err) {
-			g.address, g.client.brokers = "", nil
+			g.address, g.client.brokers = "", map[int32]string{} // nil means never reached
 		}
 		return plainError(err)
 	})

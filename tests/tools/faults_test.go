@@ -40,3 +40,9 @@ func TestProducerFailsIfTheBrokerHasLostRecords(t *testing.T) {
 	s := startFaulty(t, `{"api":"Produce","error":"OUT_OF_ORDER_SEQUENCE_NUMBER"}`)
 	s.expect("echo x | producer --topic t", "[exit status 1]\n")
 }
+
+// The broker has responded, so the timeout is not a failure.
+func TestShareConsumerTimesOutWithoutACoordinator(t *testing.T) {
+	s := startFaulty(t, `{"api":"FindCoordinator","error":"COORDINATOR_NOT_AVAILABLE","count":-1}`)
+	s.expect("share_consumer --topic t --timeout-ms 2000", "")
+}

@@ -58,7 +58,7 @@ const (
 )
 
 // maxDecompressedBytes bounds how much is decompressed between two polls, plus one batch.
-const maxDecompressedBytes = 64 << 20
+const maxDecompressedBytes = 8 << 20
 
 // errDecompressedEnough makes franz-go drop the rest of a response and fetch it again.
 var errDecompressedEnough = errors.New("too many decompressed records are waiting")

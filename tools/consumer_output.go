@@ -83,12 +83,13 @@ func (c *command) groupID(p *properties, fallback string) string {
 	return id
 }
 
-// fetchOptions reads the properties that limit a fetch.
+// fetchOptions reads the properties that limit a fetch. The default size is below Kafka's, because
+// franz-go decodes a whole response, and short records then take 20 times their size.
 func fetchOptions(p *properties) []kgo.Opt {
 	wait := p.duration("fetch.max.wait.ms", 500*time.Millisecond)
 	return []kgo.Opt{
 		kgo.FetchMinBytes(p.number("fetch.min.bytes", 1)),
-		kgo.FetchMaxBytes(min(p.number("fetch.max.bytes", 50<<20), maxBatchBytes)),
+		kgo.FetchMaxBytes(min(p.number("fetch.max.bytes", 2<<20), maxBatchBytes)),
 		kgo.FetchMaxWait(max(wait, 10*time.Millisecond)),
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -67,6 +68,7 @@ type consumer struct {
 	*printer
 	pattern         *config.Pattern // from --include, or nil
 	group           string          // "" for none
+	classic         bool            // the group uses the classic protocol
 	reset           string          // auto.offset.reset
 	start           *kgo.Offset     // from --offset, or nil
 	isolation       int8
@@ -189,7 +191,7 @@ func (r *consumer) consume(ctx context.Context) error {
 	var watcher sync.WaitGroup
 	watcher.Go(r.watchTopics)
 	defer watcher.Wait()
-	defer r.records.close()
+	defer r.close()
 	for err == nil && r.count != r.limit {
 		err = r.poll(ctx)
 	}
@@ -298,8 +300,10 @@ func (r *consumer) watchTopics() {
 }
 
 func (r *consumer) subscribe(topics []kmsg.MetadataResponseTopic) {
+	deleted := maps.Clone(r.topicIDs)
 	for _, t := range topics {
 		name := *t.Topic
+		delete(deleted, name)
 		if id, known := r.topicIDs[name]; known && id == t.TopicID {
 			continue
 		} else if known {
@@ -313,5 +317,11 @@ func (r *consumer) subscribe(topics []kmsg.MetadataResponseTopic) {
 			name: {int32(r.number("partition", 0)): *cmp.Or(r.start, new(offsetFor(r.reset)))},
 		})
 		r.start = nil
+	}
+	if r.pattern != nil { // franz-go would request their metadata again and again
+		for name := range deleted {
+			r.records.PurgeTopicsFromConsuming(name)
+			delete(r.topicIDs, name)
+		}
 	}
 }

@@ -33,7 +33,7 @@ func (r *consumer) groupOptions(p *properties) []kgo.Opt {
 		kgo.RebalanceTimeout(max(p.duration("max.poll.interval.ms", 5*time.Minute), shortest)),
 		kgo.BlockRebalanceOnPoll(), kgo.AdjustFetchOffsetsFn(r.resetOffsets),
 	}
-	if kind == "classic" {
+	if r.classic = kind == "classic"; r.classic {
 		p.choice("partition.assignment.strategy", "org.apache.kafka.clients.consumer.RangeAssignor")
 		session := max(p.duration("session.timeout.ms", 45*time.Second), shortest)
 		beat := clamp(p.duration("heartbeat.interval.ms", 3*time.Second), time.Millisecond, session)
@@ -59,36 +59,48 @@ func (r *consumer) groupOptions(p *properties) []kgo.Opt {
 		kgo.AutoCommitInterval(max(r.commitInterval, shortest)))
 }
 
-// resetOffsets applies auto.offset.reset to the assigned partitions without a committed offset, and
-// commits the result. franz-go would commit only partitions with records, so the next run would
-// skip what arrives in the others meanwhile.
+// resetOffsets applies auto.offset.reset to the assigned partitions without a committed offset in
+// their log, and commits the result. franz-go would commit only partitions with records, so the
+// next run would skip what arrives in the others meanwhile.
 func (r *consumer) resetOffsets(
 	ctx context.Context, offsets map[string]map[int32]kgo.Offset,
 ) (map[string]map[int32]kgo.Offset, error) {
+	committed := map[partition]int64{}
 	var missing []partition
 	for topic, byIndex := range offsets {
 		for i, at := range byIndex {
-			if at.EpochOffset().Offset < 0 {
-				missing = append(missing, partitionOf(topic, i))
+			p, offset := partitionOf(topic, i), at.EpochOffset().Offset
+			if committed[p] = offset; offset < 0 {
+				missing = append(missing, p)
+			} else {
+				// Only a relative offset makes franz-go forget the committed leader epoch. It would
+				// never commit records of a lower one, which a restored or mirrored log has.
+				byIndex[i] = kgo.NewOffset().At(offset + 1).Relative(-1)
 			}
 		}
 	}
-	timestamp := int64(latest)
-	switch {
-	case missing != nil && r.reset == "none":
+	if missing != nil && r.reset == "none" {
 		return nil, errNoOffset(missing...)
-	case missing == nil || !r.autoCommit:
+	} else if r.reset == "none" || !r.autoCommit || len(committed) == 0 {
 		return offsets, nil
-	case r.reset == "earliest":
-		timestamp = earliest
 	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	// After a failure, franz-go finds the offset itself.
-	found, _, _ := survey.ListOffsets(ctx, r.records, missing, timestamp, r.isolation)
+	list := func(timestamp int64, isolation int8) map[partition]int64 {
+		found, _, _ := survey.ListOffsets(ctx, r.records, sortedPartitions(committed),
+			timestamp, isolation)
+		return found // after a failure, franz-go finds the offset itself
+	}
+	starts, ends := list(earliest, readUncommitted), list(latest, readUncommitted)
+	targets := starts
+	if r.reset == "latest" {
+		targets = list(latest, r.isolation)
+	}
 	commits := map[string]map[int32]kgo.EpochOffset{}
-	for p, offset := range found {
-		if commits[p.Topic] == nil {
+	for p, offset := range targets {
+		if end, known := ends[p]; committed[p] >= starts[p] && (committed[p] <= end || !known) {
+			continue
+		} else if commits[p.Topic] == nil {
 			commits[p.Topic] = map[int32]kgo.EpochOffset{}
 		}
 		commits[p.Topic][p.Partition] = kgo.EpochOffset{Epoch: -1, Offset: offset}
@@ -131,4 +143,21 @@ func (r *consumer) commit() error {
 		return nil
 	}
 	return err
+}
+
+// close stops the client. In a classic group, franz-go leaves only after a pending JoinGroup, which
+// may wait a whole session for a dead member. So if closing takes long, this leaves at once.
+func (r *consumer) close() {
+	if r.classic {
+		defer time.AfterFunc(100*time.Millisecond, func() {
+			if id, _ := r.records.GroupMetadata(); id != "" {
+				_, _ = (&kmsg.LeaveGroupRequest{
+					Group: r.group, MemberID: id,
+					Members: []kmsg.LeaveGroupRequestMember{{MemberID: id}},
+				}).RequestWith(r.records.ctx, r.records) // otherwise the session expires
+			}
+			r.records.stop(nil)
+		}).Stop()
+	}
+	r.records.close()
 }

@@ -3,9 +3,12 @@ package tools
 import (
 	"fmt"
 	"testing"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"oncelog/internal/testenv"
 	"oncelog/tests/brokertest"
 )
 
@@ -105,6 +108,76 @@ func TestConsumerCommitsWhereItStarted(t *testing.T) {
 			s.expect("echo new | producer --topic $P; consumer --max-messages 1 "+args, "new\n")
 		})
 	}
+}
+
+// The log has the offsets 2 and 3, in leader epoch 0.
+func TestConsumerReplacesAForeignCommittedOffset(t *testing.T) {
+	b, s := startBroker(t)
+	s.expect("seq 0 3 | producer --topic $P", "")
+	admin := kadm.NewClient(newClient(t, b))
+	at := func(offset int64, epoch int32) (offsets kadm.Offsets) {
+		offsets.AddOffset(s.prefix, 0, offset, epoch)
+		return offsets
+	}
+	_, err := admin.DeleteRecords(t.Context(), at(2, -1))
+	must(t, err)
+	for i, c := range []struct {
+		committed kadm.Offsets
+		reset     string
+		want      []string
+	}{
+		{at(1, 0), "latest", nil},
+		{at(99, 0), "latest", nil},
+		{at(99, 0), "earliest", []string{"2", "3"}},
+		{at(3, 7), "none", []string{"3"}},
+	} {
+		group := fmt.Sprint(s.prefix, i)
+		must(t, admin.CommitAllOffsets(t.Context(), group, c.committed))
+		consumer := s.start("console-consumer", "--topic $P --group "+group+
+			" --command-property auto.commit.interval.ms=100"+
+			" --command-property auto.offset.reset="+c.reset)
+		for _, line := range c.want {
+			consumer.expect(consumer.stdout, line)
+		}
+		s.await("groups --describe --group "+group+" | awk 'NR == 3 { print $4 }'", "4\n")
+		consumer.interrupt()
+	}
+}
+
+// The rebalance waits for a dead member, so the consumer's JoinGroup is pending.
+func TestConsumerLeavesDuringARebalance(t *testing.T) {
+	_, s := startBroker(t)
+	const args = "--topic $P --group $P --from-beginning " +
+		"--command-property session.timeout.ms=600000"
+	const members = "groups --describe --group $P --state | awk 'NR > 2 { print $NF }'"
+	s.expect("echo x | producer --topic $P", "")
+	dead := s.start("console-consumer", args)
+	dead.expect(dead.stdout, "x")
+	must(t, dead.cmd.Process.Kill())
+	consumer := s.start("console-consumer", args)
+	s.await(members, "2\n")
+	consumer.interrupt()
+	s.expect(members, "1\n")
+}
+
+func TestConsumerUnsubscribesFromADeletedTopic(t *testing.T) {
+	brokertest.NeedOwn(t)
+	b, s := startBroker(t, quickHeartbeats...)
+	s.expect("echo x | producer --topic $P-a; echo x | producer --topic $P-b", "")
+	consumer := s.start("console-consumer", "--include $P-. --group $P --from-beginning "+
+		"--command-property metadata.max.age.ms=50"+modern)
+	consumer.expect(consumer.stdout, "x")
+	consumer.expect(consumer.stdout, "x")
+	s.expect("topics --delete --topic $P-a", "")
+	admin := kadm.NewClient(newClient(t, b))
+	testenv.Eventually(t, time.Minute, func() error {
+		groups, err := admin.DescribeConsumerGroups(t.Context(), s.prefix)
+		if m := groups[s.prefix].Members; len(m) != 1 || len(m[0].SubscribedTopics) != 1 {
+			return fmt.Errorf("members %+v, error %v", m, err)
+		}
+		return nil
+	})
+	consumer.interrupt()
 }
 
 func TestConsoleToolsFollowARecreatedTopic(t *testing.T) {

@@ -168,8 +168,13 @@ func TestLiveGroupChangesItsProtocol(t *testing.T) {
 				stops[name] = c.start(name, kgo.Balancers(balancer))
 			}
 			c.await("classic", names...)
-			for _, name := range names {
+			for i, name := range names {
 				stops[name]()
+				if i == 0 {
+					// Converting the group fails pending joins with REBALANCE_IN_PROGRESS, and
+					// franz-go then reports its partitions as lost. So let the rebalance end.
+					c.await("classic", names[1:]...)
+				}
 				stops[name] = c.start(name, kgo.ServerSideBalancer())
 				c.await("consumer", names...)
 			}

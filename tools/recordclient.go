@@ -190,10 +190,11 @@ func (k *recordClient) produce(
 				failed, first = append(failed, records[i]), cmp.Or(first, err)
 			}
 		}
+		// franz-go gives up a request if its next attempt would begin after the timeout.
+		late := time.Since(start)+k.settings.backoff >= timeout
 		if errors.Is(first, kgo.ErrRecordTimeout) {
 			return k.timedOut(timeout, errNotAcknowledged)
-		} else if first != nil && time.Since(start) >= timeout &&
-			(kerr.IsRetriable(first) || !isBrokerError(first)) {
+		} else if first != nil && late && (kerr.IsRetriable(first) || !isBrokerError(first)) {
 			return k.timedOut(timeout, plainError(first)) // of a metadata request
 		}
 		return first

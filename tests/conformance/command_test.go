@@ -24,9 +24,9 @@ import (
 // exit with code 1.
 func startupError(t *testing.T, args ...string) (line string) {
 	t.Helper()
-	ctx := within(t, 20*time.Second)
+	binary := brokertest.Binary(t) // the first call builds it
 	var stderr bytes.Buffer
-	cmd := exec.CommandContext(ctx, brokertest.Binary(t), args...)
+	cmd := exec.CommandContext(within(t, 20*time.Second), binary, args...)
 	cmd.Dir, cmd.Stderr = t.TempDir(), &stderr
 	err := cmd.Run()
 	var lines []string

@@ -72,10 +72,10 @@ func on(t *testing.T, n *brokertest.Node) *operator {
 // try returns the output of a command, and an error unless it has the exit code and a match for
 // each pattern.
 func (o *operator) try(line, input string, code int, patterns ...string) (string, error) {
+	binary := brokertest.Binary(o.t) // the first call builds it
 	ctx, cancel := context.WithTimeout(o.t.Context(), timeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, brokertest.Binary(o.t),
-		slices.Concat(strings.Fields(line), o.args)...)
+	cmd := exec.CommandContext(ctx, binary, slices.Concat(strings.Fields(line), o.args)...)
 	cmd.Dir, cmd.Stdin = o.t.TempDir(), strings.NewReader(input)
 	cmd.Env = append(os.Environ(), "GORACE=atexit_sleep_ms=0")
 	data, _ := cmd.CombinedOutput()

@@ -19,6 +19,7 @@ import (
 // expectRoundTrip writes a record with the console producer and reads it with the console consumer.
 func expectRoundTrip(t *testing.T, address, topic string, properties ...string) {
 	t.Helper()
+	binary := brokertest.Binary(t) // the first call builds it
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	for _, tool := range [][]string{
@@ -29,7 +30,7 @@ func expectRoundTrip(t *testing.T, address, topic string, properties ...string) 
 		for _, property := range properties {
 			args = append(args, "--command-property="+property)
 		}
-		cmd := exec.CommandContext(ctx, brokertest.Binary(t), args...)
+		cmd := exec.CommandContext(ctx, binary, args...)
 		cmd.Stdin = strings.NewReader("hello\n")
 		out, err := cmd.CombinedOutput()
 		if err != nil || len(tool) > 1 && !strings.Contains(string(out), "hello\n") {

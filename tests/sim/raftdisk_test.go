@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -111,8 +112,8 @@ func (d *raftDisk) copyLocked(dir string) error {
 // takeSnapshots compacts raft's log every second, so that a node that was away needs a snapshot.
 // The server has no setting for the thresholds, hence the reflection.
 func (p *process) takeSnapshots(srv *server.Server) {
-	field := reflect.ValueOf(srv).Elem().FieldByName("ctrl")
-	r := (*cluster.Controller)(field.UnsafePointer()).Member().Raft()
+	field := reflect.ValueOf(srv).Elem().FieldByName("node").Elem().FieldByName("Metadata")
+	r := (*atomic.Pointer[cluster.Controller])(field.Addr().UnsafePointer()).Load().Member().Raft()
 	c := r.ReloadableConfig()
 	c.TrailingLogs = 1
 	if err := r.ReloadConfig(c); err != nil {

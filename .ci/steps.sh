@@ -53,7 +53,7 @@ step_chaos() {
       -java="$(size false true)" -duration "$(size 25s 10m)"
 }
 
-step_sim() { limit "$(size 20m 60m)" tests/sim/run 1 "$(size 10 500)"; }
+step_sim() { limit "$(size 20m 60m)" tests/sim/run 1 "$(size 20 500)"; }
 step_scenarios() { limit 20m tests/sim/run --scenarios; }
 step_mutants() { limit 3h tests/sim/run --mutants; }
 

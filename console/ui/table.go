@@ -87,37 +87,62 @@ type Column[T any] struct {
 
 // Of shows all rows.
 func (t Table[T]) Of(rows []T) g.Node {
-	return t.render(rows, func(c Column[T]) g.Node { return g.Text(c.Title) })
+	return t.fill(rows).render(func(c Column[int]) g.Node { return g.Text(c.Title) })
 }
 
-func (t Table[T]) render(rows []T, title func(Column[T]) g.Node) g.Node {
-	if len(rows) == 0 {
+// Paged shows one page of a list, with its search, its sorting and links to the other pages.
+func (t Table[T]) Paged(r *Request, l List[T]) g.Node {
+	return t.fill(l.Items).paged(r,
+		paging{nil, l.Total, l.Matches, l.Page, l.Pages, l.search, l.sort, l.prefix, l.searchable})
+}
+
+// A grid is a Table whose rows are known by their index, and paging is a List without its items.
+// As generic code, their methods would add a megabyte to the binary.
+type (
+	grid struct {
+		Table[int]
+		rows int
+	}
+	paging List[int]
+)
+
+func (t Table[T]) fill(rows []T) grid {
+	filled := grid{Table[int]{Label: t.Label, Empty: t.Empty}, len(rows)}
+	for _, c := range t.Columns {
+		cell := func(row int) g.Node { return c.Cell(rows[row]) }
+		filled.Columns = append(filled.Columns, Column[int]{c.Title, cell, c.Numeric, c.Sort})
+	}
+	return filled
+}
+
+func (t grid) render(title func(Column[int]) g.Node) g.Node {
+	if t.rows == 0 {
 		if t.Empty == nil {
 			return Empty("None")
 		}
 		return t.Empty
 	}
 	numeric := h.Class("number")
-	head := g.Map(t.Columns, func(c Column[T]) g.Node {
+	head := g.Map(t.Columns, func(c Column[int]) g.Node {
 		if c.Title == "" {
 			return h.Th(h.Span(h.Class("unseen"), g.Text("Actions")))
 		}
 		return h.Th(g.If(c.Numeric, numeric), title(c))
 	})
-	body := g.Map(rows, func(row T) g.Node {
-		return h.Tr(g.Map(t.Columns, func(c Column[T]) g.Node {
+	body := make(g.Group, t.rows)
+	for row := range body {
+		body[row] = h.Tr(g.Map(t.Columns, func(c Column[int]) g.Node {
 			return h.Td(g.If(c.Numeric || c.Title == "", numeric), c.Cell(row))
 		}))
-	})
+	}
 	// The region takes the focus, so that a keyboard can scroll a wide table.
 	return h.Div(h.Class("table"), h.Role("region"), h.Aria("label", t.Label), h.TabIndex("0"),
 		h.Table(h.THead(h.Tr(head)), h.TBody(body)))
 }
 
-// Paged shows one page of a list, with its search, its sorting and links to the other pages.
-func (t Table[T]) Paged(r *Request, l List[T]) g.Node {
+func (t grid) paged(r *Request, l paging) g.Node {
 	if l.Total == 0 {
-		return t.Of(nil)
+		return grid{Table: t.Table}.render(nil)
 	}
 	q, page := l.prefix+"q", l.prefix+"page"
 	t.Empty = Empty("Nothing matches this search",
@@ -131,17 +156,18 @@ func (t Table[T]) Paged(r *Request, l List[T]) g.Node {
 		})
 	}
 	return g.Group{
-		g.If(l.searchable || l.Pages > 1, h.Div(h.Class("toolbar"), search, Muted(l.extent()))),
-		t.render(l.Items, func(c Column[T]) g.Node { return l.sortLink(r, c) }),
+		g.If(l.searchable || l.Pages > 1,
+			h.Div(h.Class("toolbar"), search, Muted(l.extent(t.rows)))),
+		t.render(func(c Column[int]) g.Node { return l.sortLink(r, c) }),
 		g.If(l.Pages > 1, l.pager(r, t.Label)),
 	}
 }
 
-func (l List[T]) extent() string {
+func (l paging) extent(rows int) string {
 	matches := grouped(int64(l.Matches))
 	if l.Pages > 1 {
 		first := int64(l.Page-1) * PageSize
-		matches = grouped(first+1) + "–" + grouped(first+int64(len(l.Items))) + " of " + matches
+		matches = grouped(first+1) + "–" + grouped(first+int64(rows)) + " of " + matches
 	}
 	if l.Matches < l.Total {
 		return matches + " found among " + grouped(int64(l.Total))
@@ -151,7 +177,7 @@ func (l List[T]) extent() string {
 	return matches
 }
 
-func (l List[T]) sortLink(r *Request, c Column[T]) g.Node {
+func (l paging) sortLink(r *Request, c Column[int]) g.Node {
 	if c.Sort == "" {
 		return g.Text(c.Title)
 	}
@@ -170,7 +196,7 @@ func (l List[T]) sortLink(r *Request, c Column[T]) g.Node {
 	}
 }
 
-func (l List[T]) pager(r *Request, label string) g.Node {
+func (l paging) pager(r *Request, label string) g.Node {
 	step := func(text string, page int) g.Node {
 		if page == l.Page || page < 1 || page > l.Pages {
 			return h.A(h.Class("button"), h.Role("link"), h.Aria("disabled", "true"), g.Text(text))

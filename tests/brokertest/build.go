@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 
@@ -38,7 +39,22 @@ func Build(pkg, dir string) (string, error) {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build %s: %w\n%s", pkg, err, out)
 	}
-	return name, nil
+	return name, openSources(pkg)
+}
+
+// openSources opens the directories and embedded files that pkg is built from. go test reuses a
+// result until a file changes that the test itself has opened. It does not see what go run reads.
+func openSources(pkg string) error {
+	const format = `{{if and .Module .Module.Main}}{{.Dir}}
+{{range .EmbedFiles}}{{$.Dir}}/{{.}}
+{{end}}{{end}}`
+	names, err := exec.Command("go", "list", "-deps", "-f", format, pkg).Output()
+	for name := range strings.Lines(string(names)) {
+		if f, err := os.Open(strings.TrimSuffix(name, "\n")); err == nil {
+			f.Close()
+		}
+	}
+	return err
 }
 
 // Binary returns the path of the broker binary. The first call builds it.

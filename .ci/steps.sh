@@ -151,6 +151,8 @@ step_kfake() { suite 7m kfake; }
 step_locked() { suite 7m locked:kgo,sarama,java-4.4.0,python-confluent; }
 step_suites() { suite 12h; }
 
+step_release_build() { limit 15m packaging/build "$work/release"; } # compiles for image and dist
+
 step_image() { as_root && limit 15m tests/image/run; }
 
 step_dist() {

@@ -64,7 +64,7 @@ func StartIn(t testing.TB, dir string, settings ...string) *Broker {
 	for _, s := range settings {
 		b.args = append(b.args, "--set", s)
 	}
-	b.start("127.0.0.1:0")
+	b.start(FreeAddr(t)) // with port 0, another socket could take the port during a restart
 	t.Cleanup(b.cleanup)
 	return b
 }

@@ -51,12 +51,15 @@ func newTestGroup(t *testing.T, b *brokertest.Broker, topic string, options ...k
 
 // start adds a member, and returns the function that makes it leave.
 func (c *testGroup) start(name string, options ...kgo.Opt) (stop func()) {
+	ctx, cancel := context.WithCancel(c.ctx)
 	own := func(from, to string) func(context.Context, *kgo.Client, map[string][]int32) {
 		return func(_ context.Context, _ *kgo.Client, moved map[string][]int32) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			for _, p := range moved[c.topic] {
-				if c.owners[p] != from {
+				// When franz-go leaves, it also revokes what it was about to report as assigned.
+				unannounced := ctx.Err() != nil && from == name && c.owners[p] == ""
+				if c.owners[p] != from && !unannounced {
 					c.t.Errorf("partition %d of %q goes from %q to %q", p, c.owners[p], from, to)
 				}
 				c.owners[p] = to
@@ -70,7 +73,6 @@ func (c *testGroup) start(name string, options ...kgo.Opt) (stop func()) {
 		kgo.OnPartitionsAssigned(own("", name)), kgo.OnPartitionsRevoked(own(name, "")),
 		kgo.OnPartitionsLost(own("nobody, as none may be lost", "")),
 	}, options)...)
-	ctx, cancel := context.WithCancel(c.ctx)
 	var polling sync.WaitGroup
 	polling.Go(func() {
 		for ctx.Err() == nil {

@@ -116,6 +116,7 @@ internal/java      ->
 internal/loglevel  ->
 internal/loglimit  ->
 internal/prose     ->
+internal/recordline -> protocol internal/spelling
 internal/spelling  ->
 internal/testenv   ->
 internal/testenv/memraft -> cluster

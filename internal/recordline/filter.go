@@ -1,0 +1,163 @@
+package recordline
+
+import (
+	"bytes"
+	"errors"
+	"math/big"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// A Condition compares one field of a record with a constant.
+type Condition struct {
+	Field string // as it was written
+	Seen  bool   // some record has had the field
+
+	part     string   // key, value or header
+	path     []string // within the part's JSON, or the name of the header
+	operator string
+	text     []byte
+	number   *big.Float // nil unless text is a number
+	pattern  *regexp.Regexp
+}
+
+var conditionSyntax = regexp.MustCompile(`(?s)^\s*([^=!<>~]*?)\s*(==|=|!=|<=|>=|<|>|!~|~)\s*(.*)$`)
+
+// ParseCondition reads a condition such as status=paid, items.0.price>10, @key=7,
+// @header.source!=web or @value~time.?out.
+func ParseCondition(s string) (*Condition, error) {
+	m := conditionSyntax.FindStringSubmatch(s)
+	if m == nil || m[1] == "" {
+		return nil, errors.New("expected a field, one of = != < <= > >= ~ !~, and a value, " +
+			"such as status=paid")
+	}
+	c := &Condition{Field: m[1], part: "value", operator: m[2], text: []byte(m[3])}
+	c.path = strings.Split(strings.TrimPrefix(m[1], "."), ".")
+	switch c.path[0] {
+	case "@key", "@value":
+		c.part, c.path = c.path[0][1:], c.path[1:]
+	case "@header":
+		if c.part, c.path = "header", []string{strings.Join(c.path[1:], ".")}; c.path[0] == "" {
+			return nil, errors.New("name the header, as in @header.source=web")
+		}
+	}
+	if n := len(m[3]); n > 1 && (m[3][0] == '"' || m[3][0] == '\'') && m[3][n-1] == m[3][0] {
+		c.text = c.text[1 : n-1]
+	} else {
+		c.number = parseNumber(c.text)
+	}
+	var err error
+	if strings.HasSuffix(c.operator, "~") {
+		c.pattern, err = regexp.Compile(string(c.text))
+	}
+	return c, err
+}
+
+var numberSyntax = regexp.MustCompile(`^-?(0|[1-9]\d{0,69})(\.\d{1,70})?([eE][-+]?\d{1,3})?$`)
+
+// parseNumber returns nil unless text is a JSON number. Long ids keep all their digits.
+func parseNumber(text []byte) *big.Float {
+	if !numberSyntax.Match(text) {
+		return nil
+	}
+	n, _, _ := big.ParseFloat(string(text), 10, 512, big.ToNearestEven)
+	return n
+}
+
+// Match reports whether r has the field, and the comparison holds.
+func (c *Condition) Match(r *Record) bool {
+	text, found := c.field(r)
+	if !found {
+		return false
+	}
+	if c.Seen = true; c.pattern != nil {
+		return c.pattern.Match(text) == (c.operator == "~")
+	}
+	order := bytes.Compare(text, c.text)
+	if c.number != nil && order != 0 {
+		if n := parseNumber(text); n != nil {
+			order = n.Cmp(c.number)
+		} else {
+			return c.operator == "!="
+		}
+	}
+	switch {
+	case order < 0:
+		return c.operator[0] == '<' || c.operator == "!="
+	case order > 0:
+		return c.operator[0] == '>' || c.operator == "!="
+	}
+	return c.operator != "!=" && strings.HasSuffix(c.operator, "=")
+}
+
+// field returns the text of a string, and the JSON of anything else.
+func (c *Condition) field(r *Record) (text []byte, found bool) {
+	text, decoded, path := r.Value, r.DecodedValue, c.path
+	switch c.part {
+	case "key":
+		text, decoded = r.Key, r.DecodedKey
+	case "header":
+		text, decoded, path = nil, nil, nil
+		for _, h := range r.Headers {
+			if h.Key == c.path[0] {
+				text, found = h.Value, true // the last one counts, as in Kafka's clients
+			}
+		}
+		if !found {
+			return nil, false
+		}
+	}
+	if decoded != nil {
+		text = decoded
+	} else if text == nil {
+		text = []byte("null")
+	} else if len(path) == 0 {
+		return text, true
+	}
+	for _, step := range path {
+		if text = child(text, step, decoded != nil); text == nil {
+			return nil, false
+		}
+	}
+	if inner := branch(text); decoded != nil && inner != nil && len(path) > 0 {
+		text = inner
+	}
+	if quoted, _ := cutValue(text); len(quoted) > 0 && quoted[0] == '"' {
+		text, err := unquote(quoted)
+		return text, err == nil
+	}
+	return text, true
+}
+
+// child returns a member or an element, or nil. With unions it also looks within a branch.
+func child(data []byte, step string, unions bool) (found []byte) {
+	i := 0
+	err := members(data, func(name, value []byte) error {
+		if string(name) == step && name != nil || name == nil && strconv.Itoa(i) == step {
+			found = value
+		}
+		i++
+		return nil
+	})
+	if err != nil {
+		return nil
+	} else if found == nil && unions {
+		return child(branch(data), step, false)
+	}
+	return found
+}
+
+// branch returns the only member of an object, which is how Avro writes a union, or nil.
+func branch(data []byte) (inner []byte) {
+	if members(data, func(name, value []byte) error {
+		if inner != nil || name == nil {
+			return errSyntax
+		}
+		inner = value
+		return nil
+	}) != nil {
+		return nil
+	}
+	return inner
+}

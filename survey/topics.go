@@ -3,12 +3,14 @@ package survey
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/spelling"
 	"oncelog/protocol"
 )
 
@@ -71,20 +73,39 @@ func ListTopics(ctx context.Context, c Cluster) ([]Topic, error) {
 	return topics, nil
 }
 
-// FindTopic is like [ListTopics] for one topic.
+// FindTopic is like [ListTopics] for one topic. Its error suggests a topic with a similar name.
 func FindTopic(ctx context.Context, c Cluster, name string) (Topic, error) {
-	missing := refuse(kerr.UnknownTopicOrPartition, "there is no topic %.300q", name)
+	missing := func() error {
+		return refuse(kerr.UnknownTopicOrPartition, "there is no topic %.300q%s",
+			name, topicHint(ctx, c, name))
+	}
 	if protocol.CheckTopicName(name) != nil {
-		return Topic{}, missing
+		return Topic{}, missing()
 	}
 	meta, err := Metadata(ctx, c, []string{name})
 	switch {
 	case err != nil:
 		return Topic{}, err
 	case len(meta.Topics) != 1 || meta.Topics[0].ErrorCode == kerr.UnknownTopicOrPartition.Code:
-		return Topic{}, missing
+		return Topic{}, missing()
+	case meta.Topics[0].ErrorCode == kerr.TopicAuthorizationFailed.Code:
+		// A broker does not reveal whether such a topic exists.
+		return Topic{}, CodeError(kerr.TopicAuthorizationFailed.Code, new(fmt.Sprintf(
+			"this user may not describe a topic %q%s", name, topicHint(ctx, c, name))))
 	}
 	return topicOf(meta.Topics[0]), CodeError(meta.Topics[0].ErrorCode, nil)
+}
+
+// topicHint returns the end of a sentence that suggests a topic that the caller may see, or "".
+func topicHint(ctx context.Context, c Cluster, name string) string {
+	topics, _ := ListTopics(ctx, c)
+	var names []string
+	for _, t := range topics {
+		if t.Name != name {
+			names = append(names, t.Name)
+		}
+	}
+	return spelling.Hint(name, names)
 }
 
 // MeasureTopics adds records and bytes to topics, and returns the partitions of each.

@@ -48,7 +48,7 @@ console/ui         -> survey internal/prose
 console/ui/uitest  -> console/ui survey survey/surveytest
 console            -> schema console/ui console/internal/ survey protocol internal/loglimit
                       internal/prose
-survey             -> controlmarkers internal/prose protocol protocol/report
+survey             -> controlmarkers internal/prose internal/spelling protocol protocol/report
 schema             -> config protocol internal/cgroup
 survey/surveytest  -> survey server tools config internal/vfs protocol internal/testenv
                       internal/testenv/memraft

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"unicode/utf16"
 )
 
 // blanks are the characters that Java's properties syntax skips.
@@ -102,8 +103,14 @@ func unescape(s string) (string, error) {
 			if err != nil {
 				return "", errEscape
 			}
-			out.WriteRune(rune(n))
-			i += 4
+			r := rune(n)
+			if i += 4; utf16.IsSurrogate(r) && i+6 < len(s) && s[i+1:i+3] == `\u` {
+				low, _ := strconv.ParseUint(s[i+3:i+7], 16, 16)
+				if pair := utf16.DecodeRune(r, rune(low)); pair > 0xffff {
+					r, i = pair, i+6
+				}
+			}
+			out.WriteRune(r)
 		default:
 			out.WriteByte(s[i])
 		}
@@ -114,4 +121,23 @@ func unescape(s string) (string, error) {
 // ClientProperties parses the text of a client's file in Java's .properties syntax.
 func ClientProperties(text string) (map[string]string, error) {
 	return parseProperties(strings.TrimPrefix(text, "\ufeff"))
+}
+
+// EscapeProperty returns text as a value in a properties file, which Java reads as ISO 8859-1.
+func EscapeProperty(text string) string {
+	var out []byte
+	units := utf16.Encode([]rune(text))
+	for i, unit := range units {
+		switch {
+		case unit == '\\':
+			out = append(out, `\\`...)
+		case unit == '\n':
+			out = append(out, "\\n\\\n  "...)
+		case unit < ' ' || unit > '~' || unit == ' ' && (i == 0 || units[i-1] == '\n'):
+			out = fmt.Appendf(out, `\u%04x`, unit)
+		default:
+			out = append(out, byte(unit))
+		}
+	}
+	return string(out)
 }

@@ -10,9 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode"
-	"unicode/utf16"
 
+	"oncelog/config"
 	"oncelog/internal/prose"
 	"oncelog/internal/vfs"
 )
@@ -60,26 +59,12 @@ func (l Login) Settings(format string) string {
 	return strings.Join(lines, "\n") + "\n"
 }
 
-// javaEscape prepares text for a properties file, which Java reads as ISO 8859-1.
-func javaEscape(text string) string {
-	text = strings.NewReplacer(`\`, `\\`, "\n", "\\n\\\n  ").Replace(text)
-	var out []byte
-	for _, unit := range utf16.Encode([]rune(text)) {
-		if unit > unicode.MaxASCII {
-			out = fmt.Appendf(out, `\u%04x`, unit)
-		} else {
-			out = append(out, byte(unit))
-		}
-	}
-	return string(out)
-}
-
 func (l Login) java() []string {
 	lines := []string{
 		"bootstrap.servers=" + l.address, "security.protocol=" + saslSSL,
 		"sasl.mechanism=" + mechanism,
 		"sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required " +
-			javaEscape(fmt.Sprintf("username=%q password=%q;", l.User, l.Password)),
+			config.EscapeProperty(fmt.Sprintf("username=%q password=%q;", l.User, l.Password)),
 	}
 	if l.caFile == "" {
 		return lines
@@ -88,7 +73,7 @@ func (l Login) java() []string {
 	if l.ca != nil {
 		trust = "ssl.truststore.certificates=" + strings.TrimSpace(string(l.ca))
 	}
-	return append(lines, "ssl.truststore.type=PEM", javaEscape(trust))
+	return append(lines, "ssl.truststore.type=PEM", config.EscapeProperty(trust))
 }
 
 func (l Login) librdkafka() []string {

@@ -3,6 +3,8 @@ set -uo pipefail
 script=$(realpath "$0")
 cd "$(dirname "$script")/.." || exit
 work=$(mktemp -d)
+export ONCELOG_PROFILE_DIR=$work/profiles # the user's profiles must not redirect a command
+unset ONCELOG_PROFILE ONCELOG_BOOTSTRAP_SERVER
 failed=() skipped= command_pid= background_pid=
 
 clean_up() {

@@ -63,11 +63,36 @@ func (c *command) connect(wait time.Duration) error {
 
 // connectWith sets up the client from p, whose other keys the caller has already read.
 func (c *command) connectWith(p *properties, clientID string, wait time.Duration) error {
+	if err := c.applyProfile(p); err != nil {
+		return cmp.Or(p.err, err)
+	}
 	p.values["bootstrap.servers"] = cmp.Or(c.value("bootstrap-server"),
 		p.values["bootstrap.servers"])
 	c.client = newClient(p, clientID, wait)
 	c.onSlow = func(err error) { c.warnf("Still trying: %v", err) }
 	return c.finish(p)
+}
+
+// applyProfile adds the connection that --profile names, or the default one if nothing else names
+// a broker. A file of client properties has its own login, and gets only the address.
+func (c *command) applyProfile(p *properties) error {
+	inFile := p.values["bootstrap.servers"] != ""
+	switch named := c.has("profile"); {
+	case named && (c.connection == nil || c.value("profile") == ""):
+		return usagef("there is no profile %q", c.value("profile"))
+	case named && inFile:
+		return usagef("The client properties name their own brokers: leave out --profile")
+	case !named && (c.connection == nil || p.err != nil || inFile || c.has("bootstrap-server")):
+		return nil
+	}
+	values, err := c.connection(c.value("profile"))
+	hasFile := c.among("command-config admin.config")
+	for key, value := range values {
+		if _, set := p.values[key]; key == "bootstrap.servers" || !set && len(hasFile) == 0 {
+			p.values[key] = value
+		}
+	}
+	return err
 }
 
 // newClient records its errors in p.

@@ -17,6 +17,7 @@ Commands:
 
 Options:
   -b, --bootstrap-server LIST    the brokers to connect to, comma-separated
+  --profile NAME                 a connection that "oncelog profile" remembers
   -c, --config, --command-config FILE
                                  client properties
   --include-fenced-brokers       with list-endpoints: also fenced brokers

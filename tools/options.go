@@ -148,7 +148,7 @@ func (o *options) exclusive(names string) error {
 
 // allowOnly rejects every option except action, the common options and those in allowed.
 func (o *options) allowOnly(action, allowed string) error {
-	names := append(strings.Fields(allowed), action, "bootstrap-server", "command-config")
+	names := append(strings.Fields(allowed+" bootstrap-server command-config profile"), action)
 	for _, g := range o.given {
 		if !slices.Contains(names, g.name) {
 			return conflict(g.name, action)

@@ -48,7 +48,8 @@ var allTools = []tool{
 
 const commonHelp = `
 Common options:
-  --bootstrap-server HOST:PORT   the brokers to connect to, comma-separated
+  -b, --bootstrap-server LIST    the brokers, as HOST:PORT, comma-separated
+  --profile NAME                 a connection that "oncelog profile" remembers
   --command-config FILE          client properties
   --version                      print the Kafka version that the tool follows
   -h, --help                     print this help
@@ -64,6 +65,20 @@ func Names() []string {
 func Run(
 	ctx context.Context, name string, args []string, stdin io.Reader, stdout, stderr io.Writer,
 ) int {
+	return Runner{}.Run(ctx, name, args, stdin, stdout, stderr)
+}
+
+// A Runner runs tools that may leave out --bootstrap-server.
+type Runner struct {
+	// Connection returns the client properties of a profile, or the default ones if profile is "".
+	// They are nil if there are none.
+	Connection func(profile string) (map[string]string, error)
+}
+
+// Run is like the function [Run].
+func (r Runner) Run(
+	ctx context.Context, name string, args []string, stdin io.Reader, stdout, stderr io.Writer,
+) int {
 	i := slices.IndexFunc(allTools, func(t tool) bool { return t.name == name })
 	if i < 0 {
 		fmt.Fprintf(stderr, "unknown tool %q\n", name)
@@ -73,6 +88,9 @@ func Run(
 		stdin: stdin, stdout: bufio.NewWriterSize(prose.Guard(stdout), 64<<10),
 		stderr: prose.Guard(stderr), terminal: prose.IsTerminal(stdout),
 		interactive: isDevice(stdin) && isDevice(prose.Unguard(stdout)),
+	}
+	if strings.HasPrefix(name, "kafka-") { // the others are health checks
+		c.connection = r.Connection
 	}
 	err := c.run(ctx, allTools[i], args)
 	if c.client != nil {
@@ -98,6 +116,8 @@ type command struct {
 	stdin   io.Reader
 	stdout  *bufio.Writer
 
+	connection func(profile string) (map[string]string, error) // may be nil
+
 	stderrMu sync.Mutex
 	stderr   io.Writer
 
@@ -115,7 +135,7 @@ func isDevice(stream any) bool {
 }
 
 func (c *command) run(ctx context.Context, t tool, args []string) (err error) {
-	if len(args) == 0 {
+	if len(args) == 0 && (t.help != apiVersionsHelp || c.connection == nil) {
 		fmt.Fprint(c.stderr, t.help)
 		return errReported
 	}
@@ -123,7 +143,7 @@ func (c *command) run(ctx context.Context, t tool, args []string) (err error) {
 	switch {
 	case err != nil:
 		return err
-	case c.has("help") || args[0] == "help":
+	case c.has("help") || len(args) > 0 && args[0] == "help":
 		c.stdout.WriteString(t.help)
 		return nil
 	case c.has("version"):

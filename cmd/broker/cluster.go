@@ -5,10 +5,8 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"slices"
 	"strconv"
 
-	"oncelog/config"
 	"oncelog/tools"
 )
 
@@ -80,7 +78,7 @@ The node must be stopped, and a majority of the nodes must be running.`,
 func setupClusterReplace(p *process, fs *flag.FlagSet) func([]string) int {
 	var t target
 	var o tools.ReplaceOptions
-	t.define(fs)
+	t.defineDestructive(fs)
 	fs.BoolVar(&o.Force, "force", false, "give up records that only this node has")
 	return func(args []string) int {
 		if len(args) != 1 {
@@ -91,6 +89,9 @@ func setupClusterReplace(p *process, fs *flag.FlagSet) func([]string) int {
 			return p.usageError("%q is not a node id", args[0])
 		}
 		return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
+			if err := t.confirm(p, "Give up the disk of node %d for good?", id); err != nil {
+				return err
+			}
 			registered, err := admin.Replace(ctx, int32(id), o)
 			if err != nil {
 				return err
@@ -104,42 +105,4 @@ func setupClusterReplace(p *process, fs *flag.FlagSet) func([]string) int {
 			return nil
 		}))
 	}
-}
-
-// withAdmin connects to the given brokers, or else to the one on this machine.
-func (t *target) withAdmin(p *process, use func(context.Context, tools.Admin) error) error {
-	ctx := context.Background()
-	if !t.remote() {
-		var err error
-		if t.node, err = p.locateOwn(t.configFlags).load(nil); err != nil {
-			return err
-		}
-		if t.node.Policy == nil {
-			if t.server, err = openAddress(t.node.Config); err != nil {
-				return err
-			}
-		}
-	}
-	store, err := t.connect(ctx)
-	if err != nil {
-		return err
-	}
-	defer store.Close()
-	admin, ok := store.(tools.Admin)
-	if !ok {
-		return errors.New("the broker is not running")
-	}
-	return use(ctx, admin)
-}
-
-// openAddress returns the local address of a listener that needs no login.
-func openAddress(cfg *config.Broker) (string, error) {
-	i := slices.IndexFunc(cfg.Listeners(), func(l config.Listener) bool {
-		return l.Protocol == "PLAINTEXT" && l.Port != 0
-	})
-	if i < 0 {
-		return "", errors.New("the settings have no plaintext listener with a fixed port: pass " +
-			"--bootstrap-server and, for a login, --command-config")
-	}
-	return dialable(cfg.Listeners()[i].Address()), nil
 }

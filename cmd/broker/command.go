@@ -33,6 +33,10 @@ type command struct {
 // commands returns the program's own commands in the order in which help lists them.
 func commands() []command {
 	return []command{
+		profileAddCommand(),
+		profileUseCommand(),
+		profileListCommand(),
+		profileRemoveCommand(),
 		serveCommand,
 		healthCommand,
 		doctorCommand(),
@@ -205,6 +209,23 @@ func parseInterspersed(fs *flag.FlagSet, args []string) (positional []string, er
 		}
 	}
 	return append(positional, literal...), nil
+}
+
+// alias defines a short name for a flag. Help lists the two in one row.
+func alias(fs *flag.FlagSet, short, long string) {
+	fs.Var(fs.Lookup(long).Value, short, aliasUsage+long)
+}
+
+const aliasUsage = "the same as --"
+
+// given reports whether the command line has the flag.
+func given(fs *flag.FlagSet, name string) (found bool) {
+	fs.Visit(func(f *flag.Flag) { found = found || f.Name == name })
+	return found
+}
+
+func jsonFlag(fs *flag.FlagSet) *bool {
+	return fs.Bool("json", false, "print the result as one JSON object")
 }
 
 func flagNames(fs *flag.FlagSet) []string {

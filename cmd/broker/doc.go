@@ -5,7 +5,9 @@
 //
 // command.go has the table of commands, and most other files implement one. node.go assembles a
 // node; the start of each component and the check of the advertised addresses have a goroutine
-// until they are done. multicall.go handles the names of Kafka's scripts.
+// until they are done. multicall.go handles the names of Kafka's scripts. target.go chooses the
+// broker that a command connects to, with the profiles of profilestore.go and the local brokers of
+// locate.go.
 //
 //   - The ready line is an interface: scripts read the addresses from msg=ready, including the
 //     ports chosen for port 0.

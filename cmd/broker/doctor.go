@@ -55,7 +55,9 @@ func setupDoctor(p *process, fs *flag.FlagSet) func([]string) int {
 }
 
 func (t *target) gatherFacts(p *process) (facts doctor.Facts, err error) {
-	if !t.remote() {
+	if err := t.choose(p); err != nil {
+		return facts, err
+	} else if !t.remote() {
 		if t.node, err = p.locateOwn(t.configFlags).load(nil); err != nil {
 			return facts, err
 		}

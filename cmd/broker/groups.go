@@ -239,7 +239,7 @@ func setupGroupsMove(p *process, fs *flag.FlagSet) func([]string) int {
 		} else if q.Partition >= 0 && q.Topic == "" {
 			return p.usageError("--partition needs --topic")
 		}
-		q.Group = args[0]
+		q.Group, t.changes = args[0], *execute
 		return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
 			plan, err := survey.PlanMove(ctx, admin.Cluster(), q, nil)
 			if err == nil && *execute {

@@ -6,9 +6,12 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"slices"
 	"strings"
+	"syscall"
+	"time"
 
 	"oncelog/config"
 	"oncelog/security/setup"
@@ -82,6 +85,32 @@ func (p *process) locate(f configFlags) source {
 // broker with another directory only in the container image, which has just one broker.
 func (p *process) locateOwn(f configFlags) source {
 	return p.search(f, func(*setup.Node) bool { return p.getenv("ONCELOG_DEFAULTS") != "" })
+}
+
+// locateServing is like locateOwn, for a command that needs a running broker. It also selects the
+// only one that runs, unless the default address belongs to something else, such as a container.
+func (p *process) locateServing(f configFlags) source {
+	return p.search(f, func(n *setup.Node) bool {
+		if p.getenv("ONCELOG_DEFAULTS") != "" {
+			return true
+		} else if _, err := os.Stat(installedConfig); err == nil && p.name == "oncelog" {
+			return false
+		}
+		own, err := p.source(f).load(nil)
+		if err != nil || own.Config.IsGiven("listeners") {
+			return false
+		}
+		address := own.Config.Listeners()[0]
+		if slices.ContainsFunc(n.Config.Listeners(),
+			func(l config.Listener) bool { return l.Port == address.Port }) {
+			return true
+		}
+		conn, err := net.DialTimeout("tcp", address.Address(), time.Second)
+		if err == nil {
+			conn.Close()
+		}
+		return errors.Is(err, syscall.ECONNREFUSED)
+	})
 }
 
 func (p *process) search(f configFlags, eligible func(*setup.Node) bool) source {

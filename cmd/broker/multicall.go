@@ -60,5 +60,6 @@ func (p *process) runTool(name string, args []string) (code int, ok bool) {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal ends the process
-	return tools.Run(ctx, name, args, p.stdin, p.stdout, p.stderr), true
+	runner := tools.Runner{Connection: p.toolConnection}
+	return runner.Run(ctx, name, args, p.stdin, p.stdout, p.stderr), true
 }

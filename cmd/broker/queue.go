@@ -89,6 +89,7 @@ func setupQueueRedrive(p *process, fs *flag.FlagSet) func([]string) int {
 		if len(args) != 1 {
 			return p.usageError("expected the name of one share group")
 		}
+		t.changes = !o.DryRun
 		return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
 			ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
 			defer stop()

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"flag"
 	"fmt"
 	"slices"
 	"strings"
@@ -36,16 +35,7 @@ func TestCommandsPage(t *testing.T) {
 	docstest.Section(t, "../../docs/commands.md", "commands", page)
 }
 
-type flagHelp struct{ name, value, usage string }
-
-func flagHelps(c command) (helps []flagHelp) {
-	fs, _ := (&process{name: "oncelog"}).bind(c)
-	fs.VisitAll(func(f *flag.Flag) {
-		value, usage := flag.UnquoteUsage(f)
-		helps = append(helps, flagHelp{dashed(f.Name), value, usage})
-	})
-	return helps
-}
+func flagHelps(c command) []flagHelp { return (&process{name: "oncelog"}).flagHelps(c) }
 
 func flagTable(flags []flagHelp) string {
 	if len(flags) == 0 {
@@ -53,7 +43,7 @@ func flagTable(flags []flagHelp) string {
 	}
 	table := "\n" + docstest.Header("Flag", "Meaning")
 	for _, f := range flags {
-		table += docstest.Row(docstest.Code(strings.TrimSpace(f.name+" "+f.value)),
+		table += docstest.Row(docstest.Code(f.term()),
 			strings.NewReplacer("*", `\*`, "<", `\<`).Replace(f.usage))
 	}
 	return table

@@ -1,18 +1,14 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"flag"
-	"os"
 
 	"oncelog/cluster"
-	"oncelog/config"
 	"oncelog/security"
 	"oncelog/security/setup"
 	"oncelog/server"
-	"oncelog/tools"
 )
 
 const ruleUsage = "USER ACTION[,ACTION] RESOURCE... [flags]"
@@ -108,25 +104,18 @@ func setupRule(action ruleAction) func(*process, *flag.FlagSet) func([]string) i
 	}
 }
 
-// A target is the broker whose users and rights a command manages.
-type target struct {
-	configFlags
-	server, properties string
-	node               *setup.Node // set by find; nil for a remote broker with unknown settings
+// chooseForRights is like choose, for the commands that also work on a secured data directory.
+func (t *target) chooseForRights(p *process) error {
+	t.changes, t.ownsRights = true, true
+	return t.choose(p)
 }
 
-func (t *target) define(fs *flag.FlagSet) {
-	t.configFlags.define(fs)
-	fs.StringVar(&t.server, "bootstrap-server", "", "connect to the broker at `HOST:PORT`")
-	fs.StringVar(&t.properties,
-		"command-config", "", "connect with the client properties in `FILE`")
-}
-
-func (t *target) remote() bool { return t.server != "" || t.properties != "" }
-
+// find sets the node whose users and rights a command manages, if its settings are known.
 func (t *target) find(p *process) (err error) {
-	if t.node != nil || t.remote() && t.empty() {
+	if t.node != nil {
 		return nil
+	} else if err := t.chooseForRights(p); err != nil || t.remote() && t.empty() {
+		return err
 	}
 	s := p.locate(t.configFlags)
 	switch t.node, err = s.load(nil); {
@@ -141,22 +130,11 @@ func (t *target) find(p *process) (err error) {
 	return t.node.NotLocked()
 }
 
-func (t *target) connect(ctx context.Context) (setup.Store, error) {
-	if !t.remote() {
-		return t.node.Connect(ctx, stoppedStore(t.node))
-	}
-	values, err := config.ReadClientFile(cmp.Or(t.properties, os.DevNull))
-	if err != nil {
-		return nil, err
-	}
-	values["bootstrap.servers"] = cmp.Or(t.server, values["bootstrap.servers"])
-	return tools.NewAdmin(values)
-}
-
 func (t *target) withRights(p *process, use func(context.Context, *setup.Rights) error) error {
 	if err := t.find(p); err != nil {
 		return err
 	}
+	t.announce(p)
 	ctx := context.Background()
 	store, err := t.connect(ctx)
 	if err != nil {

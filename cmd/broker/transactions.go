@@ -129,7 +129,7 @@ Examples:
 func setupTransactionsAbort(p *process, fs *flag.FlagSet) func([]string) int {
 	var t target
 	var at survey.TopicPartition
-	t.define(fs)
+	t.defineDestructive(fs)
 	minAge := fs.Duration("min-age", 0, "refuse a transaction that is younger than `DURATION`")
 	fs.StringVar(&at.Topic, "topic", "", "the topic `NAME` of a hanging transaction")
 	partitionFlag(fs, &at.Partition, "its partition `N`")
@@ -145,7 +145,11 @@ func setupTransactionsAbort(p *process, fs *flag.FlagSet) func([]string) int {
 		}
 		return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
 			if byID {
-				return p.abortTransaction(ctx, admin.Cluster(), args[0], *minAge, *asJSON)
+				return t.abortTransaction(ctx, p, admin.Cluster(), args[0], *minAge, *asJSON)
+			}
+			err := t.confirm(p, "Abort the hanging transaction at offset %d of %s?", *offset, at)
+			if err != nil {
+				return err
 			}
 			h, err := survey.AbortHanging(ctx, admin.Cluster(), at, *offset)
 			if err != nil {
@@ -159,20 +163,26 @@ func setupTransactionsAbort(p *process, fs *flag.FlagSet) func([]string) int {
 	}
 }
 
-func (p *process) abortTransaction(
-	ctx context.Context, c survey.Cluster, id string, minAge time.Duration, asJSON bool,
+func (t *target) abortTransaction(
+	ctx context.Context, p *process, c survey.Cluster, id string, minAge time.Duration, asJSON bool,
 ) error {
-	t, err := survey.DescribeTransaction(ctx, c, id)
-	age := time.Duration(t.AgeMillis) * time.Millisecond
+	txn, err := survey.DescribeTransaction(ctx, c, id)
+	age := time.Duration(txn.AgeMillis) * time.Millisecond
 	if err != nil {
 		return err
-	} else if t.IsOngoing() && age < minAge {
+	} else if txn.IsOngoing() && age < minAge {
 		return fmt.Errorf("nothing was aborted: the transaction of %q is only %v old", id, age)
-	} else if err := survey.AbortTransaction(ctx, c, t); err != nil {
+	} else if txn.IsOngoing() {
+		err = t.confirm(p, "Abort the transaction of %s in %s, open for %v?",
+			id, prose.Count(len(txn.Partitions), "partition"), age.Round(time.Second))
+	}
+	if err != nil {
+		return err
+	} else if err := survey.AbortTransaction(ctx, c, txn); err != nil {
 		return err
 	}
-	return p.show(asJSON, t, func(w io.Writer) {
+	return p.show(asJSON, txn, func(w io.Writer) {
 		printLine(w, "Aborted the transaction of %s in %s, after %v.",
-			id, prose.Count(len(t.Partitions), "partition"), age)
+			id, prose.Count(len(txn.Partitions), "partition"), age)
 	})
 }

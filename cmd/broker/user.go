@@ -51,16 +51,22 @@ func userRemoveCommand() command {
 		details: "Open connections keep only the rights that every user has.",
 		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
 			var t target
-			t.define(fs)
+			t.defineDestructive(fs)
 			return func(args []string) int {
 				if len(args) != 1 {
 					return p.usageError("expected the name of one user")
 				}
 				user := strings.TrimPrefix(args[0], "User:")
-				if user == setup.Admin && !t.remote() {
+				if err := t.chooseForRights(p); err != nil {
+					return p.exit(err)
+				} else if user == setup.Admin && !t.remote() {
 					return p.exit(errors.New("these commands log in as admin, who must stay"))
 				}
 				return p.exit(t.withRights(p, func(ctx context.Context, r *setup.Rights) error {
+					err := t.confirm(p, "Remove the password and rights of %s?", user)
+					if err != nil {
+						return err
+					}
 					return r.RemoveUser(ctx, user)
 				}))
 			}
@@ -109,7 +115,11 @@ func setupPassword(action passwordAction) func(*process, *flag.FlagSet) func([]s
 				return p.usageError("--format %q is not one of %s", f.format, formats)
 			case f.format != "" && f.out != "":
 				return p.usageError("use either --format or --out")
-			case f.remote() && f.format+f.out != "":
+			}
+			if err := f.chooseForRights(p); err != nil {
+				return p.exit(err)
+			} else if f.remote() && f.format+f.out != "" {
+				f.announce(p)
 				return p.usageError("--format and --out work only on the broker's machine")
 			}
 			f.out = config.ExpandHome(f.out)

@@ -39,6 +39,7 @@ func setupClusterVerify(p *process, fs *flag.FlagSet) func([]string) int {
 	rate := fs.Uint("rate", 50, "read at most this many `MB` a second; 0 for no limit")
 	repair := fs.Bool("repair", false, "copy a replica again if it differs from two that agree")
 	return func(topics []string) int {
+		t.changes = *repair
 		return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
 			bar := newProgress(p.stderr, "verifying")
 			v, err := survey.Verify(ctx, admin.Cluster(), survey.VerifyOptions{

@@ -74,5 +74,9 @@ func Main(run func() int) int {
 		flag.Set("test.parallel", "16")
 	}
 	defer func() { os.RemoveAll(binaryDir) }()
+	// The user's profiles must not redirect the commands that tests run.
+	os.Setenv("ONCELOG_PROFILE_DIR", os.DevNull)
+	os.Unsetenv("ONCELOG_PROFILE")
+	os.Unsetenv("ONCELOG_BOOTSTRAP_SERVER")
 	return run()
 }

@@ -104,7 +104,8 @@ func bash(t *testing.T, dir, script string, env ...string) (string, error) {
 			cmd.Env = append(cmd.Env, variable)
 		}
 	}
-	cmd.Env = append(append(cmd.Env, "TMPDIR="+t.TempDir()), env...)
+	cmd.Env = append(cmd.Env, "TMPDIR="+t.TempDir(), "ONCELOG_PROFILE_DIR="+t.TempDir())
+	cmd.Env = append(cmd.Env, env...)
 	out, err := cmd.CombinedOutput()
 	if err != nil && cmd.Process != nil {
 		syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)

@@ -27,6 +27,7 @@ type Topic struct {
 	Records int64 `json:"records"`
 	Bytes   int64 `json:"bytes"` // on the leaders; needs DESCRIBE on the cluster
 
+	id   [16]byte
 	rows []kmsg.MetadataResponseTopicPartition
 }
 
@@ -46,7 +47,7 @@ type PartitionState struct {
 func topicOf(t kmsg.MetadataResponseTopic) Topic {
 	topic := Topic{
 		Name: *t.Topic, Internal: t.IsInternal, Partitions: len(t.Partitions),
-		Records: -1, Bytes: -1, rows: t.Partitions,
+		Records: -1, Bytes: -1, id: t.TopicID, rows: t.Partitions,
 	}
 	for _, p := range t.Partitions {
 		topic.Replicas = max(topic.Replicas, len(p.Replicas))
@@ -110,12 +111,20 @@ func topicHint(ctx context.Context, c Cluster, name string) string {
 
 // MeasureTopics adds records and bytes to topics, and returns the partitions of each.
 func MeasureTopics(ctx context.Context, c Cluster, topics []Topic) ([][]PartitionState, []Silence) {
+	_, states, silent := measureTopics(ctx, c, topics)
+	return states, silent
+}
+
+func measureTopics(
+	ctx context.Context, c Cluster, topics []Topic,
+) (offsetRanges, [][]PartitionState, []Silence) {
 	x, work := offsetRanges{known: map[TopicPartition]*offsetRange{}}, map[int32][]TopicPartition{}
 	for _, t := range topics {
 		for _, row := range t.rows {
 			p := TopicPartition{t.Name, row.Partition}
 			if row.Leader >= 0 {
-				x.known[p], work[row.Leader] = new(offsetRange), append(work[row.Leader], p)
+				x.known[p] = &offsetRange{topicID: t.id, leader: row.Leader}
+				work[row.Leader] = append(work[row.Leader], p)
 			}
 		}
 	}
@@ -141,7 +150,7 @@ func MeasureTopics(ctx context.Context, c Cluster, topics []Topic) ([][]Partitio
 			return cmp.Compare(a.Partition, b.Partition)
 		})
 	}
-	return states, silent
+	return x, states, silent
 }
 
 // addKnown adds numbers for which -1 means unknown.
@@ -323,17 +332,26 @@ func CreateTopic(
 
 // SetTopicSetting changes one setting. A nil value resets it.
 func SetTopicSetting(ctx context.Context, c Cluster, topic, name string, value *string) error {
-	if err := checkStrings(topic, name, textOf(value)); err != nil {
-		return err
-	}
-	change := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: value}
-	if value == nil {
-		change.Op = kmsg.IncrementalAlterConfigOpDelete
+	return SetTopicSettings(ctx, c, topic, map[string]*string{name: value})
+}
+
+// SetTopicSettings is like [SetTopicSetting] for several settings. It changes all or none.
+func SetTopicSettings(
+	ctx context.Context, c Cluster, topic string, values map[string]*string,
+) error {
+	var changes []kmsg.IncrementalAlterConfigsRequestResourceConfig
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		change := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: values[name]}
+		if err := checkStrings(topic, name, textOf(change.Value)); err != nil {
+			return err
+		} else if change.Value == nil {
+			change.Op = kmsg.IncrementalAlterConfigOpDelete
+		}
+		changes = append(changes, change)
 	}
 	req := &kmsg.IncrementalAlterConfigsRequest{
 		Version: 1, Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
-			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic,
-			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{change},
+			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic, Configs: changes,
 		}},
 	}
 	resp, err := req.RequestWith(ctx, At(c, AnyNode))

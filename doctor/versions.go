@@ -41,7 +41,7 @@ func judgeFeatures(v reporter, features []Feature) {
 		return
 	}
 	v.add(Warning, "Not all features are enabled: "+strings.Join(low, ", ")+".",
-		"Unless you may roll back, run Kafka's kafka-features.sh upgrade "+
+		"Unless you may roll back, run oncelog kafka-features upgrade "+
 			strings.Join(flags, " "))
 }
 

@@ -30,6 +30,7 @@ var allTools = []tool{
 	{"kafka-broker-api-versions", apiVersionsHelp, 0, runAPIVersions},
 	{"kafka-cluster", clusterHelp, 1, runCluster},
 	{"kafka-metadata-quorum", quorumHelp, 1, runQuorum},
+	{"kafka-features", featuresHelp, 1, runFeatures},
 	{"kafka-leader-election", electionHelp, 0, runElection},
 	{"kafka-consumer-groups", groupsHelp, 0, runGroups},
 	{"kafka-groups", allGroupsHelp, 0, runAllGroups},

@@ -283,3 +283,12 @@ func TestConsoleToolsSurviveAFailover(t *testing.T) {
 	}
 	producer.interrupt()
 }
+
+func TestFeaturesAreDisabledAndEnabled(t *testing.T) {
+	brokertest.NeedOwn(t)
+	_, s := startBroker(t)
+	const level = " && features describe | awk '$2 == \"share.version\" { print $8 }'"
+	s.expect("features disable --feature share.version"+level, "share.version was disabled.\n0\n")
+	s.expect("features upgrade --feature share.version=1"+level,
+		"share.version was upgraded to 1.\n1\n")
+}

@@ -36,7 +36,8 @@ func newShell(t *testing.T, address string) *shell {
 		bin, address, s.prefix)
 	links := []string{"cub", "ub"}
 	for _, name := range []string{"topics", "broker-api-versions", "cluster", "metadata-quorum",
-		"consumer-groups", "configs", "console-producer", "console-consumer", "get-offsets"} {
+		"consumer-groups", "configs", "console-producer", "console-consumer", "get-offsets",
+		"features"} {
 		links = append(links, "kafka-"+name+".sh")
 		short := name[strings.LastIndex(name, "-")+1:]
 		s.preamble += fmt.Sprintf("%s() { kafka-%s.sh --bootstrap-server $B \"$@\"; }\n",

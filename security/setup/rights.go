@@ -16,6 +16,7 @@ import (
 	"oncelog/internal/prose"
 	"oncelog/internal/spelling"
 	"oncelog/security"
+	"oncelog/tools"
 )
 
 // ErrDenied is the result of [Rights.Why] if it has printed a refusal.
@@ -117,8 +118,18 @@ func (r *Rights) RemoveUser(ctx context.Context, user string) error {
 	return nil
 }
 
-// List prints every user that has a password or a right, with the rules.
-func (r *Rights) List() {
+// A User is a principal that has a password or a right.
+type User struct {
+	Name        string   `json:"name"` // "*" is every user
+	Super       bool     `json:"super"`
+	HasPassword bool     `json:"hasPassword"`
+	Rules       []string `json:"rules"` // the commands that create its ACLs
+
+	principal string
+}
+
+// Users returns the users, sorted by principal.
+func (r *Rights) Users() []User {
 	supers := cmp.Or(r.authorizer, new(security.Authorizer)).SuperUsers
 	principals, rules := slices.Clone(supers), map[string][]string{}
 	for _, user := range r.users {
@@ -126,19 +137,32 @@ func (r *Rights) List() {
 	}
 	for a := range r.acls.All() {
 		principals = append(principals, a.Principal)
-		rules[a.Principal] = append(rules[a.Principal], "\n    "+format(a))
+		rules[a.Principal] = append(rules[a.Principal], format(a))
 	}
+	users := []User{}
 	for _, p := range sortedSet(principals) {
+		users = append(users, User{
+			Name: userOf(p), Super: slices.Contains(supers, p), principal: p,
+			HasPassword: slices.Contains(r.users, userOf(p)),
+			Rules:       append([]string{}, rules[p]...),
+		})
+	}
+	return users
+}
+
+// List prints the users with their rules.
+func (r *Rights) List() {
+	for _, u := range r.Users() {
 		note := ""
 		switch {
-		case slices.Contains(supers, p):
+		case u.Super:
 			note = " (super user)"
-		case p == security.AnyUser:
+		case u.principal == security.AnyUser:
 			note = " (every user)"
-		case !slices.Contains(r.users, userOf(p)):
+		case !u.HasPassword:
 			note = " (no password)"
 		}
-		r.printf("%s%s%s", quote(userOf(p)), note, strings.Join(rules[p], ""))
+		r.printf("%s", strings.Join(append([]string{quote(u.Name) + note}, u.Rules...), "\n    "))
 	}
 }
 
@@ -279,24 +303,50 @@ func (r *Rights) decide(a security.ACL) (allowed bool, sentence string) {
 		quote(userOf(a.Principal)), verb, formatAction(a), reason)
 }
 
+// A Verdict is the outcome of the requests that a rule names.
+type Verdict struct {
+	Allowed   bool       `json:"allowed"` // all of them
+	Decisions []Decision `json:"decisions"`
+
+	requests []security.ACL // in the order of Decisions
+}
+
+// A Decision is the outcome of one request.
+type Decision struct {
+	Action   string `json:"action"`
+	Resource string `json:"resource"`
+	Allowed  bool   `json:"allowed"`
+	Reason   string `json:"reason"` // a sentence
+}
+
+// Decide authorizes each request that rule names, as the broker would.
+func (r *Rights) Decide(rule Rule) (v Verdict, err error) {
+	if v.requests, err = rule.acls(allow); err != nil {
+		return v, err
+	}
+	v.Allowed = true
+	for _, a := range v.requests {
+		if strings.Contains(rule.From, "/") || a.Pattern == prefixed ||
+			a.Resource.Name == security.Wildcard || a.Operation == kmsg.ACLOperationAll {
+			return v, errors.New(
+				`ask about single requests: no *, no "all" and no range of addresses`)
+		}
+		d := Decision{Action: word(tools.OperationName(a.Operation)), Resource: resourceWord(a)}
+		d.Allowed, d.Reason = r.decide(a)
+		v.Allowed, v.Decisions = v.Allowed && d.Allowed, append(v.Decisions, d)
+	}
+	return v, nil
+}
+
 // Why prints which rule decides each request that rule names. It returns ErrDenied unless all are
 // allowed.
 func (r *Rights) Why(_ context.Context, rule Rule) error {
-	requests, err := rule.acls(allow)
+	v, err := r.Decide(rule)
 	if err != nil {
 		return err
 	}
-	if strings.Contains(rule.From, "/") || slices.ContainsFunc(requests, func(a security.ACL) bool {
-		return a.Pattern == prefixed || a.Resource.Name == security.Wildcard ||
-			a.Operation == kmsg.ACLOperationAll
-	}) {
-		return errors.New(`ask about single requests: no *, no "all" and no range of addresses`)
-	}
-	for _, request := range requests {
-		allowed, sentence := r.decide(request)
-		if r.printf("%s", sentence); !allowed {
-			err = ErrDenied
-		}
+	for i, request := range v.requests {
+		r.printf("%s", v.Decisions[i].Reason)
 		for _, a := range r.applying(rule.User, func(a security.ACL) bool {
 			return rule.From == "" && a.Host != security.Wildcard &&
 				a.Resource.Type == request.Resource.Type && a.Covers(request.Resource.Name)
@@ -304,8 +354,10 @@ func (r *Rights) Why(_ context.Context, rule Rule) error {
 			r.printf("    Not counted without --from: %s", format(a))
 		}
 	}
-	if err == nil {
-		r.noteCompanions(rule.User, requests)
+	if v.Allowed {
+		r.noteCompanions(rule.User, v.requests)
+	} else {
+		err = ErrDenied
 	}
 	if r.noteUnknown(rule.User); r.authorizer == nil {
 		r.printf("Note: this assumes no super users and the default; a broker reveals neither. " +

@@ -34,38 +34,80 @@ kcat -F %s -L
 	return err
 }
 
-// PrintStatus prints the policy and the next steps. program is the name of the executable.
-func (n *Node) PrintStatus(out io.Writer, program string) error {
+// A Status is the state of a secured node.
+type Status struct {
+	Closed      bool       `json:"closed"` // see Node.Closed
+	Running     bool       `json:"running"`
+	DataDir     string     `json:"dataDir"`
+	Addresses   []string   `json:"addresses"` // that clients use
+	Listeners   []exposure `json:"listeners"`
+	HTTP        exposure   `json:"http,omitzero"`
+	Expiry      time.Time  `json:"certificateExpiry"`
+	Names       []string   `json:"certificateNames"`
+	OpenClients []visit    `json:"openClients"` // of the listeners that are kept open
+	Advice      []string   `json:"advice"`
+}
+
+type exposure struct {
+	Address  string `json:"address"`
+	Protocol string `json:"protocol"`
+}
+
+// Status returns the policy and the next steps. program is the name of the executable.
+func (n *Node) Status(program string) (Status, error) {
 	id, err := n.identity()
 	visits, visitsErr := n.visits()
 	if err := cmp.Or(err, visitsErr); err != nil {
+		return Status{}, err
+	}
+	leaf := id.Certificate.Leaf
+	s := Status{
+		Closed: n.Closed(), Running: n.Running(), DataDir: n.DataDir(), Addresses: n.addresses(),
+		Expiry: leaf.NotAfter, Names: namesOf(leaf), OpenClients: []visit{},
+	}
+	for _, l := range slices.Concat(n.Config.Listeners(), n.Config.ControllerListeners()) {
+		s.Listeners = append(s.Listeners, exposure{fmt.Sprint(l), l.Protocol})
+	}
+	if address := n.Config.String("http.listener"); address != "" {
+		s.HTTP = exposure{address, n.Config.String("http.security.protocol")}
+	}
+	if n.Policy.KeepOpen {
+		s.OpenClients = append(s.OpenClients, visits...)
+	}
+	for _, line := range n.advice() {
+		s.Advice = append(s.Advice, strings.ReplaceAll(line, "PROGRAM", program))
+	}
+	return s, nil
+}
+
+// PrintStatus prints the result of Status.
+func (n *Node) PrintStatus(out io.Writer, program string) error {
+	s, err := n.Status(program)
+	if err != nil {
 		return err
 	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	data := n.DataDir()
 	if !n.Used() {
-		data += " (new)"
+		s.DataDir += " (new)"
 	}
 	fmt.Fprintf(w, "Data directory\t%s\nClients use\t%s\n",
-		data, strings.Join(n.addresses(), " or "))
-	for _, l := range slices.Concat(n.Config.Listeners(), n.Config.ControllerListeners()) {
-		fmt.Fprintf(w, "Listener\t%v (%s)\n", l, protection(l.Protocol))
+		s.DataDir, strings.Join(s.Addresses, " or "))
+	for _, l := range s.Listeners {
+		fmt.Fprintf(w, "Listener\t%s (%s)\n", l.Address, protection(l.Protocol))
 	}
-	if address := n.Config.String("http.listener"); address != "" {
-		fmt.Fprintf(w, "HTTP\t%s (%s)\n",
-			address, protection(n.Config.String("http.security.protocol")))
+	if s.HTTP.Address != "" {
+		fmt.Fprintf(w, "HTTP\t%s (%s)\n", s.HTTP.Address, protection(s.HTTP.Protocol))
 	}
-	leaf := id.Certificate.Leaf
 	fmt.Fprintf(w, "Certificate\tuntil %s, for %s\n\n",
-		leaf.NotAfter.Format(time.DateOnly), strings.Join(namesOf(leaf), ", "))
+		s.Expiry.Format(time.DateOnly), strings.Join(s.Names, ", "))
 	if n.Policy.KeepOpen && n.exists(runningFile) {
-		fmt.Fprintf(w, "Clients of the open listeners: %d\n", len(visits))
-		for _, v := range visits {
+		fmt.Fprintf(w, "Clients of the open listeners: %d\n", len(s.OpenClients))
+		for _, v := range s.OpenClients {
 			fmt.Fprintf(w, "  %v\t%q\tlast seen %v ago\n", v.Address, v.ClientID, v.age())
 		}
 		fmt.Fprintln(w)
 	}
-	fmt.Fprintln(w, strings.ReplaceAll(strings.Join(n.advice(), "\n"), "PROGRAM", program))
+	fmt.Fprintln(w, strings.Join(s.Advice, "\n"))
 	return w.Flush()
 }
 

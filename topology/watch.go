@@ -81,6 +81,6 @@ func (w *worker) diagnose(s stats, ranges map[kafka.Partition]kafka.OffsetRange)
 
 func waitsForTransaction(activity string, p kafka.Partition, offset int64) string {
 	return fmt.Sprintf("%s topic %s waits for the open transaction at offset %d; if that "+
-		"outlasts its timeout, run Kafka's kafka-transactions.sh find-hanging --topic %[2]s "+
-		"--partition %[4]d", activity, p.Topic, offset, p.Index)
+		"outlasts its timeout, look for partition %d in the output of: oncelog transactions",
+		activity, p.Topic, offset, p.Index)
 }

@@ -46,13 +46,20 @@ func setupClients(p *process, fs *flag.FlagSet) func([]string) int {
 	withNodes := fs.Bool("nodes", false, "also list the connections between the nodes")
 	asJSON := fs.Bool("json", false, "print the result as one JSON object")
 	return func(args []string) int {
-		for _, id := range args {
-			filters = append(filters, report.ByID+id)
-		}
-		if len(filters) > 1 {
+		if names, err := dropVerb(args, func(id string) bool { return id != "list" }); err != nil ||
+			len(names)+len(filters) > 1 {
 			return p.usageError("expected one client id, topic, group or transactional id")
 		}
 		return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
+			args, err := dropVerb(args, func(id string) bool {
+				list, _ := survey.ListClients(ctx, admin.Cluster(), report.ByID+id)
+				return len(filters) == 0 && len(list.Clients) > 0
+			})
+			if err != nil {
+				return err
+			} else if len(args) > 0 {
+				filters = append(filters, report.ByID+args[0])
+			}
 			list, err := survey.ListClients(ctx, admin.Cluster(), append(filters, "")[0])
 			if err != nil {
 				return err

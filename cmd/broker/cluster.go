@@ -29,13 +29,19 @@ Examples:
 	}
 }
 
+func clusterStatusCommand() command {
+	c := clusterCommand()
+	c.name, c.details = "cluster status", `See "PROGRAM help cluster".`
+	return c
+}
+
 func setupCluster(p *process, fs *flag.FlagSet) func([]string) int {
 	var t target
 	t.define(fs)
 	asJSON := fs.Bool("json", false, "print the result as one JSON object")
 	return func(args []string) int {
 		if !impliesServe(args) {
-			return p.usageError("unexpected %q: use replace, verify, or a FILE", args[0])
+			return p.usageError("unexpected %q: use status, replace, verify, or a FILE", args[0])
 		}
 		if err := t.takeFile(args); err != nil {
 			return p.usageError("%v", err)

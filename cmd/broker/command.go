@@ -30,9 +30,19 @@ type command struct {
 	setup func(*process, *flag.FlagSet) func(args []string) int
 }
 
+// sentence returns the summary as a sentence.
+func (c command) sentence() string { return strings.ToUpper(c.summary[:1]) + c.summary[1:] + "." }
+
 // commands returns the program's own commands in the order in which help lists them.
 func commands() []command {
 	return []command{
+		topicCreateCommand(),
+		topicListCommand(),
+		topicDescribeCommand(),
+		topicSetCommand(),
+		topicGrowCommand(),
+		topicTrimCommand(),
+		topicDeleteCommand(),
 		profileAddCommand(),
 		profileUseCommand(),
 		profileListCommand(),
@@ -42,17 +52,27 @@ func commands() []command {
 		doctorCommand(),
 		diskCommand(),
 		clusterCommand(),
+		clusterStatusCommand(),
 		clusterReplaceCommand(),
 		clusterVerifyCommand(),
 		clientsCommand(),
+		verbOf(clientsCommand(), "list", "[flags]", "list the clients"),
+		verbOf(clientsCommand(), "describe", "CLIENT-ID [flags]", "show the clients with one id"),
 		explainCommand(explain.Group),
 		explainCommand(explain.Topic),
 		explainCommand(explain.Transaction),
 		groupsCommand(),
+		verbOf(groupsCommand(), "list", "[flags]", "list the groups of all types and their lag"),
+		verbOf(groupsCommand(), "describe", "NAME [flags]", "show a group's offsets and members"),
 		groupsMoveCommand(),
 		transactionsCommand(),
+		verbOf(transactionsCommand(), "list", "[flags]", "list the open and hanging transactions"),
+		verbOf(transactionsCommand(), "describe", "ID [flags]",
+			"show the latest transaction of a transactional id"),
 		transactionsAbortCommand(),
 		queueCommand(),
+		verbOf(queueCommand(), "list", "[flags]", "list the share groups"),
+		verbOf(queueCommand(), "describe", "NAME [flags]", "count the records of a share group"),
 		queueRedriveCommand(),
 		configCheckCommand,
 		configGetCommand,
@@ -75,6 +95,7 @@ func commands() []command {
 		dumpCommand,
 		toolsCommand(),
 		completionCommand(),
+		manCommand(),
 		versionCommand,
 	}
 }
@@ -85,6 +106,9 @@ func (p *process) run(args []string) int {
 	if len(args) > 0 && isHelp(args[0]) {
 		if len(args) == 1 || isHelp(args[1]) || strings.HasPrefix(args[1], "-") {
 			p.printOverview()
+			return 0
+		} else if args[1] == "all" {
+			p.printCommands(commands())
 			return 0
 		}
 		args = append(slices.Clone(args[1:]), "--help")
@@ -98,7 +122,10 @@ func (p *process) run(args []string) int {
 	if impliesServe(args) {
 		return p.execute(serveCommand, args)
 	}
-	args = slices.Concat([]string{strings.TrimSuffix(args[0], ".sh")}, args[1:])
+	if args = regularize(args); isConnectionFlag(args[0]) {
+		return p.usageError("%s needs a command, such as topic list", args[0])
+	}
+	args[0] = strings.TrimSuffix(args[0], ".sh")
 	if code, ok := p.runTool(args[0], args[1:]); ok {
 		return code
 	}
@@ -120,7 +147,7 @@ func (p *process) run(args []string) int {
 	p.command = args[0]
 	choices := "use " + strings.Join(namesOf(group), " or ")
 	switch {
-	case len(args) == 1:
+	case len(args) == 1 || isConnectionFlag(args[1]):
 		return p.usageError("%s", choices)
 	case isHelp(args[1]):
 		p.printCommands(group)
@@ -138,9 +165,10 @@ func isHelp(arg string) bool {
 // of a command.
 func impliesServe(args []string) bool {
 	if len(args) == 0 || strings.HasPrefix(args[0], "-") {
-		return len(args) == 0 || args[0] != decoderCommand
+		return len(args) == 0 || args[0] != decoderCommand && !isConnectionFlag(args[0])
 	}
-	if slices.Contains(commandWords(), strings.TrimSuffix(args[0], ".sh")) {
+	if slices.Contains(commandWords(), strings.TrimSuffix(args[0], ".sh")) ||
+		synonyms[args[0]] != "" {
 		return false
 	}
 	info, err := os.Stat(args[0])

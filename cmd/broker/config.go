@@ -75,6 +75,7 @@ Settings that were altered at run time are not shown.`,
 		var f configFlags
 		f.define(fs)
 		all := fs.Bool("all", false, "show all defaults too")
+		asJSON := jsonFlag(fs)
 		return func(args []string) int {
 			if err := f.takeFile(args); err != nil {
 				return p.usageError("%v", err)
@@ -104,10 +105,25 @@ Settings that were altered at run time are not shown.`,
 			} else if !cfg.IsSet("log.dirs") {
 				defaults = append(defaults, "log.dir")
 			}
+			if *asJSON {
+				return p.exit(p.printJSON(configResult(cfg.Explain(defaults...), report)))
+			}
 			p.printConfig(cfg.Explain(defaults...), report)
 			return 0
 		}
 	},
+}
+
+func configResult(settings []config.Explanation, report config.Report) any {
+	rows := []map[string]string{}
+	for _, s := range settings {
+		rows = append(rows, map[string]string{"key": s.Key, "value": s.Value, "origin": s.Origin})
+	}
+	return map[string]any{
+		"settings": rows, "withoutEffect": append([]string{}, report.WithoutEffect...),
+		"unknown":  append([]string{}, report.Unknown...),
+		"warnings": append([]string{}, report.Warnings...),
+	}
 }
 
 func (p *process) printConfig(settings []config.Explanation, report config.Report) {

@@ -19,10 +19,16 @@ func yesFlag(fs *flag.FlagSet) *bool {
 	return yes
 }
 
+// interactive reports whether a person can see a question and answer it.
+func (p *process) interactive() bool {
+	in, ok := p.stdin.(*os.File)
+	return ok && prose.IsTerminal(in) && prose.IsTerminal(p.stderr)
+}
+
 // confirm returns errDeclined unless the user agrees. Without a terminal there is nobody to ask,
 // and it returns nil.
 func (p *process) confirm(format string, args ...any) error {
-	if in, ok := p.stdin.(*os.File); !ok || !prose.IsTerminal(in) || !prose.IsTerminal(p.stderr) {
+	if !p.interactive() {
 		return nil
 	}
 	fmt.Fprint(p.stderr, prose.Sprintf(format, args...), " [y/N] ")

@@ -7,7 +7,8 @@
 // node; the start of each component and the check of the advertised addresses have a goroutine
 // until they are done. multicall.go handles the names of Kafka's scripts. target.go chooses the
 // broker that a command connects to, with the profiles of profilestore.go and the local brokers of
-// locate.go.
+// locate.go. verbs.go has the variants of a command line, and help.go each command's place in the
+// overview.
 //
 //   - The ready line is an interface: scripts read the addresses from msg=ready, including the
 //     ports chosen for port 0.

@@ -22,8 +22,8 @@ func groupsCommand() command {
 		name:    "groups",
 		usage:   "[NAME] [flags]",
 		summary: "show the groups of all types and their lag, or one group",
-		details: `Pass --bootstrap-server, or on a node its settings. The exit code is 1 if a
-node or a number is missing.
+		details: `"groups list" and "groups describe NAME" do the same, unless a group is named
+list. The exit code is 1 if a node or a number is missing.
 
     LAG             records left to read, without markers and compacted records
     READ_COMMITTED  the same, without aborted and held-back records
@@ -42,12 +42,15 @@ func setupGroups(p *process, fs *flag.FlagSet) func([]string) int {
 	t.define(fs)
 	asJSON := fs.Bool("json", false, "print the result as one JSON object")
 	return func(args []string) int {
-		if len(args) > 1 {
+		if len(args) > 1 && args[0] != "describe" {
 			return p.usageError("expected the name of one group, or none")
 		}
 		return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
-			if len(args) == 0 {
-				return p.listGroups(ctx, admin.Cluster(), *asJSON)
+			args, err := dropVerb(args, groupExists(ctx, admin.Cluster(), ""))
+			if err != nil {
+				return err
+			} else if len(args) == 0 {
+				return p.listGroups(ctx, admin.Cluster(), "", *asJSON)
 			}
 			g, err := survey.DescribeGroup(ctx, admin.Cluster(), args[0], nil)
 			if err == nil {
@@ -119,9 +122,12 @@ func partitionsCell(partitions []survey.TopicPartition) string {
 	return prose.Abridge(names)
 }
 
-func (p *process) listGroups(ctx context.Context, c survey.Cluster, asJSON bool) error {
+// listGroups lists the groups of one type, or all if that is "".
+func (p *process) listGroups(
+	ctx context.Context, c survey.Cluster, only survey.GroupType, asJSON bool,
+) error {
 	groups, silent, err := survey.ListGroups(ctx, c)
-	if err != nil {
+	if groups = ofType(groups, only); err != nil {
 		return err
 	} else if err := survey.DescribeGroups(ctx, c, groups, nil); err != nil {
 		return err
@@ -138,7 +144,7 @@ func (p *process) listGroups(ctx context.Context, c survey.Cluster, asJSON bool)
 	}{append([]survey.Group{}, groups...), silent}
 	err = p.show(asJSON, list, func(w io.Writer) {
 		if len(groups) == 0 {
-			printLine(w, "There are no groups.")
+			printLine(w, "There are no %s.", strings.TrimSpace(string(only)+" groups"))
 		} else {
 			printRow(w, "GROUP", "TYPE", "STATE", "MEMBERS", "LAG", "READ_COMMITTED", "TOPICS")
 		}

@@ -11,14 +11,54 @@ const (
 	helpColumn = 28 // where descriptions begin
 )
 
+// A taskRow is a line of the overview. words has the first words of commands, separated by "|".
+type taskRow struct{ words, summary string }
+
+// tasks places every command in the overview, which must fit one screen.
+var tasks = []struct {
+	title string
+	rows  []taskRow
+}{
+	{"Every day", []taskRow{
+		{"topic", "create|list|describe|set|grow|trim|delete"},
+		{"produce", "write records, or a transaction"},
+		{"consume", "read, follow and search records"},
+		{"bench", "measure throughput and latency"},
+		{"profile", "remember a connection: add|use|list|remove"},
+	}},
+	{"See what is going on", []taskRow{
+		{"groups|queue", "lag, offsets and dead-letter records"},
+		{"transactions|clients", "what is open, and who is connected"},
+		{"explain|doctor", "find out why something is stalled or wrong"},
+	}},
+	{"Run a broker", []taskRow{
+		{"serve|config", "start it, or check its settings"},
+		{"health|cluster|disk", "the state of a node, the cluster, the disks"},
+		{"check|repair|dump|import", "work on a data directory"},
+	}},
+	{"Secure it", []taskRow{
+		{"secure|user", "TLS and passwords"},
+		{"allow|deny|revoke|why", "rights"},
+	}},
+	{"More", []taskRow{
+		{"tools|completion|man", "Kafka's tools, shell completion, the man page"},
+		{"version", "also PROGRAM --version"},
+	}},
+}
+
 func (p *process) printOverview() {
-	fmt.Fprint(p.stdout,
-		"Oncelog is a Kafka-compatible message broker with exactly-once transactions.\n\n")
-	p.printCommands(commands())
-	p.printRow(p.name+" help COMMAND", "explain a command; the same as COMMAND --help")
-	p.printRow(p.name+" --version", "print version and commit")
-	fmt.Fprintln(p.stdout)
-	p.printHelp(serveCommand)
+	const wordsWidth = 24
+	text := "Oncelog is a Kafka-compatible message broker with exactly-once transactions.\n"
+	for _, group := range tasks {
+		text += group.title + ":\n"
+		for _, row := range group.rows {
+			text += fmt.Sprintf("  PROGRAM %-*s %s\n", wordsWidth, row.words, row.summary)
+		}
+	}
+	text += `Without a command, it runs the broker; its flags are in "PROGRAM help serve".
+"PROGRAM help COMMAND" explains a command, and "PROGRAM help all" lists all.
+`
+	fmt.Fprint(p.stdout, strings.ReplaceAll(text, "PROGRAM", p.name))
 }
 
 func (p *process) printCommands(cs []command) {
@@ -30,7 +70,7 @@ func (p *process) printCommands(cs []command) {
 
 func (p *process) printHelp(c command) {
 	fmt.Fprintf(p.stdout, "Usage: %s %s\n\n", p.name, strings.TrimSpace(c.name+" "+c.usage))
-	fmt.Fprintf(p.stdout, "%s%s.\n", strings.ToUpper(c.summary[:1]), c.summary[1:])
+	fmt.Fprintln(p.stdout, c.sentence())
 	for i, f := range p.flagHelps(c) {
 		if i == 0 {
 			fmt.Fprint(p.stdout, "\nFlags:\n")

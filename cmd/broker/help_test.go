@@ -1,6 +1,7 @@
 package main
 
 import (
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -38,15 +39,37 @@ func TestHelpIsConsistentAndFitsWidth(t *testing.T) {
 	}
 }
 
-func TestCompletion(t *testing.T) {
-	for line, want := range map[string]string{
-		"": "health", "help": "kafka-topics", "config": "check", "config check x": "--all",
-		"check": "--live", "secure": "renew", "secure close": "--force", "allow alice": "read",
-		"--set": "log.dirs=", "--set a=b": "--log-level", "config get": "listeners",
-	} {
-		_, stdout, _ := execute(t, nil, strings.Fields("completion --words -- "+line)...)
-		if !slices.Contains(strings.Fields(stdout), want) {
-			t.Errorf("%q lacks %s:\n%s", line, want, stdout)
+func TestOverviewHasEveryCommandOnOneScreen(t *testing.T) {
+	_, text, _ := execute(t, nil, "--help")
+	if lines := strings.Count(text, "\n"); lines > 23 { // the prompt needs one
+		t.Errorf("%d lines:\n%s", lines, text)
+	}
+	var placed []string
+	for _, group := range tasks {
+		for _, row := range group.rows {
+			placed = append(placed, strings.Split(row.words, "|")...)
+		}
+	}
+	for _, word := range firstWords(commands()) {
+		if !slices.Contains(placed, word) || !strings.Contains(text, word) {
+			t.Errorf("%s has no place among the tasks", word)
+		}
+	}
+}
+
+func TestManPage(t *testing.T) {
+	_, page, _ := execute(t, []string{"SOURCE_DATE_EPOCH=86400"}, "man")
+	for _, want := range append(namesOf(commands()), "1970-01-02", `\-p, \-\-partitions N`) {
+		if !strings.Contains(page, want) {
+			t.Errorf("the page lacks %s", want)
+		}
+	}
+	for _, checker := range []string{"mandoc -Tlint -Wwarning", "groff -man -ww -z"} {
+		words := strings.Fields(checker)
+		cmd := exec.Command(words[0], words[1:]...)
+		cmd.Stdin = strings.NewReader(page)
+		if out, _ := cmd.CombinedOutput(); len(out) > 0 { // a missing checker prints nothing
+			t.Errorf("%s:\n%s", checker, out)
 		}
 	}
 }

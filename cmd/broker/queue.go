@@ -7,6 +7,7 @@ import (
 	"os/signal"
 	"syscall"
 
+	"oncelog/survey"
 	"oncelog/tools"
 )
 
@@ -37,10 +38,16 @@ func setupQueue(p *process, fs *flag.FlagSet) func([]string) int {
 	t.define(fs)
 	asJSON := fs.Bool("json", false, "print the result as one JSON object")
 	return func(args []string) int {
-		if len(args) != 1 {
+		if len(args) == 0 || len(args) > 1 && args[0] != "describe" {
 			return p.usageError("expected the name of one share group")
 		}
 		return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
+			args, err := dropVerb(args, groupExists(ctx, admin.Cluster(), survey.ShareGroup))
+			if err != nil {
+				return err
+			} else if len(args) == 0 {
+				return p.listGroups(ctx, admin.Cluster(), survey.ShareGroup, *asJSON)
+			}
 			q, err := admin.Queue(ctx, args[0])
 			if err != nil {
 				return err

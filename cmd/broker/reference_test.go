@@ -2,6 +2,10 @@ package main
 
 import (
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -9,33 +13,21 @@ import (
 	"oncelog/internal/docstest"
 )
 
-// sharedFlagUses is the number of commands from which a flag is described only once.
-const sharedFlagUses = 5
-
 func TestCommandsPage(t *testing.T) {
 	all := slices.Concat(commands(), scriptCommands())
-	uses := map[flagHelp]int{}
-	var shared []flagHelp
+	p := &process{name: "oncelog"}
+	shared := p.sharedFlags(all)
 	index := docstest.Header("Command", "Purpose")
 	for _, c := range all {
 		link := fmt.Sprintf("[%s](#%s)", c.name, strings.ReplaceAll(c.name, " ", "-"))
 		index += docstest.Row(link, c.summary)
-		for _, f := range flagHelps(c) {
-			sameName := func(other flagHelp) bool { return other.name == f.name }
-			if uses[f]++; uses[f] == sharedFlagUses && !slices.ContainsFunc(shared, sameName) {
-				shared = append(shared, f)
-			}
-		}
 	}
-	slices.SortFunc(shared, func(a, b flagHelp) int { return strings.Compare(a.name, b.name) })
 	page := index + "\n## Common flags\n" + flagTable(shared)
 	for _, c := range all {
-		page += commandSection(c, shared)
+		page += p.commandSection(c, shared)
 	}
 	docstest.Section(t, "../../docs/commands.md", "commands", page)
 }
-
-func flagHelps(c command) []flagHelp { return (&process{name: "oncelog"}).flagHelps(c) }
 
 func flagTable(flags []flagHelp) string {
 	if len(flags) == 0 {
@@ -49,19 +41,10 @@ func flagTable(flags []flagHelp) string {
 	return table
 }
 
-func commandSection(c command, shared []flagHelp) string {
-	text := fmt.Sprintf("\n## %s\n\n`%s`\n\n%s%s.\n", c.name,
-		strings.TrimSpace("oncelog "+c.name+" "+c.usage),
-		strings.ToUpper(c.summary[:1]), c.summary[1:])
-	var own []flagHelp
-	var common []string
-	for _, f := range flagHelps(c) {
-		if slices.Contains(shared, f) {
-			common = append(common, f.name)
-		} else {
-			own = append(own, f)
-		}
-	}
+func (p *process) commandSection(c command, shared []flagHelp) string {
+	text := fmt.Sprintf("\n## %s\n\n`%s`\n\n%s\n", c.name,
+		strings.TrimSpace("oncelog "+c.name+" "+c.usage), c.sentence())
+	own, common := p.splitFlags(c, shared)
 	text += flagTable(own)
 	if len(common) > 0 {
 		text += "\n[Common flags](#common-flags): " + docstest.Code(common...) + ".\n"
@@ -70,4 +53,39 @@ func commandSection(c command, shared []flagHelp) string {
 		text += "\n```text\n" + strings.ReplaceAll(c.details, "PROGRAM", "oncelog") + "\n```\n"
 	}
 	return text
+}
+
+// kafkaScript matches the names of the scripts in Kafka's distribution, and any other like them.
+var kafkaScript = regexp.MustCompile(`\bkafka-(?:[a-z-]+\.sh|(?:acls|broker-api-versions|` +
+	`client-metrics|configs|console-[a-z-]+er|consumer-groups|delegation-tokens|delete-records|` +
+	`dump-log|e2e-latency|features|get-offsets|groups|jmx|leader-election|log-dirs|` +
+	`metadata-(?:quorum|shell)|[a-z-]+-perf-test|reassign-partitions|replica-verification|` +
+	`run-class|server-st[a-z]+|share-groups|storage|streams-(?:application-reset|groups)|topics|` +
+	`transactions|verifiable-[a-z-]+)\b)`)
+
+// The guides, the alerts and the program's messages must not need Kafka's distribution.
+func TestAdviceNamesOnlyBuiltInTools(t *testing.T) {
+	comparisons := []string{"CHANGELOG.md", "compatibility.md", "differences.md", "performance.md"}
+	built, seen := toolNames(), 0
+	err := filepath.WalkDir("../..", func(name string, e fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case e.IsDir() && slices.Contains([]string{".git", "tests", "testdata"}, e.Name()):
+			return fs.SkipDir
+		case !slices.Contains([]string{".md", ".go", ".yaml"}, filepath.Ext(name)),
+			strings.HasSuffix(name, "_test.go"), slices.Contains(comparisons, e.Name()):
+			return nil
+		}
+		text, err := os.ReadFile(name)
+		for _, tool := range kafkaScript.FindAllString(string(text), -1) {
+			if seen++; !slices.Contains(built, strings.TrimSuffix(tool, ".sh")) {
+				t.Errorf("%s names %s, which is not built in", name, tool)
+			}
+		}
+		return err
+	})
+	if err != nil || seen == 0 {
+		t.Errorf("found %d names: %v", seen, err)
+	}
 }

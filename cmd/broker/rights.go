@@ -77,7 +77,22 @@ everything is allowed.
 
 Example:
     PROGRAM why alice read orders --group billing --from 10.1.2.3`,
-		setup: setupRule((*setup.Rights).Why),
+		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
+			asJSON := jsonFlag(fs)
+			return setupRule(func(r *setup.Rights, ctx context.Context, rule setup.Rule) error {
+				if !*asJSON {
+					return r.Why(ctx, rule)
+				}
+				verdict, err := r.Decide(rule)
+				if err == nil {
+					err = p.printJSON(verdict)
+				}
+				if err == nil && !verdict.Allowed {
+					err = setup.ErrDenied
+				}
+				return err
+			})(p, fs)
+		},
 	}
 }
 

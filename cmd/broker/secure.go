@@ -111,6 +111,8 @@ func (p *process) exit(err error) int {
 		return 0
 	case errors.Is(err, setup.ErrDenied), errors.Is(err, errOpen), errors.Is(err, errUnhealthy):
 		return 1 // the reason is already printed
+	case errors.As(err, new(argumentError)):
+		return p.usageError("%v", err)
 	}
 	return p.fail(1, err)
 }
@@ -149,8 +151,15 @@ func secureStatusCommand() command {
 		summary: "show the security policy, and who still uses open listeners",
 		details: "The exit code is 0 only if the broker is secured and no listener is kept open.",
 		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
+			asJSON := jsonFlag(fs)
 			return p.onSecured(fs, func(_ source, n *setup.Node) error {
-				if err := n.PrintStatus(p.stdout, p.name); err != nil || n.Closed() {
+				status, err := n.Status(p.name)
+				if err == nil && *asJSON {
+					err = p.printJSON(status)
+				} else if err == nil {
+					err = n.PrintStatus(p.stdout, p.name)
+				}
+				if err != nil || status.Closed {
 					return err
 				}
 				return errOpen

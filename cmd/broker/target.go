@@ -10,6 +10,9 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
+	"syscall"
+	"time"
 
 	"oncelog/config"
 	"oncelog/internal/prose"
@@ -31,6 +34,8 @@ type target struct {
 	changes    bool  // the command changes something
 	yes        *bool // set by defineDestructive
 	ownsRights bool  // a secured broker on this machine takes precedence over the profile in use
+
+	timeout time.Duration // if not 0, limits withAdmin, which then does not retry
 
 	// Set by choose.
 	values map[string]string // the client properties
@@ -110,8 +115,8 @@ func (t *target) implicitProfile(p *process) (name string, err error) {
 	}
 	if t.ownsRights && t.properties == "" && p.getenv(profileVariable) == "" {
 		if n, err := p.quiet().locate(t.configFlags).load(nil); err == nil && n.Policy != nil {
-			printLine(p.stderr, "Using the secured broker on %s; for the profile in use, "+
-				"add --profile %s.", n.DataDir(), name)
+			printLine(p.stderr, "The secured broker on %s takes precedence over the profile in "+
+				"use; for that, add --profile %s.", n.DataDir(), name)
 			return localProfile, nil
 		}
 	}
@@ -153,14 +158,24 @@ func (t *target) withAdmin(p *process, use func(context.Context, tools.Admin) er
 	if err != nil {
 		return err
 	}
-	if t.announce(p) {
-		defer func() {
-			if err != nil {
-				err = fmt.Errorf("with %s: %w", t.origin, err)
-			}
-		}()
-	}
+	pending := t.announce(p)
+	defer func() {
+		switch {
+		case err != nil && pending:
+			err = fmt.Errorf("with %s: %w", t.origin, err)
+		case err != nil && t.node != nil && !t.node.Running() &&
+			strings.HasSuffix(err.Error(), syscall.ECONNREFUSED.Error()):
+			err = fmt.Errorf(`%w: start a broker with "%s serve", or name one with -b HOST:PORT`,
+				err, p.name)
+		}
+	}()
 	ctx := context.Background()
+	if t.timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, t.timeout)
+		defer cancel()
+		t.values["default.api.timeout.ms"] = "0"
+	}
 	store, err := t.connect(ctx)
 	if err != nil {
 		return err

@@ -70,3 +70,45 @@ func TestNamesCannotControlATerminal(t *testing.T) {
 		}
 	}
 }
+
+func TestDestructiveCommandsAskOnATerminal(t *testing.T) {
+	c := surveytest.Start(t)
+	surveytest.NewTopics(t, c, 1, "orders")
+	surveytest.NewWriter(t, c, "").Write(ordersZero, 2)
+	surveytest.NewWriter(t, c, "live").Write(ordersZero, 1)
+	surveytest.Commit(t, c, "billing", ordersZero, 1)
+	env := []string{"ONCELOG_PROFILE_DIR=" + t.TempDir()}
+	execute(t, env, "profile", "add", "prod", "-b", c.Addrs[0])
+	for _, s := range []struct {
+		line, answer string
+		code         int
+		want         string
+	}{
+		{"topic delete orders", "\n", 1, "is read by billing."},
+		{"topic delete orders", "\x04", 1, "Using the profile prod"},
+		{"topic trim orders --all", "no\n", 1, "Delete 2 records of orders?"},
+		{"topic grow orders -p 2", "n\n", 1, "Grow orders from 1 to 2"},
+		{"topic set orders retention.ms=1h", "n\n", 1, "may delete records"},
+		{"topic set orders retention.ms=30d", "", 0, "from 604800000 (7d)"},
+		{"transactions abort live", "n\n", 1, "Abort the transaction of live"},
+		{"cluster replace 2", "n\n", 1, "Give up the disk of node 2"},
+		{"profile remove prod", "n\n", 1, "Forget the profile"},
+		{"topic grow orders -p 2 -y", "", 0, "now has 2"},
+		{"topic trim orders --all", "Y\n", 0, "Deleted 2 records"},
+		{"transactions abort live --yes", "", 0, "Aborted"},
+		{"topic delete orders", "yes\n", 0, "Deleted the topic orders."},
+	} {
+		r, w := openTerminal(t)
+		r.WriteString(s.answer + "\x04") // an unexpected question gets no answer
+		code := make(chan int, 1)
+		go func() {
+			defer w.Close()
+			p := &process{env: env, stdin: w, stdout: prose.Guard(w), stderr: prose.Guard(w)}
+			code <- p.run(strings.Fields(s.line))
+		}()
+		out, _ := io.ReadAll(r)
+		if got := <-code; got != s.code || !strings.Contains(string(out), s.want) {
+			t.Errorf("%s: exit code %d, want %d and %q in\n%s", s.line, got, s.code, s.want, out)
+		}
+	}
+}

@@ -35,8 +35,12 @@ func setupTransactions(p *process, fs *flag.FlagSet) func([]string) int {
 	t.define(fs)
 	asJSON := fs.Bool("json", false, "print the result as one JSON object")
 	return func(args []string) int {
-		if len(args) > 0 {
-			return p.usageError("unexpected argument %q", args[0])
+		if len(args) == 2 && args[0] == "describe" {
+			return t.onCluster(p, func(ctx context.Context, c survey.Cluster) error {
+				return p.describeTransaction(ctx, c, args[1], *asJSON)
+			})
+		} else if len(args) > 1 || len(args) == 1 && args[0] != "list" {
+			return p.usageError("expected list, describe ID or abort")
 		}
 		return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
 			all, err := survey.ListTransactions(ctx, admin.Cluster(), nil)
@@ -55,6 +59,25 @@ func (p *process) printTransactions(w io.Writer, all survey.Transactions) {
 	printLine(w, "%s, %d hanging, %s.", prose.Count(len(all.Open), "open transaction"),
 		all.Hanging(), prose.Count(len(all.Blocked), "blocked partition"))
 	printSilences(w, all.Silent)
+	p.printTransactionTables(w, all)
+}
+
+func (p *process) describeTransaction(
+	ctx context.Context, c survey.Cluster, id string, asJSON bool,
+) error {
+	d, err := survey.InspectTransaction(ctx, c, id, nil)
+	if err != nil {
+		return err
+	}
+	return p.show(asJSON, d, func(w io.Writer) {
+		printLine(w, "The latest transaction of %s is %s. Node %d coordinates it.",
+			d.ID, d.Phase(), d.Coordinator)
+		p.printTransactionTables(w,
+			survey.Transactions{Open: []survey.Transaction{d.Transaction}, Blocked: d.Blocked})
+	})
+}
+
+func (p *process) printTransactionTables(w io.Writer, all survey.Transactions) {
 	if len(all.Open) > 0 {
 		fmt.Fprintln(w)
 		printRow(w, "ID", "STATE", "AGE", "TIMEOUT", "PRODUCER", "EPOCH", "OWNER", "PARTITIONS")

@@ -81,8 +81,12 @@ func userListCommand() command {
 		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
 			var t target
 			t.define(fs)
+			asJSON := jsonFlag(fs)
 			return func([]string) int {
 				return p.exit(t.withRights(p, func(_ context.Context, r *setup.Rights) error {
+					if *asJSON {
+						return p.printJSON(map[string]any{"users": r.Users()})
+					}
 					r.List()
 					return nil
 				}))

@@ -25,8 +25,15 @@ const dataFormat = 4
 var versionCommand = command{
 	name:    "version",
 	summary: "print version, commit, Go release and formats",
-	setup: func(p *process, _ *flag.FlagSet) func([]string) int {
+	setup: func(p *process, fs *flag.FlagSet) func([]string) int {
+		asJSON := jsonFlag(fs)
 		return func([]string) int {
+			if v, revision := buildVersion(); *asJSON {
+				return p.exit(p.printJSON(map[string]any{
+					"version": v, "revision": revision, "go": runtime.Version(),
+					"dataFormat": dataFormat, "kafka": tools.KafkaVersion,
+				}))
+			}
 			fmt.Fprintf(p.stdout, "%s formats: data %d, record batch 2, Kafka %s\n",
 				versionLine(), dataFormat, tools.KafkaVersion)
 			return 0

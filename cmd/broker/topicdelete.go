@@ -1,0 +1,195 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"oncelog/internal/prose"
+	"oncelog/survey"
+)
+
+func topicTrimCommand() command {
+	return command{
+		name:    "topic trim",
+		usage:   "NAME --before WHERE|--all [flags]",
+		summary: "delete the oldest records of a topic",
+		details: `WHERE is the first record to keep: an offset, an age such as 7d, or a time such
+as 2026-01-31T08:00, in UTC unless it has a zone. The records of an open
+transaction, and all after them, stay. On a terminal it shows what will go, and
+asks. The disk space is freed at the next retention check, in whole segments.
+
+Examples:
+    PROGRAM topic trim orders --before 7d --dry-run
+    PROGRAM topic trim orders --partition 0 --before 1200
+    PROGRAM topic trim scratch --all --yes`,
+		setup: setupTopicTrim,
+	}
+}
+
+// parseBefore accepts an age with or without a minus sign.
+func parseBefore(text string, now time.Time) (survey.Destination, error) {
+	if age, ok := parseMillis(strings.TrimPrefix(text, "-")); ok {
+		text = time.UnixMilli(max(0, now.UnixMilli()-age)).UTC().Format(time.RFC3339Nano)
+	}
+	d, err := survey.ParseDestination(text)
+	if err != nil || strings.IndexAny(strings.TrimSpace(text), "+-") == 0 {
+		return d, fmt.Errorf("%.60q is not an offset, an age such as 7d, or a time such as "+
+			"2026-01-31T08:00", text)
+	}
+	return d, nil
+}
+
+func setupTopicTrim(p *process, fs *flag.FlagSet) func([]string) int {
+	var t target
+	var q survey.TrimQuery
+	t.defineDestructive(fs)
+	before := fs.String("before", "", "delete the records before `WHERE`")
+	all := fs.Bool("all", false, "delete all records")
+	partitionFlag(fs, &q.Partition, "only in the partition `N`")
+	dryRun := fs.Bool("dry-run", false, "only print what would be deleted")
+	asJSON := jsonFlag(fs)
+	return func(args []string) int {
+		var err error
+		if len(args) != 1 || *all == (*before != "") {
+			return p.usageError("expected the name of one topic, and either --before or --all")
+		} else if q.Before, err = parseBefore(cmp.Or(*before, "latest"), time.Now()); err != nil {
+			return p.usageError("--before: %v", err)
+		}
+		q.Topic = args[0]
+		return t.onCluster(p, func(ctx context.Context, c survey.Cluster) (err error) {
+			var r trimResult
+			if _, err = findChangeable(ctx, c, q.Topic); err != nil {
+				return err
+			} else if r.TrimPlan, err = survey.PlanTrim(ctx, c, q); err != nil {
+				return err
+			}
+			if r.Applied = !*dryRun; r.Applied && r.Deleted.Records > 0 {
+				err = t.confirm(p, "Delete %s?%s", r.amount(), r.warning())
+			}
+			if err == nil && r.Applied {
+				err = survey.ApplyTrim(ctx, c, r.TrimPlan)
+			}
+			if err != nil {
+				return err
+			}
+			return p.show(*asJSON, r, r.print)
+		})
+	}
+}
+
+type trimResult struct {
+	survey.TrimPlan
+	Applied bool `json:"applied"`
+}
+
+func (r trimResult) amount() string {
+	text := prose.Count(r.Deleted.Records, "record") + " of " + r.Topic
+	if r.Deleted.Estimated {
+		return "up to " + text
+	}
+	return text
+}
+
+func (r trimResult) warning() string {
+	if len(r.Unread) == 0 {
+		return ""
+	}
+	return " Some were not read by " + prose.Abridge(r.Unread) + "."
+}
+
+func (r trimResult) print(w io.Writer) {
+	printRow(w, "PARTITION", "OLD_START", "NEW_START", "DELETED", "NOTE")
+	for _, t := range r.Trims {
+		printRow(w, t.Partition, t.From, t.To, countCell(t.Deleted.Records, t.Deleted.Estimated),
+			t.Note)
+	}
+	if fmt.Fprintln(w); r.Applied {
+		printLine(w, "Deleted %s.%s", r.amount(), r.warning())
+	} else {
+		printLine(w, "This would delete %s.%s Nothing has changed.", r.amount(), r.warning())
+	}
+}
+
+func topicDeleteCommand() command {
+	return command{
+		name:    "topic delete",
+		usage:   "NAME... [flags]",
+		summary: "delete topics with their records",
+		details: `If a name is unknown, nothing is deleted. On a terminal it shows what the topics
+hold and who reads them, and asks.`,
+		setup: setupTopicDelete,
+	}
+}
+
+func setupTopicDelete(p *process, fs *flag.FlagSet) func([]string) int {
+	var t target
+	t.defineDestructive(fs)
+	mayLack := fs.Bool("if-exists", false, "skip the topics that do not exist")
+	asJSON := jsonFlag(fs)
+	return func(args []string) int {
+		if len(args) == 0 {
+			return p.usageError("expected the names of the topics")
+		}
+		return t.onCluster(p, func(ctx context.Context, c survey.Cluster) (err error) {
+			names := []string{}
+			for _, name := range slices.Compact(slices.Sorted(slices.Values(args))) {
+				topic, err := findChangeable(ctx, c, name)
+				if *mayLack && errors.Is(err, kerr.UnknownTopicOrPartition) {
+					continue
+				} else if err != nil {
+					return err
+				} else if names = append(names, name); !*t.yes && p.interactive() {
+					printLine(p.stderr, "%s", describeLoss(ctx, c, topic))
+				}
+			}
+			if len(names) > 0 {
+				err = t.confirm(p, "Delete %s for good?", prose.Abridge(names))
+			}
+			if err != nil {
+				return err
+			}
+			return p.deleteTopics(ctx, c, names, *asJSON)
+		})
+	}
+}
+
+func describeLoss(ctx context.Context, c survey.Cluster, t survey.Topic) string {
+	text := t.Name + " has " + prose.Count(t.Partitions, "partition")
+	if t.Bytes >= 0 {
+		text += " with " + prose.Bytes(t.Bytes)
+	}
+	if groups, _, _ := survey.GroupsReading(ctx, c, t.Name); len(groups) > 0 {
+		text += ", and is read by " + prose.Abridge(groupIDs(groups))
+	}
+	return text + "."
+}
+
+// deleteTopics stops at the first error, and still reports the topics before it.
+func (p *process) deleteTopics(
+	ctx context.Context, c survey.Cluster, names []string, asJSON bool,
+) (err error) {
+	for i, name := range names {
+		if err = survey.DeleteTopic(ctx, c, name); err != nil {
+			names, err = names[:i], fmt.Errorf("%s: %w", name, err)
+			break
+		}
+		survey.AwaitTopic(ctx, c, name, 0)
+	}
+	return cmp.Or(err, p.show(asJSON, map[string]any{"deleted": names}, func(w io.Writer) {
+		if len(names) == 0 && err == nil {
+			printLine(w, "There is nothing to delete.")
+		}
+		for _, name := range names {
+			printLine(w, "Deleted the topic %s.", name)
+		}
+	}))
+}

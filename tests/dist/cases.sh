@@ -20,7 +20,7 @@ case_contents() {
     unpack "$each" "$each"
     dpkg-deb -x "$work"/first/dist/*_"$each".deb "deb-$each"
     expect 0 "${machine[$each]}" od -An -tx1 -j18 -N1 "$each/bin/oncelog"
-    for file in bin/oncelog \
+    for file in bin/oncelog share/man/man1/oncelog.1.gz \
       share/{doc/oncelog/THIRD-PARTY-NOTICES,bash-completion/completions/oncelog}; do
       cmp "$each/$file" "deb-$each/usr/$file"
     done
@@ -31,6 +31,7 @@ case_contents() {
     done <modules
   done
   expect 0 "$(git -C "$work/first" rev-parse --short=12 HEAD)" "$arch/bin/oncelog" version
+  expect 0 '^\.SS "topic create' zcat "$arch/share/man/man1/oncelog.1.gz"
   expect 0 oncelog bash \
     -c ". $arch/share/bash-completion/completions/oncelog && complete -p oncelog"
 }

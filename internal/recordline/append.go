@@ -86,9 +86,12 @@ func appendData(dst []byte, name string, data, decoded []byte) []byte {
 
 // isDocument reports whether data can stand in a line as it is.
 func isDocument(data []byte) bool {
-	return len(data) > 1 && (data[0] == '{' || data[0] == '[') && data[len(data)-1] == data[0]+2 &&
-		bytes.IndexByte(data, '\n') < 0 && bytes.IndexByte(data, '\r') < 0 &&
-		utf8.Valid(data) && json.Valid(data)
+	if len(data) == 0 || data[0] != '{' && data[0] != '[' {
+		return false
+	}
+	value, _ := cutValue(data, maxDepth)
+	return len(value) == len(data) && bytes.IndexByte(data, '\n') < 0 &&
+		bytes.IndexByte(data, '\r') < 0 && utf8.Valid(data)
 }
 
 func appendString(dst, text []byte) []byte {

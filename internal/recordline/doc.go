@@ -18,5 +18,6 @@
 // object.
 //
 // append.go writes lines, parse.go reads them, and filter.go selects records by their fields.
-// json.go splits JSON, because encoding/json ignores case, duplicate fields and invalid text.
+// json.go splits JSON, because encoding/json ignores case, duplicate fields and invalid text, and
+// takes ten times as long.
 package recordline

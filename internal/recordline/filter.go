@@ -116,22 +116,19 @@ func (c *Condition) field(r *Record) (text []byte, found bool) {
 		return text, true
 	}
 	for _, step := range path {
-		if text = child(text, step, decoded != nil); text == nil {
+		if text = child(text, step); text == nil {
 			return nil, false
 		}
 	}
-	if inner := branch(text); decoded != nil && inner != nil && len(path) > 0 {
-		text = inner
-	}
-	if quoted, _ := cutValue(text); len(quoted) > 0 && quoted[0] == '"' {
+	if quoted, _ := cutValue(text, 0); len(quoted) > 0 && quoted[0] == '"' {
 		text, err := unquote(quoted)
 		return text, err == nil
 	}
 	return text, true
 }
 
-// child returns a member or an element, or nil. With unions it also looks within a branch.
-func child(data []byte, step string, unions bool) (found []byte) {
+// child returns a member or an element, or nil.
+func child(data []byte, step string) (found []byte) {
 	i := 0
 	err := members(data, func(name, value []byte) error {
 		if string(name) == step && name != nil || name == nil && strconv.Itoa(i) == step {
@@ -142,22 +139,6 @@ func child(data []byte, step string, unions bool) (found []byte) {
 	})
 	if err != nil {
 		return nil
-	} else if found == nil && unions {
-		return child(branch(data), step, false)
 	}
 	return found
-}
-
-// branch returns the only member of an object, which is how Avro writes a union, or nil.
-func branch(data []byte) (inner []byte) {
-	if members(data, func(name, value []byte) error {
-		if inner != nil || name == nil {
-			return errSyntax
-		}
-		inner = value
-		return nil
-	}) != nil {
-		return nil
-	}
-	return inner
 }

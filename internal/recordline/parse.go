@@ -115,10 +115,8 @@ func (f *fields) bytes(field int, first *error) (data, raw []byte) {
 		return nil, nil
 	case raw[0] == '"':
 		data, err = unquote(raw)
-	case json.Valid(raw):
-		data = raw
 	default:
-		err = json.Unmarshal(raw, new(json.RawMessage))
+		data = raw
 	}
 	if err != nil {
 		fail(first, field, "%w", err)
@@ -144,7 +142,7 @@ func (f *fields) number(field, bits int, first *error) int64 {
 		return -1
 	}
 	n, err := strconv.ParseUint(string(f[field]), 10, bits)
-	if err != nil || !json.Valid(f[field]) {
+	if err != nil {
 		fail(first, field, "%.60s is not a number from 0 to %d", f[field], uint64(1)<<bits-1)
 	}
 	return int64(n)
@@ -159,7 +157,7 @@ func (f *fields) time(first *error) time.Time {
 		if t, err := time.Parse(time.RFC3339, string(bytes.Trim(raw, `"`))); err == nil {
 			return t
 		}
-	} else if millis, err := strconv.ParseInt(string(raw), 10, 64); err == nil && json.Valid(raw) {
+	} else if millis, err := strconv.ParseInt(string(raw), 10, 64); err == nil {
 		if millis >= 1e9 && millis < 1e10 { // retention would delete the record at once
 			fail(first, timeField, "%d looks like seconds; write milliseconds", millis)
 		}

@@ -67,6 +67,29 @@ func TestParseReturnsWhatWasAppended(t *testing.T) {
 	}
 }
 
+func checkValidity(t *testing.T, data []byte) {
+	t.Helper()
+	value, rest := cutValue(data, maxReadDepth)
+	if valid := len(value) > 0 && len(rest) == 0; valid != json.Valid(data) {
+		t.Fatalf("%q is valid: %v", data, valid)
+	}
+}
+
+func TestValidityAgreesWithTheStandardLibrary(t *testing.T) {
+	pieces := strings.Split(`{|}|[|]|,|:|"|"a"|"a":|\|\u00e|\n|0|1|-|+|.|e|true|nul|l| `+"|\n", "|")
+	r := rand.New(rand.NewPCG(1, 2))
+	for range 200_000 {
+		var data []byte
+		for range r.IntN(7) {
+			data = append(data, pieces[r.IntN(len(pieces))]...)
+		}
+		checkValidity(t, data)
+	}
+	deep := strings.Repeat("[", 1_000_000) + strings.Repeat("]", 1_000_000)
+	checkValidity(t, []byte(deep))
+	checkRoundTrip(t, nil, []byte(deep), 0)
+}
+
 func FuzzParse(f *testing.F) {
 	f.Add([]byte(`{"topic":"a","key":7,"value":{"a":["\"}"]},"headers":{"a":null},"time":5}`))
 	f.Add([]byte(`{"valueBase64":"AA==","headers":[{"key":"a","value":"\u00e9"}],"offset":1}`))
@@ -78,6 +101,7 @@ func FuzzParse(f *testing.F) {
 		if _, err := Parse(line); err == nil && !json.Valid(line) {
 			t.Errorf("%q is accepted", line)
 		}
+		checkValidity(t, line)
 		where.Match(&Record{DecodedValue: line})
 		checkRoundTrip(t, nil, append([]byte{}, line...), 0)
 	})
@@ -105,8 +129,8 @@ func TestParseNamesTheMistake(t *testing.T) {
 		`{"value":1},`:                        "invalid character ','",
 		`{"value":1,}`:                        "invalid character '}'",
 		`{"value":1}{"value":2}`:              "invalid character '{'",
-		`{"value":tru}`:                       `the field "value": invalid character`,
-		`{"value":{"a":}}`:                    `the field "value": invalid character`,
+		`{"value":tru}`:                       "invalid character '}'",
+		`{"value":{"a":}}`:                    "invalid character '}'",
 		`{"key":"a"}`:                         `"value" is missing`,
 		`{"vaule":1}`:                         `did you mean`,
 		`{"id":1}`:                            `unknown field "id"; expected a record`,
@@ -116,11 +140,11 @@ func TestParseNamesTheMistake(t *testing.T) {
 		`{"valueBase64":"?"}`:                 "illegal base64",
 		`{"value":1,"topic":7}`:               "expected a string",
 		`{"value":1,"partition":-1}`:          "not a number from 0 to 2147483647",
-		`{"value":1,"partition":01}`:          "not a number from 0 to 2147483647",
+		`{"value":1,"partition":01}`:          "invalid character '1'",
 		`{"value":1,"time":"2026-01-31"}`:     "neither like",
 		`{"value":1,"time":1769846400.5}`:     "neither like",
 		`{"value":1,"time":1769846400}`:       "looks like seconds",
-		`{"value":1,"time":+1}`:               "neither like",
+		`{"value":1,"time":+1}`:               "invalid character '+'",
 		`{"value":1,"headers":["a","b"]}`:     `expected {"a":"b"}`,
 		`{"value":1,"headers":[{"a":"b"}]}`:   `expected {"a":"b"}`,
 		`{"value":1,"headers":[{"value":1}]}`: `expected {"a":"b"}`,
@@ -139,7 +163,7 @@ func TestConditions(t *testing.T) {
 	}
 	avro := &Record{
 		Value:        []byte{0},
-		DecodedValue: []byte(`{"status":{"string":"paid"},"buyer":{"shop.Buyer":{"age":3}}}`),
+		DecodedValue: []byte(`{"status":"paid","buyer":{"age":3}}`),
 	}
 	for _, c := range []struct {
 		record        *Record
@@ -151,7 +175,7 @@ func TestConditions(t *testing.T) {
 			"total<9|total>10.5|id=90071992547409931235|zip=1|total='10.5'"},
 		{r, "none=null|none!=1|items.0.sku=a b|@key=7|@key<10|@header.a.b=web|@value~sku",
 			"none<1|items.1.sku=a b|items.sku=a b|one=1|@key.x=7|@header.a!=web"},
-		{avro, "status=paid|status.string=paid|buyer.age=3|@key=null", "age=3|status=new"},
+		{avro, "status=paid|buyer.age=3|@key=null", "age=3|status=new"},
 		{&Record{Value: []byte(`{"a":1`)}, "@value~a", "a=1"},
 	} {
 		for want, list := range map[bool]string{true: c.holds, false: c.failed} {

@@ -185,6 +185,7 @@ func TestMoveAppliesItsPreviewOrNothing(t *testing.T) {
 		"earliest": "0 0 4", "latest": "13 7 0", "8": "8 2 0", "99": "13 7 0",
 		"+2": "7 1 0", "-2": "3 0 1", "-9": "0 0 4", "+9223372036854775807": "13 7 0",
 		"2001-02-03": "0 0 4", "2999-01-01 10:00+02:00": "13 7 0",
+		"-1h30m": "0 0 4", "-0.5d": "0 0 4", "-999999d": "0 0 4",
 	} {
 		p := planMove(t, c, "g", to, "")
 		if got := fmt.Sprint(p.Moves[0].To, p.Skipped.Records, p.Again.Records); got != want {

@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -58,12 +57,6 @@ const (
 	readCommitted   = 1
 )
 
-// maxDecompressedBytes bounds how much is decompressed between two polls, plus one batch.
-const maxDecompressedBytes = 8 << 20
-
-// errDecompressedEnough makes franz-go drop the rest of a response and fetch it again.
-var errDecompressedEnough = errors.New("too many decompressed records are waiting")
-
 type consumer struct {
 	*printer
 	pattern         *config.Pattern // from --include, or nil
@@ -80,8 +73,7 @@ type consumer struct {
 	opts            []kgo.Opt
 
 	records      *recordClient
-	decompressor kgo.Decompressor
-	decompressed atomic.Int64        // bytes since the last poll
+	decompressor decompressor
 	topicIDs     map[string][16]byte // of the topics being read; owned by watchTopics
 }
 
@@ -107,7 +99,6 @@ func newConsumer(c *printer) (*consumer, error) {
 		autoCommit:      p.flag("enable.auto.commit", true),
 		commitInterval:  p.duration("auto.commit.interval.ms", 5*time.Second),
 		metadataAge:     p.metadataAge(5 * time.Second),
-		decompressor:    kgo.DefaultDecompressor(),
 		topicIDs:        map[string][16]byte{},
 	}
 	if p.choice("isolation.level", "read_uncommitted", "read_committed") == "read_committed" {
@@ -123,7 +114,7 @@ func newConsumer(c *printer) (*consumer, error) {
 	r.opts = append(fetchOptions(p),
 		kgo.FetchMaxPartitionBytes(p.number("max.partition.fetch.bytes", 1<<20)),
 		kgo.FetchIsolationLevel(isolationLevel(r.isolation)), kgo.MetadataMaxAge(r.metadataAge),
-		kgo.ConsumeResetOffset(offsetFor(r.reset)), kgo.WithDecompressor(r),
+		kgo.ConsumeResetOffset(offsetFor(r.reset)), kgo.WithDecompressor(&r.decompressor),
 		kgo.KeepControlRecords()) // to commit past them
 	if r.group = c.groupID(p, ""); r.group != "" && c.has("partition") {
 		p.failf("Options group and partition cannot be specified together.")
@@ -191,7 +182,7 @@ func (r *consumer) consume(ctx context.Context) error {
 	var watcher sync.WaitGroup
 	watcher.Go(r.watchTopics)
 	defer watcher.Wait()
-	defer r.close()
+	defer r.records.leave(r.classic)
 	for err == nil && r.count != r.limit {
 		err = r.poll(ctx)
 	}
@@ -205,7 +196,7 @@ func (r *consumer) consume(ctx context.Context) error {
 func (r *consumer) poll(ctx context.Context) (err error) {
 	fetches := r.records.PollFetches(ctx)
 	defer r.records.AllowRebalance()
-	r.decompressed.Store(0)
+	r.decompressor.used.Store(0)
 	records, done := fetches.Records(), 0
 	if slices.ContainsFunc(records, func(rec *kgo.Record) bool { return !rec.Attrs.IsControl() }) {
 		r.idle.Stop()
@@ -239,17 +230,6 @@ func (r *consumer) poll(ctx context.Context) (err error) {
 		}
 	}
 	return r.records.pollError(ctx, fetches)
-}
-
-// Decompress implements kgo.Decompressor. franz-go alone would decompress a whole response, which
-// can be a thousand times as large as the fetch.
-func (r *consumer) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
-	if r.decompressed.Load() > maxDecompressedBytes {
-		return nil, errDecompressedEnough
-	}
-	data, err := r.decompressor.Decompress(src, codec)
-	r.decompressed.Add(int64(len(data)))
-	return data, err
 }
 
 func (r *consumer) topicsRequest() *kmsg.MetadataRequest {

@@ -119,14 +119,7 @@ func errNoOffset(partitions ...partition) error {
 func (r *consumer) afterCommit(
 	_ *kgo.Client, _ *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, err error,
 ) {
-	for i := 0; err == nil && i < len(resp.Topics); i++ {
-		for _, p := range resp.Topics[i].Partitions {
-			if p.ErrorCode != 0 {
-				err = codeError(p.ErrorCode, nil)
-			}
-		}
-	}
-	if isBrokerError(err) {
+	if err = commitError(resp, err); isBrokerError(err) {
 		r.warnUncommitted(err)
 	}
 }
@@ -143,21 +136,4 @@ func (r *consumer) commit() error {
 		return nil
 	}
 	return err
-}
-
-// close stops the client. In a classic group, franz-go leaves only after a pending JoinGroup, which
-// may wait a whole session for a dead member. So if closing takes long, this leaves at once.
-func (r *consumer) close() {
-	if r.classic {
-		defer time.AfterFunc(100*time.Millisecond, func() {
-			if id, _ := r.records.GroupMetadata(); id != "" {
-				_, _ = (&kmsg.LeaveGroupRequest{
-					Group: r.group, MemberID: id,
-					Members: []kmsg.LeaveGroupRequestMember{{MemberID: id}},
-				}).RequestWith(r.records.ctx, r.records) // otherwise the session expires
-			}
-			r.records.stop(nil)
-		}).Stop()
-	}
-	r.records.close()
 }

@@ -11,7 +11,8 @@
 // (recordclient.go). Nothing is done at init time.
 //
 // tools.go has the table of tools, and most other files are named after one. queue.go,
-// deadletters.go and redrive.go implement the command "queue".
+// deadletters.go and redrive.go implement the command "queue", and produce*.go, consume*.go and
+// bench.go the commands of those names. producer*.go and consumer*.go are Kafka's console tools.
 //
 // A tool runs on its caller's goroutine. The console tools also have franz-go's goroutines, which
 // end before the tool does: the share consumer prints on them, and the console consumer adds one

@@ -60,7 +60,7 @@ func TestProducerInputAsPeopleSaveIt(t *testing.T) {
 		var lines []string
 		cmd := &command{stdout: bufio.NewWriter(io.Discard), stderr: &notes}
 		input := &textInput{raw: iotest.OneByteReader(strings.NewReader(c.input))}
-		err := readLines(t.Context(), input, 100, func(line []byte) error {
+		err := readLines(t.Context(), input, anyLineEnd, 100, func(line []byte) error {
 			lines = append(lines, string(input.clean(cmd, line)))
 			return nil
 		}, func() error { return nil })

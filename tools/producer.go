@@ -70,10 +70,7 @@ func newProducer(c *command) (*producer, error) {
 		batchBytes:   int(p.number("batch.size", 16384)),
 		maxLineBytes: int(p.number("max.request.size", 1<<20)),
 	}
-	codec := map[string]kgo.CompressionCodec{
-		"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "lz4": kgo.Lz4Compression(),
-		"snappy": kgo.SnappyCompression(), "zstd": kgo.ZstdCompression(),
-	}[p.choice("compression.type", "none", "gzip", "snappy", "lz4", "zstd")]
+	codec := codecs[p.choice("compression.type", "none", "gzip", "snappy", "lz4", "zstd")]()
 	// Like Kafka's: murmur2 of the key, or else a new partition after each batch.size bytes.
 	partitioner := kgo.UniformBytesPartitioner(w.batchBytes, false, true, nil)
 	w.opts = append(producerOptions(partitioner, codec), kgo.AllowAutoTopicCreation(),
@@ -119,14 +116,17 @@ func runProducer(ctx context.Context, c *command) error {
 		return err
 	}
 	input := &textInput{raw: c.stdin}
-	err = readLines(ctx, input, w.maxLineBytes, func(line []byte) error {
+	err = readLines(ctx, input, anyLineEnd, w.maxLineBytes, func(line []byte) error {
 		r, err := parser.parse(input.clean(c, line))
 		if err == nil {
 			records = append(records, r)
 		}
 		return err
 	}, flush)
-	if err == nil && w.rejected > 0 {
+	if err == errLongLine {
+		return failf("A line is longer than %d bytes; raise the property max.request.size.",
+			w.maxLineBytes)
+	} else if err == nil && w.rejected > 0 {
 		return failf("The broker rejected %d of %d records.", w.rejected, parser.line)
 	}
 	return err

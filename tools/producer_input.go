@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"regexp"
 	"slices"
@@ -85,20 +86,29 @@ func (l *lineParser) parse(line []byte) (r kgo.Record, err error) {
 	return r, nil
 }
 
-// readLines calls line for each line of r, and idle whenever it has run out of whole lines. As in
-// Java, a line ends with LF, CR or both. The bytes of a line stay valid until idle returns. A line
-// longer than limit is an error.
+// The bytes that can end a line.
+const (
+	anyLineEnd = "\r\n" // LF, CR or both, as in Java
+	onlyLF     = "\n"
+	noLineEnd  = ""
+)
+
+var errLongLine = errors.New("the line is too long")
+
+// readLines calls line for each line of r, and idle whenever it has run out of whole lines. The
+// bytes of a line stay valid until idle returns. A line longer than limit is errLongLine.
 func readLines(
-	ctx context.Context, r io.Reader, limit int, line func([]byte) error, idle func() error,
+	ctx context.Context, r io.Reader, lineEnds string, limit int,
+	line func([]byte) error, idle func() error,
 ) error {
 	var buf []byte
 	afterCR := false
 	for {
 		buf = slices.Grow(buf, 256<<10)
 		n, readErr := readContext(ctx, r, buf[len(buf):cap(buf)])
-		rest, ends := buf[:len(buf)+n], "\r\n"
-		if bytes.IndexByte(rest, '\r') < 0 {
-			ends = "\n" // much faster
+		rest, ends := buf[:len(buf)+n], lineEnds
+		if ends == anyLineEnd && bytes.IndexByte(rest, '\r') < 0 {
+			ends = onlyLF // much faster
 		}
 		for len(rest) > 0 {
 			if afterCR {
@@ -110,9 +120,7 @@ func readLines(
 				text, after, whole, afterCR = rest[:i], rest[i+1:], true, rest[i] == '\r'
 			}
 			if len(text) > limit {
-				return cmp.Or(idle(),
-					failf("A line is longer than %d bytes; raise the property max.request.size.",
-						limit))
+				return cmp.Or(idle(), errLongLine)
 			}
 			if !whole && readErr != io.EOF {
 				break

@@ -8,10 +8,12 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 const (
@@ -144,6 +146,54 @@ func (k *recordClient) close() {
 	k.stop(nil)
 }
 
+// leave is like close. In a classic group, franz-go leaves only after a pending JoinGroup, which
+// may wait a whole session for a dead member. So if closing takes long, this leaves at once.
+func (k *recordClient) leave(classic bool) {
+	if classic {
+		defer time.AfterFunc(100*time.Millisecond, func() {
+			if id, _ := k.GroupMetadata(); id != "" {
+				_, _ = (&kmsg.LeaveGroupRequest{
+					Group: k.OptValue(kgo.ConsumerGroup).(string), MemberID: id,
+					Members: []kmsg.LeaveGroupRequestMember{{MemberID: id}},
+				}).RequestWith(k.ctx, k) // otherwise the session expires
+			}
+			k.stop(nil)
+		}).Stop()
+	}
+	k.close()
+}
+
+// maxDecompressedBytes bounds how much is decompressed between two polls, plus one batch.
+const maxDecompressedBytes = 8 << 20
+
+// errDecompressedEnough makes franz-go drop the rest of a response and fetch it again.
+var errDecompressedEnough = errors.New("too many decompressed records are waiting")
+
+// A decompressor is a kgo.Decompressor with a limit. franz-go alone would decompress a whole
+// response, which can be a thousand times as large as the fetch.
+type decompressor struct {
+	used atomic.Int64 // bytes since the last poll
+}
+
+var defaultDecompressor = sync.OnceValue(func() kgo.Decompressor {
+	return kgo.DefaultDecompressor()
+})
+
+func (d *decompressor) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
+	if d.used.Load() > maxDecompressedBytes {
+		return nil, errDecompressedEnough
+	}
+	data, err := defaultDecompressor().Decompress(src, codec)
+	d.used.Add(int64(len(data)))
+	return data, err
+}
+
+// codecs has the values of compression.type.
+var codecs = map[string]func() kgo.CompressionCodec{
+	"none": kgo.NoCompression, "gzip": kgo.GzipCompression, "lz4": kgo.Lz4Compression,
+	"snappy": kgo.SnappyCompression, "zstd": kgo.ZstdCompression,
+}
+
 // producerOptions returns the options that produce depends on.
 func producerOptions(partitioner kgo.Partitioner, codec kgo.CompressionCodec) []kgo.Opt {
 	return []kgo.Opt{
@@ -200,6 +250,11 @@ func (k *recordClient) produce(
 		return first
 	})
 	return failed, err
+}
+
+func (k *recordClient) endTransaction(ctx context.Context, commit kgo.TransactionEndTry) error {
+	k.PurgeTopicsFromProducing("") // see "Known client bugs" in docs/compatibility.md
+	return k.EndTransaction(ctx, commit)
 }
 
 func (k *recordClient) hasMetadata(topic string) bool {

@@ -167,7 +167,7 @@ func FuzzReadLines(f *testing.F) {
 				"parse.key": "true", "parse.headers": "true", "ignore.error": "true",
 			},
 		})
-		err := readLines(t.Context(), input, len(text), func(line []byte) error {
+		err := readLines(t.Context(), input, anyLineEnd, len(text), func(line []byte) error {
 			got = append(got, string(line))
 			_, err := parser.parse(line)
 			return err

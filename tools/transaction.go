@@ -55,8 +55,7 @@ func (t *transactor) send(ctx context.Context, p partition, records ...kgo.Recor
 func (t *transactor) commit(ctx context.Context) error {
 	t.open = false
 	return t.within(ctx, t.settings.retryTimeout, func(ctx context.Context) error {
-		t.PurgeTopicsFromProducing("") // see "Known client bugs" in docs/compatibility.md
-		return t.EndTransaction(ctx, kgo.TryCommit)
+		return t.endTransaction(ctx, kgo.TryCommit)
 	})
 }
 

@@ -43,6 +43,9 @@ func commands() []command {
 		topicGrowCommand(),
 		topicTrimCommand(),
 		topicDeleteCommand(),
+		produceCommand(),
+		consumeCommand(),
+		benchCommand(),
 		profileAddCommand(),
 		profileUseCommand(),
 		profileListCommand(),
@@ -246,10 +249,23 @@ func alias(fs *flag.FlagSet, short, long string) {
 
 const aliasUsage = "the same as --"
 
-// given reports whether the command line has the flag.
+// given reports whether the command line has the flag, or its alias.
 func given(fs *flag.FlagSet, name string) (found bool) {
-	fs.Visit(func(f *flag.Flag) { found = found || f.Name == name })
+	fs.Visit(func(f *flag.Flag) { found = found || f.Name == name || f.Usage == aliasUsage+name })
 	return found
+}
+
+// exclusive returns an error if the command line has two flags of one set. A set is a list of
+// names, separated by spaces.
+func exclusive(fs *flag.FlagSet, sets ...string) error {
+	for _, set := range sets {
+		names := slices.DeleteFunc(strings.Fields(set),
+			func(name string) bool { return !given(fs, name) })
+		if len(names) > 1 {
+			return fmt.Errorf("%s and %s exclude each other", dashed(names[0]), dashed(names[1]))
+		}
+	}
+	return nil
 }
 
 func jsonFlag(fs *flag.FlagSet) *bool {

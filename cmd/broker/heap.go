@@ -15,13 +15,16 @@ import (
 // multiply the garbage that large requests leave.
 const heapFloor = 16 << 20
 
-// raiseHeapFloor allocates the floor and returns a function that releases it. The memory is never
+// pipeHeapFloor is the same for the commands that produce or consume.
+const pipeHeapFloor = 64 << 20
+
+// raiseHeapFloor allocates a floor and returns a function that releases it. The memory is never
 // touched, so it is not resident. If GOGC or GOMEMLIMIT is set, raiseHeapFloor does nothing.
-func raiseHeapFloor() (release func()) {
+func raiseHeapFloor(size int) (release func()) {
 	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
 		return func() {}
 	}
-	floor := make([]byte, heapFloor)
+	floor := make([]byte, size)
 	return func() { runtime.KeepAlive(floor) }
 }
 

@@ -21,7 +21,7 @@ func TestHeapFloor(t *testing.T) {
 	}{{"", "", true}, {"100", "", false}, {"", "64MiB", false}} {
 		t.Setenv("GOGC", test.gogc)
 		t.Setenv("GOMEMLIMIT", test.limit)
-		release := raiseHeapFloor()
+		release := raiseHeapFloor(heapFloor)
 		if got := next(); (got >= 2*heapFloor) != test.raised {
 			t.Errorf("GOGC=%q GOMEMLIMIT=%q: the next collection is at %d bytes",
 				test.gogc, test.limit, got)

@@ -67,6 +67,9 @@ func (p *process) fail(code int, err error) int {
 	return code
 }
 
+// notef prints a line to standard error.
+func (p *process) notef(format string, args ...any) { printLine(p.stderr, format, args...) }
+
 // usageError reports an invalid command line and returns its exit code.
 func (p *process) usageError(format string, args ...any) int {
 	help := strings.TrimSpace(p.name+" "+p.command) + " --help"

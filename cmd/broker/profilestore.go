@@ -125,6 +125,7 @@ func (d profileDir) write(file, text string) error {
 // connectionKey matches the client properties that a profile keeps. Others, such as group.id,
 // belong to one application and would change what the commands do.
 var connectionKey = regexp.MustCompile(`^(bootstrap\.servers|security\.protocol|` +
+	registryKey + `|` + registryUserKey + `|` +
 	`(ssl|sasl)\.[a-z0-9_.]+|(request|default\.api)\.timeout\.ms|retry\.backoff\.ms)$`)
 
 // importProfile returns the connection of a client's properties file, with absolute paths, and the

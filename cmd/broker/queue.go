@@ -4,8 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"flag"
-	"os/signal"
-	"syscall"
 
 	"oncelog/survey"
 	"oncelog/tools"
@@ -97,11 +95,8 @@ func setupQueueRedrive(p *process, fs *flag.FlagSet) func([]string) int {
 			return p.usageError("expected the name of one share group")
 		}
 		t.changes = !o.DryRun
-		return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
-			ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
-			defer stop()
-			context.AfterFunc(ctx, stop) // a second signal ends the process
+		return p.untilSignal(&t, func(ctx context.Context, admin tools.Admin) error {
 			return admin.Redrive(ctx, args[0], o, p.stdout)
-		}))
+		})
 	}
 }

@@ -132,7 +132,7 @@ type service struct {
 
 // run runs a broker until it receives a signal to stop or fails.
 func (s *service) run() (err error) {
-	defer raiseHeapFloor()()
+	defer raiseHeapFloor(heapFloor)()
 	defer trimHeap(heapIdleDelay)()
 	s.apply, s.sockets = make(chan os.Signal, 1), new(setup.Sockets)
 	signal.Notify(s.apply, applySignal)

@@ -9,6 +9,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"os/signal"
 	"slices"
 	"strings"
 	"syscall"
@@ -188,6 +189,18 @@ func (t *target) withAdmin(p *process, use func(context.Context, tools.Admin) er
 	return use(ctx, admin)
 }
 
+// untilSignal runs a command that may take long, and returns its exit code. SIGINT or SIGTERM
+// cancels its context, and a second one ends the process.
+func (p *process) untilSignal(t *target, use func(context.Context, tools.Admin) error) int {
+	return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
+		ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
+		defer stop()
+		context.AfterFunc(ctx, stop)
+		defer raiseHeapFloor(pipeHeapFloor)()
+		return use(ctx, admin)
+	}))
+}
+
 // findLocal sets the node on this machine, and its address unless it is secured.
 func (t *target) findLocal(p *process) (err error) {
 	if t.node, err = p.locateServing(t.configFlags).load(nil); err == nil && t.node.Policy == nil {
@@ -217,6 +230,8 @@ func (t *target) connect(ctx context.Context) (setup.Store, error) {
 
 func (t *target) clientProperties() map[string]string {
 	values := maps.Clone(t.values)
+	delete(values, registryKey)
+	delete(values, registryUserKey)
 	values[bootstrapKey] = cmp.Or(t.server, values[bootstrapKey])
 	return values
 }

@@ -18,7 +18,10 @@ import (
 )
 
 // Client logs in with one set of credentials. It is safe for concurrent use.
-type Client struct{ mechanism ksasl.Mechanism }
+type Client struct {
+	mechanism ksasl.Mechanism
+	user      string
+}
 
 // NewClient takes the properties of a Java client, or librdkafka's sasl.username and sasl.password.
 // The property java.security.auth.login.config names a JAAS file with a KafkaClient section.
@@ -40,7 +43,7 @@ func NewClient(props map[string]string) (*Client, error) {
 		if err != nil {
 			return nil, err
 		}
-		return &Client{mechanism}, nil
+		return &Client{mechanism: mechanism}, nil
 	}
 	auth := scram.Auth{
 		User:    cmp.Or(options["username"], props["sasl.username"]),
@@ -52,15 +55,18 @@ func NewClient(props map[string]string) (*Client, error) {
 		return nil, fmt.Errorf(`%s needs %s=%s required username="NAME" password="PASSWORD";`,
 			name, jaasKey, loginModules[name])
 	case name == Plain:
-		return &Client{plain.Auth{User: auth.User, Pass: auth.Pass}.AsMechanism()}, nil
+		return &Client{plain.Auth{User: auth.User, Pass: auth.Pass}.AsMechanism(), auth.User}, nil
 	case name == ScramSHA256:
-		return &Client{auth.AsSha256Mechanism()}, nil
+		return &Client{auth.AsSha256Mechanism(), auth.User}, nil
 	}
-	return &Client{auth.AsSha512Mechanism()}, nil
+	return &Client{auth.AsSha512Mechanism(), auth.User}, nil
 }
 
 // Mechanism returns the credentials for a franz-go client.
 func (c *Client) Mechanism() ksasl.Mechanism { return c.mechanism }
+
+// User returns the name that goes with the password, or "" if there is no password.
+func (c *Client) User() string { return c.user }
 
 // PeerProperties returns the properties with which a broker logs in at the listener of another.
 func PeerProperties(cfg *config.Broker, listener, mechanism string) (map[string]string, error) {

@@ -13,7 +13,7 @@ import (
 // layerTable lists the packages of this module that each package may import. An indented line
 // continues the previous one. A commit that changes the table explains why.
 const layerTable = `
-cmd/broker         -> schema internal/prose explain
+cmd/broker         -> schema internal/prose explain internal/recordline
                       server inspect console tools config protocol internal/spelling internal/vfs
                       security security/ cluster survey protocol/report doctor doctor/host faults
 server             -> activity budget
@@ -57,7 +57,7 @@ explain            -> survey protocol protocol/report internal/prose internal/sp
 doctor             -> survey survey/health protocol protocol/report internal/prose
 doctor/host        -> logdir config protocol/report internal/cgroup internal/vfs
 tools              -> config protocol internal/spelling security security/sasl security/tlsconfig
-                      survey survey/health internal/prose internal/java
+                      survey survey/health internal/prose internal/java internal/recordline
 testbroker         -> server faults cluster config internal/vfs internal/testenv/memraft
 faults             -> network txncoordinator groupcoordinator sharepartition sharecoordinator
                       coordinator cluster partition protocol internal/clock internal/spelling

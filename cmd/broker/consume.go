@@ -1,0 +1,149 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"os"
+	"os/signal"
+	"slices"
+	"syscall"
+
+	"oncelog/internal/recordline"
+	"oncelog/survey"
+	"oncelog/tools"
+)
+
+func consumeCommand() command {
+	return command{
+		name:    "consume",
+		usage:   "TOPIC... [flags]",
+		summary: "print committed records",
+		details: `Prints one value on each line, in the order of each partition, and ends at the
+end of the log. It never creates a topic.
+
+WHERE is earliest, latest, an offset, an age such as -10m or -7d, or a time such
+as 2026-01-31T08:00, in UTC unless it has a zone.
+
+A CONDITION compares a field with = != < <= > >=, or with a regular expression
+by ~ and !~. A field is a path in the JSON of the value, such as items.0.price,
+or @key, @value or @header.NAME. A record without the field does not match.
+
+FORMAT is auto, text, json, hex, number, protobuf, registry, or a schema such as
+order.avsc or shop.proto#Order. With auto, binary data is decoded by its schema
+id, or as Protobuf with field numbers.
+
+Examples:
+    PROGRAM consume orders --last 10
+    PROGRAM consume orders --from -10m --follow --where 'status=paid' --json
+    PROGRAM consume orders --aborted --verbose
+    PROGRAM consume orders --group billing -n 100`,
+		setup: setupConsume,
+	}
+}
+
+func defineConsume(fs *flag.FlagSet, o *tools.ConsumeOptions, out *recordPrinter) {
+	fs.Func("from", "begin at `WHERE` (default earliest)", func(s string) (err error) {
+		o.From, err = survey.ParseDestination(s)
+		return err
+	})
+	fs.Func("until", "end before `WHERE`", func(s string) error {
+		until, err := survey.ParseDestination(s)
+		o.Until = &until
+		return err
+	})
+	partitionFlag(fs, &o.Partition, "read only partition `N`")
+	fs.BoolVar(&o.Follow, "follow", false, "wait for new records")
+	fs.Func("group", "join the group `NAME`: continue at its offsets, and commit new ones",
+		func(name string) error {
+			if o.Group = name; name == "" {
+				return errors.New("expected a name") // an unset variable must not read everything
+			}
+			return nil
+		})
+	fs.BoolVar(&o.Uncommitted, "uncommitted", false, "also print aborted and open transactions")
+	fs.BoolVar(&o.Aborted, "aborted", false, "print only the records of aborted transactions")
+	fs.Func("where", "print only records that meet `CONDITION`; repeatable", func(s string) error {
+		c, err := recordline.ParseCondition(s)
+		out.where = append(out.where, c)
+		return err
+	})
+	fs.BoolVar(&out.table, "table", false,
+		"print only the latest value of each key; the default for the table of a topology")
+	fs.BoolVar(&out.json, "json", false, "print whole records as JSON, which produce takes back")
+	fs.BoolVar(&out.keys, "keys", false, "print the key and a tab before each value")
+	fs.BoolVar(&out.verbose, "verbose", false, "print place, time, transaction, key and headers")
+	fs.BoolVar(&out.raw, "raw", false, "decode nothing, and hide no bookkeeping of a topology")
+	for short, long := range map[string]string{
+		"f": "follow", "p": "partition", "g": "group", "v": "verbose",
+	} {
+		alias(fs, short, long)
+	}
+}
+
+func setupConsume(p *process, fs *flag.FlagSet) func([]string) int {
+	var t target
+	var formats formatFlags
+	o, out := tools.ConsumeOptions{Notef: p.notef}, newRecordPrinter(p)
+	t.define(fs)
+	formats.define(fs)
+	defineConsume(fs, &o, out)
+	last := countFlag(fs, 31, "last", "begin with the `N` newest records")
+	count := countFlag(fs, 31, "count", "end after `N` records")
+	alias(fs, "n", "count")
+	return func(args []string) int {
+		if len(args) == 0 {
+			return p.usageError("expected a topic")
+		} else if err := exclusive(fs, "from last", "until follow", "group partition",
+			"group uncommitted aborted table", "json keys verbose", "raw key-format",
+			"raw value-format"); err != nil {
+			return p.usageError("%v", err)
+		}
+		o.Last, out.limit = int(*last), int(*count)
+		o.Topics = slices.Compact(slices.Sorted(slices.Values(args)))
+		wholeLog := !slices.ContainsFunc(
+			[]string{"from", "until", "last", "group", "uncommitted", "aborted"},
+			func(name string) bool { return given(fs, name) })
+		return p.untilSignal(&t, func(ctx context.Context, admin tools.Admin) (err error) {
+			if out.decoder, err = formats.open(p, &t); err != nil {
+				return err
+			}
+			defer out.decoder.close()
+			return consume(ctx, admin, o, out, wholeLog)
+		})
+	}
+}
+
+func consume(
+	ctx context.Context, admin tools.Admin, o tools.ConsumeOptions, out *recordPrinter,
+	wholeLog bool,
+) (err error) {
+	for _, topic := range o.Topics {
+		if out.raw {
+			break
+		} else if out.tables[topic], err = admin.IsTable(ctx, topic); err != nil {
+			return err
+		} else if out.tables[topic] && len(o.Topics) == 1 {
+			out.keys, out.table = true, out.table || wholeLog
+		}
+	}
+	o.Emit = func(records []recordline.Record) (int, error) { return out.print(ctx, records) }
+	if out.table {
+		out.keys = true
+		o.CaughtUp = func() error { return out.printTable(ctx) }
+	}
+	// A closed pipe must not kill the process, which may have to leave a group.
+	pipe := make(chan os.Signal, 1)
+	signal.Notify(pipe, syscall.SIGPIPE)
+	defer signal.Stop(pipe)
+	err = admin.Consume(ctx, o)
+	if errors.Is(err, syscall.EPIPE) || o.Follow && errors.Is(err, context.Canceled) {
+		return nil
+	}
+	for _, c := range out.where {
+		if err == nil && out.read > 0 && !c.Seen {
+			o.Notef("No record has the field %q.", c.Field)
+		}
+	}
+	return err
+}

@@ -1,0 +1,190 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"oncelog/internal/prose"
+	"oncelog/internal/recordline"
+)
+
+// maxTableBytes bounds the memory for the latest values.
+const maxTableBytes = 1 << 30
+
+// A recordPrinter selects and prints the records of consume.
+type recordPrinter struct {
+	json, keys, verbose, raw bool
+	table                    bool // records are collected in latest until printTable
+	limit                    int  // none unless positive
+	where                    []*recordline.Condition
+	tables                   map[string]bool // the topics whose bookkeeping is hidden
+	decoder                  *recordDecoder
+
+	out           *bufio.Writer
+	terminal      bool
+	read, printed int
+	latest        map[tableKey]recordline.Record
+	latestBytes   int
+}
+
+// Each lane of a topology has its own keys.
+type tableKey struct {
+	topic, key string
+	partition  int32
+}
+
+func newRecordPrinter(p *process) *recordPrinter {
+	return &recordPrinter{
+		out: bufio.NewWriterSize(p.stdout, 256<<10), terminal: prose.IsTerminal(p.stdout),
+		tables: map[string]bool{}, latest: map[tableKey]recordline.Record{},
+	}
+}
+
+// print returns how many of the records it has written or skipped, and io.EOF at the limit.
+func (w *recordPrinter) print(ctx context.Context, records []recordline.Record) (int, error) {
+	for i := range records {
+		r := &records[i]
+		if r.Key != nil && recordline.Bookkeeping(r.Key) && w.tables[r.Topic] {
+			continue
+		} else if w.table {
+			if err := w.collect(*r); err != nil {
+				return i, err
+			}
+			continue
+		}
+		if !w.raw {
+			w.decoder.decode(ctx, records, i, w.json || w.keys || w.verbose || w.where != nil)
+		}
+		w.read++
+		matches := true
+		for _, c := range w.where { // all of them, so that each knows whether its field exists
+			matches = c.Match(r) && matches
+		}
+		if !matches {
+			continue
+		} else if w.printed++; w.write(r) != nil || w.printed == w.limit {
+			return w.flush(i+1, io.EOF)
+		}
+	}
+	return w.flush(len(records), nil)
+}
+
+func (w *recordPrinter) flush(used int, result error) (int, error) {
+	if w.decoder.reset(); w.out.Flush() != nil {
+		return 0, w.out.Flush() // the error is sticky
+	}
+	return used, result
+}
+
+func (w *recordPrinter) write(r *recordline.Record) (err error) {
+	line := w.out.AvailableBuffer()
+	switch {
+	case w.json:
+		_, err = w.out.Write(recordline.Append(line, r))
+		return err
+	case w.verbose:
+		line = fmt.Appendf(line, "%s-%d@%d\t", r.Topic, r.Partition, r.Offset)
+		if r.Time.UnixMilli() < 0 {
+			line = append(line, '-')
+		} else {
+			line = recordline.AppendTime(line, r.Time)
+		}
+		line = append(append(append(line, '\t'), cmp.Or(r.Transaction, "-")...), '\t')
+		fallthrough
+	case w.keys:
+		line = append(w.appendData(line, r.Key, r.DecodedKey), '\t')
+	}
+	line = w.appendData(line, r.Value, r.DecodedValue)
+	for i := 0; w.verbose && i < len(r.Headers); i++ {
+		line = append(w.appendData(append(line, '\t'), []byte(r.Headers[i].Key), nil), '=')
+		line = w.appendData(line, r.Headers[i].Value, nil)
+	}
+	_, err = w.out.Write(append(line, '\n'))
+	return err
+}
+
+// appendData appends the text of a key or a value. On a terminal, binary data is in hex. Beside
+// other columns, it cannot begin a new line or column.
+func (w *recordPrinter) appendData(line, data, decoded []byte) []byte {
+	switch {
+	case data == nil && w.raw:
+		return line
+	case data == nil:
+		return append(line, "null"...)
+	case len(decoded) > 0 && decoded[0] == '"':
+		var text string
+		_ = json.Unmarshal(decoded, &text) // the decoder has made it
+		data = []byte(text)
+	case decoded != nil:
+		data = decoded
+	case w.terminal && !w.raw && !isText(data):
+		return fmt.Appendf(line, "% x", data)
+	}
+	if w.verbose || w.keys && w.terminal {
+		return append(line, prose.Text(string(data), "")...)
+	}
+	return append(line, data...)
+}
+
+func (w *recordPrinter) collect(r recordline.Record) error {
+	if r.Key == nil {
+		return fmt.Errorf("%s-%d has a record without a key at offset %d, so it is not a table",
+			r.Topic, r.Partition, r.Offset)
+	}
+	k := tableKey{r.Topic, string(r.Key), r.Partition}
+	if old, ok := w.latest[k]; ok {
+		w.latestBytes -= tableBytes(old)
+		delete(w.latest, k)
+	}
+	if r.Value == nil {
+		return nil
+	}
+	// The copies let the rest of the response go.
+	r.Key, r.Value = bytes.Clone(r.Key), bytes.Clone(r.Value)
+	for i, h := range r.Headers {
+		r.Headers[i].Key, r.Headers[i].Value = strings.Clone(h.Key), bytes.Clone(h.Value)
+	}
+	if w.latest[k], w.latestBytes = r, w.latestBytes+tableBytes(r); w.latestBytes > maxTableBytes {
+		return fmt.Errorf("the table needs more than %s of memory; read one --partition at a "+
+			"time, or its changes with --from earliest", prose.Bytes(maxTableBytes))
+	}
+	return nil
+}
+
+func tableBytes(r recordline.Record) int {
+	const entryBytes, headerBytes = 400, 40
+	n := entryBytes + 2*len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		n += headerBytes + len(h.Key) + len(h.Value)
+	}
+	return n
+}
+
+// printTable prints the latest values, sorted by key. Later records are printed as they arrive.
+func (w *recordPrinter) printTable(ctx context.Context) error {
+	latest := w.latest
+	w.table, w.latest = false, nil
+	keys := slices.SortedFunc(maps.Keys(latest), func(a, b tableKey) int {
+		return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.key, b.key),
+			cmp.Compare(a.partition, b.partition))
+	})
+	var records []recordline.Record
+	for some := range slices.Chunk(keys, 1000) {
+		records = records[:0]
+		for _, k := range some {
+			records = append(records, latest[k])
+		}
+		if _, err := w.print(ctx, records); err != nil || ctx.Err() != nil {
+			return cmp.Or(err, ctx.Err())
+		}
+	}
+	return nil
+}

@@ -1,0 +1,267 @@
+package main
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+	"testing/iotest"
+	"time"
+	"unicode/utf16"
+
+	"oncelog/internal/testenv"
+	"oncelog/survey"
+	"oncelog/survey/surveytest"
+	"oncelog/tools"
+)
+
+// A terminalUser runs commands against a broker of its own.
+type terminalUser struct {
+	*testing.T
+	*surveytest.Cluster
+}
+
+func newUser(t *testing.T, partitions int32, topics ...string) terminalUser {
+	t.Parallel()
+	c := surveytest.Start(t, "group.initial.rebalance.delay.ms=0")
+	surveytest.NewTopics(t, c, partitions, topics...)
+	return terminalUser{t, c}
+}
+
+// A job is a command that runs in the background.
+type job struct {
+	stdout, stderr testenv.LogBuffer
+	code           chan int
+}
+
+func (u terminalUser) start(stdin io.Reader, line string) *job {
+	j := &job{code: make(chan int, 1)}
+	p := &process{name: "broker", stdin: stdin, stdout: &j.stdout, stderr: &j.stderr}
+	go func() { j.code <- p.run(append(strings.Fields(line), "-b", u.Addrs[0])) }()
+	return j
+}
+
+// run returns the output of a command that must end with code. Its notes must contain note.
+func (u terminalUser) run(input, line string, code int, note string) string {
+	u.Helper()
+	return u.wait(u.start(strings.NewReader(input), line), code, note)
+}
+
+func (u terminalUser) wait(j *job, code int, note string) string {
+	u.Helper()
+	got := <-j.code
+	if notes := j.stderr.String(); got != code || !strings.Contains(notes, note) ||
+		note == "" && notes != "" {
+		u.Errorf("exit code %d, want %d and %q in\n%s%.500s", got, code, note, notes, &j.stdout)
+	}
+	return j.stdout.String()
+}
+
+func (u terminalUser) prints(line, want string) {
+	u.Helper()
+	if got := u.run("", line, 0, ""); got != want {
+		u.Errorf("%s prints\n%.1000s\nwant\n%.1000s", line, got, want)
+	}
+}
+
+func (u terminalUser) await(output *testenv.LogBuffer, text string) {
+	u.Helper()
+	testenv.WaitFor(u.T, time.Minute, text, func() bool { return output.Count(text) > 0 })
+}
+
+func (u terminalUser) awaitEnd(topic string, end int64) {
+	u.Helper()
+	testenv.WaitFor(u.T, time.Minute, "the records", func() bool {
+		spans, _ := survey.Spans(u.Context(), u.Cluster, survey.SpanQuery{Topics: []string{topic}})
+		return len(spans) > 0 && spans[0].End == end
+	})
+}
+
+func utf16Text(order binary.AppendByteOrder, s string) string {
+	var data []byte
+	for _, unit := range utf16.Encode([]rune(s)) {
+		data = order.AppendUint16(data, unit)
+	}
+	return string(data)
+}
+
+func TestProduceReadsFilesAsPeopleSaveThem(t *testing.T) {
+	u := newUser(t, 1, "unused")
+	const clean, lines = "é1\n😀 2 \n", `{"value":"é1"}` + "\n" + `{"value":"😀 2 "}` + "\n"
+	forms := []struct {
+		name string
+		save func(string) string
+		code int
+		note string
+	}{
+		{"clean", func(s string) string { return s }, 0, ""},
+		{"unended", func(s string) string { return strings.TrimSuffix(s, "\n") }, 0, ""},
+		{"crlf", strings.NewReplacer("\n", "\r\n").Replace, 0, ""},
+		{"cr", strings.NewReplacer("\n", "\r").Replace, 0, ""},
+		{"crcrlf", strings.NewReplacer("\n", "\r\r\n").Replace, 0, ""},
+		{"blank", strings.NewReplacer("\n", "\n\n \t\n").Replace, 0, ""},
+		{"joined", strings.NewReplacer("\n", "\n\ufeff").Replace, 0, ""},
+		{"dos", func(s string) string { return "\ufeff" + s + "\x1a" }, 0, ""},
+		{"16le", func(s string) string { return utf16Text(binary.LittleEndian, "\ufeff"+s) }, 0,
+			"UTF-16 by its byte order mark"},
+		{"16be", func(s string) string { return utf16Text(binary.BigEndian, "\ufeff"+s) }, 0,
+			"UTF-16 by its byte order mark"},
+		{"16bare", func(s string) string { return utf16Text(binary.LittleEndian, s) }, 1,
+			"line 1: it has NUL bytes"},
+		{"16cut", func(s string) string { return utf16Text(binary.BigEndian, "\ufeff"+s)[:5] }, 1,
+			"line 1: it is not valid UTF-16"},
+		{"latin1", strings.NewReplacer("é", "\xe9").Replace, 1, "line 1: it is not UTF-8"},
+		{"pretty", func(string) string { return "\n{\n  \"value\": 1\n}\n" }, 1,
+			"line 2: it begins a JSON document"},
+	}
+	for _, form := range forms {
+		for flag, text := range map[string]string{"": clean, "--json": lines} {
+			topic := form.name + flag
+			surveytest.NewTopics(t, u.Cluster, 1, topic)
+			input := iotest.OneByteReader(strings.NewReader(form.save(text)))
+			u.wait(u.start(input, "produce "+topic+" "+flag), form.code, form.note)
+			u.prints("consume "+topic, map[int]string{0: clean}[form.code])
+		}
+	}
+}
+
+func TestProduceOptions(t *testing.T) {
+	u := newUser(t, 3, "orders")
+	for _, step := range []struct{ input, flags, summary, record string }{
+		{"a\n\n", "--key 7 -H x=1 -H x=", "1 record to orders, partition 0, offset 0. Skipped 1 e",
+			`"key":"7","value":"a","headers":[{"key":"x","value":"1"},{"key":"x","value":""}]}`},
+		{"k\tv\tw", `--key-separator \t -p 0`, "offset 1.", `"key":"k","value":"v\tw"}`},
+		{"\n\xff\r\n", "--raw -p 0", "2 records", `"key":null,"valueBase64":"/w0="}`},
+		{"{\n}\n", "--whole -p 0 --compression zstd", "offset 4.", `"value":"{\n}\n"}`},
+		{`{"key":"7","partition":9,"value":null}`, "--json -p any", `"orders": 1`, `"value":null}`},
+	} {
+		got := u.run(step.input, "produce orders "+step.flags, 0, "") +
+			u.run("", "consume orders -p 0 --last 1 --json", 0, "")
+		if !strings.Contains(got, step.summary) || !strings.HasSuffix(got, step.record+"\n") {
+			t.Errorf("%s: %s", step.flags, got)
+		}
+	}
+	u.run("a", "produce ordres", 1, "did you mean orders?")
+	u.run("a", "produce orders -p 3", 1, "line 1: topic \"orders\" has no partition 3")
+	u.run("a", "produce", 1, "name a topic")
+	u.run("a", "produce orders --raw --json", 2, "--json and --raw exclude each other")
+	u.run("a", "produce orders --timeout 5s", 2, "need --transaction")
+	u.run("a", "produce orders --compression zip", 1, "is none of gzip")
+	u.run("a:1\nb\nc:3", "produce orders --key-separator :", 1,
+		`stopped after 1 record: line 2: the key separator ":" is missing`)
+	u.run(strings.Repeat("a", 16<<20+1), "produce orders", 1, "line 1 is longer than 16.0 MiB")
+	if topics, err := survey.ListTopics(t.Context(), u.Cluster); err != nil || len(topics) != 1 {
+		t.Errorf("%v, %v", topics, err)
+	}
+}
+
+func TestATransactionWithABadLineCommitsNothing(t *testing.T) {
+	u := newUser(t, 1, "debits", "credits")
+	settings := map[string]string{"cleanup.policy": "compact", "max.message.bytes": "1000"}
+	if err := survey.CreateTopic(t.Context(), u.Cluster, "small", 1, 1, settings); err != nil {
+		t.Fatal(err)
+	}
+	const good = `{"topic":"debits","value":1}` + "\n\n" + `{"topic":"credits","value":2}` + "\n"
+	large := fmt.Sprintf(`{"topic":"small","key":1,"value":"%01000d"}`, 0)
+	for bad, note := range map[string]string{
+		`{"topic":"credits","value":`:  "unexpected end of JSON",
+		`{"topic":"credit","value":1}`: `there is no topic "credit", did you mean credits?`,
+		`{"value":1}`:                  `the field "topic" is missing`,
+		`{"topic":"small","value":1}`:  `topic "small" is compacted`,
+		`{"topic":"debits","value":1,"time":"9000-01-01T00:00:00Z"}`: "the time is not between",
+		large: "the record needs",
+	} {
+		j := u.start(strings.NewReader(good+bad+"\n"+good), "produce --transaction")
+		u.wait(j, 1, "nothing was committed: line 4: "+note)
+	}
+	u.run(`{"topic":"debits","value":1,"time":"2200-01-01T00:00:00Z"}`, "produce --transaction", 1,
+		"the batch that begins at line 1 has failed")
+	got := u.run(good, "produce --transaction", 0, "")
+	if got != "Committed 2 records to credits, debits. Skipped 1 empty line.\n" {
+		t.Error(got)
+	}
+	u.prints("consume debits", "1\n")
+	u.prints("consume credits", "2\n")
+}
+
+func TestATransactionThatIsCutShortCommitsNothing(t *testing.T) {
+	u := newUser(t, 1, "t")
+	start := func(flags string, end int64) (*job, *io.PipeWriter) {
+		r, w := io.Pipe()
+		t.Cleanup(func() { w.Close() })
+		j := u.start(r, "produce t --transaction --transactional-id me "+flags)
+		fmt.Fprintln(w, "lost")
+		u.awaitEnd("t", end)
+		return j, w
+	}
+	j, input := start("", 1)
+	input.CloseWithError(io.ErrUnexpectedEOF)
+	u.wait(j, 1, "nothing was committed: unexpected EOF")
+
+	j, input = start("", 3)
+	u.run("kept", "produce t --transaction --transactional-id me", 0, "")
+	input.Close()
+	u.wait(j, 1, "the broker has aborted the transaction")
+
+	r, w := io.Pipe()
+	defer w.Close()
+	j = u.start(r, "produce t --transaction --timeout 1s")
+	fmt.Fprintln(w, "late")
+	u.wait(j, 1, "nothing was committed: the transaction took longer than 1s")
+	u.prints("consume t", "kept\n")
+}
+
+func TestProduceTakesBackWhatConsumePrints(t *testing.T) {
+	u := newUser(t, 2, "from", "to", "detected")
+	var input string
+	for i, fields := range []string{
+		`"key":null,"value":{"a": [1.50, "é"]}`, `"key":"","value":""`, `"key":"k","value":null`,
+		`"keyBase64":"AP8=","value":{"1":150},"valueBase64":"CJYB"`, `"key":null,"value":"{\n}"`,
+		`"key":null,"value":"\u001b[2J","headers":[{"key":"a","value":null},` +
+			`{"key":"a","valueBase64":"/w=="},{"keyBase64":"/w==","value":""}]`,
+	} {
+		input += fmt.Sprintf(`{"topic":"from","partition":1,"offset":%d,"time":%q,%s}`+"\n",
+			i, time.Now().UTC().Format("2006-01-02T15:04:05.000Z"), fields)
+	}
+	u.run(input, "produce", 0, "Only the Base64 is sent")
+	u.run(input, "produce to --json", 0, "Only the Base64 is sent")
+	u.run(input, "produce detected", 0, "The lines are records")
+	for _, topic := range []string{"from", "to", "detected"} {
+		want := strings.ReplaceAll(input, `"from"`, `"`+topic+`"`)
+		for _, flag := range []string{"", "--uncommitted"} {
+			if got := u.run("", "consume --json "+topic+" "+flag, 0, "Protobuf"); got != want {
+				t.Errorf("got\n%swant\n%s", got, want)
+			}
+		}
+	}
+}
+
+func TestBenchLeavesNothingBehind(t *testing.T) {
+	u := newUser(t, 1, "taken")
+	var result struct{ Loads []tools.BenchLoad }
+	out := u.run("", "bench --duration 20ms --megabytes 1 --json", 0, "end-to-end: done")
+	if err := json.Unmarshal([]byte(out), &result); err != nil || len(result.Loads) != 5 {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	for i, l := range result.Loads {
+		if l.Count < 1 || l.Count > 1000 || l.PerSecond <= 0 || l.P50Millis > 0 != (i > 1) {
+			t.Errorf("%+v", l)
+		}
+	}
+	u.run("", "bench --topic taken", 1, "already exists")
+	topics, _ := survey.ListTopics(t.Context(), u.Cluster)
+	for _, topic := range topics {
+		if !topic.Internal && topic.Name != "taken" {
+			t.Errorf("%s remains", topic.Name)
+		}
+	}
+	u.prints("consume taken", "")
+}
+
+func TestBenchStaysWithinTheDiskBudget(t *testing.T) {
+	t.Parallel()
+	u := terminalUser{t, surveytest.Start(t, "log.disk.budget=100MiB")}
+	u.run("", "bench --duration 20ms", 0, "because a disk has little room")
+}

@@ -1,0 +1,280 @@
+package tools
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"oncelog/internal/prose"
+	"oncelog/internal/recordline"
+	"oncelog/survey"
+)
+
+// BenchOptions configure [Admin.Bench].
+type BenchOptions struct {
+	// Topic must not exist. It and TransactionalID are random if they are empty.
+	Topic, TransactionalID string
+
+	Partitions  int32
+	RecordBytes int
+	Duration    time.Duration // of each load
+	MaxBytes    int64         // that each load writes
+
+	Notef func(format string, args ...any)
+	Done  func(BenchLoad) // is called after each load
+}
+
+// A BenchLoad is the result of one load. Latencies are zero where they are not measured.
+type BenchLoad struct {
+	Name      string  `json:"name"`
+	Count     int64   `json:"count"` // of records or transactions
+	Seconds   float64 `json:"seconds"`
+	PerSecond float64 `json:"perSecond"`
+	MBPerSec  float64 `json:"megabytesPerSecond"` // of values
+	P50Millis float64 `json:"p50Millis,omitempty"`
+	P99Millis float64 `json:"p99Millis,omitempty"`
+}
+
+// bench is one run of Bench.
+type bench struct {
+	BenchOptions
+	admin    Admin
+	settings *client
+	value    []byte
+	written  int64 // records, by the load produce
+}
+
+// Bench measures a cluster with loads on a new topic, which it then deletes.
+func (a Admin) Bench(ctx context.Context, o BenchOptions) (err error) {
+	b := &bench{BenchOptions: o, admin: a, settings: a.client.fork()}
+	b.settings.retryTimeout, b.value = deliveryTimeout, make([]byte, o.RecordBytes)
+	b.Topic = cmp.Or(o.Topic, "oncelog-bench-"+strings.ToLower(rand.Text()[:10]))
+	b.TransactionalID = cmp.Or(o.TransactionalID, a.client.randomName("bench"))
+	rand.Read(b.value) // so that a topic's compression gains nothing
+	if err := b.fitDisks(ctx); err != nil {
+		return err
+	}
+	// The retention removes the records if the command is killed.
+	err = survey.CreateTopic(ctx, a.cluster, b.Topic, o.Partitions, -1,
+		map[string]string{"cleanup.policy": "delete", "retention.ms": "3600000"})
+	if err != nil {
+		return fmt.Errorf("creating the topic %q: %w", b.Topic, err)
+	}
+	defer func() {
+		failed := survey.DeleteTopic(context.WithoutCancel(ctx), a.cluster, b.Topic)
+		if failed != nil {
+			o.Notef("The topic %q remains, because it cannot be deleted: %v", b.Topic, failed)
+			err = cmp.Or(err, failed)
+		}
+	}()
+	for _, load := range []struct {
+		name string
+		run  func(context.Context) (BenchLoad, error)
+	}{
+		{"produce", b.produce}, {"consume", b.consume},
+		{"acknowledge", b.acknowledge}, {"transaction", b.transact}, {"end-to-end", b.endToEnd},
+	} {
+		result, err := load.run(ctx)
+		if err != nil {
+			return fmt.Errorf("%s: %w", load.name, plainError(err))
+		}
+		result.Name = load.name
+		o.Done(result)
+	}
+	return nil
+}
+
+// fitDisks lowers MaxBytes, so that the loads neither fill a disk nor make its budget delete the
+// records of other topics. Apache Kafka has no report of its disks.
+func (b *bench) fitDisks(ctx context.Context) error {
+	const writingLoads, margin = 4, 2
+	disks, _ := survey.DescribeDisks(ctx, b.admin.cluster, "")
+	limit := b.MaxBytes
+	for _, node := range disks.Nodes {
+		for _, d := range node.Disks {
+			room := d.FreeBytes
+			if node.Budget != "" {
+				room = min(room, d.TargetBytes-d.UsedBytes)
+			}
+			if d.TotalBytes > 0 {
+				limit = min(limit, room/writingLoads/margin)
+			}
+		}
+	}
+	if limit == b.MaxBytes {
+		return nil
+	} else if b.MaxBytes = limit; limit < 10*b.recordCost() {
+		return failf("a disk or its budget has no room for the loads; see the command disk")
+	}
+	b.Notef("Each load writes at most %s, because a disk has little room.", prose.Bytes(limit))
+	return nil
+}
+
+// recordCost is about the most that a record takes on disk, with its batch and its marker.
+func (b *bench) recordCost() int64 { return int64(b.RecordBytes) + 2*batchOverhead }
+
+// open returns a client that has written to each partition, so a load does not measure connecting.
+func (b *bench) open(ctx context.Context, transactional bool) (*recordClient, error) {
+	opts := []kgo.Opt{
+		kgo.DefaultProduceTopic(b.Topic), kgo.RecordPartitioner(partitioner{}),
+		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(0),
+		kgo.MaxBufferedRecords(100_000), kgo.MaxBufferedBytes(2 * maxLineBytes),
+		kgo.UnknownTopicRetries(-1),
+	}
+	if transactional {
+		opts = append(opts, kgo.TransactionalID(b.TransactionalID))
+	}
+	k, err := b.settings.openRecords(opts...)
+	if err != nil {
+		return nil, err
+	} else if transactional {
+		err = k.beginTransaction(ctx)
+	}
+	if err == nil {
+		err = k.within(ctx, deliveryTimeout, func(ctx context.Context) error {
+			var records []*kgo.Record
+			for i := range b.Partitions {
+				records = append(records, &kgo.Record{Partition: i})
+			}
+			if err := k.ProduceSync(ctx, records...).FirstErr(); err != nil || !transactional {
+				return err
+			}
+			return k.endTransaction(ctx, kgo.TryCommit)
+		})
+	}
+	if err != nil {
+		k.close()
+	}
+	return k, err
+}
+
+func (b *bench) result(count int64, took time.Duration, latencies []time.Duration) BenchLoad {
+	l := BenchLoad{Count: count, Seconds: took.Seconds()}
+	l.PerSecond = float64(count) / l.Seconds
+	l.MBPerSec = l.PerSecond * float64(b.RecordBytes) / 1e6
+	if slices.Sort(latencies); len(latencies) > 0 {
+		l.P50Millis = latencies[len(latencies)/2].Seconds() * 1000
+		l.P99Millis = latencies[len(latencies)*99/100].Seconds() * 1000
+	}
+	return l
+}
+
+// more reports whether a load that began at start should write another record.
+func (b *bench) more(start time.Time, count int64) bool {
+	return count == 0 || time.Since(start) < b.Duration && count*b.recordCost() < b.MaxBytes
+}
+
+// produce writes as fast as the in-sync replicas acknowledge.
+func (b *bench) produce(ctx context.Context) (result BenchLoad, err error) {
+	k, err := b.open(ctx, false)
+	if err != nil {
+		return result, err
+	}
+	defer k.close()
+	err = k.within(ctx, b.Duration+deliveryTimeout, func(ctx context.Context) error {
+		start, promise := time.Now(), kgo.AbortingFirstErrPromise(k.Client)
+		for ; b.more(start, b.written) && ctx.Err() == nil; b.written++ {
+			k.Produce(ctx, &kgo.Record{Partition: -1, Value: b.value}, promise.Promise())
+		}
+		err := cmp.Or(promise.Err(), ctx.Err())
+		result = b.result(b.written, time.Since(start), nil)
+		return err
+	})
+	return result, err
+}
+
+func (b *bench) read(ctx context.Context, o ConsumeOptions) error {
+	o.Topics, o.Partition, o.Notef = []string{b.Topic}, survey.AllPartitions, b.Notef
+	return b.admin.Consume(ctx, o)
+}
+
+// consume reads what produce has written.
+func (b *bench) consume(ctx context.Context) (BenchLoad, error) {
+	start, count := time.Now(), -int64(b.Partitions) // open's records do not count
+	err := b.read(ctx, ConsumeOptions{Emit: func(records []recordline.Record) (int, error) {
+		count += int64(len(records))
+		return len(records), nil
+	}})
+	if err == nil && count != b.written {
+		err = fmt.Errorf("%d records were acknowledged, but %d were read", b.written, count)
+	}
+	return b.result(count, time.Since(start), nil), err
+}
+
+// serially times one step after another. Each step writes one record.
+func (b *bench) serially(
+	ctx context.Context, transactional bool, after func(context.Context, *kgo.Record) error,
+) (result BenchLoad, err error) {
+	k, err := b.open(ctx, transactional)
+	if err != nil {
+		return result, err
+	}
+	defer k.close()
+	step := func(ctx context.Context, r *kgo.Record) error {
+		if !transactional {
+			return k.ProduceSync(ctx, r).FirstErr()
+		} else if err := k.BeginTransaction(); err != nil {
+			return err
+		} else if err := k.ProduceSync(ctx, r).FirstErr(); err != nil {
+			return err
+		}
+		return k.endTransaction(ctx, kgo.TryCommit)
+	}
+	err = k.within(ctx, b.Duration+deliveryTimeout, func(ctx context.Context) error {
+		var latencies []time.Duration
+		start := time.Now()
+		for b.more(start, int64(len(latencies))) {
+			began, r := time.Now(), &kgo.Record{Value: b.value}
+			if err := step(ctx, r); err != nil {
+				return err
+			} else if err := after(ctx, r); err != nil {
+				return err
+			}
+			latencies = append(latencies, time.Since(began))
+		}
+		result = b.result(int64(len(latencies)), time.Since(start), latencies)
+		return nil
+	})
+	return result, err
+}
+
+func noWait(context.Context, *kgo.Record) error { return nil }
+
+func (b *bench) acknowledge(ctx context.Context) (BenchLoad, error) {
+	return b.serially(ctx, false, noWait)
+}
+
+func (b *bench) transact(ctx context.Context) (BenchLoad, error) {
+	return b.serially(ctx, true, noWait)
+}
+
+// endToEnd times each transaction from its beginning until a read_committed consumer has it.
+func (b *bench) endToEnd(ctx context.Context) (BenchLoad, error) {
+	k, err := b.settings.openRecords(kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		kgo.FetchMaxWait(time.Second))
+	if err != nil {
+		return BenchLoad{}, err
+	}
+	defer k.close()
+	subscribed := false
+	return b.serially(ctx, true, func(ctx context.Context, written *kgo.Record) error {
+		if !subscribed {
+			subscribed = true
+			k.AddConsumePartitions(map[string]map[int32]kgo.Offset{
+				b.Topic: {written.Partition: kgo.NewOffset().At(written.Offset)},
+			})
+		}
+		for {
+			fetches := k.PollFetches(ctx)
+			if err := k.pollError(ctx, fetches); err != nil || fetches.NumRecords() > 0 {
+				return err
+			}
+		}
+	})
+}

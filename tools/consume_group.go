@@ -1,0 +1,129 @@
+package tools
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/prose"
+	"oncelog/survey"
+)
+
+// groupOptions makes the reader a member of its group, if it has one. The balancers are eager, so
+// each assignment replaces the previous one.
+func (r *topicReader) groupOptions() []kgo.Opt {
+	if r.Group == "" {
+		return nil
+	}
+	disown := func(commit bool) func(context.Context, *kgo.Client, map[string][]int32) {
+		return func(context.Context, *kgo.Client, map[string][]int32) {
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			if commit {
+				r.commitOrNote()
+			}
+			for _, c := range r.cursors {
+				c.owned = false
+			}
+			r.joined = false
+		}
+	}
+	return []kgo.Opt{
+		kgo.ConsumerGroup(r.Group), kgo.ConsumeTopics(r.Topics...), kgo.DisableAutoCommit(),
+		kgo.Balancers(kgo.RangeBalancer(), kgo.RoundRobinBalancer(), kgo.StickyBalancer()),
+		kgo.BlockRebalanceOnPoll(), kgo.AdjustFetchOffsetsFn(r.own),
+		kgo.OnPartitionsRevoked(disown(true)), kgo.OnPartitionsLost(disown(false)),
+		kgo.OnPartitionsAssigned(func(ctx context.Context, _ *kgo.Client, all map[string][]int32) {
+			if len(all) == 0 { // franz-go then fetches no offsets
+				_, _ = r.own(ctx, nil)
+			}
+		}),
+	}
+}
+
+// own moves the cursors of the assigned partitions to the group's offsets.
+func (r *topicReader) own(
+	ctx context.Context, offsets map[string]map[int32]kgo.Offset,
+) (map[string]map[int32]kgo.Offset, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	measured, owned, resumed := r.measure(ctx) == nil, 0, false
+	for topic, byIndex := range offsets {
+		for index, at := range byIndex {
+			p, committed := partitionOf(topic, index), at.EpochOffset().Offset
+			c := r.cursors[p]
+			if c == nil {
+				c = r.add(survey.Span{TopicPartition: p}) // newer than the reader
+			} else if measured && committed > c.End {
+				r.Notef("%s: the group's offset %d is beyond the end, so reading begins at %d.",
+					p, committed, c.From)
+				committed = -1
+			}
+			if resumed = resumed || committed >= 0; committed < 0 {
+				committed = c.From
+			}
+			c.owned, c.next, c.committed, c.caughtUp = true, committed, -1, committed >= c.stop
+			byIndex[index] = kgo.NewOffset().At(committed)
+			r.records.ResumeFetchPartitions(map[string][]int32{topic: {index}})
+			owned++
+		}
+	}
+	if resumed && (r.Last > 0 || r.From != survey.Destination{}) && !r.notedResume {
+		r.notedResume = true
+		r.Notef("The group continues at its offsets. To change them, use: groups move")
+	}
+	if r.joined = true; owned < len(r.cursors) {
+		r.Notef("Reading %d of %s; other members of the group read the rest.",
+			owned, prose.Count(len(r.cursors), "partition"))
+	}
+	return offsets, nil
+}
+
+// commit stores the positions that have changed, also where no record was read. r.mu must be held.
+func (r *topicReader) commit() (err error) {
+	offsets := map[string]map[int32]kgo.EpochOffset{}
+	for _, c := range r.cursors {
+		if r.Group == "" || !c.owned || c.committed == c.next {
+			continue
+		} else if offsets[c.Topic] == nil {
+			offsets[c.Topic] = map[int32]kgo.EpochOffset{}
+		}
+		offsets[c.Topic][c.Partition] = kgo.EpochOffset{Epoch: -1, Offset: c.next}
+	}
+	if len(offsets) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(r.records.ctx, closeTimeout)
+	defer cancel()
+	r.records.CommitOffsetsSync(ctx, offsets, func(
+		_ *kgo.Client, _ *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, failed error,
+	) {
+		err = commitError(resp, failed)
+	})
+	for _, c := range r.cursors {
+		if err == nil {
+			c.committed = c.next
+		}
+	}
+	return err
+}
+
+// commitOrNote notes the first of consecutive failures. A later commit repeats this one.
+func (r *topicReader) commitOrNote() {
+	err := r.commit()
+	if err != nil && !r.commitFailed && r.records.ctx.Err() == nil {
+		r.Notef("The offsets were not committed, so the group may get records again: %v", err)
+	}
+	r.commitFailed = err != nil
+}
+
+func commitError(resp *kmsg.OffsetCommitResponse, err error) error {
+	for i := 0; err == nil && i < len(resp.Topics); i++ {
+		for _, p := range resp.Topics[i].Partitions {
+			err = cmp.Or(err, codeError(p.ErrorCode, nil))
+		}
+	}
+	return err
+}

@@ -1,0 +1,399 @@
+package tools
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"oncelog/internal/prose"
+	"oncelog/internal/recordline"
+	"oncelog/protocol"
+	"oncelog/survey"
+)
+
+const (
+	// defaultBatchBytes fits Kafka's default max.message.bytes.
+	defaultBatchBytes = 1 << 20
+	// batchOverhead is more than a batch of one record needs beside the result of recordSize.
+	batchOverhead = 80
+	// deliveryTimeout is how long a record may wait for its acknowledgement.
+	deliveryTimeout = 30 * time.Second
+)
+
+// ProduceOptions say how [Admin.Produce] reads and writes.
+type ProduceOptions struct {
+	// Topic receives all records. If it is empty, each line is a record that names its topic.
+	Topic string
+	// Key, Headers and Partition, unless they are nil or negative, apply to all records.
+	Key          []byte
+	Headers      []protocol.Header
+	Partition    int32
+	AnyPartition bool // ignore the partitions that lines name
+
+	// By default each line is a value, unless the first is as "consume --json" prints it.
+	Records      bool   // each line is a record, as package recordline defines it
+	Raw          bool   // each line is a value; it ends only at LF, and may be empty or binary
+	Whole        bool   // the whole input is one value
+	KeySeparator string // if not empty, each line is a key, this text and a value
+
+	Compression string // a value of compression.type; "" is none
+
+	Transaction     bool
+	TransactionalID string        // "" for a random one
+	Timeout         time.Duration // of the transaction
+
+	Notef    func(format string, args ...any)
+	Ready    func() // if set, it is called before the first read
+	Progress func() // if set, it is called after each read
+}
+
+// Produced counts what the brokers have acknowledged.
+type Produced struct {
+	Records    int64            `json:"records"`
+	Topics     map[string]int64 `json:"topics"`
+	EmptyLines int              `json:"emptyLines"` // that were skipped
+	// Last is the place of the record that was acknowledged last.
+	LastPartition int32 `json:"lastPartition"`
+	LastOffset    int64 `json:"lastOffset"`
+}
+
+// topicRules are what a topic requires of a record. A client that checks them can name the line at
+// fault, whereas a broker rejects a whole batch.
+type topicRules struct {
+	name       string
+	partitions int32
+	maxBytes   int
+	needsKey   bool
+	written    int64 // owned by the promises
+}
+
+// A sentRecord is a record and also its context, by which its promise finds the other fields.
+type sentRecord struct {
+	context.Context
+	record kgo.Record
+	line   int
+	rules  *topicRules
+}
+
+// A topicWriter is one run of Produce.
+type topicWriter struct {
+	ProduceOptions
+	cluster survey.Cluster
+	records *recordClient
+	cancel  context.CancelCauseFunc // stops reading the input
+	topics  sync.Map                // of *topicRules; franz-go reads it too
+	latest  *topicRules             // of the previous record
+	expiry  *time.Timer             // of the transaction; nil before its first record
+
+	arena   []byte                   // free space for the bytes of records
+	slab    []sentRecord             // free records
+	promise func(*kgo.Record, error) // settle, which would be allocated for each record
+	sent    int64
+
+	// franz-go's promises run one at a time, and own these until pending is zero.
+	pending sync.WaitGroup
+	acked   int64
+	last    *kgo.Record
+	failed  int // the lowest line that has failed, or 0
+	failure error
+}
+
+// Produce writes the lines of input as records, and returns once all in-sync replicas have them. It
+// never creates a topic. It stops at the first bad line, and the error then says what was written.
+// A Read of input that blocks may outlast the call.
+func (a Admin) Produce(ctx context.Context, input io.Reader, o ProduceOptions) (Produced, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	w := &topicWriter{ProduceOptions: o, cluster: a.cluster, cancel: cancel}
+	w.promise = w.settle
+	if err := w.open(ctx, a.client); err != nil {
+		return Produced{}, err
+	}
+	defer w.records.close()
+	defer context.AfterFunc(w.records.ctx, func() { cancel(context.Cause(w.records.ctx)) })()
+	lines := &lineReader{ProduceOptions: o}
+	err := lines.read(ctx, input, func(r *recordline.Record) error {
+		return w.send(ctx, r, lines.number)
+	})
+	if err = cmp.Or(context.Cause(ctx), err); err == nil {
+		_ = w.records.Flush(ctx)
+		err = context.Cause(ctx)
+	}
+	if ctx.Err() != nil && o.Transaction {
+		w.await(closeTimeout, w.records.AbortBufferedRecords)
+	} else { // the lines before a bad one are still written
+		w.await(2*deliveryTimeout, w.records.Flush)
+		err = cmp.Or(err, context.Cause(ctx))
+	}
+	if w.failed > 0 && (err == errRejected || !o.Transaction) {
+		err = w.rejection()
+	}
+	if o.Transaction {
+		err = w.end(err)
+	} else if err != nil && w.sent == 0 {
+		err = fmt.Errorf("nothing was written: %w", err)
+	} else if err != nil {
+		err = fmt.Errorf("stopped after %s: %w", prose.Count(w.acked, "record"), err)
+	}
+	return w.result(lines.empty), err
+}
+
+func (w *topicWriter) open(ctx context.Context, settings *client) (err error) {
+	codec := codecs[cmp.Or(w.Compression, "none")]
+	if codec == nil {
+		return fmt.Errorf("the compression %q is none of %s",
+			w.Compression, strings.Join(sortedKeys(codecs), ", "))
+	}
+	if w.Topic != "" {
+		_, err = w.rules(ctx, w.Topic)
+	} else {
+		_, err = settings.metadata(ctx, namedTopics())
+	}
+	if err != nil {
+		return err
+	}
+	opts := []kgo.Opt{
+		kgo.RecordPartitioner(partitioner{}), kgo.ProducerBatchCompression(codec()),
+		kgo.MaxBufferedRecords(50_000), kgo.MaxBufferedBytes(2 * maxLineBytes),
+		kgo.ProducerLinger(5 * time.Millisecond), kgo.StopProducerOnDataLossDetected(),
+		kgo.ProducerBatchMaxBytesFn(func(topic string) int32 {
+			if rules, ok := w.topics.Load(topic); ok {
+				return int32(max(rules.(*topicRules).maxBytes, 512)) // franz-go's minimum
+			}
+			return defaultBatchBytes
+		}),
+	}
+	if w.Transaction {
+		w.TransactionalID = cmp.Or(w.TransactionalID, settings.randomName("produce"))
+		opts = append(opts,
+			kgo.TransactionalID(w.TransactionalID), kgo.TransactionTimeout(w.Timeout))
+	} else { // otherwise a lost response is retried without a limit
+		opts = append(opts, kgo.AllowIdempotentProduceCancellation())
+	}
+	settings = settings.fork()
+	settings.retryTimeout = max(settings.retryTimeout, deliveryTimeout)
+	settings.onSlow = func(err error) { w.Notef("Still trying: %v", err) }
+	if w.records, err = settings.openRecords(opts...); err != nil || !w.Transaction {
+		return err
+	}
+	if err = w.records.beginTransaction(ctx); err != nil {
+		w.records.close()
+	}
+	return err
+}
+
+// randomName returns a name for a command's own use. It begins with the user's name, because a user
+// who may write is allowed the transactional ids with that prefix.
+func (c *client) randomName(command string) string {
+	name := "oncelog-" + command + "-" + strings.ToLower(rand.Text()[:10])
+	if c.login.sasl != nil && c.login.sasl.User() != "" {
+		return c.login.sasl.User() + "-" + name
+	}
+	return name
+}
+
+// beginTransaction fences the earlier producers of the client's transactional id.
+func (k *recordClient) beginTransaction(ctx context.Context) error {
+	err := k.within(ctx, k.settings.retryTimeout, func(ctx context.Context) error {
+		if _, _, err := k.ProducerID(ctx); err != nil {
+			return err
+		}
+		return k.BeginTransaction()
+	})
+	switch id := k.OptValues(kgo.TransactionalID)[0]; {
+	case errors.Is(err, kerr.TransactionalIDAuthorizationFailed):
+		return fmt.Errorf("you may not use the transactional id %q; "+
+			"choose another with --transactional-id", id)
+	case errors.Is(err, kerr.InvalidTransactionTimeout):
+		return errors.New("--timeout exceeds the broker's transaction.max.timeout.ms")
+	}
+	return err
+}
+
+func (w *topicWriter) rules(ctx context.Context, topic string) (*topicRules, error) {
+	if w.latest != nil && w.latest.name == topic {
+		return w.latest, nil
+	} else if known, ok := w.topics.Load(topic); ok {
+		w.latest = known.(*topicRules)
+		return w.latest, nil
+	}
+	t, err := survey.FindTopic(ctx, w.cluster, topic)
+	if err != nil {
+		return nil, err
+	}
+	w.latest = &topicRules{name: topic, partitions: int32(t.Partitions)}
+	w.latest.maxBytes = defaultBatchBytes
+	settings, _ := survey.TopicSettings(ctx, w.cluster, topic) // a producer may lack the right
+	for _, s := range settings {
+		if n, err := strconv.Atoi(s.Value); s.Name == "max.message.bytes" && err == nil {
+			w.latest.maxBytes = min(n, maxLineBytes+defaultBatchBytes)
+		} else if s.Name == "cleanup.policy" {
+			w.latest.needsKey = strings.Contains(s.Value, "compact")
+		}
+	}
+	w.topics.Store(topic, w.latest)
+	return w.latest, nil
+}
+
+func (t *topicRules) check(r *kgo.Record) error {
+	switch size := recordSize(r) + batchOverhead; {
+	case r.Partition >= t.partitions:
+		return fmt.Errorf("topic %q has no partition %d, only %s; "+
+			"choose another with --partition, or by key with --partition any",
+			t.name, r.Partition, prose.Count(int(t.partitions), "partition"))
+	case size > t.maxBytes:
+		return fmt.Errorf("the record needs %d bytes, but max.message.bytes of topic %q allows %d",
+			size, t.name, t.maxBytes)
+	case max(r.Timestamp.Unix(), -r.Timestamp.Unix()) >= math.MaxInt64/int64(time.Second):
+		return errors.New("the time is not between the years 1678 and 2262") // franz-go's range
+	case r.Key == nil && t.needsKey:
+		return fmt.Errorf("topic %q is compacted, so each record needs a key", t.name)
+	}
+	return nil
+}
+
+var errRejected = errors.New("a record has failed")
+
+// send copies r and hands it to franz-go.
+func (w *topicWriter) send(ctx context.Context, r *recordline.Record, line int) error {
+	rules, err := w.rules(ctx, r.Topic)
+	if err = cmp.Or(err, ctx.Err()); err != nil {
+		return err
+	}
+	if len(w.slab) == 0 {
+		w.slab = make([]sentRecord, 128)
+	}
+	sent, rec := &w.slab[0], &w.slab[0].record
+	sent.Context, sent.line, sent.rules, w.slab = context.Background(), line, rules, w.slab[1:]
+	rec.Context, rec.Topic, rec.Partition, rec.Timestamp = sent, rules.name, r.Partition, r.Time
+	rec.Key, rec.Value = w.clone(r.Key), w.clone(r.Value)
+	for _, h := range r.Headers {
+		rec.Headers = append(rec.Headers, kgo.RecordHeader{Key: h.Key, Value: w.clone(h.Value)})
+	}
+	if err := rules.check(rec); err != nil {
+		return err
+	}
+	if w.sent++; w.Transaction && w.expiry == nil {
+		w.expiry = time.AfterFunc(w.Timeout, func() {
+			w.cancel(fmt.Errorf("the transaction took longer than %v; raise --timeout", w.Timeout))
+		})
+	}
+	w.pending.Add(1)
+	w.records.Produce(w.records.ctx, rec, w.promise)
+	return nil
+}
+
+// settle is the promise of every record.
+func (w *topicWriter) settle(rec *kgo.Record, err error) {
+	defer w.pending.Done()
+	if sent := rec.Context.(*sentRecord); err == nil {
+		w.last = rec
+		w.acked++
+		sent.rules.written++
+	} else if w.failed == 0 || sent.line < w.failed {
+		w.failed, w.failure = sent.line, err
+		w.cancel(errRejected)
+	}
+}
+
+// clone is bytes.Clone with fewer allocations.
+func (w *topicWriter) clone(data []byte) []byte {
+	if data == nil {
+		return nil
+	} else if len(w.arena) <= len(data) {
+		w.arena = make([]byte, max(256<<10, len(data)+1))
+	}
+	n := copy(w.arena, data)
+	data, w.arena = w.arena[:n:n], w.arena[n:]
+	return data
+}
+
+// await runs op, which ends the wait of the buffered records, and waits for their promises.
+func (w *topicWriter) await(timeout time.Duration, op func(context.Context) error) {
+	_ = w.records.within(context.Background(), timeout, op)
+	w.pending.Wait() // a stopped client fails them all
+}
+
+// rejection explains why a batch has failed.
+func (w *topicWriter) rejection() error {
+	err := cmp.Or(context.Cause(w.records.ctx), plainError(w.failure))
+	if errors.Is(err, kgo.ErrRecordTimeout) {
+		err = w.records.timedOut(w.records.settings.deliveryTimeout(), errNotAcknowledged)
+	}
+	if !isBrokerError(err) && !w.Transaction {
+		return fmt.Errorf("line %d and later ones may or may not be written: %w", w.failed, err)
+	}
+	return fmt.Errorf("the batch that begins at line %d has failed: %w", w.failed, err)
+}
+
+// end commits the transaction if err is nil, and aborts it otherwise.
+func (w *topicWriter) end(err error) error {
+	if w.expiry != nil {
+		w.expiry.Stop()
+	}
+	k, timeout := w.records, w.records.settings.retryTimeout
+	if err != nil {
+		timeout = closeTimeout // otherwise the broker aborts it after w.Timeout
+	}
+	failed := k.within(context.Background(), timeout, func(ctx context.Context) error {
+		return k.endTransaction(ctx, kgo.TransactionEndTry(err == nil))
+	})
+	if isAny(failed, kerr.ProducerFenced, kerr.InvalidProducerEpoch, kerr.TransactionAbortable) {
+		err = cmp.Or(err, fmt.Errorf("the broker has aborted the transaction: %w", failed))
+	}
+	if err != nil {
+		return fmt.Errorf("nothing was committed: %w", err)
+	} else if failed != nil {
+		return fmt.Errorf("the commit was not confirmed, so either all records are committed or "+
+			"none; look at the transactional id %q before you try again: %w",
+			w.TransactionalID, failed)
+	}
+	return nil
+}
+
+func (w *topicWriter) result(emptyLines int) Produced {
+	p := Produced{w.acked, map[string]int64{}, emptyLines, -1, -1}
+	for _, rules := range w.topics.Range {
+		if t := rules.(*topicRules); t.written > 0 {
+			p.Topics[t.name] = t.written
+		}
+	}
+	if w.last != nil {
+		p.LastPartition, p.LastOffset = w.last.Partition, w.last.Offset
+	}
+	return p
+}
+
+// partitioner keeps the partition of a record that has one. It places the others like Kafka's Java
+// client: by key, or else in one partition until a batch is full.
+type partitioner struct{ kgo.TopicPartitioner }
+
+func (partitioner) ForTopic(topic string) kgo.TopicPartitioner {
+	return partitioner{kgo.StickyKeyPartitioner(nil).ForTopic(topic)}
+}
+
+func (p partitioner) RequiresConsistency(r *kgo.Record) bool {
+	return r.Partition >= 0 || r.Key != nil
+}
+
+func (p partitioner) Partition(r *kgo.Record, n int) int {
+	if r.Partition >= 0 {
+		return int(r.Partition)
+	}
+	return p.TopicPartitioner.Partition(r, n)
+}
+
+func (p partitioner) OnNewBatch() {
+	p.TopicPartitioner.(kgo.TopicPartitionerOnNewBatch).OnNewBatch()
+}

@@ -248,6 +248,11 @@ func setupGroupsMove(p *process, fs *flag.FlagSet) func([]string) int {
 		}
 		q.Group, t.changes = args[0], *execute
 		return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
+			if q.Topic != "" {
+				if _, err := survey.FindTopic(ctx, admin.Cluster(), q.Topic); err != nil {
+					return err
+				}
+			}
 			plan, err := survey.PlanMove(ctx, admin.Cluster(), q, nil)
 			if err == nil && *execute {
 				err = survey.ApplyMove(ctx, admin.Cluster(), q.Group, plan.Moves)

@@ -31,6 +31,8 @@ func TestGroupsAndTransactionsCommands(t *testing.T) {
 		{"groups move g --to soon", 2, "is not earliest"},
 		{"groups move g --to 0 --topic=", 2, "expected a name"},
 		{"groups move g --to 0 --partition 0", 2, "needs --topic"},
+		{"groups move g --to 0 --topic order", 1, "did you mean orders?"},
+		{"transactions abort --topic=order --partition=0 --offset=5", 1, "did you mean orders?"},
 		{"transactions", 1, "abort --topic=orders --partition=0 --offset=5"},
 		{"transactions abort", 2, "expected a transactional id"},
 		{"transactions abort --topic=orders --partition=0 --offset=3", 1, `by its id "live"`},

@@ -75,6 +75,27 @@ func TestTopicCommands(t *testing.T) {
 	})
 }
 
+// Each step goes to another node than the one before, and must see its change.
+func TestTopicCommandsInACluster(t *testing.T) {
+	c := surveytest.StartThree(t)
+	nodes := []string{"$1", c.Addrs[0], "$2", c.Addrs[1], "$3", c.Addrs[2]}
+	runSteps(t, nil, []step{
+		{"topic create orders -p 2 -r 3 -b $1", 0, "2 partitions and 3 replicas"},
+		{"topic grow orders -p 3 -b $2", 0, "now has 3"},
+		{"topic list -b $3", 0, "orders 3 3"},
+	}, nodes...)
+	writer := surveytest.NewWriter(t, c, "")
+	for i := range int32(3) {
+		writer.Write(survey.TopicPartition{Topic: "orders", Partition: i}, 2)
+	}
+	runSteps(t, nil, []step{
+		{"topic trim orders --all -b $1", 0, "Deleted 6 records"},
+		{"topic describe orders -b $2", 0, "all 0 0"},
+		{"topic delete orders -b $3", 0, "Deleted"},
+		{"topic list -b $1", 0, "There are no topics."},
+	}, nodes...)
+}
+
 func TestSettingsWithUnits(t *testing.T) {
 	for arg, want := range map[string]string{
 		"a.ms=-1": "-1", "a.ms=1h30m": "5400000", "a.ms=1.5s": "1500", "a.ms=2w": "1209600000",

@@ -170,6 +170,9 @@ func setupTransactionsAbort(p *process, fs *flag.FlagSet) func([]string) int {
 			if byID {
 				return t.abortTransaction(ctx, p, admin.Cluster(), args[0], *minAge, *asJSON)
 			}
+			if _, err := survey.FindTopic(ctx, admin.Cluster(), at.Topic); err != nil {
+				return err
+			}
 			err := t.confirm(p, "Abort the hanging transaction at offset %d of %s?", *offset, at)
 			if err != nil {
 				return err

@@ -332,3 +332,28 @@ func TestSecureUpgradeFailsNoClient(t *testing.T) {
 		}
 	}
 }
+
+// In a secured broker's directory, the profile in use decides who reads and writes. The commands
+// for users and rights still act as the admin.
+func TestProfileOfANewUser(t *testing.T) {
+	s := newSite(t)
+	s.run("broker secure", "Secured.")
+	s.restart()
+	s.env = append(s.env, "ONCELOG_PROFILE_DIR="+filepath.Join(s.dir, "profiles"))
+	s.run("broker topic create orders && broker kafka-topics --list", "\norders\n")
+	const client = "unset KAFKA_LISTENERS; "
+	s.run(client+"broker user add alice | broker profile add alice -", "now use the profile alice")
+	s.run(client+"broker topic list", "There are no topics.")
+	s.run(client+"! broker why alice read orders --json", `"allowed": false`)
+	s.run(client+"broker allow alice read orders", "takes precedence over the profile")
+	s.run(client+"broker user list --json", `"allow alice read orders"`)
+	s.run(client+"broker secure status --json", `"closed": true`)
+	s.run(client+"broker topic describe orders", "has 1 partition")
+	s.run(client+"! broker topic describe order", "did you mean orders?")
+	s.run(client+"! broker topic delete orders", "TOPIC_AUTHORIZATION_FAILED")
+	s.run(client+"! broker user list --profile alice", "Cluster authorization failed")
+	s.run(client+"echo secret | broker user add bob --password-stdin && echo secret | "+
+		"broker profile add bob --user bob --ca data/secure/ca.pem -b "+s.address("SASL_SSL")+
+		" && cd / && broker topic list --profile bob", "There are no topics.")
+	s.run("broker topic delete orders", "Deleted") // a node's settings are in the environment
+}

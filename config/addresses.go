@@ -58,7 +58,22 @@ func (l *loader) deriveListeners() error {
 		main.Host = ""
 	}
 	_, err = l.applyRemoved("advertised.listeners", main, "advertised.host.name", "advertised.port")
+	if l.given("advertised.listeners") && !l.given(neighborsKey) {
+		delete(l.entries, neighborsKey) // every client gets the address that the user has set
+	}
 	return err
+}
+
+const neighborsKey = "advertised.neighbors.enable"
+
+// AdvertisesToNeighbors reports whether clients of a listener that run in other containers get the
+// address that they have connected to, because the advertised one would lead them to themselves.
+func (b *Broker) AdvertisesToNeighbors(listener string) bool {
+	return b.Bool(neighborsKey) && !b.Clustered() &&
+		slices.ContainsFunc(b.AdvertisedListeners(), func(l Listener) bool {
+			return l.Name == listener &&
+				(strings.EqualFold(l.Host, "localhost") || net.ParseIP(l.Host).IsLoopback())
+		})
 }
 
 // listenersOf parses the value of key, or its default.

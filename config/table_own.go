@@ -2,6 +2,7 @@ package config
 
 // ownTable defines the broker keys that are specific to Oncelog.
 var ownTable = []Def{
+	{Name: "advertised.neighbors.enable", Type: Boolean, Default: "false", ReadOnly: true, Own: true, Use: Used, Doc: "Whether a single node in a container advertises its own IP address to other containers, in place of a loopback address; true in the image unless advertised.listeners is set."},
 	{Name: "broker.suspicion.timeout.ms", Type: Int, Default: "1200", check: atLeast(0), ReadOnly: true, Own: true, Use: Used, clustered: true, Doc: "How long a node may be silent before the others take over its partitions; at least 750, and 0 turns this failure detection off."},
 	{Name: "cluster.id", Type: String, check: clusterID, ReadOnly: true, Own: true, Use: Used, Doc: "Cluster id that new log directories are formatted with; empty means a random one."},
 	{Name: "connections.max.login.ms", Type: Int, Default: "30000", check: atLeast(1), ReadOnly: true, Own: true, Use: Used, Doc: "How long a new connection may take for the TLS handshake and the login."},

@@ -13,6 +13,10 @@ import (
 const advertiseFix = "Set advertised.listeners to a name and port by which clients reach " +
 	"this node."
 
+const publishFix = "If the container's port is published under another number, or clients run " +
+	"on other machines, set advertised.listeners to the host and port that they use. With " +
+	"localhost, advertised.neighbors.enable=true keeps other containers working."
+
 func judgeAddresses(r *Result, f Facts) {
 	for _, a := range f.Attempts {
 		container := slices.ContainsFunc(f.Nodes,
@@ -20,6 +24,10 @@ func judgeAddresses(r *Result, f Facts) {
 		judgeAttempt(r.on("address", a.Node), a, container, f.FromNode)
 	}
 	for _, n := range f.Nodes {
+		if n.Stranded != "" {
+			r.on("address", n.Node).add(Warning, "A client at "+n.Stranded+" has bootstrapped, "+
+				"but has not connected to the advertised address.", publishFix)
+		}
 		for _, l := range n.Listeners {
 			failed := slices.ContainsFunc(f.Attempts, func(a Attempt) bool {
 				return a.Node == n.Node && a.Name == l.Name && a.Outcome > Unconfirmed
@@ -59,6 +67,8 @@ func judgeAttempt(v reporter, a Attempt, container, fromNode bool) {
 		fix += " Each node needs its own address, so a load balancer cannot be advertised."
 	case a.Outcome == Foreign:
 		evidence = ", but what answers there is not this listener: " + a.Error + "."
+	case a.Neighbors:
+		evidence, fix = ", which cannot be reached from here: "+a.Error+".", publishFix
 	case isLoopback(a.Host):
 		evidence = ", which leads each client to its own machine: " + a.Error + "."
 	case isLoopback(a.Bound):
@@ -84,7 +94,7 @@ func judgeListener(v reporter, n Node, l report.HostListener, stopped bool) {
 		if stopped {
 			v.ok(l.Name + " has no advertised host, so the node chooses one that it listens on.")
 		}
-	case isLoopback(l.Host) && !isLoopback(l.Bound):
+	case isLoopback(l.Host) && !isLoopback(l.Bound) && !l.Neighbors:
 		v.add(Warning, subject+", but also listens on other addresses. A client on another "+
 			"machine or in another container can bootstrap, and is then sent to itself.",
 			"This is fine if all its clients run on this host. Otherwise: "+advertiseFix)

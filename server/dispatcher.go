@@ -14,6 +14,7 @@ import (
 	"oncelog/internal/loglevel"
 	"oncelog/network"
 	"oncelog/quota"
+	"oncelog/server/internal/container"
 	"oncelog/server/internal/handler"
 	"oncelog/tracing"
 )
@@ -25,6 +26,7 @@ type dispatcher struct {
 	loggers *loglevel.Registry
 	quotas  *quota.Manager
 	tracer  *tracing.Tracer
+	monitor *container.Monitor
 	ready   *atomic.Bool // all handlers are wired, and the image has the cluster's ACLs
 }
 
@@ -64,6 +66,7 @@ func (d *dispatcher) Completed(r *network.Request) {
 	h, took := &r.Header, time.Since(r.Received)
 	d.latency[h.Key].Observe(took.Seconds())
 	d.tracer.Completed(r, took)
+	d.monitor.Completed(r)
 	if d.loggers.Enabled(loglevel.Requests, slog.LevelDebug) {
 		d.loggers.Logger(loglevel.Requests).Debug("request", "api", kmsg.NameForKey(h.Key),
 			"version", h.Version, "correlation", h.CorrelationID, "clientId", h.ClientID,

@@ -9,14 +9,17 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/activity"
 	"oncelog/config"
 	"oncelog/internal/loglevel"
 	"oncelog/internal/vfs"
 	"oncelog/network"
+	"oncelog/protocol/report"
 	"oncelog/quota"
 	"oncelog/security/login"
+	"oncelog/server/internal/container"
 	"oncelog/server/internal/handler"
 	"oncelog/tracing"
 )
@@ -28,6 +31,7 @@ type frontend struct {
 	network *network.Service
 	tracer  *tracing.Tracer
 	tracker *activity.Tracker
+	monitor *container.Monitor    // nil unless a listener advertises to neighbors
 	latency []prometheus.Observer // by API key
 	ready   atomic.Bool           // see dispatcher.ready
 
@@ -58,8 +62,9 @@ func (f *frontend) init(acceptVoter func(context.Context, *network.Session, net.
 		}
 		return ""
 	})
+	f.initContainer()
 	f.latency = newLatencyObservers(o.Registry, f.apis)
-	d := &dispatcher{f.apis, f.latency, f.loggers, n.Quotas, f.tracer, &f.ready}
+	d := &dispatcher{f.apis, f.latency, f.loggers, n.Quotas, f.tracer, f.monitor, &f.ready}
 	f.network = network.New(network.Options{
 		Handler:         observed(o.Faults.Wrap(d), o.Observe),
 		Stream:          acceptVoter,
@@ -72,6 +77,26 @@ func (f *frontend) init(acceptVoter func(context.Context, *network.Session, net.
 		Registerer:      o.Registry,
 	})
 	return nil
+}
+
+// initContainer prepares the listeners that advertise to the neighbors of a container.
+func (f *frontend) initContainer() {
+	n := f.node
+	own := &container.Network{Root: os.DirFS("/"), Pod: os.Getenv("KUBERNETES_SERVICE_HOST") != ""}
+	n.Neighbors = map[string]*container.Network{}
+	for _, l := range f.opts.Config.Listeners() {
+		if f.opts.Config.AdvertisesToNeighbors(l.Name) {
+			n.Neighbors[l.Name] = own
+		}
+	}
+	if len(n.Neighbors) == 0 {
+		return
+	}
+	f.monitor = &container.Monitor{Networks: n.Neighbors, Log: n.Log}
+	f.monitor.Clients = func() []report.Client {
+		all, _ := f.tracker.Report("", func(kmsg.ACLResourceType, string) bool { return false })
+		return all.Clients
+	}
 }
 
 func loginOptions(n *handler.Node) network.LoginOptions {

@@ -53,6 +53,7 @@ func (f *frontend) openListener(ctx context.Context, c config.Listener) (*networ
 }
 
 func (f *frontend) closeListeners(context.Context) error {
+	f.monitor.Close()
 	for _, l := range f.node.Listeners {
 		l.Close()
 	}

@@ -86,6 +86,7 @@ func (s *Server) reports() map[report.Kind]adminapi.Reporter {
 	node := &adminapi.NodeReports{
 		Node: s.node, Network: s.network, Tracker: s.tracker, Prober: &host.Prober{FS: s.opts.FS},
 		Budget: s.budget, Counters: s.metrics.Traffic, Latency: s.latency, Version: s.opts.Version,
+		Stranded: s.monitor.Stranded,
 	}
 	return map[report.Kind]adminapi.Reporter{
 		report.KindClients:      node.Clients,

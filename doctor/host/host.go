@@ -61,6 +61,7 @@ func (p *Prober) Describe(
 func Listeners(cfg *config.Broker) (all []report.HostListener) {
 	for _, l := range cfg.Listeners() {
 		entry := report.HostListener{Name: l.Name, Protocol: l.Protocol, Bound: l.Host}
+		entry.Neighbors = cfg.AdvertisesToNeighbors(l.Name)
 		for _, a := range cfg.AdvertisedListeners() {
 			if a.Name == l.Name && cfg.IsSet("advertised.listeners") {
 				entry.Host, entry.Port = a.Host, a.Port

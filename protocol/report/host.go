@@ -23,6 +23,10 @@ type Host struct {
 	Links     []HostLink     `json:"links,omitempty"`
 	Dirs      []HostDir      `json:"dirs"`
 
+	// Stranded is the address of a client that has bootstrapped through the container's published
+	// port, and has not connected to the advertised address.
+	Stranded string `json:"stranded,omitempty"`
+
 	MaxFiles    int64 `json:"maxFiles"`
 	OpenFiles   int64 `json:"openFiles"` // including sockets
 	Connections int64 `json:"connections"`
@@ -48,6 +52,8 @@ type HostListener struct {
 	Port     int32  `json:"port"`
 	Internal bool   `json:"internal"` // it serves the other nodes, and clients have another
 	Resolves bool   `json:"resolves"` // the node can resolve Host
+
+	Neighbors bool `json:"neighbors,omitempty"` // other containers get the address that they dial
 }
 
 // A HostLink is the outcome of one request to another node, with the node's own login.

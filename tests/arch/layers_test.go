@@ -37,7 +37,8 @@ server/internal/shareapi -> server/internal/handler network sharecoordinator sha
                       partition cluster quota security config protocol internal/flex
 server/internal/handler  -> network coordinator txncoordinator groupcoordinator sharecoordinator
                       partition cluster peer quota security security/access config protocol
-                      internal/clock
+                      internal/clock server/internal/container
+server/internal/container -> network protocol/report
 server/internal/watchdog -> server/internal/handler cluster cluster/quorum peer internal/diskwatch
                       internal/vfs
 inspect            -> cluster partition logdir log idempotence controlmarkers config protocol

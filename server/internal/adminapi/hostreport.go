@@ -18,25 +18,30 @@ import (
 const linkTimeout = 2 * time.Second
 
 // Host returns report.KindHost.
-func (h *NodeReports) Host(ctx context.Context, _ *network.Request, _ string) (any, error) {
+func (h *NodeReports) Host(ctx context.Context, req *network.Request, _ string) (any, error) {
 	im, links := h.Image(), make(chan []report.HostLink, 1)
 	go func() { links <- h.checkLinks(ctx, im) }()
-	r := h.Prober.Describe(ctx, h.Config(), h.listeners(im))
+	r := h.Prober.Describe(ctx, h.Config(), h.listeners(req, im))
+	r.Stranded = h.Stranded()
 	r.ClusterID, r.Version = im.ClusterID, cmp.Or(h.Version, "devel")
 	r.Connections, r.Links = int64(h.Network.Stats().Connections), <-links
 	r.Ended = time.Now()
 	return r, nil
 }
 
-func (h *NodeReports) listeners(im *cluster.Image) (all []report.HostListener) {
+// listeners returns the listeners with the addresses that they advertise to the sender of r.
+func (h *NodeReports) listeners(r *network.Request, im *cluster.Image) (all []report.HostListener) {
 	self := im.Broker(h.NodeID)
 	for _, l := range h.Listeners {
 		for i := 0; self != nil && i < len(self.Endpoints); i++ {
 			if e := self.Endpoints[i]; e.Name == l.Name {
 				bound, port := network.SplitAddr(l.Addr())
+				if e.Host != "" && l.Name == r.Session.Listener.Name {
+					e.Host, e.Port = h.Endpoint(r, self)
+				}
 				all = append(all, report.HostListener{
 					Name: l.Name, Protocol: l.Protocol, Bound: bound,
-					Host: e.Host, Port: cmp.Or(e.Port, port),
+					Host: e.Host, Port: cmp.Or(e.Port, port), Neighbors: h.Neighbors[l.Name] != nil,
 				})
 			}
 		}

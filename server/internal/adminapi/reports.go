@@ -35,6 +35,7 @@ type NodeReports struct {
 	Counters func() report.Traffic // of Produce and Fetch
 	Latency  []prometheus.Observer // by API key
 	Version  string
+	Stranded func() string // see report.Host
 }
 
 // Disk returns report.KindDisk.

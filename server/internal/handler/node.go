@@ -20,6 +20,7 @@ import (
 	"oncelog/quota"
 	"oncelog/security"
 	"oncelog/security/access"
+	"oncelog/server/internal/container"
 )
 
 // A Node is a handler's read-only view of this broker: its identity, its configuration and the
@@ -33,6 +34,8 @@ type Node struct {
 	Peers     *Peers
 	Warnings  network.LogLimiter
 	Listeners []*network.Listener // immutable once they are open
+	// Neighbors has the container's network for each listener of config.AdvertisesToNeighbors.
+	Neighbors map[string]*container.Network
 
 	// The node's role sets these fields.
 	//
@@ -160,8 +163,8 @@ func (n *Node) TopicName(id [16]byte) string {
 }
 
 // Endpoint returns the address of b on the listener that received r. The host is "" if b has no
-// such listener. If this node advertises no host, it is the local address of the client's
-// connection.
+// such listener. If this node advertises no host, or the client is a neighbor of its container, it
+// is the local address of the client's connection.
 func (n *Node) Endpoint(r *network.Request, b *cluster.Broker) (host string, port int32) {
 	name := r.Session.Listener.Name
 	for _, e := range b.Endpoints {
@@ -171,6 +174,9 @@ func (n *Node) Endpoint(r *network.Request, b *cluster.Broker) (host string, por
 		if e.Host == "" && b.ID == n.NodeID {
 			host, port = n.localEndpoint(r, name)
 			return host, cmp.Or(e.Port, port)
+		}
+		if n.Neighbors[name].IsNeighbor(r.Session) {
+			return n.localEndpoint(r, name)
 		}
 		return e.Host, e.Port
 	}

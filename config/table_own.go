@@ -9,6 +9,7 @@ var ownTable = []Def{
 	{Name: "create.topics", Type: String, ReadOnly: true, Own: true, Use: Used, Doc: "Topics to create at startup unless they exist, each as name:partitions:replicas[:cleanup.policy]."},
 	{Name: "create.topics.separator", Type: String, Default: ",", ReadOnly: true, Own: true, Use: Used, Doc: "Separator between the entries of create.topics, in addition to white space."},
 	{Name: "http.console.enable", Type: Boolean, Default: "true", ReadOnly: true, Own: true, Use: Used, Doc: "Whether the HTTP port serves the console under /ui/; metrics and probes do not depend on it."},
+	{Name: "http.console.login.link.enable", Type: Boolean, Default: "false", ReadOnly: true, Own: true, Use: Used, Doc: "Whether a broker without logins logs one-time links that open the console through a forwarded port; true in the image."},
 	{Name: "http.console.schema.dir", Type: String, ReadOnly: true, Own: true, Use: Used, Doc: "Directory of Avro and Protobuf schemas with which the console shows records."},
 	{Name: "http.console.schema.registry.url", Type: String, check: registryURL, ReadOnly: true, Own: true, Use: Used, Doc: "Schema registry in which the console looks up the schema ids of records."},
 	{Name: "http.console.schema.registry.user.info", Type: Password, NullDefault: true, ReadOnly: true, Sensitive: true, Own: true, Use: Used, Doc: "Login for the schema registry, as user:password."},

@@ -48,6 +48,11 @@ func whyNotLocal(r *http.Request) string {
 	if source := sourceOf(r); !source.IsLoopback() {
 		return "it comes from " + source.String() + ", which is not a loopback address"
 	}
+	return whyNotDirect(r)
+}
+
+// whyNotDirect returns "" if r is addressed to a loopback name and has passed no HTTP proxy.
+func whyNotDirect(r *http.Request) string {
 	for name := range r.Header {
 		if strings.HasPrefix(name, "X-Forwarded-") || name == "Forwarded" || name == "Via" ||
 			name == "X-Real-Ip" {
@@ -108,7 +113,7 @@ func (g *authenticator) needsPassword(r *http.Request) bool {
 
 func (g *authenticator) mayUsePages(r *http.Request) bool {
 	c := ui.CallerOf(r)
-	return c.LoggedIn || c.Local && !g.pagesOnly
+	return c.LoggedIn || c.Local && !g.pagesOnly || g.links.admits(r)
 }
 
 func (c *Console) pages(w http.ResponseWriter, r *http.Request) {
@@ -117,6 +122,8 @@ func (c *Console) pages(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "the console is off; see http.console.enable", http.StatusNotFound)
 	case c.authenticator.mayUsePages(r):
 		c.site.ServeHTTP(w, r)
+	case c.authenticator.links.appliesTo(r):
+		askForLink(w, r, needsLink)
 	default:
 		refuse(w, r)
 	}

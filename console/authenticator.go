@@ -29,8 +29,9 @@ type authenticator struct {
 	authenticate func(ctx context.Context, user, password string) (bool, error)
 	authorize    func(user string, state *tls.ConnectionState, source netip.Addr) bool
 	pagesOnly    bool
-	loopback     bool     // the port listens only there; set before it is served
-	names        []string // see ownNames
+	links        *loginLinks // nil unless they are on
+	loopback     bool        // the port listens only there; set before it is served
+	names        []string    // see ownNames
 	delay        time.Duration
 	log          *slog.Logger
 	logLimiter   loglimit.Limiter
@@ -45,7 +46,7 @@ func newAuthenticator(
 ) *authenticator {
 	a := &authenticator{
 		authenticate: o.Authenticate, authorize: o.Authorize, delay: o.FailureDelay, log: log,
-		pagesOnly: o.PagesOnly, names: ownNames(o.Address),
+		pagesOnly: o.PagesOnly, names: ownNames(o.Address), links: newLoginLinks(o, log),
 		pending: pending, logins: map[string]int{},
 		logLimiter: loglimit.Limiter{Window: time.Minute},
 		failures: prometheus.NewCounter(prometheus.CounterOpts{

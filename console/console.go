@@ -67,6 +67,9 @@ type Options struct {
 	// PagesOnly limits the login to the pages and the profiles, which are then for local clients
 	// that have logged in. Without Authenticate nobody gets them.
 	PagesOnly bool
+	// LoginLinks also opens the pages to a browser that has used a link from the log; see
+	// Console.LogLoginLink. It has no effect with TLS, Authenticate or PagesOnly.
+	LoginLinks bool
 
 	// As turns on the pages under /ui/. It returns the cluster as a principal may use it.
 	As func(principal string, source netip.Addr) survey.Cluster
@@ -161,6 +164,7 @@ func (c *Console) routes(g prometheus.Gatherer) *http.ServeMux {
 	mux.HandleFunc("GET /v1/status/ready", c.ready) // the path that Redpanda health checks use
 	mux.HandleFunc("GET /{$}", c.index)
 	mux.HandleFunc(ui.Root, c.pages)
+	mux.HandleFunc(loginPath, c.login)
 	mux.Handle("GET "+profiles.Root, c.profiles)
 	return mux
 }

@@ -20,7 +20,7 @@
 // If the options ask for a password or a client certificate, every path needs it, except for the
 // three probes. The pages are served only to a client that has logged in or is local (access.go),
 // and they act with that client's rights. If only Kafka's listeners ask for a login, the pages need
-// both.
+// both. In a container, a link from the log takes the place of being local (loginlink.go).
 //
 // Start and Stop must be called from one goroutine. The server has one goroutine, and one for each
 // connection, until Stop. Records are decoded in child processes of the same executable, because a

@@ -46,7 +46,7 @@ func (c *Console) index(w http.ResponseWriter, r *http.Request) {
 	link := ""
 	if c.site != nil {
 		link = `<p><a href="ui/">Open the console</a></p>`
-		if c.authenticator.mayUsePages(r) || c.authenticator.needsPassword(r) {
+		if a := c.authenticator; a.mayUsePages(r) || a.needsPassword(r) || a.links.appliesTo(r) {
 			w.Header().Set("Refresh", "0; url=ui/") // browsers obey it, and the status stays 200
 		}
 	}

@@ -19,15 +19,23 @@ func refuse(w http.ResponseWriter, r *http.Request) {
 			"login too; http.security.protocol=SSL with ssl.client.auth=required takes " +
 			"certificates, and PLAINTEXT opens it to every user of this machine"
 	}
-	protocol := "SASL_PLAINTEXT"
+	ui.Refuse(w, r, reason+"; set http.security.protocol="+passwordProtocol(r)+" and add a user",
+		h.P(g.Text(ui.Sentence(reason))), passwordHelp(r))
+}
+
+func passwordProtocol(r *http.Request) string {
 	if r.TLS != nil {
-		protocol = "SASL_SSL"
+		return "SASL_SSL"
 	}
+	return "SASL_PLAINTEXT"
+}
+
+func passwordHelp(r *http.Request) g.Node {
+	protocol := passwordProtocol(r)
 	password := rand.Text() // people paste examples as they are
 	jaas := "org.apache.kafka.common.security.plain.PlainLoginModule required " +
 		`user_admin="` + password + `";`
-	ui.Refuse(w, r, reason+"; set http.security.protocol="+protocol+" and add a user",
-		h.P(g.Text(ui.Sentence(reason))),
+	return g.Group{
 		h.P(g.Text("Add a user in one of these ways, restart the broker, and log in as admin "+
 			"with the password "), h.Code(g.Text(password)), g.Text(". It was generated for this "+
 			"page just now; note it, or use your own. Kafka clients are not affected.")),
@@ -44,5 +52,5 @@ func refuse(w http.ResponseWriter, r *http.Request) {
 		ui.Section("What else changes", h.P(g.Text("/metrics then needs the password too; the "+
 			"health probes do not. On a network that others can read, use SASL_SSL, which is "+
 			"HTTPS. The command oncelog secure sets that up for all ports."))),
-	)
+	}
 }

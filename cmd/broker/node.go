@@ -120,6 +120,9 @@ func (n *node) openConsole(ctx context.Context, pending func() error) error {
 	secured := n.server.HTTPSecurity()
 	o.TLS, o.Authenticate, o.Authorize = secured.TLS, secured.Authenticate, secured.Authorize
 	o.Identify, o.PagesOnly, o.Audit = secured.Identify, secured.PagesOnly, secured.Audit
+	// With http.security.protocol=PLAINTEXT, a link would bypass the logins of Kafka's listeners.
+	o.LoginLinks = n.cfg.Bool("http.console.login.link.enable") &&
+		!n.cfg.IsSet("http.security.protocol")
 	o.Faults, o.AuthorizeAlter = n.faults, secured.AuthorizeAlter
 	schemas, err := newSchemas(n.cfg, n.registry)
 	if err != nil {
@@ -242,6 +245,9 @@ func (n *node) logReady(logger *slog.Logger, took time.Duration) {
 				"indexesRebuilt", startup.IndexesRebuilt, "ms", startup.Took.Milliseconds()))
 	}
 	logger.Info("ready", attrs...)
+	if n.console != nil {
+		n.console.LogLoginLink(logger)
+	}
 }
 
 // startChecks runs checks in the background, so that they do not delay the startup.

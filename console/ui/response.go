@@ -140,7 +140,11 @@ func Refuse(w http.ResponseWriter, hr *http.Request, reason string, help ...g.No
 		jsonResponse(http.StatusForbidden, problem{reason}).write(w)
 		return
 	}
-	const title = "The console needs a login"
-	htmlResponse(http.StatusForbidden, document(title,
-		h.Main(h.Class("alone"), h.H1(g.Text(title)), g.Group(help)))).write(w)
+	Standalone(w, http.StatusForbidden, "The console needs a login", help...)
+}
+
+// Standalone serves a page without navigation, for a client that has not logged in.
+func Standalone(w http.ResponseWriter, status int, title string, body ...g.Node) {
+	htmlResponse(status, document(title,
+		h.Main(h.Class("alone"), h.H1(g.Text(title)), g.Group(body)))).write(w)
 }

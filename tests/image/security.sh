@@ -87,9 +87,16 @@ case_security_of_testcontainers() {
       --add-scram "SCRAM-SHA-512=[name=app,password=secret]" && exec /etc/confluent/docker/run'
   healthy
   grep -q 'http.listener.* needs no login' stderr.log
+  expect 1 '' grep /ui/login/ stderr.log
   log_in SASL_PLAINTEXT PLAIN test secret
   log_in SASL_PLAINTEXT SCRAM-SHA-512 app secret
   expect 1 'Authentication failed' log_in SASL_PLAINTEXT PLAIN test guess
+}
+
+case_no_login_link_beside_a_login() {
+  up -e KAFKA_LISTENERS=SASL_PLAINTEXT://:9092 -e KAFKA_HTTP_SECURITY_PROTOCOL=PLAINTEXT \
+    -e KAFKA_CLIENT_USERS=alice -e KAFKA_CLIENT_PASSWORDS=a-secret
+  expect 1 '' grep /ui/login/ stderr.log
 }
 
 case_security_in_one_command() {

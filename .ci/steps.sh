@@ -155,6 +155,13 @@ step_release_build() { limit 15m packaging/build "$work/release"; } # compiles f
 
 step_image() { as_root && limit 15m tests/image/run; }
 
+# The engine has no network, so everything is installed and compiled before it starts.
+step_docker() {
+  present "$suites/../docker" && as_root && install kcat kcat && install curl curl &&
+    limit 10m go build -C tests/docker/testdata/testcontainers -o "$work/testcontainers" &&
+    limit 45m "$suites/../docker/docker-engine" . tests/docker/run "$work/testcontainers"
+}
+
 step_dist() {
   as_root || return
   if [ -z "$long" ]; then

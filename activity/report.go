@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/sorting"
 	"oncelog/protocol/report"
 )
 
@@ -48,7 +49,7 @@ func (t *Tracker) Report(filter string, visible Visible) (report.Clients, error)
 			clients = append(clients, c)
 		}
 	}
-	slices.SortFunc(clients, func(a, b report.Client) int {
+	sorting.SortFunc(clients, func(a, b report.Client) int {
 		return cmp.Or(b.LastSeen.Compare(a.LastSeen), cmp.Compare(a.Key, b.Key))
 	})
 	n, bytes := 0, 0

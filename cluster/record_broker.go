@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"oncelog/internal/flex"
+	"oncelog/internal/sorting"
 )
 
 type (
@@ -166,7 +167,7 @@ func withBroker(brokers []*Broker, id int32, b *Broker) []*Broker {
 	brokers = slices.DeleteFunc(slices.Clone(brokers), func(b *Broker) bool { return b.ID == id })
 	if b != nil {
 		brokers = append(brokers, b)
-		slices.SortFunc(brokers, func(a, b *Broker) int { return cmp.Compare(a.ID, b.ID) })
+		sorting.SortFunc(brokers, func(a, b *Broker) int { return cmp.Compare(a.ID, b.ID) })
 	}
 	return brokers
 }

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"oncelog/internal/sorting"
 )
 
 // Type is the type of a key's value, numbered as in DescribeConfigs.
@@ -114,7 +116,7 @@ func (t *table) public() []Def {
 			defs = append(defs, d)
 		}
 	}
-	slices.SortFunc(defs, func(a, b Def) int { return strings.Compare(a.Name, b.Name) })
+	sorting.SortFunc(defs, func(a, b Def) int { return strings.Compare(a.Name, b.Name) })
 	return defs
 }
 

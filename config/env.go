@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"oncelog/internal/sorting"
 )
 
 const (
@@ -88,7 +90,7 @@ var (
 func (l *loader) readEnv() error {
 	l.readJVMOptions()
 	names := slices.Sorted(maps.Keys(l.env))
-	slices.SortStableFunc(names, func(a, b string) int {
+	sorting.SortStableFunc(names, func(a, b string) int {
 		return envPrecedence(a) - envPrecedence(b)
 	})
 	for _, name := range names {

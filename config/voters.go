@@ -4,8 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"net"
-	"slices"
 	"strings"
+
+	"oncelog/internal/sorting"
 )
 
 // A Voter is an entry of controller.quorum.voters.
@@ -32,7 +33,7 @@ func (b *Broker) Voters() []Voter {
 		l.Host, l.Port, _ = splitEndpoint(endpoint)
 		voters = append(voters, Voter{id, l})
 	}
-	slices.SortStableFunc(voters, func(a, b Voter) int { return cmp.Compare(a.ID, b.ID) })
+	sorting.SortStableFunc(voters, func(a, b Voter) int { return cmp.Compare(a.ID, b.ID) })
 	return voters
 }
 

@@ -2,7 +2,6 @@ package groupcoordinator
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 	"oncelog/coordinator"
 	"oncelog/groupcoordinator/assignor"
 	"oncelog/groupcoordinator/streamstopology"
+	"oncelog/internal/sorting"
 )
 
 // SubmitStreamsGroupDescribe queues the description of a streams group on s.
@@ -81,7 +81,7 @@ func describeTaskOffsets(offsets map[assignor.Task]int64) (list []kmsg.TaskOffse
 			SubtopologyID: task.Subtopology, Partition: task.Partition, Offset: offset,
 		})
 	}
-	slices.SortFunc(list, func(a, b kmsg.TaskOffset) int {
+	sorting.SortFunc(list, func(a, b kmsg.TaskOffset) int {
 		return cmp.Or(strings.Compare(a.SubtopologyID, b.SubtopologyID),
 			cmp.Compare(a.Partition, b.Partition))
 	})

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"slices"
+
+	"oncelog/internal/sorting"
 )
 
 // inconsistencies collects the problems that Dump prints after the last file.
@@ -51,7 +53,7 @@ func unique(pairs [][2]int64) [][2]int64 {
 	for a, b := range byFirst {
 		kept = append(kept, [2]int64{a, b})
 	}
-	slices.SortFunc(kept, func(a, b [2]int64) int { return cmp.Compare(a[0], b[0]) })
+	sorting.SortFunc(kept, func(a, b [2]int64) int { return cmp.Compare(a[0], b[0]) })
 	return kept
 }
 

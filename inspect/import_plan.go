@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"oncelog/cluster"
+	"oncelog/internal/sorting"
 	"oncelog/log"
 	"oncelog/logdir"
 	"oncelog/protocol"
@@ -161,7 +162,7 @@ func (m *importer) sources() ([]*source, error) {
 		}
 		byDir[dir].whole = true
 	}
-	return slices.SortedFunc(maps.Values(byDir), func(a, b *source) int {
+	return sorting.SortedFunc(maps.Values(byDir), func(a, b *source) int {
 		return strings.Compare(a.dir, b.dir)
 	}), nil
 }

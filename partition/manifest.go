@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"oncelog/internal/sorting"
 	"oncelog/internal/vfs"
 	"oncelog/log"
 	"oncelog/logdir"
@@ -125,7 +126,7 @@ func (s *LogDir) readManifests() map[logdir.Key]*shutdownManifest {
 		}
 	}
 	for _, m := range manifests {
-		slices.SortFunc(m.segments, func(a, b log.Segment) int {
+		sorting.SortFunc(m.segments, func(a, b log.Segment) int {
 			return cmp.Compare(a.Base, b.Base)
 		})
 	}

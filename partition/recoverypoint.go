@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"oncelog/internal/sorting"
 	"oncelog/partition/internal/background"
 )
 
@@ -110,7 +111,7 @@ func (s *LogDir) advanceRecoveryPoints() {
 			remaining += behind
 		}
 	}
-	slices.SortFunc(lags, func(a, b lag) int { return cmp.Compare(b.behind, a.behind) })
+	sorting.SortFunc(lags, func(a, b lag) int { return cmp.Compare(b.behind, a.behind) })
 	n := 0
 	for ; n < len(lags) && remaining > s.env.flusher.quarter(); n++ {
 		remaining -= lags[n].behind

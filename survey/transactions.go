@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/sorting"
 	"oncelog/protocol/report"
 )
 
@@ -120,7 +121,9 @@ func ListTransactions(
 		return all, err
 	}
 	all.Silent = slices.Concat(silent, unlisted)
-	slices.SortStableFunc(all.Silent, func(a, b Silence) int { return cmp.Compare(a.Node, b.Node) })
+	sorting.SortStableFunc(all.Silent, func(a, b Silence) int {
+		return cmp.Compare(a.Node, b.Node)
+	})
 	all.Silent = slices.CompactFunc(all.Silent, func(a, b Silence) bool { return a.Node == b.Node })
 	all.Blocked = judge(ctx, c, all.Blocked, open)
 	for _, t := range open {
@@ -130,10 +133,10 @@ func ListTransactions(
 	}
 	all.countWaiting(ctx, c, x, counter)
 	addOwners(ctx, c, all.Open)
-	slices.SortFunc(all.Open, func(a, b Transaction) int {
+	sorting.SortFunc(all.Open, func(a, b Transaction) int {
 		return cmp.Or(a.Started.Compare(b.Started), cmp.Compare(a.ID, b.ID))
 	})
-	slices.SortFunc(all.Blocked, func(a, b BlockedPartition) int {
+	sorting.SortFunc(all.Blocked, func(a, b BlockedPartition) int {
 		return cmp.Or(b.hanging()-a.hanging(), cmp.Compare(b.Waiting.Records, a.Waiting.Records),
 			a.Compare(b.TopicPartition))
 	})

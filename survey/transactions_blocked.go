@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/sorting"
 	"oncelog/protocol/report"
 )
 
@@ -128,7 +129,7 @@ func (b *BlockedPartition) setHolders(row kmsg.DescribeProducersResponseTopicPar
 		}
 		b.Holders = append(b.Holders, h)
 	}
-	slices.SortFunc(b.Holders, func(a, b Holder) int {
+	sorting.SortFunc(b.Holders, func(a, b Holder) int {
 		return cmp.Compare(a.FirstOffset, b.FirstOffset)
 	})
 }

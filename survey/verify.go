@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/sorting"
 	"oncelog/protocol/report"
 )
 
@@ -100,7 +101,7 @@ func Verify(ctx context.Context, c Cluster, o VerifyOptions) (*Verification, err
 			progress(0)
 		}
 	}
-	slices.SortFunc(v.Faults, func(a, b PartitionFault) int { return a.Compare(b.TopicPartition) })
+	sorting.SortFunc(v.Faults, func(a, b PartitionFault) int { return a.Compare(b.TopicPartition) })
 	v.Bytes = r.bytes
 	return v, nil
 }

@@ -9,6 +9,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"oncelog/internal/sorting"
 )
 
 const (
@@ -225,7 +227,7 @@ func (c *comparison) mismatches(
 			found[id] = d
 		}
 	}
-	return slices.SortedFunc(maps.Values(found), func(a, b mismatch) int {
+	return sorting.SortedFunc(maps.Values(found), func(a, b mismatch) int {
 		return cmp.Or(cmp.Compare(a.offset, b.offset),
 			cmp.Compare(a.served[0].state, b.served[0].state))
 	}), nil

@@ -9,6 +9,7 @@ import (
 
 	"oncelog/config"
 	"oncelog/internal/prose"
+	"oncelog/internal/sorting"
 )
 
 // Limits on exported client metrics.
@@ -187,7 +188,7 @@ func seriesLabels(c *client, attributes []otlpAttribute) (names, values []string
 		}
 		all = append(all, otlpAttribute{name, a.value})
 	}
-	slices.SortFunc(all, func(a, b otlpAttribute) int { return cmp.Compare(a.key, b.key) })
+	sorting.SortFunc(all, func(a, b otlpAttribute) int { return cmp.Compare(a.key, b.key) })
 	for _, a := range all {
 		if len(a.key) > maxTextLen || len(a.value) > maxTextLen {
 			return nil, nil, false

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/config"
+	"oncelog/internal/sorting"
 	"oncelog/survey"
 )
 
@@ -47,7 +48,7 @@ func (c *client) metadata(
 	if len(resp.Topics) < len(req.Topics) {
 		return nil, errIncomplete
 	}
-	slices.SortFunc(resp.Topics, func(a, b kmsg.MetadataResponseTopic) int {
+	sorting.SortFunc(resp.Topics, func(a, b kmsg.MetadataResponseTopic) int {
 		return strings.Compare(*a.Topic, *b.Topic)
 	})
 	for _, t := range resp.Topics {
@@ -79,7 +80,7 @@ func partitionOf(topic string, index int32) partition {
 }
 
 func sortedPartitions[V any](m map[partition]V) []partition {
-	return slices.SortedFunc(maps.Keys(m), partition.Compare)
+	return sorting.SortedFunc(maps.Keys(m), partition.Compare)
 }
 
 // byTopic returns the indexes of the partitions of each topic.
@@ -102,7 +103,7 @@ func partitionsOf(topics ...kmsg.MetadataResponseTopic) (partitions []partition)
 			partitions = append(partitions, partitionOf(*t.Topic, p.Partition))
 		}
 	}
-	slices.SortFunc(partitions, partition.Compare)
+	sorting.SortFunc(partitions, partition.Compare)
 	return partitions
 }
 

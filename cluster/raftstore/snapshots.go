@@ -16,6 +16,8 @@ import (
 	"strings"
 
 	"github.com/hashicorp/raft"
+
+	"oncelog/internal/sorting"
 )
 
 // The layout of raft's snapshot store.
@@ -69,7 +71,7 @@ func verifySnapshots(dir string) (snapshotSet, error) {
 		}
 		set = append(set, s)
 	}
-	slices.SortFunc(set, func(a, b storedSnapshot) int { return cmp.Compare(b.index, a.index) })
+	sorting.SortFunc(set, func(a, b storedSnapshot) int { return cmp.Compare(b.index, a.index) })
 	return set, nil
 }
 

@@ -118,6 +118,7 @@ internal/loglevel  ->
 internal/loglimit  ->
 internal/prose     ->
 internal/recordline -> protocol internal/spelling
+internal/sorting   ->
 internal/spelling  ->
 internal/testenv   ->
 internal/testenv/memraft -> cluster
@@ -140,6 +141,9 @@ var outside = map[string]string{
 	"tests/sim": "server network cluster cluster/raftstore faults tests/workload " +
 		"survey protocol/report",
 }
+
+// sortingImport stands in for the standard library, so any package may import it.
+const sortingImport = "internal/sorting"
 
 // testImports may be imported by any test file.
 const testImports = "protocol config controlmarkers internal/vfs internal/testenv " +
@@ -176,6 +180,7 @@ func TestImportsFollowTheLayers(t *testing.T) {
 				return name == entry ||
 					strings.HasSuffix(entry, "/") && strings.HasPrefix(name, entry)
 			}
+			ours = ours && name != sortingImport
 			if ours && !slices.ContainsFunc(allowed, matches) && !(f.test && isTestSupport(name)) {
 				t.Errorf("%s: %s may import only %v", fset.Position(spec.Pos()), f.dir(), allowed)
 			}

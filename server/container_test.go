@@ -93,7 +93,7 @@ func TestHostAndNeighborsGetTheirOwnAddresses(t *testing.T) {
 }
 
 func TestStrandedClientsCauseOneWarning(t *testing.T) {
-	// The clients act once a second for a minute.
+	// The clients act 60 times, with a second in between.
 	retry := func(from string, requests ...kmsg.Request) func(bridged) func() {
 		return func(b bridged) func() {
 			c := b.dial(from, "librdkafka")
@@ -107,13 +107,14 @@ func TestStrandedClientsCauseOneWarning(t *testing.T) {
 	idle := func(library string, req kmsg.Request) func(bridged) func() {
 		return func(b bridged) func() { b.dial(gatewayIP, library).ask(req); return func() {} }
 	}
-	reconnect := func(library string) func(bridged) func() {
+	check := func(library string) func(bridged) func() {
 		return func(b bridged) func() {
 			return func() {
 				c := b.dial(gatewayIP, library)
 				c.ask(lookUp("t"))
 				c.ask(lookUp("t"))
 				c.conn.Close()
+				time.Sleep(2 * time.Second)
 			}
 		}
 	}
@@ -127,12 +128,12 @@ func TestStrandedClientsCauseOneWarning(t *testing.T) {
 		"member":          {1, retry(gatewayIP, &kmsg.FindCoordinatorRequest{CoordinatorKey: "g"})},
 		"admin":           {1, retry(gatewayIP, brokers)},
 		"Java 3":          {1, idle(java, lookUp("t"))},
-		"Java 4":          {1, reconnect(java)},
+		"Java tool":       {0, check(java)},
 		"neighbor":        {0, retry(neighborIP, lookUp("t"))},
 		"missing topic":   {0, retry(gatewayIP, lookUp("missing"))},
 		"list of topics":  {0, retry(gatewayIP, &kmsg.MetadataRequest{Version: 9})},
 		"working admin":   {0, retry(gatewayIP, brokers, new(kmsg.ListGroupsRequest))},
-		"health check":    {0, reconnect("librdkafka")},
+		"health check":    {0, check("librdkafka")},
 		"idle kcat":       {0, idle("librdkafka", lookUp("t"))},
 		"unused producer": {0, idle(java, brokers)},
 		"verified port": {0, func(b bridged) func() {

@@ -29,8 +29,8 @@ const (
 //
 // A lookup is a successful FindCoordinator, or a Metadata request that does not list all topics.
 // Tools send those too, so the client must also show that it is waiting. Most libraries retry the
-// lookup on the same connection. Java's asks for a topic or a coordinator only when it needs one,
-// and then stays connected.
+// lookup on the same connection. Java's before 4.0 stays connected in silence, but it asks for a
+// topic or a coordinator only when it needs one.
 type Monitor struct {
 	Networks map[string]*Network    // by listener; other listeners are not observed
 	Clients  func() []report.Client // the node's current and recent clients
@@ -179,8 +179,7 @@ func (l *lookups) isWaiting(c report.Client) bool {
 		}
 		return !a.Last.Before(l.began)
 	})
-	connected := c.Open > 0 || time.Since(c.LastSeen) < minRetrySpan // Java 4 reconnects to retry
-	return !progressed && (l.retried || c.Library == "apache-kafka-java" && connected)
+	return !progressed && (l.retried || c.Library == "apache-kafka-java" && c.Open > 0)
 }
 
 // Stranded returns the source address in the warning. It returns "" if there was none, if a client

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"oncelog/config"
+	"oncelog/protocol/report"
 )
 
 // TestPlan runs the scripts in testdata. A line of a plan's input is a log: its topic, partition,
@@ -32,6 +33,33 @@ func TestPlan(t *testing.T) {
 		d.Free = d.Total - d.Used - others
 		return describe(d, Decide(d))
 	})
+}
+
+func TestBudgetThatLimitsBeforeItDeletesHasAFlaw(t *testing.T) {
+	broker, _, err := config.Load(config.LoadOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		free, budget int64
+		logs, want   string
+	}{
+		{20000, 10000, "", ""},
+		{5000, 10000, "", "Other files leave the logs only 3.9 KiB"},
+		{5000, 4000, "", ""}, // as advised
+		{20000, 10000, "__consumer_offsets 0", ""},
+		{20000, 10000, "a 0 retention.ms=-1\nb 0 cleanup.policy=compact", "No topic"},
+		{20000, 10000, "a 0 retention.ms=-1\nb 0", ""},
+	} {
+		d := &Disk{Space: Space{Total: 20000, Free: c.free, Budget: c.budget}}
+		for line := range strings.Lines(c.logs) {
+			d.Logs = append(d.Logs, parseLog(broker, strings.Fields(line), d.Now))
+		}
+		shown := report.Disk{Stage: d.Stage().String(), Flaw: flaw(d)}
+		if !strings.HasPrefix(shown.Flaw, c.want) || (shown.Verdict() == "ok") != (c.want == "") {
+			t.Errorf("%+v: %s: %s", c, shown.Verdict(), shown.Flaw)
+		}
+	}
 }
 
 func parseLog(broker *config.Broker, words []string, now time.Time) *Log {

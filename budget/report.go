@@ -7,7 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"oncelog/cluster"
 	"oncelog/config"
+	"oncelog/internal/prose"
 	"oncelog/protocol/report"
 )
 
@@ -47,12 +49,36 @@ func (k *Keeper) Report(preview string) (report.DiskUsage, error) {
 			d.BudgetBytes, d.LimitBytes, d.TargetBytes = v.Budget, v.Limit(), v.Target()
 			if p.After.Stage() >= Slowing {
 				d.Advice = advise(&v.Disk, &p)
+			} else {
+				d.Flaw = flaw(&v.Disk)
 			}
 		}
 		list(&d, v.Logs, p.Next)
 		r.Time, r.Disks = v.Now, append(r.Disks, d)
 	}
 	return r, nil
+}
+
+// flaw returns why producers will be limited before a segment is deleted, or "".
+func flaw(d *Disk) string {
+	if percent(d.Limit(), slowPercent) < d.Target() {
+		return fmt.Sprintf("Other files leave the logs only %s, so producers are limited before "+
+			"anything is deleted: remove those files, or lower %s to at most that size for "+
+			"this disk.", prose.Bytes(d.Room()), budgetSetting)
+	}
+	kept := false
+	for _, l := range d.Logs {
+		if Kept(l.Topic, l.Config) == "" {
+			return ""
+		}
+		kept = kept || !cluster.IsInternal(l.Topic)
+	}
+	if !kept {
+		return ""
+	}
+	return "No topic on this disk may be deleted from, so the budget can only limit producers: " +
+		"give the topics that may lose records cleanup.policy=delete, a retention.ms other " +
+		"than -1 and disk.budget.exempt=false."
 }
 
 // list adds the topics and the next segments to d.

@@ -86,7 +86,11 @@ func judgeBudget(v reporter, usage report.DiskUsage) {
 		case report.StageRefusing:
 			v.add(Failure, evidence+", and producers are refused.", fix)
 		default:
-			v.ok(evidence + ".")
+			if d.Flaw != "" {
+				v.add(Warning, evidence+", but it cannot make room.", d.Flaw)
+			} else {
+				v.ok(evidence + ".")
+			}
 		}
 	}
 }

@@ -95,13 +95,13 @@ func printBudget(w io.Writer, n survey.NodeDisks, d report.Disk) {
 		format = "Preview of %s: %s. Segments would be deleted above %s, and producers refused " +
 			"at %s.\n"
 	}
-	fmt.Fprintf(w, format, prose.Visible(n.Budget), d.Stage, prose.Bytes(d.TargetBytes),
+	fmt.Fprintf(w, format, prose.Visible(n.Budget), d.Verdict(), prose.Bytes(d.TargetBytes),
 		prose.Bytes(d.LimitBytes))
 	if d.DueBytes > 0 {
 		fmt.Fprintf(w, "Due for deletion: %s.\n", prose.Bytes(d.DueBytes))
 	}
-	if d.Advice != "" {
-		fmt.Fprintln(w, prose.Visible(d.Advice))
+	if advice := cmp.Or(d.Advice, d.Flaw); advice != "" {
+		fmt.Fprintln(w, prose.Visible(advice))
 	}
 }
 

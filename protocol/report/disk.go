@@ -38,11 +38,21 @@ type Disk struct {
 	// anyway.
 	DueBytes int64  `json:"dueBytes"`
 	Advice   string `json:"advice,omitempty"` // why producers are limited, and the fix
+	// Flaw is why the budget would limit producers before it deletes anything, and the fix.
+	Flaw string `json:"flaw,omitempty"`
 
 	Topics     []DiskTopic   `json:"topics"`     // the largest first
 	MoreTopics int           `json:"moreTopics"` // not listed
 	Next       []DiskSegment `json:"next"`       // in the order of deletion
 	MoreNext   int           `json:"moreNext"`   // not listed
+}
+
+// Verdict returns the stage, unless that would hide a flaw.
+func (d Disk) Verdict() string {
+	if d.Flaw != "" && (d.Stage == StageOK || d.Stage == StageReclaiming) {
+		return "ineffective"
+	}
+	return d.Stage
 }
 
 // A DiskTopic is a topic's part of a disk.

@@ -72,7 +72,7 @@ security/sasl      -> security/tlsconfig config protocol
 security/tlsconfig -> config
 security           ->
 activity           -> network internal/fetch protocol/report
-budget             -> partition log cluster config protocol/report internal/vfs
+budget             -> partition log cluster config protocol/report internal/vfs internal/prose
 quota              -> network cluster config protocol
 network            -> protocol internal/loglimit internal/cgroup
 telemetry          -> cluster config protocol internal/prose internal/java

@@ -69,11 +69,15 @@ func render(r *ui.Request, disks survey.Disks) ui.View {
 func disk(r *ui.Request, n survey.NodeDisks, d report.Disk, prefix string) g.Node {
 	title := fmt.Sprintf("Node %d, %s", n.Node, strings.Join(d.Dirs, ", "))
 	set := d.Stage != report.StageOff
+	tone := tones[d.Stage]
+	if d.Flaw != "" {
+		tone = ui.Warn
+	}
 	return ui.Section(title,
-		g.If(d.Advice != "", ui.Notice(tones[d.Stage], g.Text(d.Advice))),
+		g.If(d.Advice+d.Flaw != "", ui.Notice(tone, g.Text(cmp.Or(d.Advice, d.Flaw)))),
 		ui.Stats(
 			ui.Stat("Budget", g.Text(cmp.Or(n.Budget, "None")+" "),
-				g.If(set, ui.Badge(tones[d.Stage], d.Stage))),
+				g.If(set, ui.Badge(tone, d.Verdict()))),
 			ui.Stat("Logs", ui.Bytes(d.UsedBytes)),
 			g.If(set, g.Group{
 				ui.Stat("Deletes above", ui.Bytes(d.TargetBytes)),

@@ -117,29 +117,43 @@ func (r *Result) summarize(stopped bool) {
 	}
 }
 
-// Print writes r for a terminal. The worst findings come last, next to the prompt.
+// Print writes all findings for a person, the worst first.
 func (r Result) Print(w io.Writer) {
-	for _, status := range []Status{OK, Warning, Failure} {
-		for _, f := range r.Findings {
-			if f.Status != status {
-				continue
-			}
-			node := "all"
-			if f.Node != AllNodes {
-				node = fmt.Sprint("node ", f.Node)
-			}
-			if status != OK {
-				fmt.Fprintln(w)
-			}
-			head := fmt.Sprintf("%-8s %-9s %-7s ", f.Status, f.Check, node)
-			printWrapped(w, head, f.Evidence)
-			if f.Remedy != "" {
-				printWrapped(w, strings.Repeat(" ", len(head)), "Fix: "+f.Remedy)
-			}
+	for i, f := range r.Findings {
+		if i > 0 && r.Findings[i-1].Status != OK {
+			fmt.Fprintln(w)
+		}
+		node := "all"
+		if f.Node != AllNodes {
+			node = fmt.Sprint("node ", f.Node)
+		}
+		head := fmt.Sprintf("%-8s %-9s %-7s ", f.Status, f.Check, node)
+		printWrapped(w, head, f.Evidence)
+		if f.Remedy != "" {
+			printWrapped(w, strings.Repeat(" ", len(head)), "Fix: "+f.Remedy)
 		}
 	}
-	fmt.Fprintln(w)
+	if len(r.Findings) > 0 {
+		fmt.Fprintln(w)
+	}
 	printWrapped(w, "", r.Summary)
+}
+
+// PrintBrief is like Print, but only names the checks that passed on all nodes, so that they do not
+// push the problems off the screen.
+func (r Result) PrintBrief(w io.Writer) {
+	all, passed := r.Findings, []string{}
+	isOK := func(f Finding) bool { return f.Status == OK }
+	r.Findings = slices.DeleteFunc(slices.Clone(all), isOK)
+	for _, check := range checks {
+		is := func(f Finding) bool { return f.Check == check }
+		if slices.ContainsFunc(all, is) && !slices.ContainsFunc(r.Findings, is) {
+			passed = append(passed, check)
+		}
+	}
+	if r.Print(w); len(passed) > 0 {
+		printWrapped(w, "Passed: ", strings.Join(passed, ", ")+". --all shows the evidence.")
+	}
 }
 
 func printWrapped(w io.Writer, head, text string) {

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -90,6 +91,10 @@ var faults = []struct {
 	{"failure disk: read-only", func(s scene) { *s.d = report.HostDir{Error: "read-only"} }},
 	{"", budget(report.StageOff)},
 	{"", budget(report.StageReclaiming)},
+	{"warning budget: cannot make room.flaw", func(s scene) {
+		budget(report.StageOK)(s)
+		s.Budgets[1].Disks[0].Flaw = "flaw"
+	}},
 	{"warning budget: slowed", budget(report.StageSlowing)},
 	{"failure budget: refused.advice", budget(report.StageRefusing)},
 	{"warning fsync: 60.0 ms", func(s scene) { s.d.SyncMicros[1] = 60_000 }},
@@ -141,5 +146,22 @@ func TestPrintedTextCannotControlTheTerminal(t *testing.T) {
 	var out strings.Builder
 	if Judge(f).Print(&out); !strings.Contains(out.String(), `/a\x1b[2J\n`) {
 		t.Error(out.String())
+	}
+}
+
+func TestProblemsArePrintedFirst(t *testing.T) {
+	f := healthy()
+	f.Nodes[0].Synchronized, f.Nodes[0].OpenFiles = new(false), 9900
+	var full, brief strings.Builder
+	Judge(f).Print(&full)
+	Judge(f).PrintBrief(&brief)
+	rows := regexp.MustCompile(`(?m)^(ok|warning|failure|Passed: address,) `)
+	for out, want := range map[string]string{
+		full.String():  "failure warning ok ok ",
+		brief.String(): "failure warning Passed: address, ",
+	} {
+		if got := strings.Join(rows.FindAllString(out, 4), ""); got != want {
+			t.Errorf("the rows are %q:\n%s", got, out)
+		}
 	}
 }

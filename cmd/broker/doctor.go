@@ -8,6 +8,7 @@ import (
 
 	"oncelog/doctor"
 	"oncelog/doctor/host"
+	"oncelog/internal/prose"
 	"oncelog/internal/vfs"
 	"oncelog/tools"
 )
@@ -33,6 +34,7 @@ func setupDoctor(p *process, fs *flag.FlagSet) func([]string) int {
 	var t target
 	t.define(fs)
 	asJSON := fs.Bool("json", false, "print the result as one JSON object")
+	all := fs.Bool("all", false, "on a terminal, also print the evidence of the checks that passed")
 	return func(args []string) int {
 		if err := t.takeFile(args); err != nil {
 			return p.usageError("%v", err)
@@ -42,9 +44,12 @@ func setupDoctor(p *process, fs *flag.FlagSet) func([]string) int {
 			return p.exit(err)
 		}
 		result := doctor.Judge(facts)
-		if *asJSON {
+		switch {
+		case *asJSON:
 			err = p.printJSON(result)
-		} else {
+		case prose.IsTerminal(p.stdout) && !*all:
+			result.PrintBrief(p.stdout)
+		default:
 			result.Print(p.stdout)
 		}
 		if err == nil && result.Status == doctor.Failure {

@@ -24,6 +24,8 @@ type Status struct {
 	Problems   []string          `json:"problems"` // of the quorum and of nodes
 	Troubled   []PartitionStatus `json:"troubledPartitions"`
 	Warnings   []Warning         `json:"warnings"`
+
+	InternalPartitions int `json:"internalPartitions"` // among Partitions
 }
 
 // NodeStatus describes a registered broker or a voter.
@@ -89,6 +91,7 @@ func (s *responses) diagnose() *Status {
 	status := &Status{
 		ClusterID: s.clusterID, Controller: -1, Topics: s.topics, Partitions: len(s.partitions),
 		Internal: s.internal, Problems: []string{}, Troubled: []PartitionStatus{},
+		InternalPartitions: s.internalPartitions,
 	}
 	if s.quorumErr == nil {
 		status.Controller = s.quorum.LeaderID

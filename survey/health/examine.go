@@ -52,6 +52,8 @@ type responses struct {
 	minISR     map[string]int // of the topics that are replicated or degraded
 	probes     map[int32]*probe
 	suspects   map[int32]string
+
+	internalPartitions int
 }
 
 // A probe holds the responses of one unfenced broker.
@@ -120,6 +122,9 @@ func (s *responses) readPartitions(ctx context.Context, c kmsg.Requestor) error 
 			return err
 		}
 		for _, t := range resp.Topics {
+			if t.IsInternal {
+				s.internalPartitions += len(t.Partitions)
+			}
 			for _, p := range t.Partitions {
 				if t.IsInternal && !topics[orEmpty(t.Topic)] {
 					s.internal++

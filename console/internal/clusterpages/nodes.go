@@ -46,7 +46,8 @@ func renderNodes(r *ui.Request, n nodes) ui.View {
 	}
 	return ui.View{
 		Title: "Nodes", Actions: actions,
-		Lead: g.Text(ui.Count(n.Partitions, "partition") + " on " + ui.Count(len(n.Nodes), "node")),
+		Lead: g.Textf("%s on %s, including %s.", ui.Count(n.Partitions, "partition"),
+			ui.Count(len(n.Nodes), "node"), ui.Count(n.InternalPartitions, "internal one")),
 		Body: g.Group{
 			g.Map(n.Problems, func(problem string) g.Node {
 				return ui.Notice(ui.Bad, g.Text(ui.Sentence(problem)))

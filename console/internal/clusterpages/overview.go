@@ -41,8 +41,8 @@ type overview struct {
 	Concerns         []concern `json:"concerns"`
 	Nodes            int       `json:"nodes"`
 	NodesUp          int       `json:"nodesUp"`
-	Topics           int       `json:"topics"` // without the internal ones
-	Partitions       int       `json:"partitions"`
+	Topics           int       `json:"topics"`     // without the internal ones
+	Partitions       int       `json:"partitions"` // of those topics
 	Groups           int       `json:"groups"`
 	OpenTransactions int       `json:"openTransactions"`
 	Disks            []disk    `json:"disks"`
@@ -77,7 +77,8 @@ func loadOverview(r *ui.Request) (o overview, err error) {
 	o = overview{
 		ClusterID: status.ClusterID, Nodes: len(status.Nodes),
 		Topics:     status.Topics - status.Internal,
-		Partitions: status.Partitions, Concerns: concernsOf(status), Disks: []disk{},
+		Partitions: status.Partitions - status.InternalPartitions,
+		Concerns:   concernsOf(status), Disks: []disk{},
 	}
 	up, addresses := map[int32]survey.Cluster{}, []string{}
 	for _, n := range status.Nodes {
@@ -199,7 +200,7 @@ func renderOverview(r *ui.Request, o overview) ui.View {
 			ui.Stats(
 				count("Nodes up", nodesPath, o.NodesUp, ui.Muted(fmt.Sprint(" of ", o.Nodes))),
 				count("Topics", "/ui/topics", o.Topics),
-				count("Partitions", nodesPath, o.Partitions),
+				count("Partitions", "/ui/topics", o.Partitions),
 				count("Groups", "/ui/groups", o.Groups),
 				count("Open transactions", "/ui/transactions", o.OpenTransactions)),
 			ui.Facts(ui.Fact("Bootstrap servers", ui.Command(o.Bootstrap))),

@@ -77,10 +77,12 @@ func (t clientProblem) resolved() bool {
 // stops reports whether a problem stalls the subject: its client still retries, or no other
 // client does the work.
 func (f *facts) stops(t clientProblem) bool {
-	if t.API == "Produce" && f.subject != Transaction {
-		return !t.resolved() && f.lastProduce(t.Topic) >= f.ago(t.Last)
+	if t.resolved() || f.isolated(t) {
+		return false
+	} else if t.API == "Produce" && f.subject != Transaction {
+		return f.lastProduce(t.Topic) >= f.ago(t.Last)
 	}
-	return !t.resolved() && (t.client.Open > 0 || !f.working())
+	return t.client.Open > 0 || !f.working()
 }
 
 // often returns how often and when a problem occurred.
@@ -103,13 +105,10 @@ func denials(f *facts) (found []Finding) {
 			index[cause] = len(found)
 			x := Finding{Code: "denied", Severity: Warning, Cause: cause}
 			x.Remedy = "If it should, allow it. A rule that denies it would still win: " +
-				"kafka-acls --list shows those."
-			// A report has only the start of a long name, and Kafka's tool splits at commas.
-			if (len(name) < cutAt || name == f.name) && len(t.client.Principal) < cutAt &&
-				!strings.Contains(name+t.client.Principal, ",") {
-				x.run(f.command("kafka-acls", nil, flag{"--add"},
-					flag{"--allow-principal", t.client.Principal}, flag{"--operation", operation},
-					flag{"--" + kind, name}))
+				text("%q shows those.", f.Program+" user list")
+			// A report has only the start of a long name.
+			if (len(name) < cutAt || name == f.name) && len(t.client.Principal) < cutAt {
+				x.run(f.allow(t.client.Principal, operation, kind, name))
 			}
 			found = append(found, x)
 		}
@@ -304,7 +303,7 @@ func quotas(f *facts) []Finding {
 		}
 		x.show("%s of client %s was throttled %s, by %s. Its %s is %.0f.",
 			t.API, clientName(t.client), f.often(t), span(pause), q.key, q.value)
-		x.stallIf(pause >= f.hold() && f.ago(t.Last) < pause)
+		x.stallIf(pause >= f.hold() && f.ago(t.Last) < pause && !f.isolated(t))
 		flags := []flag{{"--alter"}, {"--delete-config", q.key}}
 		for _, kind := range [][2]string{{"user", "users"}, {"client-id", "clients"}} {
 			if name, ok := q.entity[kind[0]]; ok && name == nil {
@@ -342,7 +341,7 @@ func recordSizes(f *facts) []Finding {
 			flag{"--add-config", text("max.message.bytes=%d", roomFor(max(t.Bytes, limit)))}))
 	}
 	read := Finding{
-		Code: "too-large-to-read", Severity: Standstill,
+		Code: "too-large-to-read", Severity: Warning,
 		Cause: "A consumer cannot get past a batch that is larger than its fetch size.",
 	}
 	for t := range f.problems(report.Oversized) {
@@ -351,6 +350,7 @@ func recordSizes(f *facts) []Finding {
 				"fetched it %s.", t.Offset, partitionName(p), t.Bytes, clientName(t.client),
 				t.Limit,
 				f.often(t))
+			read.stallIf(!f.isolated(t))
 			read.Remedy = text("Set max.partition.fetch.bytes and fetch.max.bytes of the consumer "+
 				"to at least %d, and with librdkafka receive.message.max.bytes above that.",
 				roomFor(t.Bytes))

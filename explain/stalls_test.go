@@ -365,7 +365,8 @@ func TestClientStalls(t *testing.T) { perform(t, clientScenes) }
 var clientScenes = []scene{{"ACLs of a consumer", withACLs, func(s *scenario) {
 	c := s.consumer(classic, "app")
 	c.join()
-	s.stalled("denied", `User:ANONYMOUS may not read the group "g"`, "--operation READ --group g")
+	s.stalled("denied", `User:ANONYMOUS may not read the group "g"`,
+		"oncelog allow ANONYMOUS read group:g --")
 	s.allow(anonymous, kmsg.ACLOperationRead, kmsg.ACLResourceTypeGroup, "g")
 	s.pass(time.Second)
 	c.start()
@@ -377,12 +378,43 @@ var clientScenes = []scene{{"ACLs of a consumer", withACLs, func(s *scenario) {
 }}, {"ACLs of a producer", withACLs, func(s *scenario) {
 	c := s.connect("shop")
 	c.produce(1)
-	s.expect(Topic, "orders", Standstill, "denied", "--operation WRITE --topic orders")
+	s.expect(Topic, "orders", Standstill, "denied", "oncelog allow ANONYMOUS write orders --")
 	c.send(&kmsg.InitProducerIDRequest{TransactionalID: new("tx"), TransactionTimeoutMillis: 9000})
-	s.expect(Transaction, "tx", Standstill, "denied", "--operation WRITE --transactional-id tx")
+	s.expect(Transaction, "tx", Standstill, "denied", "allow ANONYMOUS write transactional-id:tx")
 	s.allow(anonymous, kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic, "orders")
 	s.pass(time.Second, func() { c.produce(1) })
 	s.healthy(Topic, "orders", "")
+}}, {"one client lacks a right", withACLs, func(s *scenario) {
+	s.write(1)
+	stranger := s.consumer(classic, "stranger")
+	stranger.fetch()
+	s.expect(Topic, "orders", Warning, "denied", "allow ANONYMOUS read orders")
+	stranger.produce(1)
+	s.expect(Topic, "orders", Warning, "denied")
+	surveytest.Commit(s, s.admin, "g", orders, 1)
+	s.allow(anonymous, kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "orders")
+	s.allow(anonymous, kmsg.ACLOperationRead, kmsg.ACLResourceTypeGroup, "g")
+	s.pass(time.Second, stranger.fetch)
+	s.member(classic, "app").poll()
+	s.pass(time.Second, func() { stranger.produce(1) })
+	s.expect(Group, "g", Warning, "denied", "may not write")
+}}, {"the only producer loses its right", withACLs, func(s *scenario) {
+	s.allow(anonymous, kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic, "orders")
+	c := s.connect("shop")
+	c.produce(1)
+	s.do(&kmsg.DeleteACLsRequest{Version: 1, Filters: []kmsg.DeleteACLsRequestFilter{
+		{ResourceType: 1, ResourcePatternType: 1, Operation: 1, PermissionType: 1}, // any
+	}})
+	s.pass(time.Second, func() { c.produce(1) })
+	s.expect(Topic, "orders", Standstill, "denied")
+}}, {"one producer of two fails", "", func(s *scenario) {
+	s.set(kmsg.ConfigResourceTypeTopic, "orders", "max.message.bytes", "1000")
+	good, bad := s.connect("good"), s.connect("bad")
+	good.produce(1)
+	s.pass(time.Second, func() { bad.produce(2000) })
+	s.expect(Topic, "orders", Warning, "too-large-to-write", `Client "bad"`)
+	s.pass(time.Second, func() { good.produce(2000) })
+	s.expect(Topic, "orders", Standstill, "too-large-to-write", `Client "good"`)
 }}, {"login", "listeners=SASL_PLAINTEXT://10.0.0.1:9092 sasl.enabled.mechanisms=SCRAM-SHA-256 " +
 	"inter.broker.listener.name=SASL_PLAINTEXT sasl.mechanism.inter.broker.protocol=SCRAM-SHA-256",
 	func(s *scenario) {

@@ -2,9 +2,12 @@ package explain
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/prose"
 	"oncelog/protocol/report"
@@ -52,10 +55,18 @@ type flag []string
 // command returns a line that runs a subcommand against this cluster, with an argument unless name
 // is nil. The result is "" if no line would act on exactly these names.
 func (o Options) command(subcommand string, name *string, flags ...flag) string {
+	if name == nil {
+		return o.commandWith(subcommand, nil, flags...)
+	}
+	return o.commandWith(subcommand, []string{*name}, flags...)
+}
+
+// commandWith is like command, with any number of arguments.
+func (o Options) commandWith(subcommand string, args []string, flags ...flag) string {
 	words := append([]string{o.Program}, strings.Fields(subcommand)...)
-	dashed := name != nil && strings.HasPrefix(*name, "-")
-	if name != nil && !dashed {
-		words = append(words, *name)
+	dashed := slices.ContainsFunc(args, func(a string) bool { return strings.HasPrefix(a, "-") })
+	if !dashed {
+		words = append(words, args...)
 	}
 	for _, f := range flags {
 		// Kafka's tools trim blanks, and take an empty name for none and * for all.
@@ -75,9 +86,24 @@ func (o Options) command(subcommand string, name *string, flags ...flag) string 
 		words = append(words, f...)
 	}
 	if dashed {
-		words = append(words, "--", *name)
+		words = append(append(words, "--"), args...)
 	}
 	return prose.Command(words...)
+}
+
+// allow returns the command that grants one right, or "" if it would take a name for a pattern.
+func (o Options) allow(principal, operation, kind, name string) string {
+	user, ok := strings.CutPrefix(principal, "User:")
+	if !ok || user == "*" || strings.HasPrefix(user, "User:") || strings.HasSuffix(name, "*") {
+		return ""
+	}
+	// A topic needs its type only if it is named like an action or a type.
+	_, notAction := kmsg.ParseACLOperation(name)
+	_, notType := kmsg.ParseACLResourceType(name)
+	if kind != "topic" || notAction == nil || notType == nil || strings.Contains(name, ":") {
+		name = kind + ":" + name
+	}
+	return o.commandWith("allow", []string{user, strings.ToLower(operation), name})
 }
 
 // move returns the command that moves the group's offset in a partition, or in all of its topic if

@@ -20,6 +20,20 @@ func TestACommandHasExactlyItsNamesOrIsLeftOut(t *testing.T) {
 	}
 }
 
+func TestAllowGrantsNoMoreThanTheName(t *testing.T) {
+	o := Options{Program: "oncelog", Server: "h:1"}
+	for _, c := range [][4]string{
+		{"User:al", "topic", "orders", "oncelog allow al read orders --bootstrap-server h:1"},
+		{"User:al", "topic", "write", "oncelog allow al read topic:write --bootstrap-server h:1"},
+		{"User:-a", "group", "g", "oncelog allow --bootstrap-server h:1 -- -a read group:g"},
+		{"User:al", "group", "g*", ""}, {"User:*", "group", "g", ""}, {"Role:a", "group", "g", ""},
+	} {
+		if got := o.allow(c[0], "READ", c[1], c[2]); got != c[3] {
+			t.Errorf("%q: %s", c, got)
+		}
+	}
+}
+
 func TestNamesStayTextInATerminal(t *testing.T) {
 	const name = "a\x1b[2J\r\u202e"
 	runScenario(t, nil, func(s *scenario) {

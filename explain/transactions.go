@@ -207,7 +207,8 @@ func fenced(f *facts) (found []Finding) {
 					"fenced one."
 			}
 		}
-		x.stallIf(t.client.Open > 0 && !lastUse(t.client, "InitProducerID").After(t.Last))
+		x.stallIf(t.client.Open > 0 && !lastUse(t.client, "InitProducerID").After(t.Last) &&
+			!f.isolated(t))
 		found = append(found, x)
 	}
 	return found

@@ -10,7 +10,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/prose"
 	"oncelog/survey"
@@ -30,13 +29,7 @@ type lagCollector struct {
 
 func newLagCollector(o Options, counter *survey.Counter, logger *slog.Logger) *lagCollector {
 	c := &lagCollector{counter: counter.Thorough(), log: logger}
-	c.cluster = survey.ClusterFunc(
-		func(ctx context.Context, node int32, req kmsg.Request) (kmsg.Response, error) {
-			if o.RequestAt == nil || node == survey.AnyNode || node == o.NodeID {
-				return o.Request(ctx, req)
-			}
-			return o.RequestAt(ctx, node, req)
-		})
+	c.cluster = survey.Local(o.NodeID, o.Request, o.RequestAt)
 	partition := []string{"group", "topic", "partition"}
 	c.lag = prometheus.NewDesc("oncelog_consumer_group_lag_messages",
 		"Retained records between the group's committed offset and the high watermark. "+

@@ -28,6 +28,7 @@ func withMembers(f *facts) bool    { return len(f.group.Members) > 0 }
 func aTransaction(f *facts) bool   { return f.subject == Transaction && f.exists }
 func aTopicOrGroup(f *facts) bool  { return f.subject != Transaction && f.exists }
 func withPartitions(f *facts) bool { return len(f.partitions) > 0 }
+func withTrend(f *facts) bool      { return aGroup(f) && f.group.Progress.Trend != "" }
 
 func needs(sources ...source) []source { return sources }
 
@@ -60,6 +61,7 @@ var checks = []check{
 	{"record locks", aShareGroup, needs(fromQueues, fromClients), shareLocks},
 	{"assignment", withMembers, needs(fromTopics), assignment},
 	{"progress", aGroup, needs(fromTopics, fromCoordinator, fromClients), progress},
+	{"lag trend", withTrend, nil, fallingBehind},
 	{"new records", aTopicOrGroup, needs(fromTopics), idle},
 }
 
@@ -125,6 +127,8 @@ func (f *facts) summary(e *Explanation) string {
 		return title + " does not exist."
 	case e.Verdict == Standstill:
 		title += " is stalled"
+	case slices.ContainsFunc(e.Findings, func(x Finding) bool { return x.Code == lagGrows }):
+		return title + " is falling behind: " + f.state(false) + "."
 	case e.Verdict == Warning:
 		title += " needs attention"
 	case len(e.NotChecked) > 0:

@@ -139,7 +139,12 @@ func (g gatherer) findGroup() error {
 	} else if err != nil {
 		return err
 	}
-	g.group, g.exists = group, err == nil
+	if g.exists = err == nil; g.exists {
+		assessed := []survey.Group{group}
+		survey.AssessGroups(g.ctx, g.cluster, assessed, nil)
+		group = assessed[0]
+	}
+	g.group = group
 	node, err := survey.CoordinatorOf(g.ctx, g.cluster, survey.GroupCoordinator, g.name)
 	if err == nil {
 		g.history, err = survey.Report[report.Group](g.ctx, g.cluster, node, report.KindGroup,

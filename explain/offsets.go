@@ -268,3 +268,43 @@ func (f *facts) describeWait(p *partitionFacts, waiting int64) string {
 	return text("%s has been at offset %d for %s, with %s waiting.",
 		name, p.Offset, span(f.since(p.moved)), records)
 }
+
+const lagGrows = "falling-behind"
+
+// fallingBehind reports a group that runs, but is slower than its producers.
+func fallingBehind(f *facts) []Finding {
+	p := f.group.Progress
+	if p.Trend != report.FallingBehind || !f.working() ||
+		p.AgeMillis >= 0 && millis(p.AgeMillis) < f.Patience {
+		return nil
+	}
+	x := Finding{
+		Code: lagGrows, Severity: Warning,
+		Cause:  "The group is falling behind: records arrive faster than it consumes them.",
+		Remedy: "Add members, or make them faster.",
+	}
+	x.show("Its lag in %s grows by about %s a minute.", prose.Abridge(p.Topics),
+		prose.Count(p.PerMinute, "offset"))
+	if p.AgeMillis >= 0 {
+		x.show("The oldest record that waits is %s old.", span(millis(p.AgeMillis)))
+	}
+	var partitions int
+	var worst partitionFacts
+	for _, part := range f.partitions {
+		if slices.Contains(p.Topics, part.Topic) {
+			if partitions++; part.Lag.Records > worst.Lag.Records {
+				worst = part
+			}
+		}
+	}
+	if partitions > 1 && worst.Lag.Records > 0 {
+		x.show("%s has the most waiting, %s.", partitionName(worst.TopicPartition),
+			prose.Count(worst.Lag.Records, "record"))
+	}
+	if members := len(f.group.Members); members >= partitions && !aShareGroup(f) {
+		x.Remedy = text("Make the members faster. More members help only with more partitions: "+
+			"the group has %s for %s.", prose.Count(members, "member"),
+			prose.Count(partitions, "partition"))
+	}
+	return []Finding{x}
+}

@@ -22,6 +22,7 @@ import (
 	"oncelog/membership"
 	"oncelog/network"
 	"oncelog/partition"
+	"oncelog/protocol/report"
 	"oncelog/reconcile"
 	"oncelog/security/access"
 	"oncelog/security/login"
@@ -49,6 +50,8 @@ type Options struct {
 	Progress func(done, total int64)
 	// Observe, if not nil, sees each request before it is handled. It is called concurrently.
 	Observe func(*network.Request)
+	// Reports are further kinds of reports, which the server serves beside its own.
+	Reports map[report.Kind]report.Source
 	// Joining, if not nil, is called by Start before a clustered node waits for the other voters.
 	// pending returns why the node does not serve clients yet, or nil once it does.
 	Joining func(ctx context.Context, pending func() error) error

@@ -88,7 +88,7 @@ func (s *Server) reports() map[report.Kind]adminapi.Reporter {
 		Budget: s.budget, Counters: s.metrics.Traffic, Latency: s.latency, Version: s.opts.Version,
 		Stranded: s.monitor.Stranded,
 	}
-	return map[report.Kind]adminapi.Reporter{
+	reporters := map[report.Kind]adminapi.Reporter{
 		report.KindClients:      node.Clients,
 		report.KindDisk:         node.Disk,
 		report.KindTraffic:      node.Traffic,
@@ -98,6 +98,10 @@ func (s *Server) reports() map[report.Kind]adminapi.Reporter {
 		report.KindTimeout:      s.handlers.txns.ReportTimeout,
 		report.OpenTransactions: s.handlers.txns.ReportOpen,
 	}
+	for kind, source := range s.opts.Reports {
+		reporters[kind] = node.From(source)
+	}
+	return reporters
 }
 
 // attachFaults passes the injector the parts that its events act on.

@@ -37,6 +37,19 @@ func (f ClusterFunc) Request(
 	return f(ctx, node, req)
 }
 
+// Local returns the cluster as the node with an ID sees it, which is also its AnyNode. own serves a
+// request there, and other sends one to another node.
+func Local(
+	id int32, own func(context.Context, kmsg.Request) (kmsg.Response, error), other ClusterFunc,
+) ClusterFunc {
+	return func(ctx context.Context, node int32, r kmsg.Request) (kmsg.Response, error) {
+		if other == nil || node == AnyNode || node == id {
+			return own(ctx, r)
+		}
+		return other(ctx, node, r)
+	}
+}
+
 // At returns one node of c, for the typed RequestWith methods of kmsg.
 func At(c Cluster, node int32) kmsg.Requestor { return requestor{c, node} }
 

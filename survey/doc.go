@@ -2,8 +2,8 @@
 // same results, on one node and on several, under the caller's ACLs. Results are plain structs with
 // JSON tags.
 //
-//   - Every function takes a [Cluster], keeps no state outside a [Counter], and is safe
-//     for concurrent use.
+//   - Every function takes a [Cluster], keeps no state outside a [Counter] or a [History], and is
+//     safe for concurrent use.
 //   - Requests are batched by node, never sent for each topic or group.
 //   - Nodes are queried concurrently, one goroutine each. One that does not respond within
 //     [NodeTimeout] is a [Silence] in the result, not an error.
@@ -11,6 +11,7 @@
 //
 // cluster.go has Cluster and the reports, route.go finds leaders and coordinators, and offsets.go
 // lists offsets. counter.go and counter_index.go count the records between two offsets: lag is in
-// records, because markers take offsets that no consumer commits. verify*.go compare replicas. The
-// other files are named after their subject.
+// records, because markers take offsets that no consumer commits. history.go is what a node
+// records of the last hour, history_trend.go judges it, and groups_progress.go applies that to
+// groups. verify*.go compare replicas. The other files are named after their subject.
 package survey

@@ -39,6 +39,8 @@ type Group struct {
 	Lag        Count            `json:"lag"`             // the sum over the partitions
 	Error      string           `json:"error,omitempty"` // why members or offsets are missing
 
+	Progress *Progress `json:"progress,omitempty"` // set by AssessGroups
+
 	err, unanswered error
 }
 
@@ -66,6 +68,9 @@ type GroupPartition struct {
 	Lag        Count    `json:"lag"`               // zero unless HasLag
 	Members    []string `json:"members,omitempty"` // the IDs of its owners
 	Error      string   `json:"error,omitempty"`   // why the partition's offsets are unknown
+	// AgeMillis is the age of the first record that waits, by its timestamp, or 0 if none does.
+	// Only AssessGroups sets it.
+	AgeMillis *int64 `json:"ageMillis,omitempty"`
 
 	LeaderEpoch int32    `json:"-"` // that was stored with Offset, or -1
 	TopicID     [16]byte `json:"-"` // only in a share group

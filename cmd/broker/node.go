@@ -51,6 +51,7 @@ type node struct {
 	faults   *faults.Injector // nil unless test.faults.enable is set
 	console  *console.Console // nil unless it is open
 	schemas  *schema.Library  // of the console
+	history  survey.History
 
 	background sync.WaitGroup
 	cancel     context.CancelFunc // cancels the background checks
@@ -72,7 +73,7 @@ func newNode(
 	}
 	o := server.Options{
 		Config: cfg, Logger: logger, Registry: n.registry, Progress: progress,
-		Listen: sockets.Listen, Faults: n.faults,
+		Listen: sockets.Listen, Faults: n.faults, Reports: n.history.Reports(),
 	}
 	o.Version, _ = buildVersion()
 	if cfg.String("http.listener") != "" {
@@ -250,10 +251,13 @@ func (n *node) logReady(logger *slog.Logger, took time.Duration) {
 	}
 }
 
-// startChecks runs checks in the background, so that they do not delay the startup.
+// startChecks runs checks and the history in the background, so that they do not delay the startup.
 func (n *node) startChecks(context.Context) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	n.cancel = cancel
+	n.background.Go(func() {
+		n.history.Run(ctx, survey.Local(n.cfg.NodeID(), n.server.Request, n.server.RequestAt))
+	})
 	if n.cfg.IsSet("advertised.listeners") {
 		n.background.Go(func() { n.checkAdvertised(ctx) })
 	}

@@ -26,7 +26,8 @@ type Cluster struct {
 	Servers []*server.Server // node i is at index i-1
 	Addrs   []string         // of their client listeners
 
-	stops []func()
+	stops     []func()
+	histories []*survey.History
 }
 
 // Start runs a single node until the test ends. Settings are "key=value".
@@ -40,8 +41,8 @@ func StartOn(t testing.TB, l net.Listener, settings ...string) *Cluster {
 	t.Helper()
 	address := l.Addr().String()
 	settings = append([]string{"listeners=PLAINTEXT://" + address, "log.dirs=/data"}, settings...)
-	s := newServer(t, map[string]net.Listener{address: l}, settings)
-	c := &Cluster{Servers: []*server.Server{s}, Addrs: []string{address}}
+	c := &Cluster{Addrs: []string{address}}
+	c.add(t, map[string]net.Listener{address: l}, settings)
 	c.run(t)
 	return c
 }
@@ -64,6 +65,13 @@ func (c *Cluster) OverSockets(t testing.TB) survey.Cluster {
 	}
 	t.Cleanup(admin.Close)
 	return admin.Cluster()
+}
+
+// Sample adds one sample to the history of each node. The nodes take none by themselves.
+func (c *Cluster) Sample(ctx context.Context) {
+	for i, s := range c.Servers {
+		c.histories[i].Sample(ctx, survey.Local(int32(i+1), s.Request, s.RequestAt))
+	}
 }
 
 // Stop stops a node without waiting for a controlled shutdown.
@@ -102,18 +110,19 @@ func start(t testing.TB, n int, settings []string) *Cluster {
 	}
 	for i := range n {
 		own := append([]string{fmt.Sprint("node.id=", i+1), listeners[i]}, common...)
-		c.Servers = append(c.Servers, newServer(t, sockets, append(own, settings...)))
+		c.add(t, sockets, append(own, settings...))
 	}
 	c.run(t)
 	return c
 }
 
-func newServer(t testing.TB, sockets map[string]net.Listener, settings []string) *server.Server {
+func (c *Cluster) add(t testing.TB, sockets map[string]net.Listener, settings []string) {
 	t.Helper()
 	cfg, _, err := config.Load(config.LoadOptions{Set: settings})
 	if err != nil {
 		t.Fatal(err)
 	}
+	history := new(survey.History)
 	s, err := server.New(server.Options{
 		Config: cfg, FS: vfs.NewMem(), Logger: slog.New(slog.DiscardHandler),
 		Listen: func(ctx context.Context, network, address string) (net.Listener, error) {
@@ -122,12 +131,12 @@ func newServer(t testing.TB, sockets map[string]net.Listener, settings []string)
 			}
 			return new(net.ListenConfig).Listen(ctx, network, address)
 		},
-		RaftStores: memraft.New(),
+		RaftStores: memraft.New(), Reports: history.Reports(),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return s
+	c.Servers, c.histories = append(c.Servers, s), append(c.histories, history)
 }
 
 // run starts the servers together, and returns when each one lists all as unfenced.

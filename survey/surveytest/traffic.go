@@ -78,7 +78,8 @@ func Commit(t testing.TB, c survey.Cluster, group string, p survey.TopicPartitio
 
 // A Writer is a producer that keeps its epoch from one transaction to the next, as before KIP-890.
 type Writer struct {
-	ValueBytes int // the size of each record
+	ValueBytes int           // the size of each record
+	Age        time.Duration // by which their timestamps are in the past
 
 	t         testing.TB
 	cluster   survey.Cluster
@@ -141,7 +142,7 @@ func (w *Writer) Write(p survey.TopicPartition, n int) {
 		records[i].OffsetDelta, records[i].Key = int32(i), fmt.Append(nil, i)
 		records[i].Value = make([]byte, w.ValueBytes)
 	}
-	if w.spec.BaseTimestamp = time.Now().UnixMilli(); w.id != nil {
+	if w.spec.BaseTimestamp = time.Now().Add(-w.Age).UnixMilli(); w.id != nil {
 		w.spec.BaseSequence, w.sequences[p] = w.sequences[p], w.sequences[p]+int32(n)
 	}
 	if w.known {

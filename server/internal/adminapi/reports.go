@@ -84,11 +84,22 @@ func (h *Discovery) putReport(
 	return report.Put(resp, value)
 }
 
+// From returns the reporter for a source outside the server.
+func (h *NodeReports) From(source report.Source) Reporter {
+	return func(_ context.Context, r *network.Request, name string) (any, error) {
+		return source(name, h.mayDescribe(r)), nil
+	}
+}
+
+func (h *NodeReports) mayDescribe(r *network.Request) func(kmsg.ACLResourceType, string) bool {
+	return func(of kmsg.ACLResourceType, name string) bool {
+		return h.Guard.Allows(r, kmsg.ACLOperationDescribe, security.Resource{Type: of, Name: name})
+	}
+}
+
 // Clients returns report.KindClients.
 func (h *NodeReports) Clients(_ context.Context, r *network.Request, filter string) (any, error) {
-	list, err := h.Tracker.Report(filter, func(of kmsg.ACLResourceType, name string) bool {
-		return h.Guard.Allows(r, kmsg.ACLOperationDescribe, security.Resource{Type: of, Name: name})
-	})
+	list, err := h.Tracker.Report(filter, h.mayDescribe(r))
 	for i := range list.Clients {
 		c := &list.Clients[i]
 		if len(h.Image().Brokers()) > 1 && strings.HasPrefix(c.ID, handler.NodeClientPrefix) {

@@ -20,6 +20,7 @@ import (
 	"oncelog/console/internal/profiles"
 	"oncelog/console/ui"
 	"oncelog/schema"
+	"oncelog/security"
 	"oncelog/survey"
 )
 
@@ -77,6 +78,8 @@ type Options struct {
 	// has not logged in. user is verified only with Authenticate.
 	Identify func(user string, state *tls.ConnectionState) string
 	Schemas  *schema.Library // for records; nil: only those that users upload
+	// Authorizer has the settings with which the broker checks ACLs. It is nil if it checks none.
+	Authorizer *security.Authorizer
 	// Audit, if not nil, logs each change that a user makes on a page.
 	Audit func(principal string, source netip.Addr, details ...any)
 

@@ -84,7 +84,8 @@ func TestOffsetsAreMovedAsPreviewed(t *testing.T) {
 	w.Write(orders, 2)
 	surveytest.Commit(t, b.Cluster, hostile, orders, 1)
 	surveytest.Commit(t, b.Cluster, "z", orders, 0)
-	wantText(t, b.Get(groupsPath+"?sort=-lag"), `z 7 5 read_committed Empty 0 classic orders ../<`)
+	wantText(t, b.Get(groupsPath+"?sort=-lag"), "z 7 5 read_committed",
+		"Empty 0 classic orders ../<")
 	view := ui.URL(groupPath, "name", hostile)
 	wantText(t, b.Get(view), "orders-0 6 4 read_committed 1 0 6 8")
 

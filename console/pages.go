@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 
+	"oncelog/console/internal/accesspages"
 	"oncelog/console/internal/clientpages"
 	"oncelog/console/internal/clusterpages"
 	"oncelog/console/internal/diskpages"
@@ -23,6 +24,7 @@ func newSite(o Options, counter *survey.Counter) *ui.Site {
 	doctorpages.Register(s)
 	explainpages.Register(s)
 	clientpages.Register(s)
+	accesspages.Register(s, o.Authorizer)
 	topicpages.Register(s, cmp.Or(o.Schemas, new(schema.Library)))
 	grouppages.Register(s, counter)
 	return s

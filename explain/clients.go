@@ -262,9 +262,9 @@ func refusedJoins(f *facts) (found []Finding) {
 }
 
 // quotaFor returns the quota that limits a client, by Kafka's order of precedence.
-func (f *facts) quotaFor(c *report.Client, key string) (best *quota) {
-	rank := func(q *quota, kind, own string) int {
-		switch name, ok := q.entity[kind]; {
+func (f *facts) quotaFor(c *report.Client, key string) (best *survey.Quota) {
+	rank := func(q *survey.Quota, kind, own string) int {
+		switch name, ok := q.Entity[kind]; {
 		case !ok:
 			return 0
 		case name == nil:
@@ -279,7 +279,7 @@ func (f *facts) quotaFor(c *report.Client, key string) (best *quota) {
 		q := &f.quotas[i]
 		user := strings.TrimPrefix(c.Principal, "User:")
 		r := 3*rank(q, "user", user) + rank(q, "client-id", c.ID)
-		if q.key == key && r > highest {
+		if q.Key == key && r > highest {
 			best, highest = q, r
 		}
 	}
@@ -302,11 +302,11 @@ func quotas(f *facts) []Finding {
 			continue
 		}
 		x.show("%s of client %s was throttled %s, by %s. Its %s is %.0f.",
-			t.API, clientName(t.client), f.often(t), span(pause), q.key, q.value)
+			t.API, clientName(t.client), f.often(t), span(pause), q.Key, q.Value)
 		x.stallIf(pause >= f.hold() && f.ago(t.Last) < pause && !f.isolated(t))
-		flags := []flag{{"--alter"}, {"--delete-config", q.key}}
+		flags := []flag{{"--alter"}, {"--delete-config", q.Key}}
 		for _, kind := range [][2]string{{"user", "users"}, {"client-id", "clients"}} {
-			if name, ok := q.entity[kind[0]]; ok && name == nil {
+			if name, ok := q.Entity[kind[0]]; ok && name == nil {
 				flags = append(flags, flag{"--entity-type", kind[1]}, flag{"--entity-default"})
 			} else if ok {
 				flags = append(flags, flag{"--entity-type", kind[1]}, flag{"--entity-name", *name})

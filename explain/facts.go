@@ -51,7 +51,7 @@ type facts struct {
 
 	clients []*report.Client // all but nodes and this program
 	own     []*report.Client // those that act for the subject
-	quotas  []quota
+	quotas  []survey.Quota
 	disks   map[int32]report.DiskUsage
 }
 
@@ -72,13 +72,6 @@ type partitionFacts struct {
 	firstRecent int64
 	moved       time.Time // when the committed offset last changed, on the coordinator's clock
 	queue       protocol.QueueCounts
-}
-
-// A quota is one limit of one entity. A nil name is the default; an absent type matches all.
-type quota struct {
-	entity map[string]*string
-	key    string
-	value  float64
 }
 
 func (f *facts) has(s source) bool { return f.missing[s] == "" }

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"oncelog/protocol/report"
 	"oncelog/survey"
 )
@@ -101,23 +99,9 @@ func (g gatherer) findQuotas() {
 	}) {
 		return
 	}
-	req := &kmsg.DescribeClientQuotasRequest{Version: 1}
-	resp, err := req.RequestWith(g.ctx, survey.At(g.cluster, survey.AnyNode))
-	if err == nil {
-		err = survey.CodeError(resp.ErrorCode, resp.ErrorMessage)
-	}
-	if g.note(fromQuotas, "DESCRIBE_CONFIGS on the cluster", err); err != nil {
-		return
-	}
-	for _, e := range resp.Entries {
-		entity := map[string]*string{}
-		for _, part := range e.Entity {
-			entity[part.Type] = part.Name
-		}
-		for _, v := range e.Values {
-			g.quotas = append(g.quotas, quota{entity, v.Key, v.Value})
-		}
-	}
+	var err error
+	g.quotas, err = survey.ListQuotas(g.ctx, g.cluster)
+	g.note(fromQuotas, "DESCRIBE_CONFIGS on the cluster", err)
 }
 
 // cutAt is the minimum length of a name that a report has truncated.

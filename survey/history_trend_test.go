@@ -47,6 +47,7 @@ func (l load) run(phase int) (trends []report.Trend) {
 func TestTrends(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	noisy := func(int) int { return random.IntN(201) }
+	rising := func(t int) int { return t }
 	const behind, never = report.FallingBehind, report.Trend("never")
 	for name, c := range map[string]struct {
 		load
@@ -54,7 +55,7 @@ func TestTrends(t *testing.T) {
 		want     report.Trend
 	}{
 		"keeps up":         {load{noisy, rate(150), 5}, 3, 60, report.Steady},
-		"rising traffic":   {load{func(t int) int { return t }, rate(1e6), 30}, 3, 60, report.Steady},
+		"rising traffic":   {load{rising, rate(1e6), 30}, 3, 60, report.Steady},
 		"short bursts":     {load{during(5, 60, 1000, 0), rate(100), 5}, 0, 60, never},
 		"large bursts":     {load{during(90, 1200, 1000, 0), rate(100), 5}, 0, 60, never},
 		"frequent bursts":  {load{during(20, 240, 1000, 10), rate(100), 5}, 0, 60, never},

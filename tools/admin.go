@@ -30,6 +30,7 @@ func NewAdmin(values map[string]string) (Admin, error) {
 func (a Admin) Close() {
 	a.client.close()
 	a.cluster.close()
+	a.client.pipes.close()
 }
 
 // Users returns the names of the SCRAM users.

@@ -35,6 +35,7 @@ type client struct {
 	bootstrap    []string
 	clientID     string
 	login        login
+	pipes        *pipes        // nil if the brokers are reached by sockets
 	retryTimeout time.Duration // how long retry keeps trying
 	timeout      time.Duration // per request
 	backoff      time.Duration
@@ -148,7 +149,7 @@ func (c *client) dial(ctx context.Context, address string) (*conn, error) {
 		conn.Close()
 		delete(c.conns, address)
 	}
-	socket, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", address)
+	socket, err := c.connectTo(ctx, address)
 	if err != nil {
 		return nil, networkError{err}
 	}

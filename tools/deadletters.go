@@ -151,6 +151,9 @@ func (d *deadLetters) readPending(ctx context.Context) error {
 			} else if ok && !seen[l.origin] {
 				seen[l.origin], part.pending = true, append(part.pending, l)
 			}
+			if d.client.pipes != nil && len(seen)+len(done) > maxSharedLetters {
+				return tooMuch("there are too many dead-letter records")
+			}
 			return nil
 		})
 		if err != nil {

@@ -103,6 +103,11 @@ func (r *logReader) fetch(ctx context.Context, leader endpoint) error {
 	if err := codeError(data.ErrorCode, nil); err != nil {
 		return err
 	}
+	if r.client.pipes != nil {
+		if err := limitFetch(&data); err != nil {
+			return err
+		}
+	}
 	decoded, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{
 		Offset: r.from, IsolationLevel: isolationLevel(r.isolation),
 	}, &data, kgo.DefaultDecompressor(), nil)

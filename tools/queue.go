@@ -132,13 +132,20 @@ func (q *Queue) count(ctx context.Context, g *group, at survey.GroupPartition) Q
 
 // countDead returns the dead-letter records by source partition, or nil if the group keeps none.
 func (q *Queue) countDead(ctx context.Context, c *client) (map[partition]int64, error) {
+	if c.pipes != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, sharedCountTimeout)
+		defer cancel()
+	}
 	d, err := c.deadLetters(ctx, q.Group)
 	if q.DeadLetterTopic = d.topic; err != nil || d.topic == "" {
 		return nil, err
 	}
 	// The broker may create the topic with the first dead-letter record.
 	err = d.load(ctx, readCommitted)
-	if err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+	if c.pipes != nil && errors.Is(err, context.DeadlineExceeded) {
+		return nil, tooMuch("reading them takes too long")
+	} else if err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
 		return nil, err
 	}
 	counts := map[partition]int64{}

@@ -52,8 +52,8 @@ func (c *client) openRecords(opts ...kgo.Opt) (k *recordClient, err error) {
 		kgo.RequestRetries(math.MaxInt32), kgo.AlwaysRetryEOF(), kgo.DisableClientMetrics(),
 		kgo.MetadataMinAge(minMetadataAge),
 		kgo.BrokerMaxReadBytes(maxBatchBytes), kgo.BrokerMaxWriteBytes(maxBatchBytes),
-		kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
-			socket, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, address)
+		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) {
+			socket, err := c.connectTo(ctx, address)
 			if op, ok := errors.AsType[*net.OpError](err); ok {
 				op.Err = temporaryError{op.Err}
 			}

@@ -20,6 +20,7 @@ import (
 	"oncelog/console"
 	"oncelog/faults"
 	"oncelog/schema"
+	"oncelog/security"
 	"oncelog/security/setup"
 	"oncelog/server"
 	"oncelog/survey"
@@ -115,6 +116,12 @@ func (n *node) openConsole(ctx context.Context, pending func() error) error {
 	if n.cfg.Bool("http.console.enable") {
 		o.As = func(principal string, source netip.Addr) survey.Cluster {
 			return n.server.As(principal, source)
+		}
+	}
+	if n.cfg.AuthorizerEnabled() {
+		o.Authorizer = &security.Authorizer{
+			SuperUsers:   n.cfg.SuperUsers(),
+			AllowIfNoACL: n.cfg.Bool("allow.everyone.if.no.acl.found"),
 		}
 	}
 	o.Version, _ = buildVersion()

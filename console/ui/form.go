@@ -33,8 +33,12 @@ func (r *Request) field(f Field) g.Node {
 		h.ID(id), h.Name(f.Name), g.If(f.Required, h.Required()),
 		g.If(f.Hint != "", h.Aria("describedby", id+"h")),
 	}
+	complete := "off"
+	if f.Type == "password" {
+		complete = "new-password" // or a browser fills in that of its user
+	}
 	typed := g.Group{
-		g.If(f.Placeholder != "", h.Placeholder(f.Placeholder)), h.AutoComplete("off"),
+		g.If(f.Placeholder != "", h.Placeholder(f.Placeholder)), h.AutoComplete(complete),
 		g.Attr("autocapitalize", "off"), g.Attr("spellcheck", "false"),
 	}
 	var input g.Node

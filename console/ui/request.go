@@ -51,7 +51,7 @@ type Request struct {
 	site        *Site
 	url         *url.URL // of the page; not HTTP's if the page is shown again after an action
 	query, form url.Values
-	notice      string
+	done        Done     // of the action that led to the page
 	stale       bool     // the form's token is wrong
 	failed      *Request // the action after which the page is shown again
 	failedWith  error
@@ -93,6 +93,12 @@ func (r *Request) Param(name string) string {
 		return r.form.Get(name)
 	}
 	return r.query.Get(name)
+}
+
+// Checked reports whether a checkbox is set.
+func (r *Request) Checked(name string) bool {
+	checked, _ := strconv.ParseBool(r.Param(name))
+	return checked || r.Param(name) == "on"
 }
 
 // Int returns a Param as a number, or fallback if it is empty. Digits may be grouped as pages show

@@ -75,6 +75,14 @@ func Errorf(status int, format string, args ...any) error {
 	return statusError{status, fmt.Errorf(format, args...)}
 }
 
+// OrStatus gives err a status, unless it is nil or has one other than 500.
+func OrStatus(status int, err error) error {
+	if err == nil || statusOf(err) != http.StatusInternalServerError {
+		return err
+	}
+	return statusError{status, err}
+}
+
 func statusOf(err error) int {
 	if e, ok := errors.AsType[statusError](err); ok {
 		return e.status

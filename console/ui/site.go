@@ -94,6 +94,11 @@ type Done struct {
 	Message string `json:"message"`        // a sentence, shown on the next page
 	Next    string `json:"next,omitempty"` // the next page; "" for that of the form
 	Data    any    `json:"data,omitempty"`
+
+	// Output is a report of several lines, and Secret a text to copy. With either, the response is
+	// the form's page instead of a redirect, so they reach no URL, cookie or log.
+	Output string `json:"output,omitempty"`
+	Secret string `json:"secret,omitempty"`
 }
 
 // Has reports whether a page is registered at path.
@@ -180,6 +185,10 @@ func (s *Site) act(w http.ResponseWriter, r *Request) response {
 	switch {
 	case err == nil && r.WantsJSON():
 		return jsonResponse(http.StatusOK, done)
+	case err == nil && done.Output+done.Secret != "":
+		again := s.newRequest(r.HTTP, back)
+		again.done = done
+		return s.show(w, again, http.StatusOK)
 	case err == nil:
 		if done.Next == "" {
 			done.Next = (&url.URL{Path: back.Path, RawQuery: back.RawQuery}).String()
@@ -236,7 +245,7 @@ func setNotice(w http.ResponseWriter, message string) {
 func (r *Request) takeNotice(w http.ResponseWriter) {
 	if c, err := r.HTTP.Cookie(noticeCookie); err == nil && !r.WantsJSON() {
 		text, _ := base64.RawURLEncoding.DecodeString(c.Value)
-		r.notice = string(text)
+		r.done.Message = string(text)
 		http.SetCookie(w, &http.Cookie{Name: noticeCookie, Path: Root, MaxAge: -1})
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
@@ -12,7 +13,10 @@ import (
 	"oncelog/internal/prose"
 )
 
-const maxNameRunes = 255 // a topic's name always fits
+const (
+	maxNameRunes  = 255 // a topic's name always fits
+	longNameRunes = 26  // a longer name wraps if its table would be too wide
+)
 
 // visible replaces what a browser would hide, drop or obey with escapes as in Go: invalid UTF-8,
 // control characters, and marks that reverse the text.
@@ -32,7 +36,8 @@ func Name(s string) g.Node {
 	if s == "" {
 		return Muted("(empty)")
 	}
-	return g.El("bdi", g.Text(visible(shorten(s, maxNameRunes))))
+	s = visible(shorten(s, maxNameRunes))
+	return g.El("bdi", g.If(utf8.RuneCountInString(s) > longNameRunes, h.Class("long")), g.Text(s))
 }
 
 // Link shows a user's text as a link to a URL of the console.

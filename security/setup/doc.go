@@ -24,6 +24,6 @@
 // acquires Census.writing before Census.mu.
 //
 // node.go and policy.go load and save the policy, and certificate.go issues certificates. start.go
-// and handover.go apply the policy at a start or a restart in place. rule.go and rights.go manage
-// users and ACLs, and census.go records the clients of open listeners.
+// and handover.go apply the policy at a start or a restart in place. rule.go, rights.go and
+// entries.go manage users and ACLs, and census.go records the clients of open listeners.
 package setup

@@ -43,12 +43,12 @@ server/internal/watchdog -> server/internal/handler cluster cluster/quorum peer 
                       internal/vfs
 inspect            -> cluster partition logdir log idempotence controlmarkers config protocol
                       internal/vfs security internal/prose internal/java
-console/internal/  -> schema explain
+console/internal/  -> schema explain tools security security/setup
                       console/ui survey survey/health protocol protocol/report config doctor
 console/ui         -> survey internal/prose
 console/ui/uitest  -> console/ui survey survey/surveytest
 console            -> schema console/ui console/internal/ survey protocol internal/loglimit
-                      internal/prose
+                      internal/prose security
 survey             -> controlmarkers internal/prose internal/spelling protocol protocol/report
 schema             -> config protocol internal/cgroup
 survey/surveytest  -> survey server tools config internal/vfs protocol internal/testenv

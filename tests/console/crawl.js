@@ -9,10 +9,17 @@ const axe = require("axe-core");
 const [origin, ...paths] = process.argv.slice(2);
 const { SCREENSHOTS, CHROMIUM = "/usr/bin/chromium" } = process.env;
 const LINKS_PER_SHAPE = 8;
+const DESK = 1440; // the width at which every table fits
 const BUTTONS = "button, summary";
 
 // What a person would type, by the form's path, where the default values do not do.
 const typed = {
+  "/ui/access/add": { name: "alice" },
+  "/ui/access/acls/allow": { user: "bob", actions: "read,write", resources: "orders shop.*" },
+  "/ui/access/acls/deny": { user: "bob", actions: "all", resources: "shop.salaries" },
+  "/ui/access/acls/revoke": { user: "bob", actions: "write", resources: "orders" },
+  "/ui/access/why": { user: "bob", actions: "read", resources: "orders group:billing" },
+  "/ui/access/quotas/set": { user: "*", value: "1048576" },
   "/ui/explain": { name: "billing" },
   "/ui/transactions/view": { name: "payments-1" },
   "/ui/topics/create": { name: "created" },
@@ -93,10 +100,14 @@ async function audit(options, name) {
   if (await page.evaluate(() => document.documentElement.scrollWidth > innerWidth)) {
     complain("scrolls sideways at " + page.viewportSize().width + " px");
   }
-  if (SCREENSHOTS) {
-    const { width } = page.viewportSize();
+  const { width } = page.viewportSize();
+  const cut = await page.$$eval(".table", (all) =>
+    all.filter((t) => t.scrollWidth > t.clientWidth).map((t) => t.ariaLabel));
+  if (width === DESK) cut.forEach((label) => complain(`the table "${label}" is cut off`));
+  for (const colorScheme of SCREENSHOTS ? ["dark", "light"] : []) {
+    await page.emulateMedia({ colorScheme });
     await page.screenshot({
-      path: `${SCREENSHOTS}/${name}-${width}.png`, fullPage: true,
+      path: `${SCREENSHOTS}/${name}-${width}-${colorScheme}.png`, fullPage: true,
       clip: { x: 0, y: 0, width, height: 1600 },
     });
   }
@@ -116,7 +127,7 @@ async function inspect(state = "") {
   await page.setViewportSize({ width: 390, height: 800 });
   await audit({}, name);
   await page.emulateMedia({ colorScheme: "light" });
-  await page.setViewportSize({ width: 1280, height: 800 });
+  await page.setViewportSize({ width: DESK, height: 800 });
   await audit({ runOnly: ["color-contrast", "link-in-text-block"] }, name);
 }
 
@@ -149,6 +160,7 @@ async function submit(button) {
 }
 
 async function press(button, kind) {
+  if (kind === "theme") return button.dblclick(); // there and back
   const target = await button.getAttribute("popovertarget");
   if (!target) return (await button.evaluate((b) => !!b.form)) ? submit(button) : button.click();
   const dialog = page.locator("#" + target);
@@ -205,6 +217,7 @@ async function checkCharts() {
   await page.waitForFunction(() =>
     parseFloat(document.querySelector("[data-series=recordsIn]").textContent) > 0);
   if ((await boxes()) !== before) complain("new values move the page");
+  await page.selectOption("#charts-span", "120");
   await inspect();
   await page.evaluate(() => Object.defineProperty(document, "hidden", { value: true }));
   await page.waitForTimeout(200); // for a poll that has just begun
@@ -230,7 +243,7 @@ async function checkRefusals() {
     args: ["--disable-gpu", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"],
   });
   try {
-    page = await browser.newPage({ viewport: { width: 1280, height: 800 } });
+    page = await browser.newPage({ viewport: { width: DESK, height: 800 } });
     page.setDefaultTimeout(60000);
     await page.addInitScript(`${kindOf}\n${describe}\nObject.assign(window, {kindOf, describe})`);
     page.on("console", (m) => {

@@ -108,6 +108,10 @@ func loadOverview(r *ui.Request) (o overview, err error) {
 		add("/ui/transactions", "%s open for over a minute: read_committed consumers wait",
 			ui.Count(old, "transaction"))
 	}
+	for _, group := range survey.TroubledGroups(r.Context(), r.Cluster, survey.NewCounter(), 10) {
+		add(ui.URL("/ui/groups/view", "name", group.ID), "the group %.255s is %s",
+			group.ID, group.Progress.Words())
+	}
 	for _, d := range o.Disks {
 		if d.FreeBytes < d.TotalBytes/100*lowDiskPercent {
 			add("/ui/disk", "node %d has less than %d%% of its disk left for %s",

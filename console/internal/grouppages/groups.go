@@ -11,6 +11,7 @@ import (
 
 	"oncelog/console/ui"
 	"oncelog/survey"
+	"oncelog/tools"
 )
 
 type groupList struct {
@@ -40,6 +41,9 @@ func (p pages) loadGroups(r *ui.Request) (groupList, error) {
 		},
 	})
 	err = survey.DescribeGroups(r.Context(), r.Cluster, list.Items, p.counter)
+	if err == nil {
+		survey.AssessGroups(r.Context(), r.Cluster, list.Items, p.counter)
+	}
 	if key == "lag" {
 		slices.SortStableFunc(list.Items, func(a, b survey.Group) int {
 			if reversed {
@@ -63,6 +67,10 @@ func (p pages) groupsView(r *ui.Request, d groupList) ui.View {
 				return ui.Link(ui.URL(groupPath, "name", group.ID), group.ID)
 			}},
 			{Title: "Lag", Sort: "lag", Numeric: true, Cell: groupLag},
+			{Title: "Behind by", Numeric: true, Cell: func(group survey.Group) g.Node {
+				return age(group.Progress.AgeMillis)
+			}},
+			{Title: "Trend", Cell: trend},
 			{Title: "State", Sort: "state", Cell: groupState},
 			{Title: "Members", Numeric: true, Cell: func(group survey.Group) g.Node {
 				if group.Members == nil {
@@ -79,7 +87,8 @@ func (p pages) groupsView(r *ui.Request, d groupList) ui.View {
 	return ui.View{
 		Title: "Groups",
 		Lead: g.Text("Lag counts the messages that a consumer has yet to get, without " +
-			"transaction markers and compacted records."),
+			"transaction markers and compacted records. A group is behind by the age of the " +
+			"oldest of them."),
 		Body: g.Group{
 			ui.Silences(d.Silent), table.Paged(r, d.Groups),
 			estimateNote(slices.ContainsFunc(d.Groups.Items,
@@ -113,10 +122,10 @@ func groupLag(group survey.Group) g.Node {
 }
 
 func groupState(group survey.Group) g.Node {
-	switch group.State {
-	case "Stable":
+	switch {
+	case group.State == "Stable" && !group.Progress.Troubled():
 		return ui.Badge(ui.Good, group.State)
-	case "Empty", "Dead":
+	case group.State == "Empty", group.State == "Dead":
 		return ui.Badge(ui.Plain, group.State)
 	}
 	return ui.Badge(ui.Warn, group.State)
@@ -129,11 +138,26 @@ func groupType(group survey.Group) g.Node {
 	return g.Group{g.Text(string(group.Type) + ", "), ui.Name(group.ProtocolType)}
 }
 
-func (p pages) loadGroup(r *ui.Request) (survey.Group, error) {
-	return survey.DescribeGroup(r.Context(), r.Cluster, r.Param("name"), p.counter)
+type groupPage struct {
+	survey.Group
+	Queue *tools.Queue `json:"queue,omitempty"` // of a share group
 }
 
-func (p pages) groupView(r *ui.Request, group survey.Group) ui.View {
+func (p pages) loadGroup(r *ui.Request) (d groupPage, err error) {
+	groups := make([]survey.Group, 1)
+	groups[0], err = survey.DescribeGroup(r.Context(), r.Cluster, r.Param("name"), p.counter)
+	if err != nil {
+		return d, err
+	}
+	survey.AssessGroups(r.Context(), r.Cluster, groups, p.counter)
+	if d.Group = groups[0]; d.Type == survey.ShareGroup {
+		d.Queue = loadQueue(r, d.ID)
+	}
+	return d, nil
+}
+
+func (p pages) groupView(r *ui.Request, d groupPage) ui.View {
+	group := d.Group
 	lead := g.Group{g.Text("A "), groupType(group),
 		g.Textf(" group, coordinated by node %d", group.Coordinator)}
 	if group.Assignor != "" {
@@ -153,8 +177,12 @@ func (p pages) groupView(r *ui.Request, group survey.Group) ui.View {
 			ui.Stats(ui.Stat("State", groupState(group)),
 				ui.Stat("Members", ui.Number(len(group.Members))),
 				ui.Stat("Partitions", ui.Number(len(group.Partitions))),
-				ui.Stat("Lag", groupLag(group))),
-			heldBack(group),
+				ui.Stat("Lag", groupLag(group)),
+				ui.Stat("Behind by", age(group.Progress.AgeMillis)),
+				ui.Stat("Trend", trend(group))),
+			p.progressNotice(group),
+			lagChart(group.Progress.History),
+			p.queueSection(r, d.Queue),
 			ui.Section("Partitions", p.partitionTable(r, group), estimateNote(group.Lag.Estimated)),
 			ui.Section("Members", p.memberTable(r, group)),
 			g.If(len(group.Partitions) > 0, ui.Section("Topics", p.topicTable(r, group))),
@@ -202,6 +230,7 @@ func (p pages) partitionTable(r *ui.Request, group survey.Group) g.Node {
 			offset("Log start", func(p row) int64 { return p.Start }),
 			offset("Last stable", func(p row) int64 { return p.LastStable }),
 			offset("End", func(p row) int64 { return p.End }),
+			{Title: "Behind by", Numeric: true, Cell: partitionAge},
 			{Title: "Assigned to", Cell: func(p row) g.Node {
 				return upTo(p.Members, 2, func(id string) g.Node {
 					return ui.Name(cmp.Or(members[id].InstanceID, members[id].ClientID, id))

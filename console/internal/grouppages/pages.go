@@ -19,6 +19,7 @@ const (
 	movePath          = "/ui/groups/move"
 	deletePath        = "/ui/groups/delete"
 	deleteOffsetsPath = "/ui/groups/delete-offsets"
+	redrivePath       = "/ui/groups/redrive"
 	transactionsPath  = "/ui/transactions"
 	transactionPath   = "/ui/transactions/view"
 	abortPath         = "/ui/transactions/abort"
@@ -39,6 +40,7 @@ func Register(s *ui.Site, counter *survey.Counter) {
 	ui.Post(s, movePath, move)
 	ui.Post(s, deletePath, deleteGroup)
 	ui.Post(s, deleteOffsetsPath, deleteOffsets)
+	ui.Post(s, redrivePath, redrive)
 	ui.Get(s, transactionsPath, p.loadTransactions, p.transactionsView)
 	ui.Get(s, transactionPath, p.loadTransaction, p.transactionView)
 	ui.Post(s, abortPath, abort)

@@ -1,14 +1,18 @@
-// Draws the overview's charts from the nodes' counters. It polls only while the page is visible.
+// Draws the overview's charts from the nodes' counters. It starts with their history, and polls only
+// while the page is visible.
 "use strict";
 (() => {
-  const INTERVAL = 2000, SPAN = 120000, WIDTH = 600, HEIGHT = 100;
+  const INTERVAL = 2000, HOUR = 3600000, MAX_POINTS = 240, WIDTH = 600, HEIGHT = 100;
   const COUNTERS = ["recordsIn", "bytesIn", "bytesOut", "produces", "fetches", "otherRequests",
     "produceErrors", "fetchErrors"];
   const section = document.getElementById("charts");
-  const state = document.getElementById("charts-state"), usual = state.textContent;
+  const state = document.getElementById("charts-state"), period = document.getElementById("charts-span");
   const pause = document.getElementById("charts-pause");
-  let points = []; // {time, first of a line or not, a value for each series}
-  let before = null; // the last counters, by node
+  /** @type {{time: number, nodes: Object}[]} The counters by node, the oldest first. */
+  let samples = [];
+  /** @type {Object<string, number>[]} Each has a time, and a value for each series. */
+  let points = [];
+  let current = false; // no poll is missing since the history was loaded
   let paused = false, polling = false, timer, pointer = null;
 
   // The rates between two polls. A node counts if it answered both and did not restart in between.
@@ -29,6 +33,25 @@
       point.p99 = quantile(buckets, produces * 0.99);
     }
     return point;
+  }
+
+  /** @returns {number} The chosen period, in milliseconds. */
+  const span = () => period.value * 1000;
+
+  // Computes the points of the period. The last one is that of the latest poll, and the others
+  // average over as many samples as the width needs.
+  function redraw() {
+    const end = samples.at(-1)?.time, step = (0.9 * span()) / MAX_POINTS;
+    let from = null;
+    points = [];
+    samples.forEach((s, i) => {
+      if (s.time < end - span()) return;
+      if (from && i === samples.length - 1) from = samples[i - 1];
+      else if (from && s.time - from.time < step) return;
+      if (from) points.push({ ...rates(from.nodes, s.nodes), time: s.time });
+      from = s;
+    });
+    draw();
   }
 
   // Interpolates within the bucket that holds the rank, as Prometheus does.
@@ -70,7 +93,7 @@
   function draw() {
     const last = points.at(-1);
     if (!last) return;
-    const x = (p) => Math.round(WIDTH * (1 - (last.time - p.time) / SPAN));
+    const x = (p) => Math.round(WIDTH * (1 - (last.time - p.time) / span()));
     const distance = (p) => Math.abs(x(p) - pointer);
     const shown = pointer === null
       ? last : points.reduce((a, b) => (distance(a) < distance(b) ? a : b));
@@ -84,7 +107,7 @@
         const line = points.map((p, i) => {
           if (p[key] === undefined) return "";
           const at = `${x(p)} ${(HEIGHT * (1 - p[key] / top)).toFixed(1)}`;
-          return p.first || points[i - 1]?.[key] === undefined ? `M${at}h0` : `L${at}`;
+          return points[i - 1]?.[key] === undefined ? `M${at}h0` : `L${at}`;
         });
         paths.splice(1, 0, path("series" + n, line.join("")));
         dd.textContent = format(shown[key], unit);
@@ -104,33 +127,34 @@
 
   async function poll() {
     clearTimeout(timer);
-    if (paused || document.hidden) before = null;
+    if (paused || document.hidden) current = false;
     if (paused || document.hidden || polling) return;
     let wait = INTERVAL;
     polling = true;
     try {
       // The origin leaves out a password in the page's address, which fetch would reject.
-      const response = await fetch(location.origin + section.dataset.source,
+      const response = await fetch(
+        location.origin + section.dataset.source + (current ? "" : "?history=true"),
         { signal: AbortSignal.timeout(10000) });
       if (!response.ok) throw new Error();
-      const { nodes, silent } = await response.json(), time = performance.now();
-      if (before) {
-        points = points.filter((p) => p.time > time - SPAN);
-        points.push({ ...rates(before.nodes, nodes), time, first: before.first });
-      } else {
+      const { nodes, silent, history } = await response.json(), time = Date.now();
+      if (!current) {
+        samples = (history ?? []).map((m) => ({ time: time - m.ageMillis, nodes: m.nodes }));
         wait = INTERVAL / 4;
       }
-      before = { nodes, first: !before };
-      say(silent ? "Without node " + silent.map((s) => s.node).join(", ") : usual);
+      samples = [...samples.filter((s) => s.time > time - HOUR), { time, nodes }];
+      current = true;
+      say(silent ? "Without node " + silent.map((s) => s.node).join(", ") : "");
     } catch {
-      before = null;
+      current = false;
       say("No answer; retrying");
     }
     polling = false;
     timer = setTimeout(poll, wait);
-    draw();
+    redraw();
   }
 
+  period.addEventListener("change", redraw);
   pause.addEventListener("click", () => {
     paused = !paused;
     pause.textContent = paused ? "Resume" : "Pause";

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"net/url"
 	"strings"
 	"testing"
@@ -19,6 +20,8 @@ type Browser struct {
 	Addr    string         // for Kafka clients; set by New
 	Site    *ui.Site
 
+	Principal string // that the pages see; it must be the one of Cluster
+
 	t testing.TB
 }
 
@@ -33,14 +36,17 @@ func New(t testing.TB, register func(*ui.Site), settings ...string) *Browser {
 
 // Over is like New for a cluster that exists, whose node 1 serves the pages.
 func Over(t testing.TB, c survey.Cluster, register func(*ui.Site)) *Browser {
-	b := &Browser{Cluster: c, Site: ui.NewSite(), t: t}
+	b := &Browser{Cluster: c, Site: ui.NewSite(), Principal: "User:ANONYMOUS", t: t}
 	b.Site.NodeID = 1
 	register(b.Site)
 	return b
 }
 
 func (b *Browser) caller() ui.Caller {
-	return ui.Caller{Principal: "User:ANONYMOUS", Local: true, Cluster: b.Cluster}
+	return ui.Caller{
+		Principal: b.Principal, Source: netip.AddrFrom4([4]byte{127, 0, 0, 1}), Local: true,
+		Cluster: b.Cluster,
+	}
 }
 
 // Do serves any request.

@@ -337,8 +337,8 @@ func recordSizes(f *facts) []Finding {
 			write.show("max.message.bytes of %s is %d.", t.Topic, limit)
 		}
 		write.stallIf(f.stops(t))
-		write.run(f.command("kafka-configs", nil, flag{"--alter"}, flag{"--topic", t.Topic},
-			flag{"--add-config", text("max.message.bytes=%d", roomFor(max(t.Bytes, limit)))}))
+		write.run(f.commandWith("topic set",
+			[]string{t.Topic, text("max.message.bytes=%d", roomFor(max(t.Bytes, limit)))}))
 	}
 	read := Finding{
 		Code: "too-large-to-read", Severity: Warning,

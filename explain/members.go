@@ -202,8 +202,7 @@ func assignment(f *facts) []Finding {
 			}
 		}
 		for _, t := range f.topics {
-			pattern := strings.ReplaceAll(t.name, ".", "[.]") // the tool takes a regular expression
-			spare.run(f.command("kafka-topics", nil, flag{"--alter"}, flag{"--topic", pattern},
+			spare.run(f.command("topic grow", &t.name,
 				flag{"--partitions", text("%d", len(f.group.Members))}))
 		}
 	}

@@ -160,7 +160,7 @@ var membershipScenes = []scene{{"no member", "", func(s *scenario) {
 	a, b := s.member(modern, "a"), s.member(modern, "b")
 	s.pass(30*time.Second, a.beat, b.beat)
 	s.expect(Group, "g", Warning, "more-members-than-partitions", "2 members for 1 partition",
-		`"b"`, "--partitions 2")
+		`"b"`, "topic grow orders --partitions 2")
 }}, {"partition without owner", "", func(s *scenario) {
 	c := s.member(classic, "app")
 	s.addPartition()
@@ -236,7 +236,7 @@ var offsetScenes = []scene{{"started at the end", "", func(s *scenario) {
 	c.send(&kmsg.MetadataRequest{
 		Version: 4, Topics: []kmsg.MetadataRequestTopic{{Topic: new("odres")}},
 	})
-	s.stalled("missing-topic", `asked for the topic "odres"`, "--create --topic odres")
+	s.stalled("missing-topic", `asked for the topic "odres"`, "oncelog topic create odres")
 }}, {"no offset and no policy", "", func(s *scenario) {
 	c := s.member(classic, "app")
 	c.send(&kmsg.OffsetFetchRequest{Version: 7, Group: "g"})

@@ -26,7 +26,7 @@ func (f *facts) createTopic(name string) string {
 	if protocol.CheckTopicName(name) != nil {
 		return ""
 	}
-	return f.command("kafka-topics", nil, flag{"--create"}, flag{"--topic", name})
+	return f.command("topic create", &name)
 }
 
 func unknownName(f *facts) []Finding {

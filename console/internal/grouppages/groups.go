@@ -60,8 +60,7 @@ func (p pages) groupsView(r *ui.Request, d groupList) ui.View {
 		Label: "Groups",
 		Empty: ui.Empty("No groups yet",
 			h.P(g.Text("A group appears when a consumer joins it or commits an offset:")),
-			ui.Command("oncelog kafka-console-consumer --bootstrap-server localhost:9092 "+
-				"--topic orders --group billing")),
+			ui.Command("oncelog consume orders --group billing")),
 		Columns: []ui.Column[survey.Group]{
 			{Title: "Group", Sort: "name", Cell: func(group survey.Group) g.Node {
 				return ui.Link(ui.URL(groupPath, "name", group.ID), group.ID)

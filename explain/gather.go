@@ -140,9 +140,7 @@ func (g gatherer) findGroup() error {
 		return err
 	}
 	if g.exists = err == nil; g.exists {
-		assessed := []survey.Group{group}
-		survey.AssessGroups(g.ctx, g.cluster, assessed, nil)
-		group = assessed[0]
+		group = survey.AssessGroup(g.ctx, g.cluster, group, nil)
 	}
 	g.group = group
 	node, err := survey.CoordinatorOf(g.ctx, g.cluster, survey.GroupCoordinator, g.name)

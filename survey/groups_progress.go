@@ -83,6 +83,13 @@ func AssessGroups(ctx context.Context, c Cluster, groups []Group, counter *Count
 	}
 }
 
+// AssessGroup is like AssessGroups for one group.
+func AssessGroup(ctx context.Context, c Cluster, g Group, counter *Counter) Group {
+	groups := []Group{g}
+	AssessGroups(ctx, c, groups, counter)
+	return groups[0]
+}
+
 func (p *Progress) add(s report.LagSeries, topic string, trend report.Trend) {
 	if slices.Index(trends, trend) > slices.Index(trends, p.Trend) {
 		p.Trend, p.Topics, p.PerMinute = trend, nil, 0

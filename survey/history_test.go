@@ -36,9 +36,7 @@ func progressOf(t *testing.T, c survey.Cluster, id string) *survey.Progress {
 	if err != nil {
 		t.Fatal(err)
 	}
-	groups := []survey.Group{g}
-	survey.AssessGroups(t.Context(), c, groups, nil)
-	return groups[0].Progress
+	return survey.AssessGroup(t.Context(), c, g, nil).Progress
 }
 
 func seriesIn(h *survey.History, group string) []report.LagSeries {

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"text/tabwriter"
+	"time"
 
 	"oncelog/internal/prose"
 	"oncelog/survey"
@@ -27,6 +28,9 @@ list. The exit code is 1 if a node or a number is missing.
 
     LAG             records left to read, without markers and compacted records
     READ_COMMITTED  the same, without aborted and held-back records
+    BEHIND          the age of the oldest of those records
+    TREND           steady, catching up, falling behind, stalled, or blocked by
+                    a transaction; all but the last need 3 minutes of history
     <=              an upper bound, because not all records could be read
 
 Examples:
@@ -54,6 +58,7 @@ func setupGroups(p *process, fs *flag.FlagSet) func([]string) int {
 			}
 			g, err := survey.DescribeGroup(ctx, admin.Cluster(), args[0], nil)
 			if err == nil {
+				g = survey.AssessGroup(ctx, admin.Cluster(), g, nil)
 				err = p.show(*asJSON, g, func(w io.Writer) { printGroup(w, g) })
 			}
 			if _, all := g.LagKnown(); err == nil && !all {
@@ -107,6 +112,13 @@ func countCell(n int64, estimated bool) string {
 	return offsetCell(n)
 }
 
+func ageCell(millis *int64) string {
+	if millis == nil || *millis < 0 {
+		return ""
+	}
+	return (time.Duration(*millis/1000) * time.Second).String()
+}
+
 func lagCells(n survey.Count, known bool) (records, readCommitted string) {
 	if !known {
 		return "", ""
@@ -132,6 +144,7 @@ func (p *process) listGroups(
 	} else if err := survey.DescribeGroups(ctx, c, groups, nil); err != nil {
 		return err
 	}
+	survey.AssessGroups(ctx, c, groups, nil)
 	var incomplete []string
 	for _, g := range groups {
 		if _, all := g.LagKnown(); !all {
@@ -146,13 +159,14 @@ func (p *process) listGroups(
 		if len(groups) == 0 {
 			printLine(w, "There are no %s.", strings.TrimSpace(string(only)+" groups"))
 		} else {
-			printRow(w, "GROUP", "TYPE", "STATE", "MEMBERS", "LAG", "READ_COMMITTED", "TOPICS")
+			printRow(w, "GROUP", "TYPE", "STATE", "MEMBERS", "LAG", "READ_COMMITTED", "TOPICS",
+				"BEHIND", "TREND")
 		}
 		for _, g := range groups {
 			known, _ := g.LagKnown()
 			lag, stable := lagCells(g.Lag, known)
 			printRow(w, g.ID, g.Type, g.State, len(g.Members), lag, stable,
-				prose.Abridge(g.Topics()))
+				prose.Abridge(g.Topics()), ageCell(&g.Progress.AgeMillis), g.Progress.Words())
 		}
 		if incomplete != nil {
 			printLine(w, "The lag of %s is incomplete; name one to see why.",
@@ -169,15 +183,18 @@ func (p *process) listGroups(
 func printGroup(w io.Writer, g survey.Group) {
 	printLine(w, "The %s group %s is %s and has %s. Node %d coordinates it.",
 		g.Type, g.ID, g.State, prose.Count(len(g.Members), "member"), g.Coordinator)
+	if g.Progress != nil && g.Progress.Trend != "" {
+		printLine(w, "It is %s in %s.", g.Progress.Words(), prose.Abridge(g.Progress.Topics))
+	}
 	if len(g.Partitions) > 0 {
 		fmt.Fprintln(w)
 		printRow(w, "TOPIC", "PARTITION", "OFFSET", "START", "LAST_STABLE", "END", "LAG",
-			"READ_COMMITTED")
+			"READ_COMMITTED", "BEHIND")
 	}
 	for _, p := range g.Partitions {
 		lag, stable := lagCells(p.Lag, p.HasLag())
 		printRow(w, p.Topic, p.Partition, offsetCell(p.Offset), offsetCell(p.Start),
-			offsetCell(p.LastStable), offsetCell(p.End), lag, stable)
+			offsetCell(p.LastStable), offsetCell(p.End), lag, stable, ageCell(p.AgeMillis))
 	}
 	for _, p := range g.Partitions {
 		if p.Error != "" {

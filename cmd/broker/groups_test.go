@@ -3,6 +3,7 @@ package main
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"oncelog/survey"
 	"oncelog/survey/surveytest"
@@ -12,7 +13,9 @@ func TestGroupsAndTransactionsCommands(t *testing.T) {
 	c := surveytest.Start(t, "transaction.partition.verification.enable=false")
 	orders := survey.TopicPartition{Topic: "orders"}
 	surveytest.NewTopics(t, c, 1, "orders")
-	surveytest.NewWriter(t, c, "").Write(orders, 3)
+	w := surveytest.NewWriter(t, c, "")
+	w.Age = time.Hour
+	w.Write(orders, 3)
 	surveytest.NewWriter(t, c, "live").Write(orders, 2)
 	surveytest.NewWriter(t, c, "lost").Hanging().Write(orders, 1)
 	surveytest.Commit(t, c, "g", orders, 1)
@@ -22,10 +25,10 @@ func TestGroupsAndTransactionsCommands(t *testing.T) {
 		code int
 		want string
 	}{
-		{"groups", 0, `\x1b[2J\t classic Empty 0 0 0 orders g classic Empty 0 5 2 orders`},
+		{"groups", 0, `\x1b[2J\t classic Empty 0 0 0 orders 0s - g classic Empty 0 5 2 orders 1h0m`},
 		{"groups other", 1, `there is no group "other"`},
 		{"groups move g --to -1", 0, "orders 0 1 0 0 1 - Nothing has changed"},
-		{"groups g", 0, "orders 0 1 0 3 6 5 2"},
+		{"groups g", 0, "orders 0 1 0 3 6 5 2 1h0m"},
 		{"groups move g --to +1 --execute --json", 0, `"applied": true`},
 		{"groups g --json", 0, `"offset": 2`},
 		{"groups move g --to soon", 2, "is not earliest"},

@@ -143,13 +143,12 @@ type groupPage struct {
 }
 
 func (p pages) loadGroup(r *ui.Request) (d groupPage, err error) {
-	groups := make([]survey.Group, 1)
-	groups[0], err = survey.DescribeGroup(r.Context(), r.Cluster, r.Param("name"), p.counter)
+	d.Group, err = survey.DescribeGroup(r.Context(), r.Cluster, r.Param("name"), p.counter)
 	if err != nil {
 		return d, err
 	}
-	survey.AssessGroups(r.Context(), r.Cluster, groups, p.counter)
-	if d.Group = groups[0]; d.Type == survey.ShareGroup {
+	d.Group = survey.AssessGroup(r.Context(), r.Cluster, d.Group, p.counter)
+	if d.Type == survey.ShareGroup {
 		d.Queue = loadQueue(r, d.ID)
 	}
 	return d, nil

@@ -19,8 +19,7 @@ func age(millis int64) g.Node {
 	if millis == 0 {
 		return g.Text("0\u00a0s")
 	}
-	const most = int64(1<<63-1) / int64(time.Millisecond) // producers choose timestamps
-	return ui.Duration(time.Duration(min(millis, most)) * time.Millisecond)
+	return ui.Duration(time.Duration(millis) * time.Millisecond)
 }
 
 func partitionAge(p survey.GroupPartition) g.Node {

@@ -1,16 +1,13 @@
 package survey
 
 import (
-	"cmp"
 	"context"
-	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/protocol"
 )
@@ -26,6 +23,8 @@ const (
 	scanTime         = 2 * time.Second
 	maxPageBytes     = 8 << 20
 )
+
+var errCursor = refuse(kerr.InvalidRequest, "the cursor is invalid; start again without it")
 
 // The states of a transactional [Record].
 const (
@@ -64,7 +63,18 @@ type RecordQuery struct {
 	Markers   bool
 	Limit     int
 	ScanBytes int // the budget for reading and decompressing; 0 is 64 MiB or 2 seconds
+
+	// Match, if not nil, returns the wanted ones of some records, in the same order. It gets many
+	// at a time, because decoding them may take a round trip, and it may modify the slice.
+	Match func([]Record) []Record
+	// Hide, if not nil, selects the keys of transactional records to leave out like markers.
+	Hide func(key []byte) bool
+
+	unabridged bool // there is no limit on the number of headers or partitions
 }
+
+// searches reports whether the query selects records by their content.
+func (q RecordQuery) searches() bool { return q.Key != nil || q.Match != nil }
 
 // A RecordPage has records in the direction of its query. Those of different partitions are merged
 // by time, except that a search returns those of the key's usual partition first.
@@ -79,6 +89,7 @@ type RecordPage struct {
 	Scanned   int64         `json:"scannedOffsets"`
 	Remaining int64         `json:"remainingOffsets"`
 	Problems  []ReadProblem `json:"problems,omitempty"`
+	Hidden    bool          `json:"hidden,omitempty"` // the query's Hide has selected a record
 }
 
 // A ReadProblem is a reason why some partitions are missing from a page.
@@ -90,13 +101,15 @@ type ReadProblem struct {
 
 // ReadRecords returns a page of records, including aborted and uncommitted ones.
 func ReadRecords(ctx context.Context, c Cluster, q RecordQuery) (RecordPage, error) {
-	s := &recordScan{cluster: c, query: q, budget: q.ScanBytes}
-	if q.ScanBytes == 0 {
-		s.budget, s.deadline = defaultScanBytes, time.Now().Add(scanTime)
-	}
+	s := newRecordScan(c, q)
 	if err := s.open(ctx); err != nil {
 		return RecordPage{}, err
 	}
+	return s.page(ctx)
+}
+
+func (s *recordScan) page(ctx context.Context) (RecordPage, error) {
+	q := s.query
 	page := RecordPage{Previous: s.pageCursor(!q.Backward)}
 	phases := [][]*partitionCursor{s.cursors}
 	if q.Key != nil && len(s.cursors) > 1 {
@@ -107,7 +120,7 @@ func ReadRecords(ctx context.Context, c Cluster, q RecordQuery) (RecordPage, err
 		s.merge(ctx, cursors, &page)
 	}
 	s.settle(ctx, page.Records)
-	page.Next = s.pageCursor(q.Backward)
+	page.Next, page.Hidden = s.pageCursor(q.Backward), s.hidden
 	for _, l := range s.cursors {
 		if l.err != nil {
 			page.addProblem(l.Partition, l.err)
@@ -132,10 +145,15 @@ func (page *RecordPage) addProblem(partition int32, err error) {
 
 // ReadRecord returns the record or marker at an offset.
 func ReadRecord(ctx context.Context, c Cluster, p TopicPartition, offset int64) (Record, error) {
-	page, err := ReadRecords(ctx, c, RecordQuery{
-		Topic: p.Topic, Partition: max(p.Partition, 0), From: Destination{toOffset, offset},
-		Markers: true, Limit: 1,
-	})
+	return readRecord(ctx, c, RecordQuery{}, p, offset)
+}
+
+func readRecord(
+	ctx context.Context, c Cluster, q RecordQuery, p TopicPartition, offset int64,
+) (Record, error) {
+	q.Topic, q.Partition, q.From = p.Topic, max(p.Partition, 0), Destination{toOffset, offset}
+	q.Markers, q.Limit = true, 1
+	page, err := ReadRecords(ctx, c, q)
 	switch {
 	case err != nil:
 		return Record{}, err
@@ -153,16 +171,28 @@ func ReadRecord(ctx context.Context, c Cluster, p TopicPartition, offset int64) 
 type recordScan struct {
 	cluster   Cluster
 	query     RecordQuery
+	ranges    offsetRanges
 	cursors   []*partitionCursor // by partition
 	budget    int
 	deadline  time.Time
 	advanced  bool // a cursor has moved, so the next page will differ
+	hidden    bool
 	pageBytes int
 }
 
-func (s *recordScan) spent() bool {
-	return s.advanced && (s.budget <= 0 || !s.deadline.IsZero() && time.Now().After(s.deadline))
+func newRecordScan(c Cluster, q RecordQuery) *recordScan {
+	s := &recordScan{cluster: c, query: q, budget: q.ScanBytes}
+	if q.ScanBytes == 0 {
+		s.budget, s.deadline = defaultScanBytes, time.Now().Add(scanTime)
+	}
+	return s
 }
+
+func (s *recordScan) overBudget() bool {
+	return s.budget <= 0 || !s.deadline.IsZero() && time.Now().After(s.deadline)
+}
+
+func (s *recordScan) spent() bool { return s.advanced && s.overBudget() }
 
 // open creates the cursors at their first positions.
 func (s *recordScan) open(ctx context.Context) error {
@@ -174,7 +204,7 @@ func (s *recordScan) open(ctx context.Context) error {
 	partitions := []TopicPartition{{q.Topic, q.Partition}}
 	if q.Partition != AllPartitions {
 		err = topic.checkPartition(q.Partition)
-	} else if partitions = nil; topic.Partitions > MaxMergedPartitions {
+	} else if partitions = nil; topic.Partitions > MaxMergedPartitions && !q.unabridged {
 		err = refuse(kerr.InvalidRequest, "choose one of the %d partitions", topic.Partitions)
 	} else {
 		for i := range int32(topic.Partitions) {
@@ -192,6 +222,7 @@ func (s *recordScan) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	s.ranges = x
 	cursor := strings.Split(q.Cursor, ".")
 	for i, p := range partitions {
 		e := x.of(p)
@@ -201,7 +232,7 @@ func (s *recordScan) open(ctx context.Context) error {
 			at = 0 // nothing is older
 		case q.Cursor != "":
 			if at, err = strconv.ParseInt(cursor[i], 10, 64); err != nil {
-				return refuse(kerr.InvalidRequest, "the cursor is invalid; start again without it")
+				return errCursor
 			}
 		}
 		if e.err == nil {
@@ -214,6 +245,14 @@ func (s *recordScan) open(ctx context.Context) error {
 		})
 	}
 	return nil
+}
+
+// topicID returns the ID that the topic had when the scan was opened.
+func (s *recordScan) topicID() (id [16]byte) {
+	if len(s.cursors) > 0 {
+		id = s.cursors[0].topicID
+	}
+	return id
 }
 
 func (t Topic) checkPartition(p int32) error {
@@ -266,51 +305,4 @@ func (s *recordScan) merge(ctx context.Context, cursors []*partitionCursor, page
 		s.pageBytes += best.queue[0].size()
 		best.queue = best.queue[1:]
 	}
-}
-
-// Produce appends one record, waits for all in-sync replicas, and returns its place. With
-// AllPartitions it chooses the partition like Kafka's Java client.
-func Produce(ctx context.Context, c Cluster, topic string, r Record) (Record, error) {
-	t, err := FindTopic(ctx, c, topic)
-	switch {
-	case err != nil:
-		return r, err
-	case r.Partition != AllPartitions || t.Partitions == 0:
-		if err := t.checkPartition(r.Partition); err != nil {
-			return r, err
-		}
-	case r.Key != nil:
-		r.Partition = protocol.KeyPartition(r.Key, int32(t.Partitions))
-	default:
-		r.Partition = rand.Int32N(int32(t.Partitions))
-	}
-	leader, err := LeaderOf(ctx, c, TopicPartition{topic, r.Partition})
-	if err != nil {
-		return r, err
-	}
-	batch, err := protocol.AppendBatch(nil, protocol.BatchSpec{
-		LeaderEpoch: -1, ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1,
-		BaseTimestamp: time.Now().UnixMilli(),
-	}, []protocol.Record{{Key: r.Key, Value: r.Value, Headers: r.Headers}})
-	if err != nil {
-		return r, err
-	}
-	req := &kmsg.ProduceRequest{
-		Version: 9, Acks: -1, TimeoutMillis: int32(NodeTimeout.Milliseconds()),
-		Topics: []kmsg.ProduceRequestTopic{{
-			Topic: topic,
-			Partitions: []kmsg.ProduceRequestTopicPartition{
-				{Partition: r.Partition, Records: batch},
-			},
-		}},
-	}
-	resp, err := req.RequestWith(ctx, At(c, leader))
-	if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return r, cmp.Or(err, errIncomplete)
-	}
-	row := resp.Topics[0].Partitions[0]
-	if r.Offset = row.BaseOffset; len(row.ErrorRecords) > 0 {
-		row.ErrorMessage = cmp.Or(row.ErrorRecords[0].ErrorMessage, row.ErrorMessage)
-	}
-	return r, CodeError(row.ErrorCode, row.ErrorMessage)
 }

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"iter"
 	"slices"
 	"time"
 
@@ -20,10 +21,15 @@ const (
 	cursorBytes    = 1 << 20  // of one partition in a response, and of a cursor's queue
 	maxRecordBytes = 16 << 20 // after decompression
 	maxHeaders     = 1000     // that are kept of one record
+	chunkRecords   = 1000     // in one call of RecordQuery.Match
 	recordOverhead = 64       // what a record or a header costs in addition to its bytes
 )
 
-var errThrottled = errors.New("a quota delays reading; try again shortly")
+var (
+	errThrottled = errors.New("a quota delays reading; try again shortly")
+	errDeleted   = errors.New("its records were deleted meanwhile; try again")
+	errBehind    = refuse(kerr.OffsetNotAvailable, "its leader is catching up; try again shortly")
+)
 
 // A partitionCursor reads one partition in the direction of its scan.
 //
@@ -159,9 +165,12 @@ func fetchCursors(
 		case !ok:
 			got[l] = fetched{err: errIncomplete}
 		case row.ErrorCode == kerr.OffsetOutOfRange.Code:
-			got[l] = fetched{err: errors.New("its records were deleted meanwhile; try again")}
+			got[l] = fetched{err: errDeleted}
 		case row.ErrorCode != 0:
 			got[l] = fetched{err: CodeError(row.ErrorCode, nil)}
+		case len(row.RecordBatches) == 0 &&
+			(row.HighWatermark < l.to || stable && row.LastStableOffset < l.to):
+			got[l] = fetched{err: errBehind} // split would take it for a gap
 		default:
 			got[l] = l.split(row, first)
 		}
@@ -207,44 +216,95 @@ func (s *recordScan) absorb(l *partitionCursor, f fetched) {
 		if len(f.batches) > 0 { // so that a large batch is not read again for each window
 			low = max(min(low, f.batches[0].Header().BaseOffset), l.floor())
 		}
-		size := 0
+		size, count := 0, 0
 		for _, b := range f.batches {
-			size += len(b)
+			size, count = size+len(b), count+int(b.Header().NumRecords)
 		}
-		if size < l.maxBytes/2 {
+		// A window is read to its end even if the budget is spent, and matching is slow.
+		if size < l.maxBytes/2 && (s.query.Match == nil || count < 8*chunkRecords) {
 			l.window = min(2*max(l.window, high-low), l.end)
 		}
 	}
-	aborts, queued := newAbortFilter(f.aborted), 0
-	for _, b := range f.batches {
-		h := b.Header()
-		state := batchState(b, aborts.covers(&h), l.from < l.stable)
-		if h.Control() && (!s.query.Markers || s.query.Key != nil) {
-			continue
+	queued := 0
+	for r := range s.matching(s.unpack(l, f, low, &high)) {
+		l.queue, queued = append(l.queue, r), queued+r.size()
+		// A full queue gives up the records that are farthest from the frontier.
+		for backward && len(l.queue) > 1 && (len(l.queue) > s.query.Limit || queued > cursorBytes) {
+			low, queued = l.queue[0].Offset+1, queued-l.queue[0].size()
+			l.queue[0] = Record{}
+			l.queue = l.queue[1:]
 		}
-		for r := range s.records(b, low, high) {
-			r.Partition, r.Transaction, r.Unstable = l.Partition, state, r.Offset >= l.stable
-			l.queue, queued = append(l.queue, r), queued+r.size()
-			// A full queue gives up the records that are farthest from the frontier.
-			for backward && len(l.queue) > 1 &&
-				(len(l.queue) > s.query.Limit || queued > cursorBytes) {
-				low, queued = l.queue[0].Offset+1, queued-l.queue[0].size()
-				l.queue[0] = Record{}
-				l.queue = l.queue[1:]
-			}
-			if !backward && (len(l.queue) >= s.query.Limit || queued > cursorBytes) {
-				l.frontier, s.advanced = r.Offset+1, true
-				return
-			}
-		}
-		if !backward && s.budget <= 0 {
-			high = max(min(high, h.LastOffset()+1), low+1)
-			break
+		if !backward && (len(l.queue) >= s.query.Limit || queued > cursorBytes) {
+			l.frontier, s.advanced = r.Offset+1, true
+			return
 		}
 	}
 	if l.frontier, s.advanced = high, true; backward {
 		l.frontier = low
 		slices.Reverse(l.queue)
+	}
+}
+
+// unpack yields the records of a read in [low, *high). If a forward read spends the budget, it
+// lowers *high to the offset at which it stopped.
+func (s *recordScan) unpack(
+	l *partitionCursor, f fetched, low int64, high *int64,
+) iter.Seq[Record] {
+	return func(yield func(Record) bool) {
+		aborts := newAbortFilter(f.aborted)
+		for _, b := range f.batches {
+			h := b.Header()
+			state := batchState(b, aborts.covers(&h), l.from < l.stable)
+			if h.Control() && (!s.query.Markers || s.query.searches()) {
+				continue
+			}
+			for r := range s.records(b, low, *high) {
+				r.Partition, r.Transaction, r.Unstable = l.Partition, state, r.Offset >= l.stable
+				if !yield(r) {
+					return
+				}
+			}
+			if !s.query.Backward && s.overBudget() {
+				*high = max(min(*high, h.LastOffset()+1), low+1)
+				return
+			}
+		}
+	}
+}
+
+// matching yields the records that the query's Match selects.
+func (s *recordScan) matching(all iter.Seq[Record]) iter.Seq[Record] {
+	if s.query.Match == nil {
+		return all
+	}
+	return func(yield func(Record) bool) {
+		for some := range chunks(all) {
+			for _, r := range s.query.Match(some) {
+				if !yield(r) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// chunks yields records in slices of a bounded size, each valid until the next.
+func chunks(all iter.Seq[Record]) iter.Seq[[]Record] {
+	return func(yield func([]Record) bool) {
+		var some []Record
+		size := 0
+		for r := range all {
+			some, size = append(some, r), size+r.size()
+			if len(some) == chunkRecords || size >= cursorBytes {
+				if !yield(some) {
+					return
+				}
+				some, size = some[:0], 0
+			}
+		}
+		if len(some) > 0 {
+			yield(some)
+		}
 	}
 }
 
@@ -269,7 +329,7 @@ func batchState(b protocol.Batch, aborted, stable bool) string {
 }
 
 // records yields copies of the wanted records of a batch in [low, high), and charges the budget.
-func (s *recordScan) records(b protocol.Batch, low, high int64) func(func(Record) bool) {
+func (s *recordScan) records(b protocol.Batch, low, high int64) iter.Seq[Record] {
 	return func(yield func(Record) bool) {
 		h, reader := b.Header(), b.Records(maxRecordBytes)
 		defer reader.Close()
@@ -287,10 +347,15 @@ func (s *recordScan) records(b protocol.Batch, low, high int64) func(func(Record
 			if key := s.query.Key; r.Offset < low || r.Offset >= high ||
 				key != nil && (raw.Key == nil || !bytes.Equal(raw.Key, key)) {
 				continue
+			} else if hide := s.query.Hide; hide != nil && h.Transactional() && hide(raw.Key) {
+				s.hidden = true
+				continue
 			}
 			r.Time = recordTime(h.Timestamp(raw.TimestampDelta))
 			r.Key, r.Value = bytes.Clone(raw.Key), bytes.Clone(raw.Value)
-			r.MoreHeaders = max(len(raw.Headers)-maxHeaders, 0)
+			if !s.query.unabridged {
+				r.MoreHeaders = max(len(raw.Headers)-maxHeaders, 0)
+			}
 			r.Headers = slices.Clone(raw.Headers[:len(raw.Headers)-r.MoreHeaders])
 			for i := range r.Headers {
 				r.Headers[i].Value = bytes.Clone(r.Headers[i].Value)
@@ -298,6 +363,9 @@ func (s *recordScan) records(b protocol.Batch, low, high int64) func(func(Record
 			if !yield(r) {
 				return
 			}
+		}
+		if s.query.unabridged {
+			next = max(next, low) // a page has shown the error already, but a copy must fail
 		}
 		if err := reader.Err(); err != nil && next >= low && next < min(high, h.LastOffset()+1) {
 			base.Offset, base.Time, base.Error = next, recordTime(h.MaxTimestamp), err.Error()
@@ -320,86 +388,4 @@ func (r Record) size() int {
 		n += recordOverhead + len(h.Key) + len(h.Value)
 	}
 	return n
-}
-
-// settle decides the states of transactional records above the last stable offset. Their
-// transactions may have ended while an earlier one is open, and only their markers tell how.
-func (s *recordScan) settle(ctx context.Context, records []Record) {
-	waiting := map[int32][]*Record{}
-	for i := range records {
-		if r := &records[i]; r.Transaction == StillOpen {
-			waiting[r.Partition] = append(waiting[r.Partition], r)
-		}
-	}
-	work := map[int32][]int32{}
-	for _, l := range s.cursors {
-		if waiting[l.Partition] != nil {
-			work[l.leader] = append(work[l.leader], l.Partition)
-		}
-	}
-	answers, _ := Each(ctx, work, func(
-		ctx context.Context, node int32, led []int32,
-	) (*kmsg.DescribeProducersResponse, error) {
-		req := kmsg.DescribeProducersRequest{
-			Topics: []kmsg.DescribeProducersRequestTopic{{Topic: s.query.Topic, Partitions: led}},
-		}
-		return req.RequestWith(ctx, At(s.cluster, node))
-	})
-	for _, resp := range answers {
-		for _, t := range resp.Topics {
-			for _, row := range t.Partitions {
-				markEnded(waiting[row.Partition], row)
-			}
-		}
-	}
-	s.findMarkers(ctx, waiting)
-}
-
-func markEnded(records []*Record, row kmsg.DescribeProducersResponseTopicPartition) {
-	for _, r := range records {
-		if row.ErrorCode == 0 && !slices.ContainsFunc(row.ActiveProducers,
-			func(p kmsg.DescribeProducersResponseTopicPartitionActiveProducer) bool {
-				first := p.CurrentTxnStartOffset
-				return p.ProducerID == r.ProducerID && first >= 0 && first <= r.Offset
-			}) {
-			r.Transaction = Ended
-		}
-	}
-}
-
-// findMarkers reads forward from ended records until each has met its producer's next marker.
-func (s *recordScan) findMarkers(ctx context.Context, records map[int32][]*Record) {
-	search := &recordScan{cluster: s.cluster, budget: fetchBytes, advanced: true}
-	var cursors []*partitionCursor
-	for _, l := range s.cursors {
-		cursors = append(cursors, &partitionCursor{
-			TopicPartition: l.TopicPartition, offsetRange: l.offsetRange, maxBytes: l.maxBytes,
-		})
-	}
-	for !search.spent() && ctx.Err() == nil {
-		cursors = slices.DeleteFunc(cursors, func(l *partitionCursor) bool {
-			first := l.end
-			for _, r := range records[l.Partition] {
-				if r.Transaction == Ended {
-					first = min(first, r.Offset)
-				}
-			}
-			l.frontier = max(l.frontier, first)
-			return l.err != nil || l.frontier >= l.end
-		})
-		if len(cursors) == 0 {
-			return
-		}
-		search.fetch(ctx, cursors, func(l *partitionCursor, f fetched) {
-			l.frontier = f.reached
-			for _, b := range f.batches {
-				for _, r := range records[l.Partition] {
-					if h := b.Header(); r.Transaction == Ended && h.Control() &&
-						h.ProducerID == r.ProducerID && h.BaseOffset > r.Offset {
-						r.Transaction = cmp.Or(batchState(b, false, false), Ended)
-					}
-				}
-			}
-		})
-	}
 }

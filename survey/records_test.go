@@ -213,7 +213,7 @@ func TestGapsAreCrossedInFewReads(t *testing.T) {
 			case *kmsg.FetchRequest:
 				reads++
 				row := &resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]
-				row.ErrorCode = 0
+				row.ErrorCode, row.HighWatermark, row.LastStableOffset = 0, 2e9, 2e9
 				for _, b := range log {
 					if b.Header().LastOffset() >= req.Topics[0].Partitions[0].FetchOffset {
 						row.RecordBatches = append(row.RecordBatches, b...)

@@ -221,6 +221,9 @@ func (c *Console) URL() string {
 // Stop closes the listener and blocks until active requests finish or ctx is done.
 func (c *Console) Stop(ctx context.Context) error {
 	c.profiles.Close()
+	if c.site != nil {
+		c.site.Close()
+	}
 	err := c.server.Shutdown(ctx)
 	if err != nil {
 		err = errors.Join(err, c.server.Close())

@@ -134,6 +134,9 @@ func assetURL(name string) string { return assetPath + name + "?v=" + assetVersi
 // Script runs one of the assets once the page is parsed.
 func Script(name string) g.Node { return h.Script(h.Src(assetURL(name)), h.Defer()) }
 
+// Style applies one of the assets to the page.
+func Style(name string) g.Node { return h.Link(h.Rel("stylesheet"), h.Href(assetURL(name))) }
+
 // serveAsset reports whether r was for an asset.
 func serveAsset(w http.ResponseWriter, r *http.Request) bool {
 	name, ok := strings.CutPrefix(r.URL.Path, assetPath)

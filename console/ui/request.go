@@ -56,6 +56,7 @@ type Request struct {
 	failed      *Request // the action after which the page is shown again
 	failedWith  error
 	ids         int
+	preferences *http.Cookie // to send, if Prefer has changed them
 }
 
 func (s *Site) newRequest(hr *http.Request, u *url.URL) *Request {

@@ -23,6 +23,7 @@ type response struct {
 	status int
 	kind   string
 	body   []byte
+	stream *Stream // if set, it replaces the other fields
 }
 
 func (r response) write(w http.ResponseWriter) {
@@ -43,13 +44,13 @@ func jsonResponse(status int, data any) response {
 	if err != nil {
 		return jsonResponse(http.StatusInternalServerError, problem{err.Error()})
 	}
-	return response{status, "application/json", append(body, '\n')}
+	return response{status: status, kind: "application/json", body: append(body, '\n')}
 }
 
 func htmlResponse(status int, document g.Node) response {
 	var body bytes.Buffer
 	document.Render(&body) // a buffer does not fail
-	return response{status, "text/html; charset=utf-8", body.Bytes()}
+	return response{status: status, kind: "text/html; charset=utf-8", body: body.Bytes()}
 }
 
 func (r *Request) html(status int, v View) response {

@@ -45,6 +45,7 @@ type Site struct {
 	long    shortcuts
 	key     string        // signs tokens; a restart invalidates them
 	active  chan struct{} // a semaphore for maxActive
+	streams streams
 }
 
 // A page loads its data, and returns it with the function that renders it.
@@ -55,7 +56,7 @@ func NewSite() *Site {
 	return &Site{
 		pages: map[string]page{}, actions: map[string]func(*Request) (Done, error){},
 		key: rand.Text(), active: make(chan struct{}, maxActive),
-		long: shortcuts{queries: map[string]string{}},
+		long: shortcuts{queries: map[string]string{}}, streams: newStreams(),
 	}
 }
 
@@ -83,6 +84,12 @@ func Download(s *Site, path string, load func(*Request) (name string, data []byt
 type attachment struct {
 	name string
 	data []byte
+}
+
+func (a attachment) response(w http.ResponseWriter) response {
+	w.Header().Set("Content-Disposition",
+		mime.FormatMediaType("attachment", map[string]string{"filename": a.name}))
+	return response{status: http.StatusOK, kind: "application/octet-stream", body: a.data}
 }
 
 // Post registers an action. If it fails, a browser gets the page of the form again, with the error
@@ -121,7 +128,11 @@ func (s *Site) ServeHTTP(w http.ResponseWriter, hr *http.Request) {
 	r := s.newRequest(hr.WithContext(ctx), hr.URL)
 	w.Header().Set(TokenHeader, s.Token(r.Caller))
 	// The semaphore is released before the response is written, so a slow peer does not hold it.
-	s.serveLimited(w, r).write(w)
+	if resp := s.serveLimited(w, r); resp.stream != nil {
+		s.streams.serve(hr.Context(), w, r, *resp.stream)
+	} else {
+		resp.write(w)
+	}
 }
 
 func (s *Site) serveLimited(w http.ResponseWriter, r *Request) response {
@@ -153,13 +164,17 @@ func (s *Site) serveLimited(w http.ResponseWriter, r *Request) response {
 
 func (s *Site) show(w http.ResponseWriter, r *Request, status int) response {
 	data, render, err := s.pages[r.url.Path](r)
+	if r.preferences != nil {
+		http.SetCookie(w, r.preferences)
+	}
+	stream, isStream := data.(Stream)
 	switch file, isFile := data.(attachment); {
 	case err != nil:
 		return r.failure(err)
+	case isStream:
+		return response{stream: &stream}
 	case isFile:
-		w.Header().Set("Content-Disposition",
-			mime.FormatMediaType("attachment", map[string]string{"filename": file.name}))
-		return response{status, "application/octet-stream", file.data}
+		return file.response(w)
 	case render == nil || r.WantsJSON():
 		return jsonResponse(status, data)
 	}

@@ -44,6 +44,7 @@ server/internal/watchdog -> server/internal/handler cluster cluster/quorum peer 
 inspect            -> cluster partition logdir log idempotence controlmarkers config protocol
                       internal/vfs security internal/prose internal/java
 console/internal/  -> schema explain tools security security/setup
+                      internal/recordline
                       console/ui survey survey/health protocol protocol/report config doctor
 console/ui         -> survey internal/prose
 console/ui/uitest  -> console/ui survey survey/surveytest

@@ -21,6 +21,10 @@ const (
 	recordsPath    = "/ui/topics/view"
 	recordPath     = "/ui/topics/record"
 	downloadPath   = "/ui/topics/download"
+	statesPath     = "/ui/topics/states"
+	resendPath     = "/ui/topics/resend"
+	exportPath     = "/ui/topics/export"
+	exportFilePath = "/ui/topics/export/file"
 	partitionsPath = "/ui/topics/partitions"
 	groupsPath     = "/ui/topics/groups"
 	settingsPath   = "/ui/topics/settings"
@@ -40,6 +44,9 @@ func Register(s *ui.Site, schemas *schema.Library) {
 	ui.Get(s, recordsPath, p.loadRecords, renderRecords)
 	ui.Get(s, recordPath, p.loadRecord, renderRecord)
 	ui.Download(s, downloadPath, download)
+	ui.Get(s, statesPath, loadStates, nil)
+	ui.Get(s, exportPath, p.loadExport, renderExport)
+	ui.Get(s, exportFilePath, p.exportFile, nil)
 	ui.Get(s, partitionsPath, loadPartitions, renderPartitions)
 	ui.Get(s, groupsPath, p.loadGroups, renderGroups)
 	ui.Get(s, settingsPath, loadSettings, renderSettings)
@@ -51,6 +58,7 @@ func Register(s *ui.Site, schemas *schema.Library) {
 	ui.Post(s, settingsPath+"/set", setSetting)
 	ui.Post(s, settingsPath+"/reset", resetSetting)
 	ui.Post(s, producePath, p.produce)
+	ui.Post(s, resendPath, resend)
 	ui.Post(s, schemasPath+"/add", p.addSchema)
 	ui.Post(s, schemasPath+"/remove", p.removeSchema)
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -24,9 +25,11 @@ func post(t testing.TB, b *uitest.Browser, status int, want, action string, fiel
 	}
 }
 
+var colors = regexp.MustCompile(`<span class="json-\w+">([^<]*)</span>`)
+
 func shows(t *testing.T, b *uitest.Browser, url string, parts ...string) {
 	t.Helper()
-	page := b.Get(url)
+	page := colors.ReplaceAllString(b.Get(url), "$1")
 	for _, part := range parts {
 		if !strings.Contains(page, part) {
 			t.Errorf("%s lacks %q", url, part)

@@ -19,6 +19,7 @@ const null = "null" // as a format
 type producePage struct {
 	head
 	formats []ui.Option
+	chosen  formats // on the pages that read the topic
 }
 
 func (p pages) loadProduce(r *ui.Request) (producePage, error) {
@@ -32,7 +33,7 @@ func (p pages) loadProduce(r *ui.Request) (producePage, error) {
 		formats = append(formats,
 			ui.Option{Value: schema.Registry, Label: "The topic's latest schema in the registry"})
 	}
-	return producePage{hd, append(formats, p.typeOptions(r)...)}, err
+	return producePage{hd, append(formats, p.typeOptions(r)...), p.formats(r)}, err
 }
 
 func renderProduce(r *ui.Request, page producePage) ui.View {
@@ -40,10 +41,11 @@ func renderProduce(r *ui.Request, page producePage) ui.View {
 		ui.Option{Label: "Text, or null if empty"})
 	return page.view(r, r.Form(topicURL(producePath, page.Topic.Name), "Produce",
 		ui.Field{Name: "key", Label: "Key"},
-		ui.Field{Name: "keys", Label: "Format of the key", Options: keyFormats},
+		ui.Field{Name: "keys", Label: "Format of the key", Options: keyFormats,
+			Value: page.chosen.keys},
 		ui.Field{Name: "value", Label: "Value", Type: "textarea"},
 		ui.Field{Name: "values", Label: "Format of the value", Options: page.formats,
-			Hint: "With a schema, write JSON. Null makes a tombstone."},
+			Value: page.chosen.values, Hint: "With a schema, write JSON. Null makes a tombstone."},
 		ui.Field{Name: "headers", Label: "Headers", Type: "textarea",
 			Hint: "Optional, one on each line, as name=value or name: hex 00 ff. " +
 				"A name alone has a null value."},

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"math"
+	"strings"
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
@@ -20,26 +21,12 @@ type record struct {
 	Key     schema.Shown `json:"key,omitzero"`
 	Value   schema.Shown `json:"value,omitzero"`
 	Headers []header     `json:"headers,omitempty"`
+	Found   *finding     `json:"found,omitempty"` // by a search
 }
 
 type header struct {
 	Name  string       `json:"name"`
 	Value schema.Shown `json:"value"`
-}
-
-// A decoder has the formats that a request chose.
-type decoder struct{ keys, values, headers *schema.Codec }
-
-func (p pages) decoder(r *ui.Request) (d decoder, err error) {
-	d.keys, err = p.schemas.Codec(r.Caller.Principal, r.Param("keys"))
-	if err == nil {
-		d.values, err = p.schemas.Codec(r.Caller.Principal, r.Param("values"))
-	}
-	if err != nil {
-		return d, invalid("%w", err)
-	}
-	d.headers, err = p.schemas.Codec("", schema.Auto)
-	return d, err
 }
 
 // show decodes the records of a page together.
@@ -91,31 +78,14 @@ func (rec record) placeholder() string {
 }
 
 func (rec record) badges() g.Node {
-	tone := map[string]ui.Tone{
-		survey.Committed: ui.Good, survey.Aborted: ui.Bad, survey.StillOpen: ui.Warn,
-	}[rec.Transaction]
-	state := rec.Transaction
-	switch {
-	case rec.Marker && state == survey.Committed:
-		state = "commit marker"
-	case rec.Marker && state == survey.Aborted:
-		state = "abort marker"
-	case rec.Marker:
-		state = "control record"
-	case state == survey.StillOpen, state == survey.Ended:
-		state += " transaction"
-	}
-	heldBack := rec.Unstable && !rec.Marker &&
-		rec.Transaction != survey.StillOpen && rec.Transaction != survey.Aborted
 	return g.Group{
-		g.If(state != "", badge(cmp.Or(tone, ui.Plain), state)),
-		g.If(heldBack, badge(ui.Warn, "held back")),
+		stateOf(rec.Record).render(),
 		g.If(rec.Value.Null && !rec.Key.Null, badge(ui.Plain, "tombstone")),
 	}
 }
 
 // inline shows data within a line, and marks null and empty so that they differ from text.
-func inline(s schema.Shown) g.Node {
+func inline(s schema.Shown, sought needle) g.Node {
 	switch {
 	case s.Null:
 		return ui.Badge(ui.Plain, "null")
@@ -124,16 +94,8 @@ func inline(s schema.Shown) g.Node {
 	}
 	return g.Group{
 		g.If(s.Format != schema.Text && s.Format != schema.JSON, ui.Muted(s.Format+" ")),
-		h.Code(g.Text(s.Text)), g.If(s.Cut, ui.Muted("…")),
+		h.Code(paint(s, sought)), g.If(s.Cut, ui.Muted("…")),
 	}
-}
-
-func (rec record) headerLine() g.Node {
-	return g.If(len(rec.Headers) > 0, h.Div(h.Class("headers"),
-		g.Map(rec.Headers, func(hd header) g.Node {
-			return h.Span(ui.Name(hd.Name), g.Text(": "), inline(hd.Value))
-		}),
-		g.If(rec.MoreHeaders > 0, h.Span(g.Textf("and %d more", rec.MoreHeaders)))))
 }
 
 // recordURL keeps the formats of the request.
@@ -142,8 +104,11 @@ func recordURL(r *ui.Request, path string, rec survey.Record, pairs ...string) s
 	return topicURL(path, r.Param("name"), append(pairs, chosenFormats(r)...)...)
 }
 
-func chosenFormats(r *ui.Request) (pairs []string) {
-	for _, name := range []string{"keys", "values"} {
+func chosenFormats(r *ui.Request) []string { return params(r, "keys", "values") }
+
+// params returns the names and values of those of some parameters that are set.
+func params(r *ui.Request, names ...string) (pairs []string) {
+	for _, name := range names {
 		if r.Param(name) != "" {
 			pairs = append(pairs, name, r.Param(name))
 		}
@@ -151,35 +116,53 @@ func chosenFormats(r *ui.Request) (pairs []string) {
 	return pairs
 }
 
-func readRecord(r *ui.Request) (survey.Record, error) {
+// recordAssets are the style and the script of the pages that show records.
+func recordAssets(topic string) g.Node {
+	return g.Group{
+		ui.Style("records.css"), ui.Script("records.js"),
+		h.Span(h.ID("states"), h.Data("source", topicURL(statesPath, topic)), g.Attr("hidden")),
+	}
+}
+
+// placeOf returns the place of the record that r names.
+func placeOf(r *ui.Request) (p survey.TopicPartition, offset int64, err error) {
 	partition, err1 := number(r, "partition", 0, math.MaxInt32)
 	offset, err2 := number(r, "offset", 0, math.MaxInt64)
-	if err := cmp.Or(err1, err2); err != nil {
-		return survey.Record{}, err
-	} else if partition < 0 || offset < 0 {
-		return survey.Record{}, invalid("a record needs a partition and an offset")
+	if err = cmp.Or(err1, err2); err == nil && (partition < 0 || offset < 0) {
+		err = invalid("a record needs a partition and an offset")
 	}
-	return survey.ReadRecord(r.Context(), r.Cluster,
-		survey.TopicPartition{Topic: r.Param("name"), Partition: int32(partition)}, offset)
+	return survey.TopicPartition{Topic: r.Param("name"), Partition: int32(partition)}, offset, err
+}
+
+func readRecord(r *ui.Request) (survey.Record, error) {
+	p, offset, err := placeOf(r)
+	if err != nil {
+		return survey.Record{}, err
+	}
+	return survey.ReadRecord(r.Context(), r.Cluster, p, offset)
 }
 
 type recordPage struct {
 	record
-	formats []ui.Option
+	formats formats
+	search  search
 }
 
-func (p pages) loadRecord(r *ui.Request) (recordPage, error) {
-	formats := p.readFormats(r) // first, because a wait for the files counts against the decoding
-	d, err := p.decoder(r)
+func (p pages) loadRecord(r *ui.Request) (page recordPage, err error) {
+	page.formats = p.formats(r) // first, because a wait for the files counts against the decoding
+	d, err := p.decoder(r, page.formats)
 	if err != nil {
-		return recordPage{}, err
+		return page, err
+	}
+	if page.search, err = parseSearch(r, d); err != nil {
+		return page, err
 	}
 	raw, err := readRecord(r)
 	if err != nil {
-		return recordPage{}, err
+		return page, err
 	}
-	shown := d.show(r, []survey.Record{raw}, recordBytes, recordBytes, math.MaxInt)
-	return recordPage{shown[0], formats}, nil
+	page.record = d.show(r, []survey.Record{raw}, recordBytes, recordBytes, math.MaxInt)[0]
+	return page, nil
 }
 
 func renderRecord(r *ui.Request, page recordPage) ui.View {
@@ -200,7 +183,7 @@ func renderRecord(r *ui.Request, page recordPage) ui.View {
 	if rec.AppendTime || rec.Marker {
 		setBy = " set by the broker"
 	}
-	body := g.Group{ui.Facts(
+	body := g.Group{recordAssets(name), ui.Facts(
 		ui.Fact("Time", ui.Time(rec.Time), ui.Muted(setBy)),
 		ui.Fact("Compression", g.Text(rec.Compression)),
 		g.If(rec.ProducerID >= 0, ui.Fact("Producer id", g.Textf("%d", rec.ProducerID))),
@@ -209,11 +192,12 @@ func renderRecord(r *ui.Request, page recordPage) ui.View {
 		headers := ui.Table[header]{Label: "Headers", Columns: []ui.Column[header]{
 			{Title: "Name", Cell: func(hd header) g.Node { return ui.Name(hd.Name) }},
 			{Title: "Value", Cell: func(hd header) g.Node {
-				return h.Div(h.Class("data"), inline(hd.Value))
+				return h.Div(h.Class("data"), inline(hd.Value, page.search.within(inHeaders)))
 			}},
 		}}
-		body = append(body, r.Query(r.With(), "Show", formatFields(r, page.formats)...),
-			part(r, rec, "Key", "key", rec.Key), part(r, rec, "Value", "value", rec.Value),
+		body = append(body, r.Query(r.With(), "Show", page.formats.fields()...),
+			part(r, rec, "Key", rec.Key, page.search.within(inKeys)),
+			part(r, rec, "Value", rec.Value, page.search.within(inValues)),
 			g.If(len(rec.Headers) > 0, ui.Section("Headers", headers.Of(rec.Headers),
 				g.If(rec.MoreHeaders > 0, h.P(g.Textf("%d more are left out.", rec.MoreHeaders))))))
 	} else {
@@ -224,15 +208,16 @@ func renderRecord(r *ui.Request, page recordPage) ui.View {
 		Lead:  g.Group{ui.Link(records(), name), rec.badges()},
 		Actions: g.Group{sameKey, ui.Button(
 			records("partition", fmt.Sprint(rec.Partition), "from", fmt.Sprint(rec.Offset)),
-			"Records from here")},
+			"Records from here"), g.If(rec.hasData(), resendDialog(r, rec))},
 		Body: body,
 	}
 }
 
-func part(r *ui.Request, rec record, title, name string, s schema.Shown) g.Node {
+func part(r *ui.Request, rec record, title string, s schema.Shown, sought needle) g.Node {
 	if s.Size == 0 {
-		return ui.Section(title, h.P(inline(s)))
+		return ui.Section(title, h.P(inline(s, sought)))
 	}
+	name := strings.ToLower(title)
 	return ui.Section(title,
 		h.P(ui.Bytes(s.Size), g.Text(" · "+s.Format+" · "),
 			g.If(s.Schema != "", g.Group{g.Text("schema "), ui.Name(s.Schema), g.Text(" · ")}),
@@ -240,7 +225,7 @@ func part(r *ui.Request, rec record, title, name string, s schema.Shown) g.Node 
 				g.Attr("download"), g.Text("Download the "+name))),
 		g.If(s.Problem != "", notice(ui.Warn, "%s", s.Problem)),
 		g.If(s.Cut, notice(ui.Info, "this is only the beginning; the download has all bytes")),
-		ui.Pre(s.Indented()))
+		document(s, sought))
 }
 
 func download(r *ui.Request) (name string, data []byte, err error) {

@@ -3,7 +3,6 @@ package topicpages
 import (
 	"bytes"
 	"cmp"
-	"slices"
 	"strings"
 
 	g "maragu.dev/gomponents"
@@ -27,26 +26,6 @@ func (p pages) typeOptions(r *ui.Request) (options []ui.Option) {
 		}
 	}
 	return options
-}
-
-func (p pages) readFormats(r *ui.Request) []ui.Option {
-	formats := []ui.Option{
-		{Label: "Automatic"}, {Value: schema.Text, Label: "Text"},
-		{Value: schema.JSON, Label: "JSON"}, {Value: schema.Hex, Label: "Hex"},
-		{Value: schema.Number, Label: "Number"},
-		{Value: schema.Protobuf, Label: "Protobuf without a schema"},
-	}
-	if p.schemas.HasRegistry() {
-		formats = append(formats, ui.Option{Value: schema.Registry, Label: "Schema registry"})
-	}
-	return slices.Concat(formats, p.typeOptions(r))
-}
-
-func formatFields(r *ui.Request, formats []ui.Option) []ui.Field {
-	return []ui.Field{
-		{Name: "keys", Label: "Keys as", Options: formats, Value: r.Param("keys")},
-		{Name: "values", Label: "Values as", Options: formats, Value: r.Param("values")},
-	}
 }
 
 type schemasPage struct {
@@ -129,7 +108,7 @@ func (p pages) addSchema(r *ui.Request) (ui.Done, error) {
 	}
 	done := ui.Done{Message: "Added the schema " + file.Name + ".", Data: file}
 	if topic := r.Param("topic"); topic != "" && len(file.Types) > 0 {
-		done.Next = topicURL(recordsPath, topic, "values", file.Types[0])
+		done.Next = topicURL(recordsPath, topic, "values", file.Types[0], rememberParam, "true")
 	}
 	return done, nil
 }

@@ -63,10 +63,15 @@ func (hd head) view(r *ui.Request, body ...g.Node) ui.View {
 // changeableTopic returns the topic that r names, or an error if it is internal.
 func changeableTopic(r *ui.Request) (survey.Topic, error) {
 	t, err := survey.FindTopic(r.Context(), r.Cluster, r.Param("name"))
-	if err == nil && t.Internal {
-		err = invalid("%s holds the broker's own state, and the console does not change it", t.Name)
+	return t, cmp.Or(err, checkChangeable(t))
+}
+
+func checkChangeable(t survey.Topic) error {
+	if t.Internal {
+		return invalid("%s holds the broker's own state, and the console does not change it",
+			t.Name)
 	}
-	return t, err
+	return nil
 }
 
 func deleteTopic(r *ui.Request) (ui.Done, error) {

@@ -31,13 +31,20 @@
     showTheme();
   }
 
+  /** @param {HTMLElement} button copies the first element of its box */
   async function copy(button) {
-    const code = button.previousElementSibling;
+    const code = button.closest(".command, .document").firstElementChild, text = code.textContent;
     try {
-      await navigator.clipboard.writeText(code.textContent);
+      await navigator.clipboard.writeText(text);
     } catch {
       getSelection().selectAllChildren(code); // plain HTTP has no clipboard API
-      if (!document.execCommand("copy")) return;
+      document.oncopy = (event) => { // a selection lacks what is folded
+        event.clipboardData.setData("text/plain", text);
+        event.preventDefault();
+      };
+      const copied = document.execCommand("copy");
+      document.oncopy = null;
+      if (!copied) return;
     }
     button.textContent = "Copied";
     setTimeout(() => (button.textContent = "Copy"), 1500);

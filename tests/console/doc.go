@@ -4,5 +4,6 @@
 //	go test ./tests/console -bench . -benchtime 5x   every page with 10,000 topics, 5,000 groups
 //
 // Both find the pages by following links, so a new page needs no entry here. A form needs one in
-// crawl.js if its default values are not valid.
+// crawl.js if its default values are not valid. records.js follows a story instead, because search
+// and live tail need events at the right moments.
 package console

@@ -30,6 +30,7 @@ func TestCompletion(t *testing.T) {
 		"groups": "billing", "group describe": "billing", "explain group": "!lines",
 		"queue": "!billing", "clients --group =": "billing", "groups move g --topic": "orders",
 		"transactions abort": "live", "allow alice read": "orders", "profile use": "local",
+		"produce -k 7": "orders", "consume --follow": "orders", "consume orders --group": "billing",
 		"profile remove": "dev", "groups --profile": "dev",
 		"topic describe --profile nope":                         "!orders",
 		"topic describe --command-config /dev/null -b " + split: "orders",

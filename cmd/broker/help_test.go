@@ -50,10 +50,9 @@ func TestOverviewHasEveryCommandOnOneScreen(t *testing.T) {
 			placed = append(placed, strings.Split(row.words, "|")...)
 		}
 	}
-	for _, word := range firstWords(commands()) {
-		if !slices.Contains(placed, word) || !strings.Contains(text, word) {
-			t.Errorf("%s has no place among the tasks", word)
-		}
+	words := firstWords(commands())
+	if slices.Sort(placed); !slices.Equal(placed, slices.Sorted(slices.Values(words))) {
+		t.Errorf("the tasks have %q, but the commands are %q", placed, words)
 	}
 }
 

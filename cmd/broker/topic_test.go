@@ -141,7 +141,7 @@ func TestVerbsYieldToNames(t *testing.T) {
 	surveytest.Commit(t, c, "move", ordersZero, 0)
 	surveytest.NewWriter(t, c, "live").Write(ordersZero, 1)
 	runSteps(t, nil, []step{
-		{"groups list -b $B", 0, "TOPICS move classic"},
+		{"groups list -b $B", 0, "move classic Empty 0 1"},
 		{"-b $B group list --json", 0, `"groups": [`},
 		{"groups -b $B move", 0, "The classic group move"},
 		{"groups describe move -b $B", 0, "The classic group move"},

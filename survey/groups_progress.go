@@ -200,11 +200,16 @@ func blockingTransactions(
 		}
 	}
 	return func(p GroupPartition) bool {
-		switch h := holders[p.TopicPartition]; {
-		case !p.atOpenTransaction() || h.FirstOffset != p.LastStable:
+		isOld := func(t Transaction) bool {
+			return t.includes(p.TopicPartition) && t.AgeMillis >= blockedAfter.Milliseconds()
+		}
+		switch h, known := holders[p.TopicPartition]; {
+		case !p.atOpenTransaction() || known && h.FirstOffset != p.LastStable:
 			return false
+		case !known: // to a caller that may not read the topic
+			return slices.ContainsFunc(all.Open, isOld)
 		case h.Verdict == Live:
-			return open[h.ProducerID].AgeMillis >= blockedAfter.Milliseconds()
+			return isOld(open[h.ProducerID])
 		case h.Verdict == Unknown:
 			return p.AgeMillis != nil && *p.AgeMillis >= time.Minute.Milliseconds()
 		default:

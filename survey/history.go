@@ -21,10 +21,10 @@ const (
 	quietPeriod = 5 * minute
 )
 
-// The bounds of one node's history, which keep it below 8 MB.
+// The bounds of one node's history, which keep it below 8 MB and at about 1% of a core.
 const (
 	maxSeries     = 2000
-	maxPartitions = 50_000
+	maxPartitions = 20_000
 )
 
 // A History holds the last hour of one node's traffic, and of the lag of the groups that the node

@@ -86,7 +86,7 @@ func TestHistoryHidesWhatRightsHide(t *testing.T) {
 		req := &kmsg.CreateACLsRequest{Version: 1}
 		for kind, name := range map[kmsg.ACLResourceType]string{
 			kmsg.ACLResourceTypeCluster: "kafka-cluster", kmsg.ACLResourceTypeGroup: "g",
-			kmsg.ACLResourceTypeTopic: "jobs",
+			kmsg.ACLResourceTypeTopic: "jobs", kmsg.ACLResourceTypeTransactionalId: "tx",
 		} {
 			req.Creations = append(req.Creations, kmsg.CreateACLsRequestCreation{
 				ResourceType: kind, ResourceName: name, Principal: "User:al", Host: "*",
@@ -107,6 +107,10 @@ func TestHistoryHidesWhatRightsHide(t *testing.T) {
 		if all.Trend != report.FallingBehind || slices.Max(all.History) != 200 ||
 			own.Trend != report.Steady || slices.Max(own.History) != 0 {
 			t.Errorf("%+v, and with few rights %+v", all, own)
+		}
+		surveytest.NewWriter(t, c, "tx").Write(jobs, 1)
+		if time.Sleep(time.Minute); progressOf(t, al, "g").Trend != survey.Blocked {
+			t.Error("DESCRIBE is not enough to see that a transaction blocks")
 		}
 	}, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
 }
@@ -172,7 +176,7 @@ func withGroups(t testing.TB, c *surveytest.Cluster, groups, topics int, partiti
 }
 
 func TestHistoryIsBounded(t *testing.T) {
-	for partitions, want := range map[int32]int{1: 2000, 30: 50_000 / 30} {
+	for partitions, want := range map[int32]int{1: 2000, 30: 20_000 / 30} {
 		c := surveytest.Start(t)
 		withGroups(t, c, 2100, 1, partitions)
 		var h survey.History

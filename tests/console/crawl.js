@@ -157,6 +157,11 @@ async function submit(button) {
   const alert = page.locator("[role=alert]");
   if (await alert.count()) complain(await alert.first().textContent());
   await inspect();
+  const copy = page.locator("[role=status] .copy"); // a secret's page cannot be loaded again
+  if (await copy.count()) {
+    await copy.click();
+    buttons.get("BUTTON").tried = true;
+  }
 }
 
 async function press(button, kind) {

@@ -148,6 +148,7 @@ step_alerts() { # unpacks promtool, because installing its package would start a
 suite() { build && limit "$1" env INSTALL=1 tests/suites/run --binary "$binary" "${@:2}"; }
 
 step_kfake() { suite 7m kfake; }
+step_everyday() { suite 7m everyday; }
 step_locked() { suite 7m locked:kgo,sarama,java-4.4.0,python-confluent; }
 step_suites() { suite 12h; }
 

@@ -29,6 +29,16 @@ func TestReadmeCommands(t *testing.T) {
 
 func TestTutorialCommands(t *testing.T) { runTranscript(t, read(t, "docs/start.md")) }
 
+// The commands find the login of a secured broker on this machine by themselves.
+func TestTutorialCommandsOnASecuredBroker(t *testing.T) {
+	page, _, _ := strings.Cut(read(t, "docs/start.md"), "## Open the console")
+	start := "$ oncelog 2>broker.log &\n"
+	page = strings.Replace(page, start, "$ oncelog secure\n...\n"+start, 1)
+	page = regexp.MustCompile(`msg=ready listeners=.*`).ReplaceAllString(page,
+		"msg=ready listeners=SASL_SSL://... locked=true")
+	runTranscript(t, page+"```console\n$ kill %1\n```\n")
+}
+
 // runTranscript runs the commands of a page's console blocks in one shell. Each must succeed and
 // print what the page shows, where "..." stands for any text and the amount of white space does not
 // matter. The output of a command that ends with & is not compared.

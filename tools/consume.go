@@ -216,12 +216,21 @@ func (r *topicReader) poll(ctx context.Context) (idle bool, err error) {
 	return fetches.NumRecords() == 0, cmp.Or(err, r.records.pollError(ctx, fetches))
 }
 
-// use emits the records of one partition, and moves its cursor past them.
-func (r *topicReader) use(c *cursor, p kgo.FetchPartition) error {
-	if start := min(p.LogStartOffset, p.Records[0].Offset); start > c.next {
+// skipDeleted moves a cursor that is before the start of its log.
+func (r *topicReader) skipDeleted(c *cursor, start int64) {
+	if !r.Follow {
+		start = min(start, c.stop)
+	}
+	if start > c.next {
 		r.Notef("%s: offsets %d to %d were deleted before they could be read.",
 			c.TopicPartition, c.next, start-1)
+		c.advance(start)
 	}
+}
+
+// use emits the records of one partition, and moves its cursor past them.
+func (r *topicReader) use(c *cursor, p kgo.FetchPartition) error {
+	r.skipDeleted(c, min(p.LogStartOffset, p.Records[0].Offset))
 	if r.CaughtUp != nil {
 		c.stop = max(c.stop, p.LastStableOffset)
 	}
@@ -276,6 +285,7 @@ func (r *topicReader) check(ctx context.Context, idle bool) error {
 	}
 	for _, c := range r.cursors {
 		for idle && c.owned && !c.caughtUp {
+			r.skipDeleted(c, c.Start)
 			next, err := r.readPage(ctx, c, c.stop)
 			if err != nil || len(r.batch) > 0 {
 				return err // franz-go delivers the batch

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"oncelog/internal/prose"
 	"oncelog/internal/recordline"
 	"oncelog/survey"
@@ -27,7 +29,7 @@ func (r *topicReader) inspect(ctx context.Context) error {
 		var failed error
 		for _, p := range sortedPartitions(r.cursors) {
 			c := r.cursors[p]
-			for c.next < c.stop {
+			for r.skipDeleted(c, c.Start); c.next < c.stop; {
 				next, err := r.readPage(ctx, c, c.stop)
 				if err != nil {
 					failed = err
@@ -74,7 +76,9 @@ func (r *topicReader) readPage(ctx context.Context, c *cursor, stop int64) (next
 	}
 	r.batch = r.batch[:0]
 	for _, rec := range page.Records {
-		if rec.Offset >= stop || !r.shows(rec) {
+		if rec.Offset < stop && rec.Unstable && !r.Uncommitted { // it was stable before
+			return 0, fmt.Errorf("%s: %w", c.TopicPartition, kerr.OffsetNotAvailable)
+		} else if rec.Offset >= stop || !r.shows(rec) {
 			continue
 		} else if rec.MoreHeaders > 0 {
 			rec.Error = "it has too many headers"

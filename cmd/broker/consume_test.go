@@ -116,6 +116,20 @@ func TestAGroupGetsEachRecordOnce(t *testing.T) {
 	}
 }
 
+func TestConsumeNotesRecordsThatWereDeletedUnread(t *testing.T) {
+	u := newUser(t, 1, "t")
+	u.run("a\nb\nc", "produce t", 0, "")
+	u.prints("consume t -g g -n 1", "a\n")
+	u.run("", "topic trim t --before 2", 0, "")
+	if got := u.run("", "consume t -g g -n 1", 0, "offsets 1 to 1 were deleted"); got != "c\n" {
+		t.Error(got)
+	}
+	u.run("d", "produce t", 0, "")
+	u.run("", "topic trim t --all", 0, "")
+	u.run("", "consume t -g g", 0, "offsets 3 to 3 were deleted")
+	u.prints("consume t -g g", "")
+}
+
 func TestFollowSeesTheTopicChange(t *testing.T) {
 	u := newUser(t, 1, "t")
 	u.run("old", "produce t", 0, "")

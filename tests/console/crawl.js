@@ -137,11 +137,15 @@ const listButtons = () => page.$$eval(BUTTONS, (all) => all.map((b) => ({
 })));
 
 async function noteButtons() {
+  // An action may answer with the page of its form, which has another address.
+  const own = await page.evaluate(() => document.querySelector("[name=_page]")?.value);
+  const isAction = own && new URL(own, origin).pathname !== new URL(page.url()).pathname;
+  const url = isAction ? origin + own : page.url();
   for (const { kind, risky } of await listButtons()) {
     // What destroys comes last, and topics are destroyed after what depends on them.
     const rank = risky ? 1 + /delete$/.test(kind) + kind.endsWith("/ui/topics/delete") : 0;
     if (kind && !buttons.has(kind)) buttons.set(kind, { urls: new Set(), rank });
-    buttons.get(kind)?.urls.add(page.url());
+    buttons.get(kind)?.urls.add(url);
   }
 }
 

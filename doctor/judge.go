@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"oncelog/internal/prose"
+	"oncelog/internal/sorting"
 )
 
 // A Status is the result of a check.
@@ -99,7 +100,7 @@ func Judge(f Facts) Result {
 
 func (r *Result) summarize(stopped bool) {
 	order := []Status{Failure, Warning, OK}
-	slices.SortStableFunc(r.Findings, func(a, b Finding) int {
+	sorting.SortStableFunc(r.Findings, func(a, b Finding) int {
 		return cmp.Or(slices.Index(order, a.Status)-slices.Index(order, b.Status),
 			slices.Index(checks, a.Check)-slices.Index(checks, b.Check),
 			cmp.Compare(a.Node, b.Node))

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"oncelog/internal/prose"
+	"oncelog/internal/sorting"
 	"oncelog/survey"
 )
 
@@ -81,7 +82,7 @@ func (f *facts) judge() Explanation {
 			}
 		}
 	}
-	slices.SortStableFunc(e.Findings, func(a, b Finding) int {
+	sorting.SortStableFunc(e.Findings, func(a, b Finding) int {
 		return cmp.Compare(a.Severity.rank(), b.Severity.rank())
 	})
 	for i := range e.Findings {

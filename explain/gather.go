@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/sorting"
 	"oncelog/protocol/report"
 	"oncelog/survey"
 )
@@ -245,8 +246,8 @@ func (g gatherer) findTopics(
 			})
 		}
 	}
-	slices.SortFunc(g.topics, func(a, b topicFacts) int { return strings.Compare(a.name, b.name) })
-	slices.SortFunc(g.partitions,
+	sorting.SortFunc(g.topics, func(a, b topicFacts) int { return strings.Compare(a.name, b.name) })
+	sorting.SortFunc(g.partitions,
 		func(a, b partitionFacts) int { return a.Compare(b.TopicPartition) })
 	if slices.ContainsFunc(g.topics, func(t topicFacts) bool { return t.missing }) {
 		g.findTopicNames()

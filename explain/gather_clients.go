@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"oncelog/internal/sorting"
 	"oncelog/protocol/report"
 	"oncelog/survey"
 )
@@ -58,7 +59,7 @@ func (g gatherer) findClients() {
 			g.clients = append(g.clients, &c)
 		}
 	}
-	slices.SortStableFunc(g.clients, func(a, b *report.Client) int {
+	sorting.SortStableFunc(g.clients, func(a, b *report.Client) int {
 		return b.LastSeen.Compare(a.LastSeen)
 	})
 	members := map[[2]string]bool{}

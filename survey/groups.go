@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/sorting"
 )
 
 // A GroupType is the protocol between a group's members and its coordinator.
@@ -115,7 +117,7 @@ func ListGroups(ctx context.Context, c Cluster) ([]Group, []Silence, error) {
 		return GroupsAt(ctx, c, node)
 	})
 	groups := slices.Concat(slices.Collect(maps.Values(lists))...)
-	slices.SortFunc(groups, func(a, b Group) int { return cmp.Compare(a.ID, b.ID) })
+	sorting.SortFunc(groups, func(a, b Group) int { return cmp.Compare(a.ID, b.ID) })
 	return slices.CompactFunc(groups, func(a, b Group) bool { return a.ID == b.ID }), silent, err
 }
 

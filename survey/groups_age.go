@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/sorting"
 	"oncelog/protocol"
 )
 
@@ -41,14 +42,14 @@ func addAges(ctx context.Context, c Cluster, groups []Group, counter *Counter) {
 				p.AgeMillis = new(int64)
 			}
 		}
-		slices.SortFunc(probes[first:], func(a, b *ageProbe) int {
+		sorting.SortFunc(probes[first:], func(a, b *ageProbe) int {
 			return cmp.Compare(b.Lag.Records, a.Lag.Records)
 		})
 		for rank, probe := range probes[first:] {
 			probe.rank = rank
 		}
 	}
-	slices.SortStableFunc(probes, func(a, b *ageProbe) int { return a.rank - b.rank })
+	sorting.SortStableFunc(probes, func(a, b *ageProbe) int { return a.rank - b.rank })
 	routes, _ := ByLeader(ctx, c, partitions) // without it, the ages stay unknown
 	work := routes.ByNode
 	Each(ctx, work, func(ctx context.Context, node int32, led []TopicPartition) (any, error) {

@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/sorting"
 )
 
 // fetchOffsets is the groupStep that sets the partitions with an offset.
@@ -113,7 +115,7 @@ func addRanges(
 				}
 			}
 		}
-		slices.SortFunc(g.Partitions, func(a, b GroupPartition) int {
+		sorting.SortFunc(g.Partitions, func(a, b GroupPartition) int {
 			return a.Compare(b.TopicPartition)
 		})
 		for j := range g.Partitions {

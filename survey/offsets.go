@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/sorting"
 )
 
 // An offsetRange is the range of offsets that consumers can read in a partition.
@@ -200,6 +202,6 @@ func appendPartitions(list []TopicPartition, topic string, indexes []int32) []To
 
 // sortedSet sorts partitions in place and removes duplicates.
 func sortedSet(partitions []TopicPartition) []TopicPartition {
-	slices.SortFunc(partitions, TopicPartition.Compare)
+	sorting.SortFunc(partitions, TopicPartition.Compare)
 	return slices.Compact(partitions)
 }

@@ -4,11 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/sorting"
 )
 
 const featuresHelp = `Usage: kafka-features --bootstrap-server HOST:PORT COMMAND
@@ -58,7 +59,7 @@ func describeFeatures(ctx context.Context, c *command) error {
 	for _, f := range resp.FinalizedFeatures {
 		levels[f.Name] = f.MaxVersionLevel
 	}
-	slices.SortFunc(resp.SupportedFeatures,
+	sorting.SortFunc(resp.SupportedFeatures,
 		func(a, b kmsg.ApiVersionsResponseSupportedFeature) int {
 			return cmp.Compare(a.Name, b.Name)
 		})

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/sorting"
 	"oncelog/survey"
 )
 
@@ -77,7 +78,7 @@ func (c *client) groups(
 		return len(types) > 0 && !containsFold(types, string(g.Type)) ||
 			len(states) > 0 && !containsFold(states, g.State)
 	})
-	slices.SortFunc(groups, func(a, b survey.Group) int { return cmp.Compare(a.ID, b.ID) })
+	sorting.SortFunc(groups, func(a, b survey.Group) int { return cmp.Compare(a.ID, b.ID) })
 	// While a group moves, both its old and its new coordinator may list it.
 	return slices.CompactFunc(groups, func(a, b survey.Group) bool { return a.ID == b.ID }), err
 }

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"oncelog/internal/sorting"
 )
 
 // sharedFlagUses is the number of commands from which a reference describes a flag only once.
@@ -23,7 +25,7 @@ func (p *process) sharedFlags(all []command) (shared []flagHelp) {
 			}
 		}
 	}
-	slices.SortFunc(shared, func(a, b flagHelp) int { return strings.Compare(a.name, b.name) })
+	sorting.SortFunc(shared, func(a, b flagHelp) int { return strings.Compare(a.name, b.name) })
 	return shared
 }
 

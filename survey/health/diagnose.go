@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 
+	"oncelog/internal/sorting"
 	"oncelog/survey"
 )
 
@@ -100,7 +101,7 @@ func (s *responses) diagnose() *Status {
 			"there is no controller, which takes a majority of the nodes; this view may be old")
 	}
 	nodes := s.nodes()
-	for _, p := range slices.SortedFunc(maps.Keys(s.partitions), survey.TopicPartition.Compare) {
+	for _, p := range sorting.SortedFunc(maps.Keys(s.partitions), survey.TopicPartition.Compare) {
 		state := s.partitions[p]
 		for i, id := range state.Replicas {
 			n := nodes.get(id)
@@ -119,7 +120,7 @@ func (s *responses) diagnose() *Status {
 	for _, n := range nodes {
 		status.Nodes = append(status.Nodes, *n)
 	}
-	slices.SortFunc(status.Nodes, func(a, b NodeStatus) int { return cmp.Compare(a.ID, b.ID) })
+	sorting.SortFunc(status.Nodes, func(a, b NodeStatus) int { return cmp.Compare(a.ID, b.ID) })
 	for _, n := range status.Nodes {
 		status.Problems = append(status.Problems, s.problemsOf(n)...)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/sorting"
 	"oncelog/survey"
 )
 
@@ -206,7 +207,7 @@ func (p *probe) ask(
 		return nil
 	}
 	ends := kmsg.ListOffsetsRequest{Version: 6, ReplicaID: debuggingReplica}
-	slices.SortFunc(degraded, survey.TopicPartition.Compare)
+	sorting.SortFunc(degraded, survey.TopicPartition.Compare)
 	for i, at := range degraded {
 		if i == 0 || at.Topic != degraded[i-1].Topic {
 			ends.Topics = append(ends.Topics, kmsg.ListOffsetsRequestTopic{Topic: at.Topic})

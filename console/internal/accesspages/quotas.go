@@ -11,6 +11,7 @@ import (
 	h "maragu.dev/gomponents/html"
 
 	"oncelog/console/ui"
+	"oncelog/internal/sorting"
 	"oncelog/survey"
 )
 
@@ -30,7 +31,9 @@ var (
 
 func loadQuotas(r *ui.Request) (ui.List[survey.Quota], error) {
 	all, err := survey.ListQuotas(r.Context(), r.Cluster)
-	slices.SortFunc(all, func(a, b survey.Quota) int { return cmp.Compare(a.String(), b.String()) })
+	sorting.SortFunc(all, func(a, b survey.Quota) int {
+		return cmp.Compare(a.String(), b.String())
+	})
 	return ui.Paginate(r, all, ui.Listing[survey.Quota]{Text: survey.Quota.String}), err
 }
 

@@ -10,6 +10,7 @@ import (
 	h "maragu.dev/gomponents/html"
 
 	"oncelog/console/ui"
+	"oncelog/internal/sorting"
 	"oncelog/survey"
 	"oncelog/tools"
 )
@@ -45,7 +46,7 @@ func (p pages) loadGroups(r *ui.Request) (groupList, error) {
 		survey.AssessGroups(r.Context(), r.Cluster, list.Items, p.counter)
 	}
 	if key == "lag" {
-		slices.SortStableFunc(list.Items, func(a, b survey.Group) int {
+		sorting.SortStableFunc(list.Items, func(a, b survey.Group) int {
 			if reversed {
 				return byLag(b, a)
 			}

@@ -47,7 +47,7 @@ func resend(r *ui.Request) (ui.Done, error) {
 	rec, err := survey.ReadWholeRecord(r.Context(), r.Cluster, from, offset)
 	switch {
 	case err != nil:
-		return ui.Done{}, err
+		return ui.Done{}, fmt.Errorf("reading %s: %w", from, err)
 	case rec.Error != "":
 		return ui.Done{}, invalid("the record cannot be read: %s", rec.Error)
 	case rec.Marker:
@@ -59,7 +59,7 @@ func resend(r *ui.Request) (ui.Done, error) {
 		rec.Partition = int32(partition)
 	}
 	if rec, err = survey.Produce(r.Context(), r.Cluster, to.Name, rec); err != nil {
-		return ui.Done{}, err
+		return ui.Done{}, fmt.Errorf("writing to %s: %w", to.Name, err)
 	}
 	return ui.Done{
 		Message: fmt.Sprintf("Sent offset %d of %s again, as offset %d of %s.", offset, from,

@@ -103,7 +103,7 @@ func document(s schema.Shown, sought needle) g.Node {
 		for line := range strings.Lines(t.rest) {
 			compact.WriteString(strings.Trim(line, " \n"))
 		}
-		nodes = append(nodes, h.Div(h.Class("rest"),
+		nodes = append(nodes, h.Div(h.Class("rest"), h.TabIndex("0"),
 			h.Data("note", "The rest, after "+ui.Count(maxTreeLines, "line")+":"),
 			paint(schema.Shown{Text: compact.String()}, sought)))
 	}

@@ -47,7 +47,7 @@ func TestScreenshot(t *testing.T) {
 		"chromium", "--headless", "--disable-gpu", "--disable-quic", "--no-first-run",
 		"--disable-background-networking", "--disable-component-update", "--disable-sync",
 		"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--hide-scrollbars",
-		"--user-data-dir=" + t.TempDir(), "--window-size=1200,670", "--screenshot=" + raw,
+		"--user-data-dir=" + t.TempDir(), "--window-size=1200,697", "--screenshot=" + raw,
 		b.URL() + "/ui/topics/view?name=payments",
 	}
 	if os.Geteuid() == 0 {

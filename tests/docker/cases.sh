@@ -14,8 +14,8 @@ address() { # NETWORK [FIELD]
 
 # round_trip writes a record and reads it in a group, with the tools on the PATH of a command.
 round_trip() { # ADDRESS COMMAND...
-  local topic=t$RANDOM$RANDOM
-  expect 0 "^$topic" "${@:2}" timeout 40 sh -c 't=$1; shift
+  local topic=t$RANDOM$RANDOM newline=$'\n' # docker mixes the two streams in any order
+  expect 0 "(^|$newline)$topic($newline|\$)" "${@:2}" timeout 40 sh -c 't=$1; shift
     echo $t | kafka-console-producer --topic $t "$@" 2>/dev/null &&
     kafka-console-consumer --topic $t --group $t --from-beginning --max-messages 1 "$@"' \
     - "$topic" --bootstrap-server "$1" ${login:+--command-config "$login"}

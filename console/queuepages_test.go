@@ -81,7 +81,7 @@ func TestConcurrentRedrivesPutEachRecordBackOnce(t *testing.T) {
 	b := as(t, c, "al")
 	awaitQueue(t, b, func(p tools.QueuePartition) bool { return p.Dead == 3 })
 	wantText(t, b.Get(workersPath), "Waiting 0 Locked 0 Retried 0 Dead 3", "Redrive")
-	if _, body := b.Post(redrivePath, "dryRun", "true"); !strings.Contains(body, "Would put 3") {
+	if _, body := b.Post(redrivePath, "dryRun", "yes"); !strings.Contains(body, "Would put 3") {
 		t.Error(body)
 	}
 	var runs sync.WaitGroup

@@ -51,7 +51,8 @@ func (r *Request) field(f Field) g.Node {
 	case f.Type == "textarea":
 		input = h.Textarea(common, typed, h.Rows("4"), g.Text("\n"+f.Value))
 	case f.Type == "checkbox":
-		input = h.Input(common, h.Type(f.Type), h.Value("true"), g.If(f.Value != "", h.Checked()))
+		input = h.Input(common, h.Type(f.Type), h.Value("true"),
+			g.If(isChecked(f.Value), h.Checked()))
 	case f.Type == "file":
 		input = h.Input(common, h.Type(f.Type))
 	default:

@@ -96,10 +96,15 @@ func (r *Request) Param(name string) string {
 	return r.query.Get(name)
 }
 
-// Checked reports whether a checkbox is set.
-func (r *Request) Checked(name string) bool {
-	checked, _ := strconv.ParseBool(r.Param(name))
-	return checked || r.Param(name) == "on"
+// Checked reports whether a checkbox or a switch is set: it has a value that does not mean no.
+func (r *Request) Checked(name string) bool { return isChecked(r.Param(name)) }
+
+func isChecked(value string) bool {
+	switch strings.ToLower(strings.TrimSpace(value)) {
+	case "", "0", "f", "false", "n", "no", "off":
+		return false
+	}
+	return true
 }
 
 // Int returns a Param as a number, or fallback if it is empty. Digits may be grouped as pages show

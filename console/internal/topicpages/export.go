@@ -39,7 +39,7 @@ func (p pages) parseExport(r *ui.Request) (*export, error) {
 		RecordQuery: survey.RecordQuery{
 			Topic: r.Param("name"), Partition: int32(partition), From: from,
 		},
-		Until: until, Uncommitted: r.Param("uncommitted") != "",
+		Until: until, Uncommitted: r.Checked("uncommitted"),
 	}
 	x.search, err = parseSearch(r, d)
 	return x, err
@@ -100,7 +100,9 @@ func renderExport(r *ui.Request, page exportPage) ui.View {
 				" of this range, which the file leaves out."))),
 		h.Div(h.ID("export"), page.summary(r)),
 		ui.Section("Import the file",
-			h.P(g.Text("Each line is one record as JSON, with its exact key, value and headers.")),
+			h.P(g.Text("Each line is one record as JSON, with its exact key, value and headers."),
+				g.If(r.Checked("uncommitted"),
+					g.Text(" Once imported, the aborted ones also reach every consumer."))),
 			ui.Command("oncelog produce OTHER_TOPIC --json < ./"+name+".jsonl")))
 	return view
 }
@@ -116,7 +118,7 @@ func (page exportPage) summary(r *ui.Request) g.Node {
 			first.From, first.Until-1, first.Partition)
 	}
 	which := "Those that a read_committed consumer receives"
-	if r.Param("uncommitted") != "" {
+	if r.Checked("uncommitted") {
 		which = "Also those of aborted and open transactions"
 	}
 	if page.searches {

@@ -46,7 +46,7 @@ func (p pages) formats(r *ui.Request) formats {
 		choose(r.Param("keys"), remembered[0]), choose(r.Param("values"), remembered[1]), options,
 	}
 	switch {
-	case r.Param(rememberParam) == "":
+	case !r.Checked(rememberParam):
 	case f.keys == schema.Auto && f.values == schema.Auto:
 		r.Prefer(preference)
 	default:

@@ -82,7 +82,7 @@ func loadList(r *ui.Request) (page listPage, err error) {
 		if t.Internal {
 			page.Internal++
 		}
-		return t.Internal && r.Param("internal") == ""
+		return t.Internal && !r.Checked("internal")
 	})
 	sort := strings.TrimPrefix(r.Param("sort"), "-")
 	measureAll := sort == "records" || sort == "size"
@@ -128,7 +128,7 @@ func renderList(r *ui.Request, page listPage) ui.View {
 	}
 	internal := h.A(h.Href(r.With("internal", "true", "page", "")),
 		g.Text("Show "+ui.Count(page.Internal, "internal topic")))
-	if r.Param("internal") != "" {
+	if r.Checked("internal") {
 		internal = h.A(h.Href(r.With("internal", "", "page", "")), g.Text("Hide internal topics"))
 	}
 	const brokers = "the broker's default"

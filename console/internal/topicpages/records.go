@@ -70,7 +70,7 @@ func (p pages) loadRecords(r *ui.Request) (page recordsPage, err error) {
 	if page.head, err = loadHead(r); err != nil {
 		return page, err
 	}
-	page.formats, page.live = p.formats(r), r.Param("live") != ""
+	page.formats, page.live = p.formats(r), r.Checked("live")
 	if err = p.readPage(r, &page); err != nil && !r.WantsJSON() {
 		page.Error, err = err.Error(), nil // so that the form can be corrected
 	}
@@ -176,7 +176,7 @@ func (page *recordsPage) parseQuery(r *ui.Request) error {
 	}
 	*q = survey.RecordQuery{
 		Topic: t.Name, Partition: int32(partition), Limit: ui.PageSize,
-		Markers: r.Param("markers") != "", Cursor: cmp.Or(r.Param("before"), r.Param("after")),
+		Markers: r.Checked("markers"), Cursor: cmp.Or(r.Param("before"), r.Param("after")),
 	}
 	if q.From, err = destination(r, "from", "latest"); err != nil {
 		return err

@@ -241,7 +241,7 @@ func TestTableOfATopologyHidesItsBookkeeping(t *testing.T) {
 		t.Fatal(err)
 	}
 	send(t, b, survey.Record{Key: []byte("\x00batch")}) // no topology writes outside a transaction
-	for query, want := range map[string]int{"": 2, "&markers=true": 3} {
+	for query, want := range map[string]int{"": 2, "&markers=false": 2, "&markers=true": 3} {
 		var page recordsPage
 		if b.JSON(recordsPath+"?name=t"+query, &page); len(page.Records) != want {
 			t.Errorf("%q: %d records", query, len(page.Records))
@@ -321,6 +321,24 @@ func TestExportIsTakenBackUnchanged(t *testing.T) {
 		t.Errorf("an empty range has %.200s", file)
 	}
 	shows(t, b, exportPath+"?name=t&until=noon", "is not earliest", `value="noon"`)
+}
+
+func TestExportHasAbortedRecordsOnlyIfAsked(t *testing.T) {
+	b := withTopic(t, 1)
+	w := surveytest.NewWriter(t, b.Cluster, "a")
+	w.Write(survey.TopicPartition{Topic: "t"}, 1)
+	if err := w.Abort(); err != nil {
+		t.Fatal(err)
+	}
+	for value, want := range map[string]bool{
+		"": false, "false": false, "0": false, "No": false, "true": true, "yes": true,
+	} {
+		query := "?name=t&uncommitted=" + value
+		file, form := b.Get(exportFilePath+query), b.Get(exportPath+query)
+		if strings.Contains(file, "aborted") != want || strings.Contains(form, " checked") != want {
+			t.Errorf("uncommitted=%s exports %q, or its checkbox is wrong", value, file)
+		}
+	}
 }
 
 func TestExportThatFailsNeverLooksComplete(t *testing.T) {

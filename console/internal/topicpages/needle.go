@@ -79,7 +79,7 @@ func fold(dst []byte, text string, positions []int) []byte {
 		for ; len(positions) > 0 && positions[0] <= len(dst); positions = positions[1:] {
 			positions[0] = i
 		}
-		dst = utf8.AppendRune(dst, unicode.ToLower(r))
+		dst = utf8.AppendRune(dst, unicode.ToLower(unicode.ToUpper(r))) // σ and ς share a capital
 	}
 	for i := range positions {
 		positions[i] = len(text)
@@ -102,8 +102,8 @@ func isPunctuation(c byte) bool {
 	return c == ':' || c == ',' || c == '{' || c == '}' || c == '[' || c == ']'
 }
 
-// unescape decodes the start of text, which is a backslash. It knows the escapes that some JSON
-// encoders write where others write the character.
+// unescape decodes the start of text, which is a backslash. It knows JSON's escapes of the
+// characters that a person can type.
 func unescape(text string) (r rune, size int) {
 	unit := func(s string) rune {
 		if len(s) >= 6 && strings.HasPrefix(s, `\u`) {
@@ -114,8 +114,8 @@ func unescape(text string) (r rune, size int) {
 		return -1
 	}
 	switch r = unit(text); {
-	case strings.HasPrefix(text, `\/`):
-		return '/', 2
+	case len(text) > 1 && strings.IndexByte(`/"\`, text[1]) >= 0:
+		return rune(text[1]), 2
 	case r >= 0 && !utf16.IsSurrogate(r):
 		return r, 6
 	case r >= 0:

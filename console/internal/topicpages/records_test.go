@@ -54,6 +54,9 @@ func TestNeedleFindsWhatAPersonMeans(t *testing.T) {
 		{"ZOË/😀", `zo\u00eb\/\ud83d\ude00!`, `zo\u00eb\/\ud83d\ude00`},
 		{"u00e", `zo\u00eb`, "u00e"},
 		{"K", "\xff\u212a", "\u212a"},
+		{"οδος", "ΟΔΟΣ", "ΟΔΟΣ"},
+		{`"id":7`, `{"body":"{\"id\":7}"}`, `\"id\":7`},
+		{`c:\users`, `"C:\\Users"`, `C:\\Users`},
 		{" ", "a b", ""},
 	} {
 		var got []string

@@ -283,8 +283,11 @@ func fallingBehind(f *facts) []Finding {
 		Cause:  "The group is falling behind: records arrive faster than it consumes them.",
 		Remedy: "Add members, or make them faster.",
 	}
-	x.show("Its lag in %s grows by about %s a minute.", prose.Abridge(p.Topics),
-		prose.Count(p.PerMinute, "offset"))
+	growth := "less than an offset"
+	if p.PerMinute > 0 {
+		growth = "about " + prose.Count(p.PerMinute, "offset")
+	}
+	x.show("Its lag in %s grows by %s a minute.", prose.Abridge(p.Topics), growth)
 	if p.AgeMillis >= 0 {
 		x.show("The oldest record that waits is %s old.", span(millis(p.AgeMillis)))
 	}

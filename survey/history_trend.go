@@ -80,6 +80,8 @@ func trendOf(samples []lagSample) (report.Trend, int64) {
 	if now.overdue == 0 {
 		return report.Steady, 0
 	}
+	usual := recoveredFrom(samples)
+	unusual := now.lag > usual+usual/4
 	for _, length := range []int{minute, n / 3} {
 		var p [3]period
 		for i := range p {
@@ -92,7 +94,7 @@ func trendOf(samples []lagSample) (report.Trend, int64) {
 		if length > minute {
 			steadily = p[1].dips && p[2].low-p[0].low > p[0].low/20
 		}
-		if usual := recoveredFrom(samples); rises && steadily && now.lag > usual+usual/4 {
+		if rises && steadily && unusual {
 			growth := (p[2].lowLag - p[0].lowLag) * int64(minute) / int64(2*length)
 			return report.FallingBehind, max(1, growth)
 		}
@@ -101,10 +103,29 @@ func trendOf(samples []lagSample) (report.Trend, int64) {
 	if n >= 5*minute && !slices.ContainsFunc(samples[n-5*minute:], differs) {
 		return report.Stalled, 0
 	}
+	if perMinute, ok := creeps(samples); ok && unusual {
+		return report.FallingBehind, perMinute
+	}
 	if last := periodOf(samples[n-2*minute : n-minute]); now.lag < last.lowLag {
 		return report.CatchingUp, now.lag - samples[n-1-minute].lag
 	}
 	return report.Steady, 0
+}
+
+// creeps reports whether the overdue backlog has not fallen for five minutes, and has risen after
+// the first two of them. That finds growth in a topic that gets less than a record a minute.
+func creeps(samples []lagSample) (perMinute int64, ok bool) {
+	first := len(samples) - 1
+	for first > 0 && samples[first-1].overdue > 0 &&
+		samples[first-1].overdue <= samples[first].overdue {
+		first--
+	}
+	if len(samples)-first < 5*minute {
+		return 0, false
+	}
+	run := samples[first+2*minute:]
+	growth := run[len(run)-1].overdue - run[0].overdue
+	return growth * int64(minute) / int64(len(run)), growth > 0
 }
 
 // A period sums up consecutive samples.

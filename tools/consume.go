@@ -44,8 +44,8 @@ type ConsumeOptions struct {
 	// Emit receives records in the order of their partition, and returns how many it has used. It
 	// must not keep the slice. The error io.EOF ends Consume successfully.
 	Emit func([]recordline.Record) (used int, err error)
-	// CaughtUp, if set, is called once, when the reader has reached the end of every partition. The
-	// ends then move with the logs, so compaction cannot hide a key from the reader.
+	// CaughtUp, if set, is called once, when the reader is at the end of every partition. Unless
+	// Until is set, the ends then move with the logs, so compaction cannot hide a key.
 	CaughtUp func() error
 	Notef    func(format string, args ...any) // safe for concurrent use
 }
@@ -231,7 +231,7 @@ func (r *topicReader) skipDeleted(c *cursor, start int64) {
 // use emits the records of one partition, and moves its cursor past them.
 func (r *topicReader) use(c *cursor, p kgo.FetchPartition) error {
 	r.skipDeleted(c, min(p.LogStartOffset, p.Records[0].Offset))
-	if r.CaughtUp != nil {
+	if r.CaughtUp != nil && r.Until == nil {
 		c.stop = max(c.stop, p.LastStableOffset)
 	}
 	next := p.Records[len(p.Records)-1].Offset + 1

@@ -171,6 +171,7 @@ func TestConsumeShowsATable(t *testing.T) {
 	u.run(line("a", "1")+line("a", "2")+batch, "produce plain --json", 0, "")
 	u.prints("consume plain", "1\n2\n{\"id\":1}\n")
 	u.prints("consume plain --table --where @key=a", "a\t2\n")
+	u.prints("consume plain --table --until 1", "a\t1\n")
 }
 
 func TestConsumeDecodesAndFilters(t *testing.T) {

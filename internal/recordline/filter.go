@@ -24,6 +24,10 @@ type Condition struct {
 
 var conditionSyntax = regexp.MustCompile(`(?s)^\s*([^=!<>~]*?)\s*(==|=|!=|<=|>=|<|>|!~|~)\s*(.*)$`)
 
+// foreignSyntax matches what is left of an operator such as => or <>, and a second comparison. As
+// a value, either would silently select the wrong records.
+var foreignSyntax = regexp.MustCompile(`(?i)^[=<>~]|(\s(and|or)\s|&&|\|\|).*[=<>~]`)
+
 // ParseCondition reads a condition such as status=paid, items.0.price>10, @key=7,
 // @header.source!=web or @value~time.?out.
 func ParseCondition(s string) (*Condition, error) {
@@ -44,6 +48,9 @@ func ParseCondition(s string) (*Condition, error) {
 	}
 	if n := len(m[3]); n > 1 && (m[3][0] == '"' || m[3][0] == '\'') && m[3][n-1] == m[3][0] {
 		c.text = c.text[1 : n-1]
+	} else if !strings.HasSuffix(c.operator, "~") && foreignSyntax.Match(c.text) {
+		return nil, errors.New("expected one comparison with = != < <= > >= ~ or !~; repeat the " +
+			"flag for more, and put a value that has such signs in quotes")
 	} else {
 		c.number = parseNumber(c.text)
 	}

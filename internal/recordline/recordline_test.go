@@ -175,7 +175,7 @@ func TestConditions(t *testing.T) {
 			"total<9|total>10.5|id=90071992547409931235|zip=1|total='10.5'"},
 		{r, "none=null|none!=1|items.0.sku=a b|@key=7|@key<10|@header.a.b=web|@value~sku",
 			"none<1|items.1.sku=a b|items.sku=a b|one=1|@key.x=7|@header.a!=web"},
-		{avro, "status=paid|buyer.age=3|@key=null", "age=3|status=new"},
+		{avro, "status=paid|buyer.age=3|@key=null", "age=3|status='<b>'|status~<b>|status=a or b"},
 		{&Record{Value: []byte(`{"a":1`)}, "@value~a", "a=1"},
 	} {
 		for want, list := range map[bool]string{true: c.holds, false: c.failed} {
@@ -186,7 +186,10 @@ func TestConditions(t *testing.T) {
 			}
 		}
 	}
-	for _, text := range []string{"paid", "=paid", "@header=a", "a~("} {
+	for _, text := range []string{
+		"paid", "=paid", "@header=a", "a~(", "a=>1", "a<>1", "a=~1", "a===1", "a=1 AND b=2",
+		"a>1&&b<2",
+	} {
 		if _, err := ParseCondition(text); err == nil {
 			t.Errorf("%s is accepted", text)
 		}

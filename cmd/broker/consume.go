@@ -9,6 +9,7 @@ import (
 	"slices"
 	"syscall"
 
+	"oncelog/internal/prose"
 	"oncelog/internal/recordline"
 	"oncelog/survey"
 	"oncelog/tools"
@@ -99,7 +100,7 @@ func setupConsume(p *process, fs *flag.FlagSet) func([]string) int {
 			"raw value-format"); err != nil {
 			return p.usageError("%v", err)
 		}
-		o.Last, out.limit = int(*last), int(*count)
+		o.Last, out.limit, out.commits = *last, *count, o.Group != ""
 		o.Topics = slices.Compact(slices.Sorted(slices.Values(args)))
 		wholeLog := !slices.ContainsFunc(
 			[]string{"from", "until", "last", "group", "uncommitted", "aborted"},
@@ -140,8 +141,12 @@ func consume(
 	if errors.Is(err, syscall.EPIPE) || o.Follow && errors.Is(err, context.Canceled) {
 		return nil
 	}
+	if err == nil && out.undecided > 0 {
+		o.Notef("--where has skipped %s that could not be decoded.",
+			prose.Count(out.undecided, "record"))
+	}
 	for _, c := range out.where {
-		if err == nil && out.read > 0 && !c.Seen {
+		if err == nil && out.read > out.undecided && !c.Seen {
 			o.Notef("No record has the field %q.", c.Field)
 		}
 	}

@@ -54,7 +54,7 @@ func (f formatFlags) open(p *process, t *target) (d *recordDecoder, err error) {
 		f.RegistryURL, f.RegistryUserInfo = url, userInfo
 	}
 	f.DecoderArg = decoderCommand
-	d = &recordDecoder{notef: p.notef}
+	d = &recordDecoder{notef: p.notef, failed: map[*[]byte]bool{}}
 	if d.library, err = schema.NewLibrary(f.Options); err != nil {
 		return nil, fmt.Errorf("the schema registry: %w", err)
 	}
@@ -73,11 +73,12 @@ type recordDecoder struct {
 	formats [2]string // of keys and of values
 	notef   func(format string, args ...any)
 	noted   []string
-	next    int // the first record of the current slice that is not decoded yet
+	next    int              // the first record of the current slice that is not decoded yet
+	failed  map[*[]byte]bool // the places in that slice whose data could not be decoded
 }
 
 func (d *recordDecoder) close() { d.library.Close() }
-func (d *recordDecoder) reset() { d.next = 0 }
+func (d *recordDecoder) reset() { d.next = 0; clear(d.failed) }
 
 // find returns the library's name for a format, or for a file with an optional #message.
 func (d *recordDecoder) find(format string) (string, error) {
@@ -130,12 +131,13 @@ const (
 
 func isText(data []byte) bool { return bytes.IndexByte(data, 0) < 0 && utf8.Valid(data) }
 
-// decode makes sure that records[i] is decoded. It decodes some of the following ones with it.
+// decode makes sure that records[i] is decoded. It decodes some of the following ones with it. It
+// fails only if ctx has ended.
 func (d *recordDecoder) decode(
 	ctx context.Context, records []recordline.Record, i int, withKeys bool,
-) {
+) error {
 	if i < d.next {
-		return
+		return nil
 	}
 	var parts []schema.Part
 	var places []*[]byte
@@ -151,6 +153,7 @@ func (d *recordDecoder) decode(
 			var err error
 			if codecs[which], err = d.library.Codec("", d.formats[which]); err != nil {
 				d.note(err.Error() + ".") // the file has changed
+				d.failed[place] = true
 				return
 			}
 		}
@@ -167,9 +170,24 @@ func (d *recordDecoder) decode(
 		}
 	}
 	for j, shown := range schema.ShowAll(ctx, parts) {
-		*places[j] = d.asJSON(parts[j], shown)
+		if err := ctx.Err(); err != nil {
+			return err
+		} else if *places[j] = d.asJSON(parts[j], shown); shown.Problem != "" || shown.Cut {
+			d.failed[places[j]] = true
+		}
 	}
+	return nil
 }
+
+// hasFailed reports whether the key or the value of a record in the current slice is not decoded.
+func (d *recordDecoder) hasFailed(r *recordline.Record, part string) bool {
+	return part == "key" && d.failed[&r.DecodedKey] || part == "value" && d.failed[&r.DecodedValue]
+}
+
+// consoleSettings names this command's options in the library's advice.
+var consoleSettings = strings.NewReplacer(
+	"set http.console.schema.registry.url", "pass --registry",
+	"http.console.schema.registry.user.info", "the client property "+registryUserKey)
 
 // asJSON returns the decoded form of a part, or nil if its bytes should be printed.
 func (d *recordDecoder) asJSON(part schema.Part, s schema.Shown) []byte {
@@ -177,7 +195,8 @@ func (d *recordDecoder) asJSON(part schema.Part, s schema.Shown) []byte {
 	var text bytes.Buffer
 	switch {
 	case s.Problem != "":
-		d.note(fmt.Sprintf("A %s is not decoded: %s.", part.Role, s.Problem))
+		d.note(fmt.Sprintf("A %s is not decoded: %s.", part.Role,
+			consoleSettings.Replace(s.Problem)))
 	case s.Cut:
 		d.note(fmt.Sprintf("A %s is not decoded, because its text is too long.", part.Role))
 	case s.Text == string(part.Data):

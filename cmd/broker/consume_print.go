@@ -23,6 +23,7 @@ const maxTableBytes = 1 << 30
 type recordPrinter struct {
 	json, keys, verbose, raw bool
 	table                    bool // records are collected in latest until printTable
+	commits                  bool // a record that is skipped is lost to a group
 	limit                    int  // none unless positive
 	where                    []*recordline.Condition
 	tables                   map[string]bool // the topics whose bookkeeping is hidden
@@ -31,6 +32,7 @@ type recordPrinter struct {
 	out           *bufio.Writer
 	terminal      bool
 	read, printed int
+	undecided     int // records that were skipped because a condition's field is not decoded
 	latest        map[tableKey]recordline.Record
 	latestBytes   int
 }
@@ -61,20 +63,40 @@ func (w *recordPrinter) print(ctx context.Context, records []recordline.Record) 
 			continue
 		}
 		if !w.raw {
-			w.decoder.decode(ctx, records, i, w.json || w.keys || w.verbose || w.where != nil)
+			withKeys := w.json || w.keys || w.verbose || w.where != nil
+			if err := w.decoder.decode(ctx, records, i, withKeys); err != nil {
+				return w.flush(i, err)
+			}
 		}
-		w.read++
-		matches := true
-		for _, c := range w.where { // all of them, so that each knows whether its field exists
-			matches = c.Match(r) && matches
-		}
-		if !matches {
+		if matches, err := w.match(r); err != nil {
+			return w.flush(i, err)
+		} else if !matches {
 			continue
 		} else if w.printed++; w.write(r) != nil || w.printed == w.limit {
 			return w.flush(i+1, io.EOF)
 		}
 	}
 	return w.flush(len(records), nil)
+}
+
+// match reports whether r meets all conditions. In a group, it fails if that is unknown.
+func (w *recordPrinter) match(r *recordline.Record) (bool, error) {
+	w.read++
+	rejected, unknown := false, false
+	for _, c := range w.where { // all of them, so that each knows whether its field exists
+		if !c.Match(r) {
+			failed := w.decoder.hasFailed(r, c.Part)
+			rejected, unknown = rejected || !failed, unknown || failed
+		}
+	}
+	if rejected || !unknown {
+		return !rejected, nil
+	} else if w.undecided++; w.commits {
+		return false, fmt.Errorf("%s-%d at offset %d is not decoded, so --where cannot test it, "+
+			"and the group stays before it; to pass it, read it without --where",
+			r.Topic, r.Partition, r.Offset)
+	}
+	return false, nil
 }
 
 func (w *recordPrinter) flush(used int, result error) (int, error) {

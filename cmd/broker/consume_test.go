@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"oncelog/internal/recordline"
 	"oncelog/survey"
 	"oncelog/survey/surveytest"
 )
@@ -209,7 +210,12 @@ func TestConsumeDecodesAndFilters(t *testing.T) {
 	u.run("", "consume proto --value-format avro", 1, "neither a format nor a schema file")
 	u.run("", "consume avro --where stats=paid --command-config "+dir+"/client", 0,
 		`No record has the field "stats".`)
-	if got := u.run("", "consume avro --last 1", 0, "is not decoded"); got != frame+"\x04\x00\n" {
+	u.run("", "consume avro --where status=paid", 0, "skipped 2 records that could not be decoded")
+	u.run("", "consume avro --where id=1 -g g", 1, "avro-0 at offset 0 is not decoded")
+	u.run("", "consume avro --where id=1 --registry "+registry.URL+" -g g", 1, registryUserKey)
+	u.prints("consume avro --where id=1 -g g --command-config "+dir+"/client", paid)
+	u.run("", "consume avro --where id=1 --where @key=x -g other", 0, "is not decoded")
+	if got := u.run("", "consume avro --last 1", 0, "pass --registry"); got != frame+"\x04\x00\n" {
 		t.Errorf("%q", got)
 	}
 }
@@ -241,5 +247,27 @@ func TestConsumeReadsThroughAFailover(t *testing.T) {
 		}
 	case <-time.After(time.Minute):
 		t.Error("consume has not ended")
+	}
+}
+
+func TestAnInterruptedConsumeUsesNoRecordThatItHasNotDecoded(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	registry := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		cancel()
+		<-r.Context().Done()
+	}))
+	defer registry.Close()
+	var out strings.Builder
+	p := &process{stdout: &out, stderr: &out}
+	w, formats := newRecordPrinter(p), formatFlags{}
+	formats.RegistryURL = registry.URL
+	var err error
+	if w.decoder, err = formats.open(p, &target{}); err != nil {
+		t.Fatal(err)
+	}
+	defer w.decoder.close()
+	used, err := w.print(ctx, []recordline.Record{{Value: []byte("\x00\x00\x00\x00\x01\x02")}})
+	if used != 0 || err != context.Canceled || out.Len() > 0 {
+		t.Errorf("%d, %v, %q", used, err, &out)
 	}
 }

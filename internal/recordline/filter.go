@@ -12,9 +12,9 @@ import (
 // A Condition compares one field of a record with a constant.
 type Condition struct {
 	Field string // as it was written
+	Part  string // key, value or header
 	Seen  bool   // some record has had the field
 
-	part     string   // key, value or header
 	path     []string // within the part's JSON, or the name of the header
 	operator string
 	text     []byte
@@ -36,13 +36,13 @@ func ParseCondition(s string) (*Condition, error) {
 		return nil, errors.New("expected a field, one of = != < <= > >= ~ !~, and a value, " +
 			"such as status=paid")
 	}
-	c := &Condition{Field: m[1], part: "value", operator: m[2], text: []byte(m[3])}
+	c := &Condition{Field: m[1], Part: "value", operator: m[2], text: []byte(m[3])}
 	c.path = strings.Split(strings.TrimPrefix(m[1], "."), ".")
 	switch c.path[0] {
 	case "@key", "@value":
-		c.part, c.path = c.path[0][1:], c.path[1:]
+		c.Part, c.path = c.path[0][1:], c.path[1:]
 	case "@header":
-		if c.part, c.path = "header", []string{strings.Join(c.path[1:], ".")}; c.path[0] == "" {
+		if c.Part, c.path = "header", []string{strings.Join(c.path[1:], ".")}; c.path[0] == "" {
 			return nil, errors.New("name the header, as in @header.source=web")
 		}
 	}
@@ -101,7 +101,7 @@ func (c *Condition) Match(r *Record) bool {
 // field returns the text of a string, and the JSON of anything else.
 func (c *Condition) field(r *Record) (text []byte, found bool) {
 	text, decoded, path := r.Value, r.DecodedValue, c.path
-	switch c.part {
+	switch c.Part {
 	case "key":
 		text, decoded = r.Key, r.DecodedKey
 	case "header":

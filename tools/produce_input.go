@@ -25,6 +25,7 @@ type lineReader struct {
 	text          textInput
 	number, empty int  // of lines
 	started       bool // a line was not empty
+	documents     bool // the first such line is a JSON object or array
 	notedDecoded  bool
 	record        recordline.Record
 	now           time.Time // of the latest read, or zero
@@ -133,16 +134,17 @@ func (l *lineReader) clean(line []byte) ([]byte, error) {
 		return nil, errors.New("it is not UTF-8; save the input as UTF-8, " + raw)
 	case l.text.decoded != "" && bytes.ContainsRune(line, utf8.RuneError):
 		return nil, fmt.Errorf("it is not valid %s; save the input as UTF-8", l.text.decoded)
+	case l.mayOpenDocument(trimmed) && opensDocument(trimmed):
+		return nil, errors.New("it begins a JSON document but does not end it; put each record " +
+			"on one line, as jq -c does, " + raw)
 	case l.started:
 		return line, nil
 	}
+	l.documents = (trimmed[0] == '{' || trimmed[0] == '[') && json.Valid(trimmed)
 	if l.started = true; l.text.decoded != "" {
 		l.Notef("The input is %s by its byte order mark, and is sent as UTF-8.", l.text.decoded)
 	}
-	if opensDocument(trimmed) {
-		return nil, errors.New("it begins a JSON document of several lines; put each record on " +
-			"one line, as jq -c does, " + raw)
-	} else if l.Records || l.KeySeparator != "" {
+	if l.Records || l.KeySeparator != "" {
 		return line, nil
 	}
 	if r, err := recordline.Parse(line); err == nil && r.Topic != "" && r.Partition >= 0 &&
@@ -151,6 +153,12 @@ func (l *lineReader) clean(line []byte) ([]byte, error) {
 		l.Notef("The lines are records from consume --json. --raw would send them as values.")
 	}
 	return line, nil
+}
+
+// mayOpenDocument selects the lines that are worth a look: the first, and among values that are
+// documents, those that lack a closing bracket.
+func (l *lineReader) mayOpenDocument(line []byte) bool {
+	return !l.started || l.documents && !l.Records && line[len(line)-1] != line[0]+2
 }
 
 // opensDocument reports whether a line is the valid beginning of an object or an array.

@@ -151,6 +151,8 @@ func TestProduceOptions(t *testing.T) {
 	u.run("a", "produce orders --compression zip", 1, "is none of gzip")
 	u.run("a:1\nb\nc:3", "produce orders --key-separator :", 1,
 		`stopped after 1 record: line 2: the key separator ":" is missing`)
+	u.run("{}\n{\n}", "produce orders", 1, "after 1 record: line 2: it begins a JSON document")
+	u.run("code\n{\n}", "produce orders", 0, "")
 	u.run(strings.Repeat("a", 16<<20+1), "produce orders", 1, "line 1 is longer than 16.0 MiB")
 	if topics, err := survey.ListTopics(t.Context(), u.Cluster); err != nil || len(topics) != 1 {
 		t.Errorf("%v, %v", topics, err)
@@ -178,6 +180,7 @@ func TestATransactionWithABadLineCommitsNothing(t *testing.T) {
 	}
 	u.run(`{"topic":"debits","value":1,"time":"2200-01-01T00:00:00Z"}`, "produce --transaction", 1,
 		"the batch that begins at line 1 has failed")
+	u.run("{}\n{\"cut", "produce debits --transaction", 1, "committed: line 2: it begins a JSON")
 	got := u.run(good, "produce --transaction", 0, "")
 	if got != "Committed 2 records to credits, debits. Skipped 1 empty line.\n" {
 		t.Error(got)

@@ -172,6 +172,7 @@ type watchedInput struct {
 func (w *watchedInput) Read(p []byte) (int, error) {
 	n, err := w.Reader.Read(p)
 	if err == io.EOF {
+		awaitPendingSignals()
 		if signal.Stop(w.signals); len(w.signals) > 0 { // Stop waits for signals in delivery
 			return 0, context.Canceled
 		}

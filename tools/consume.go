@@ -80,11 +80,23 @@ type topicReader struct {
 	joined  bool // it knows the partitions that it owns
 
 	notedResume, commitFailed bool
+	unjoined                  int // consecutive checks
 }
 
 // Consume reads records until the end that the logs had at its start, or until ctx ends. It never
 // creates a topic.
 func (a Admin) Consume(ctx context.Context, o ConsumeOptions) error {
+	switch err := a.consume(ctx, o); {
+	case errors.Is(err, kerr.GroupAuthorizationFailed):
+		return failure{fmt.Sprintf("this user may not read in the group %q", o.Group), err}
+	case errors.Is(err, kerr.TopicAuthorizationFailed) && len(o.Topics) == 1:
+		return failure{fmt.Sprintf("this user may not read topic %q", o.Topics[0]), err}
+	default:
+		return err
+	}
+}
+
+func (a Admin) consume(ctx context.Context, o ConsumeOptions) error {
 	r := &topicReader{
 		ConsumeOptions: o, cluster: a.cluster, cursors: map[partition]*cursor{},
 		joined: o.Group == "",
@@ -174,6 +186,7 @@ func (r *topicReader) stream(ctx context.Context, settings *client) (err error) 
 		}
 		if err == nil && due {
 			r.commitOrNote()
+			r.noteSlowJoin()
 			checked = time.Now()
 		}
 		if err == nil {

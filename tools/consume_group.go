@@ -81,6 +81,16 @@ func (r *topicReader) own(
 	return offsets, nil
 }
 
+// noteSlowJoin explains a wait that outlasts a broker's default group.initial.rebalance.delay.ms.
+func (r *topicReader) noteSlowJoin() {
+	if r.unjoined++; r.joined {
+		r.unjoined = 0
+	} else if r.unjoined == 5 {
+		r.Notef("Still waiting to join the group. A member that was killed keeps its partitions " +
+			"until its session ends, usually after 45 seconds.")
+	}
+}
+
 // commit stores the positions that have changed, also where no record was read. r.mu must be held.
 func (r *topicReader) commit() (err error) {
 	offsets := map[string]map[int32]kgo.EpochOffset{}

@@ -74,6 +74,7 @@ type topicRules struct {
 	name       string
 	partitions int32
 	maxBytes   int
+	assumed    bool // the user may not read the settings, so maxBytes is the default
 	needsKey   bool
 	written    int64 // owned by the promises
 }
@@ -105,7 +106,8 @@ type topicWriter struct {
 	pending sync.WaitGroup
 	acked   int64
 	last    *kgo.Record
-	failed  int // the lowest line that has failed, or 0
+	highest int         // the highest line that is acknowledged
+	failed  *sentRecord // the first in the input that has failed, or nil
 	failure error
 }
 
@@ -136,7 +138,7 @@ func (a Admin) Produce(ctx context.Context, input io.Reader, o ProduceOptions) (
 		w.await(2*deliveryTimeout, w.records.Flush)
 		err = cmp.Or(err, context.Cause(ctx))
 	}
-	if w.failed > 0 && (err == errRejected || !o.Transaction) {
+	if w.failed != nil && (err == errRejected || !o.Transaction) {
 		err = w.rejection()
 	}
 	if o.Transaction {
@@ -234,7 +236,8 @@ func (w *topicWriter) rules(ctx context.Context, topic string) (*topicRules, err
 	}
 	w.latest = &topicRules{name: topic, partitions: int32(t.Partitions)}
 	w.latest.maxBytes = defaultBatchBytes
-	settings, _ := survey.TopicSettings(ctx, w.cluster, topic) // a producer may lack the right
+	settings, err := survey.TopicSettings(ctx, w.cluster, topic)
+	w.latest.assumed = err != nil
 	for _, s := range settings {
 		if n, err := strconv.Atoi(s.Value); s.Name == "max.message.bytes" && err == nil {
 			w.latest.maxBytes = min(n, maxLineBytes+defaultBatchBytes)
@@ -252,6 +255,8 @@ func (t *topicRules) check(r *kgo.Record) error {
 		return fmt.Errorf("topic %q has no partition %d, only %s; "+
 			"choose another with --partition, or by key with --partition any",
 			t.name, r.Partition, prose.Count(int(t.partitions), "partition"))
+	case size > t.maxBytes && t.assumed:
+		return fmt.Errorf("the record needs %d bytes%s", size, t.assumption())
 	case size > t.maxBytes:
 		return fmt.Errorf("the record needs %d bytes, but max.message.bytes of topic %q allows %d",
 			size, t.name, t.maxBytes)
@@ -261,6 +266,11 @@ func (t *topicRules) check(r *kgo.Record) error {
 		return fmt.Errorf("topic %q is compacted, so each record needs a key", t.name)
 	}
 	return nil
+}
+
+func (t *topicRules) assumption() string {
+	return fmt.Sprintf("; without the right describe-configs on topic %q, this command takes its "+
+		"max.message.bytes to be %d", t.name, t.maxBytes)
 }
 
 var errRejected = errors.New("a record has failed")
@@ -286,7 +296,8 @@ func (w *topicWriter) send(ctx context.Context, r *recordline.Record, line int) 
 	}
 	if w.sent++; w.Transaction && w.expiry == nil {
 		w.expiry = time.AfterFunc(w.Timeout, func() {
-			w.cancel(fmt.Errorf("the transaction took longer than %v; raise --timeout", w.Timeout))
+			w.cancel(fmt.Errorf("the transaction took longer than %v; %w", w.Timeout,
+				cmp.Or(w.records.connectError(), errors.New("raise --timeout"))))
 		})
 	}
 	w.pending.Add(1)
@@ -298,11 +309,11 @@ func (w *topicWriter) send(ctx context.Context, r *recordline.Record, line int) 
 func (w *topicWriter) settle(rec *kgo.Record, err error) {
 	defer w.pending.Done()
 	if sent := rec.Context.(*sentRecord); err == nil {
-		w.last = rec
+		w.last, w.highest = rec, max(w.highest, sent.line)
 		w.acked++
 		sent.rules.written++
-	} else if w.failed == 0 || sent.line < w.failed {
-		w.failed, w.failure = sent.line, err
+	} else if w.failed == nil || sent.line < w.failed.line {
+		w.failed, w.failure = sent, err
 		w.cancel(errRejected)
 	}
 }
@@ -331,10 +342,20 @@ func (w *topicWriter) rejection() error {
 	if errors.Is(err, kgo.ErrRecordTimeout) {
 		err = w.records.timedOut(w.records.settings.deliveryTimeout(), errNotAcknowledged)
 	}
-	if !isBrokerError(err) && !w.Transaction {
-		return fmt.Errorf("line %d and later ones may or may not be written: %w", w.failed, err)
+	line, topic, later := w.failed.line, w.failed.rules, ""
+	switch {
+	case !isBrokerError(err) && !w.Transaction:
+		return fmt.Errorf("line %d and later ones may or may not be written: %w", line, err)
+	case isAny(err, kerr.TopicAuthorizationFailed, kerr.ClusterAuthorizationFailed):
+		// The latter refuses a producer id to a user who may write nowhere.
+		err = failure{fmt.Sprintf("this user may not write to topic %q", topic.name), err}
+	case errors.Is(err, kerr.MessageTooLarge) && topic.assumed:
+		err = fmt.Errorf("%w%s", err, topic.assumption())
 	}
-	return fmt.Errorf("the batch that begins at line %d has failed: %w", w.failed, err)
+	if w.highest > line && !w.Transaction {
+		later = fmt.Sprintf(", but some lines up to line %d were written", w.highest)
+	}
+	return fmt.Errorf("the batch that begins at line %d has failed%s: %w", line, later, err)
 }
 
 // end commits the transaction if err is nil, and aborts it otherwise.

@@ -125,12 +125,17 @@ func (k *recordClient) within(
 
 // timedOut returns the error for a timeout. A failure to connect takes precedence over last.
 func (k *recordClient) timedOut(timeout time.Duration, last error) error {
+	return timeoutError(timeout, cmp.Or(k.connectError(), last))
+}
+
+// connectError returns why the latest attempt to connect has failed, or nil.
+func (k *recordClient) connectError() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.dialErr != nil {
-		last = networkError{k.dialErr}
+	if k.dialErr == nil {
+		return nil
 	}
-	return timeoutError(timeout, last)
+	return networkError{k.dialErr}
 }
 
 var (

@@ -11,6 +11,8 @@ import (
 	"time"
 	"unicode/utf16"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"oncelog/internal/testenv"
 	"oncelog/survey"
 	"oncelog/survey/surveytest"
@@ -267,4 +269,30 @@ func TestBenchStaysWithinTheDiskBudget(t *testing.T) {
 	t.Parallel()
 	u := terminalUser{t, surveytest.Start(t, "log.disk.budget=100MiB")}
 	u.run("", "bench --duration 20ms", 0, "because a disk has little room")
+}
+
+func TestErrorsNameTheMissingRight(t *testing.T) {
+	t.Parallel()
+	u := terminalUser{t, surveytest.Start(t, "allow.everyone.if.no.acl.found=true",
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")}
+	surveytest.NewTopics(t, u.Cluster, 1, "open", "closed")
+	req := kmsg.CreateACLsRequest{Version: 3}
+	for _, kind := range []kmsg.ACLResourceType{
+		kmsg.ACLResourceTypeTopic, kmsg.ACLResourceTypeGroup,
+	} {
+		req.Creations = append(req.Creations, kmsg.CreateACLsRequestCreation{
+			ResourceType: kind, ResourceName: "closed", Principal: "User:*", Host: "*",
+			ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
+			Operation:           kmsg.ACLOperationDescribe,
+			PermissionType:      kmsg.ACLPermissionTypeAllow,
+		})
+	}
+	u.run("a", "produce closed", 0, "")
+	if _, err := u.Request(t.Context(), 1, &req); err != nil {
+		t.Fatal(err)
+	}
+	u.run("a", "produce closed", 1, `this user may not write to topic "closed"`)
+	u.run(strings.Repeat("a", 2<<20), "produce closed", 1, "without the right describe-configs")
+	u.run("", "consume closed", 1, `this user may not read topic "closed"`)
+	u.run("", "consume open -g closed", 1, `this user may not read in the group "closed"`)
 }

@@ -197,7 +197,11 @@ func (p *process) untilSignal(t *target, use func(context.Context, tools.Admin) 
 		defer stop()
 		context.AfterFunc(ctx, stop)
 		defer raiseHeapFloor(pipeHeapFloor)()
-		return use(ctx, admin)
+		err := use(ctx, admin)
+		if text, ok := strings.CutSuffix(fmt.Sprint(err), context.Canceled.Error()); ok {
+			return errors.New(text + "interrupted")
+		}
+		return err
 	}))
 }
 

@@ -129,14 +129,17 @@ func oldest(partitions []GroupPartition) int64 {
 // confirm checks the trend of a series against the topic's partitions as they are now. The series
 // is up to an interval old, and its offsets include markers and aborted records.
 func confirm(s report.LagSeries, partitions []GroupPartition, hasMembers bool) report.Trend {
-	var records, readable int64
+	var records int64
+	stuck := false
 	for _, p := range partitions {
-		records, readable = records+p.Lag.ReadCommitted, readable+p.readable()
+		records += p.Lag.ReadCommitted
+		stuck = stuck || p.Lag.ReadCommitted > 0 && p.AgeMillis != nil &&
+			slices.Contains(s.Stuck, report.Position{Partition: p.Partition, Offset: p.Offset})
 	}
 	switch age := oldest(partitions); {
 	case s.Trend == "":
 	case records == 0, 0 <= age && age < time.Minute.Milliseconds(),
-		s.Trend == report.Stalled && (age < 0 || readable != s.Readable || !hasMembers):
+		s.Trend == report.Stalled && (!stuck || !hasMembers):
 		return report.Steady
 	}
 	return s.Trend

@@ -164,10 +164,8 @@ func (h *History) reportLag(group string, mayDescribe func(kmsg.ACLResourceType,
 		if group != "" && key.group != group {
 			continue
 		}
-		r := report.LagSeries{
-			Group: []byte(key.group), Topic: key.topic, Readable: s.recent[len(s.recent)-1].lag,
-		}
-		r.Trend, r.PerMinute = trendOf(s.recent)
+		r := s.judge()
+		r.Group, r.Topic = []byte(key.group), key.topic
 		for i := 0; group != "" && i < len(s.totals); i++ {
 			r.Samples = append(r.Samples, int64(s.totals[i]))
 		}

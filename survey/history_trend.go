@@ -14,7 +14,8 @@ const trendSpan = 15 * minute
 type lagSeries struct {
 	totals []float32 // the lag up to the high watermarks, or -1; only for charts
 	recent []lagSample
-	stable [][minute]int64 // by partition: its last stable offsets of the last minute, as a ring
+	stable [][minute]int64   // by partition: its last stable offsets of the last minute, as a ring
+	behind []report.Position // the partitions that are overdue in the last sample
 }
 
 // A lagSample counts offsets up to the last stable ones, because no consumer is to blame for an
@@ -44,6 +45,7 @@ func (s *lagSeries) add(partitions []GroupPartition, n int) {
 	}
 	var sample lagSample
 	var total float32
+	s.behind = s.behind[:0]
 	for _, p := range partitions {
 		if p.Error != "" {
 			s.repeat(-1)
@@ -51,7 +53,10 @@ func (s *lagSeries) add(partitions []GroupPartition, n int) {
 		}
 		old := &s.stable[p.Partition][n%minute]
 		sample.lag += p.readable()
-		sample.overdue += max(0, p.readable()-max(0, p.LastStable-*old))
+		if overdue := p.readable() - max(0, p.LastStable-*old); overdue > 0 {
+			sample.overdue += overdue
+			s.behind = append(s.behind, report.Position{Partition: p.Partition, Offset: p.Offset})
+		}
 		total, *old = total+float32(p.Lag.Records), p.LastStable
 	}
 	s.totals, s.recent = push(s.totals, total, hour), push(s.recent, sample, trendSpan)
@@ -64,6 +69,14 @@ func (s *lagSeries) repeat(total float32) {
 		last = s.recent[len(s.recent)-1]
 	}
 	s.totals, s.recent = push(s.totals, total, hour), push(s.recent, last, trendSpan)
+}
+
+// judge returns the part of the series' report that describes its trend.
+func (s *lagSeries) judge() (r report.LagSeries) {
+	if r.Trend, r.PerMinute = trendOf(s.recent); r.Trend == report.Stalled {
+		r.Stuck = slices.Clone(s.behind)
+	}
+	return r
 }
 
 // trendOf judges samples, and returns the change of the lag per minute with the trend.
@@ -99,7 +112,7 @@ func trendOf(samples []lagSample) (report.Trend, int64) {
 			return report.FallingBehind, max(1, growth)
 		}
 	}
-	differs := func(s lagSample) bool { return s.lag != now.lag }
+	differs := func(s lagSample) bool { return s.overdue != now.overdue }
 	if n >= 5*minute && !slices.ContainsFunc(samples[n-5*minute:], differs) {
 		return report.Stalled, 0
 	}

@@ -44,6 +44,33 @@ func (l load) run(phase int) (trends []report.Trend) {
 	return trends
 }
 
+// The lag of a busy partition changes all the time, which must not hide a stuck one.
+func TestOneStuckPartitionStallsAGroup(t *testing.T) {
+	var s lagSeries
+	old, fresh := int64(3_600_000), int64(20)
+	partitions := []GroupPartition{
+		{Offset: 7, LastStable: 9, Lag: Count{ReadCommitted: 2}, AgeMillis: &old, unfinished: -1},
+		{Lag: Count{ReadCommitted: 1}, AgeMillis: &fresh, unfinished: -1},
+	}
+	stuck, busy := &partitions[0], &partitions[1]
+	busy.Partition = 1
+	for n := range 7 * minute {
+		busy.LastStable += 100
+		busy.Offset = busy.LastStable - int64(n%3)
+		s.add(partitions, n)
+	}
+	want := func(when string, trend report.Trend) {
+		if got := confirm(s.judge(), partitions, true); got != trend {
+			t.Errorf("%s: got %q, want %q", when, got, trend)
+		}
+	}
+	want("records wait", report.Stalled)
+	stuck.Offset++
+	want("the group has just advanced", report.Steady)
+	stuck.Offset, stuck.Lag, busy.AgeMillis = 7, Count{}, &old
+	want("only markers wait, beside old timestamps", report.Steady)
+}
+
 func TestTrends(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	noisy := func(int) int { return random.IntN(201) }

@@ -29,17 +29,24 @@ const (
 	Steady        Trend = "steady"
 	CatchingUp    Trend = "catching-up"
 	FallingBehind Trend = "falling-behind"
-	Stalled       Trend = "stalled" // old records wait, and nothing changes
+	Stalled       Trend = "stalled" // the same old records keep waiting
 )
+
+// A Position is a group's offset in a partition.
+type Position struct {
+	Partition int32 `json:"partition"`
+	Offset    int64 `json:"offset"`
+}
 
 // A LagSeries is the history of a group's lag in one topic. It counts offsets, not records.
 type LagSeries struct {
 	Group []byte `json:"group"` // JSON's strings cannot hold invalid UTF-8
 	Topic string `json:"topic"`
 	Trend Trend  `json:"trend,omitempty"`
-	// Readable is the latest lag up to the last stable offsets, which the trend is about.
-	Readable  int64 `json:"readable"`
-	PerMinute int64 `json:"perMinute,omitempty"` // its change, unless the trend is steady
+	// PerMinute is the change of the lag up to the last stable offsets, unless the trend is steady.
+	PerMinute int64 `json:"perMinute,omitempty"`
+	// Stuck has the partitions in which old offsets wait, if the trend is Stalled.
+	Stuck []Position `json:"stuck,omitempty"`
 	// Samples has the lag up to the high watermarks, the oldest first. A missing one is -1.
 	Samples []int64 `json:"samples,omitempty"`
 }

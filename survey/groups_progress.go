@@ -240,9 +240,12 @@ func TroubledGroups(ctx context.Context, c Cluster, counter *Counter, limit int)
 	groups = slices.DeleteFunc(groups, func(g Group) bool {
 		return !suspects[g.ID] || g.State == "Empty"
 	})
-	if groups = groups[:min(len(groups), limit)]; DescribeGroups(ctx, c, groups, counter) != nil {
+	// Many suspects are healthy: a marker after a group's last record looks like a stall.
+	groups = groups[:min(len(groups), groupsPerRequest)]
+	if DescribeGroups(ctx, c, groups, counter) != nil {
 		return nil
 	}
 	AssessGroups(ctx, c, groups, counter)
-	return slices.DeleteFunc(groups, func(g Group) bool { return !g.Progress.Troubled() })
+	groups = slices.DeleteFunc(groups, func(g Group) bool { return !g.Progress.Troubled() })
+	return groups[:min(len(groups), limit)]
 }

@@ -115,6 +115,36 @@ func TestHistoryHidesWhatRightsHide(t *testing.T) {
 	}, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
 }
 
+func TestHealthySuspectHidesNoTroubledGroup(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *surveytest.Cluster) {
+		done, w := survey.TopicPartition{Topic: "secret"}, surveytest.NewWriter(t, c, "tx")
+		w.Write(done, 1)
+		w.Commit()
+		surveytest.Commit(t, c, "before-a-marker", done, 1)
+		surveytest.Commit(t, c, "slow", jobs, 0)
+		w = surveytest.NewWriter(t, c, "")
+		for range 30 {
+			w.Write(jobs, 10)
+			time.Sleep(report.HistoryInterval)
+			c.Sample(t.Context())
+		}
+		running := survey.ClusterFunc(
+			func(ctx context.Context, node int32, req kmsg.Request) (kmsg.Response, error) {
+				resp, err := c.Request(ctx, node, req)
+				if list, ok := resp.(*kmsg.ListGroupsResponse); ok {
+					for i := range list.Groups {
+						list.Groups[i].GroupState = "Stable"
+					}
+				}
+				return resp, err
+			})
+		got := survey.TroubledGroups(t.Context(), running, survey.NewCounter(), 1)
+		if len(got) != 1 || got[0].ID != "slow" {
+			t.Errorf("got %+v", got)
+		}
+	})
+}
+
 func TestHistoryKeepsAnHourAndRestsWithoutTraffic(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *surveytest.Cluster) {
 		surveytest.Commit(t, c, "g", jobs, 0)

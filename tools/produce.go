@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -27,7 +28,7 @@ const (
 	defaultBatchBytes = 1 << 20
 	// batchOverhead is more than a batch of one record needs beside the result of recordSize.
 	batchOverhead = 80
-	// deliveryTimeout is how long a record may wait for its acknowledgement.
+	// deliveryTimeout is how long records may wait without any acknowledgement.
 	deliveryTimeout = 30 * time.Second
 )
 
@@ -104,7 +105,7 @@ type topicWriter struct {
 
 	// franz-go's promises run one at a time, and own these until pending is zero.
 	pending sync.WaitGroup
-	acked   int64
+	acked   atomic.Int64
 	last    *kgo.Record
 	highest int         // the highest line that is acknowledged
 	failed  *sentRecord // the first in the input that has failed, or nil
@@ -122,6 +123,9 @@ func (a Admin) Produce(ctx context.Context, input io.Reader, o ProduceOptions) (
 	if err := w.open(ctx, a.client); err != nil {
 		return Produced{}, err
 	}
+	var watchdog sync.WaitGroup
+	watchdog.Go(func() { w.records.stopWhenStalled(w.records.settings.retryTimeout, &w.acked) })
+	defer watchdog.Wait()
 	defer w.records.close()
 	defer context.AfterFunc(w.records.ctx, func() { cancel(context.Cause(w.records.ctx)) })()
 	lines := &lineReader{ProduceOptions: o}
@@ -146,7 +150,7 @@ func (a Admin) Produce(ctx context.Context, input io.Reader, o ProduceOptions) (
 	} else if err != nil && w.sent == 0 {
 		err = fmt.Errorf("nothing was written: %w", err)
 	} else if err != nil {
-		err = fmt.Errorf("stopped after %s: %w", prose.Count(w.acked, "record"), err)
+		err = fmt.Errorf("stopped after %s: %w", prose.Count(w.acked.Load(), "record"), err)
 	}
 	return w.result(lines.empty), err
 }
@@ -169,6 +173,7 @@ func (w *topicWriter) open(ctx context.Context, settings *client) (err error) {
 		kgo.RecordPartitioner(partitioner{}), kgo.ProducerBatchCompression(codec()),
 		kgo.MaxBufferedRecords(50_000), kgo.MaxBufferedBytes(2 * maxLineBytes),
 		kgo.ProducerLinger(5 * time.Millisecond), kgo.StopProducerOnDataLossDetected(),
+		kgo.RecordDeliveryTimeout(0), // it counts from a record's own time, which may be long ago
 		kgo.ProducerBatchMaxBytesFn(func(topic string) int32 {
 			if rules, ok := w.topics.Load(topic); ok {
 				return int32(max(rules.(*topicRules).maxBytes, 512)) // franz-go's minimum
@@ -180,8 +185,6 @@ func (w *topicWriter) open(ctx context.Context, settings *client) (err error) {
 		w.TransactionalID = cmp.Or(w.TransactionalID, settings.randomName("produce"))
 		opts = append(opts,
 			kgo.TransactionalID(w.TransactionalID), kgo.TransactionTimeout(w.Timeout))
-	} else { // otherwise a lost response is retried without a limit
-		opts = append(opts, kgo.AllowIdempotentProduceCancellation())
 	}
 	settings = settings.fork()
 	settings.retryTimeout = max(settings.retryTimeout, deliveryTimeout)
@@ -310,7 +313,7 @@ func (w *topicWriter) settle(rec *kgo.Record, err error) {
 	defer w.pending.Done()
 	if sent := rec.Context.(*sentRecord); err == nil {
 		w.last, w.highest = rec, max(w.highest, sent.line)
-		w.acked++
+		w.acked.Add(1)
 		sent.rules.written++
 	} else if w.failed == nil || sent.line < w.failed.line {
 		w.failed, w.failure = sent, err
@@ -339,9 +342,6 @@ func (w *topicWriter) await(timeout time.Duration, op func(context.Context) erro
 // rejection explains why a batch has failed.
 func (w *topicWriter) rejection() error {
 	err := cmp.Or(context.Cause(w.records.ctx), plainError(w.failure))
-	if errors.Is(err, kgo.ErrRecordTimeout) {
-		err = w.records.timedOut(w.records.settings.deliveryTimeout(), errNotAcknowledged)
-	}
 	line, topic, later := w.failed.line, w.failed.rules, ""
 	switch {
 	case !isBrokerError(err) && !w.Transaction:
@@ -384,7 +384,7 @@ func (w *topicWriter) end(err error) error {
 }
 
 func (w *topicWriter) result(emptyLines int) Produced {
-	p := Produced{w.acked, map[string]int64{}, emptyLines, -1, -1}
+	p := Produced{w.acked.Load(), map[string]int64{}, emptyLines, -1, -1}
 	for _, rules := range w.topics.Range {
 		if t := rules.(*topicRules); t.written > 0 {
 			p.Topics[t.name] = t.written

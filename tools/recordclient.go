@@ -43,7 +43,7 @@ func (c *client) openRecords(opts ...kgo.Opt) (k *recordClient, err error) {
 	k = &recordClient{settings: c}
 	k.ctx, k.stop = context.WithCancelCause(context.Background())
 	backoff, timeout := c.backoff, clamp(c.timeout, 100*time.Millisecond, 15*time.Minute)
-	opts = append(opts,
+	defaults := []kgo.Opt{
 		kgo.WithContext(k.ctx), kgo.WithHooks(k), kgo.SeedBrokers(c.bootstrap...),
 		kgo.ClientID(c.clientID), kgo.SoftwareNameAndVersion(softwareName, KafkaVersion),
 		kgo.RequestTimeoutOverhead(timeout), kgo.ProduceRequestTimeout(timeout),
@@ -61,7 +61,9 @@ func (c *client) openRecords(opts ...kgo.Opt) (k *recordClient, err error) {
 				return nil, err
 			}
 			return c.login.secure(socket, address), nil
-		}))
+		}),
+	}
+	opts = append(defaults, opts...)
 	if c.login.sasl != nil {
 		opts = append(opts, kgo.SASL(c.login.sasl.Mechanism()))
 	}
@@ -121,6 +123,19 @@ func (k *recordClient) within(
 		return context.Cause(k.ctx)
 	}
 	return plainError(err)
+}
+
+// stopWhenStalled stops the client once records have waited for timeout while the count of
+// acknowledgements stood still. It returns when the client has stopped.
+func (k *recordClient) stopWhenStalled(timeout time.Duration, acknowledged *atomic.Int64) {
+	const steps = 30
+	for last, stalled := int64(0), 0; pause(k.ctx, timeout/steps) == nil; {
+		if n := acknowledged.Load(); n != last || k.BufferedProduceRecords() == 0 {
+			last, stalled = n, 0
+		} else if stalled++; stalled > steps {
+			k.stop(k.timedOut(timeout, errNotAcknowledged))
+		}
+	}
 }
 
 // timedOut returns the error for a timeout. A failure to connect takes precedence over last.

@@ -228,7 +228,7 @@ func TestProduceTakesBackWhatConsumePrints(t *testing.T) {
 			`{"key":"a","valueBase64":"/w=="},{"keyBase64":"/w==","value":""}]`,
 	} {
 		input += fmt.Sprintf(`{"topic":"from","partition":1,"offset":%d,"time":%q,%s}`+"\n",
-			i, time.Now().UTC().Format("2006-01-02T15:04:05.000Z"), fields)
+			i, "2001-02-03T04:05:06.007Z", fields)
 	}
 	u.run(input, "produce", 0, "Only the Base64 is sent")
 	u.run(input, "produce to --json", 0, "Only the Base64 is sent")

@@ -1,0 +1,43 @@
+package tools
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/survey"
+)
+
+// The timeout counts only while records wait, and not from their timestamps.
+func TestAStalledProducerIsStopped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		admin := AdminOver(survey.ClusterFunc(
+			func(context.Context, int32, kmsg.Request) (kmsg.Response, error) {
+				return nil, errors.New("away")
+			}))
+		defer admin.Close()
+		k, err := admin.client.openRecords(kgo.RecordDeliveryTimeout(0))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer k.close()
+		start, acknowledged := time.Now(), new(atomic.Int64)
+		time.AfterFunc(time.Minute, func() {
+			k.Produce(k.ctx, &kgo.Record{Topic: "t", Timestamp: time.UnixMilli(1)}, nil)
+		})
+		time.AfterFunc(80*time.Second, func() { acknowledged.Add(1) })
+		k.stopWhenStalled(30*time.Second, acknowledged)
+		took, cause := time.Since(start), context.Cause(k.ctx)
+		if took < 110*time.Second || took > 112*time.Second ||
+			!strings.Contains(cause.Error(), "Timed out") {
+			t.Errorf("after %v: %v", took, cause)
+		}
+	})
+}

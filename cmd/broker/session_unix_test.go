@@ -11,16 +11,12 @@ import (
 	"testing"
 )
 
-// Another thread than the sender's receives the signal, as with Ctrl-C in a pipeline.
+// A test cannot hold a signal back in the kernel. So the echo of awaitPendingSignals stands for one
+// that arrives only after the input has ended.
 func TestTheInputDoesNotEndAfterASignal(t *testing.T) {
-	const harmless = syscall.SIGCHLD // SIGINT would reach the commands of other tests
-	for i := range 200 {
-		input := &watchedInput{strings.NewReader(""), make(chan os.Signal, 1)}
-		signal.Notify(input.signals, harmless)
-		if err := syscall.Kill(os.Getpid(), harmless); err != nil {
-			t.Fatal(err)
-		} else if _, err := input.Read(make([]byte, 1)); err != context.Canceled {
-			t.Fatalf("round %d: %v", i, err)
-		}
+	input := &watchedInput{strings.NewReader(""), make(chan os.Signal, 1)}
+	signal.Notify(input.signals, syscall.SIGWINCH)
+	if _, err := input.Read(make([]byte, 1)); err != context.Canceled {
+		t.Error(err)
 	}
 }

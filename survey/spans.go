@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // A Span is a range of offsets to read in a partition.
@@ -27,6 +29,12 @@ type SpanQuery struct {
 // Spans returns the ranges of a query, sorted by partition. As in Kafka's read_committed consumers,
 // a range from "latest" begins at the last stable offset.
 func Spans(ctx context.Context, c Cluster, q SpanQuery) (spans []Span, err error) {
+	for _, d := range []*Destination{&q.From, q.Until} {
+		if d != nil && d.kind == byShift && d.value > 0 {
+			return nil, refuse(kerr.InvalidRequest, "+%d is beyond the end; write %[1]d for that "+
+				"offset, or -%[1]d for so many before the end", d.value)
+		}
+	}
 	x, err := rangesOf(ctx, c, nil, q.Topics...)
 	if err != nil {
 		return nil, err

@@ -81,6 +81,7 @@ func TestConsumeCreatesNoTopic(t *testing.T) {
 		u.run("", "consume ordres "+flags, 1, "did you mean orders?")
 	}
 	u.run("", "consume orders -p 2", 1, "there is no partition 2")
+	u.run("", "consume orders --from +2", 1, "+2 is beyond the end")
 	u.run("", "consume orders --from soon", 2, "an age such as -10m")
 	u.run("", "consume orders -f --until 3", 2, "--until and --follow exclude each other")
 	u.prints("consume orders", "")

@@ -107,8 +107,13 @@ func readLines(
 		buf = slices.Grow(buf, 256<<10)
 		n, readErr := readContext(ctx, r, buf[len(buf):cap(buf)])
 		rest, ends := buf[:len(buf)+n], lineEnds
-		if ends == anyLineEnd && bytes.IndexByte(rest, '\r') < 0 {
+		if ends == anyLineEnd && bytes.IndexByte(rest[len(buf):], '\r') < 0 {
 			ends = onlyLF // much faster
+		}
+		if readErr == nil && !afterCR && len(rest) <= limit &&
+			!bytes.ContainsAny(rest[len(buf):], ends) {
+			buf = rest // a long line is not searched again after each read
+			continue
 		}
 		for len(rest) > 0 {
 			if afterCR {

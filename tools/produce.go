@@ -16,6 +16,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sys/cpu"
 
 	"oncelog/internal/prose"
 	"oncelog/internal/recordline"
@@ -77,7 +78,9 @@ type topicRules struct {
 	maxBytes   int
 	assumed    bool // the user may not read the settings, so maxBytes is the default
 	needsKey   bool
-	written    int64 // owned by the promises
+
+	_       cpu.CacheLinePad
+	written int64 // owned by the promises
 }
 
 // A sentRecord is a record and also its context, by which its promise finds the other fields.
@@ -103,8 +106,10 @@ type topicWriter struct {
 	promise func(*kgo.Record, error) // settle, which would be allocated for each record
 	sent    int64
 
-	// franz-go's promises run one at a time, and own these until pending is zero.
-	pending sync.WaitGroup
+	// franz-go's promises run one at a time, and own these until pending is zero. They run on
+	// another processor than send, so the two share no cache line.
+	_       cpu.CacheLinePad
+	pending sync.WaitGroup // also counts the free records, which saves an Add for each
 	acked   atomic.Int64
 	last    *kgo.Record
 	highest int         // the highest line that is acknowledged
@@ -286,9 +291,10 @@ func (w *topicWriter) send(ctx context.Context, r *recordline.Record, line int) 
 	}
 	if len(w.slab) == 0 {
 		w.slab = make([]sentRecord, 128)
+		w.pending.Add(len(w.slab))
 	}
 	sent, rec := &w.slab[0], &w.slab[0].record
-	sent.Context, sent.line, sent.rules, w.slab = context.Background(), line, rules, w.slab[1:]
+	sent.Context, sent.line, sent.rules = context.Background(), line, rules
 	rec.Context, rec.Topic, rec.Partition, rec.Timestamp = sent, rules.name, r.Partition, r.Time
 	rec.Key, rec.Value = w.clone(r.Key), w.clone(r.Value)
 	for _, h := range r.Headers {
@@ -303,7 +309,7 @@ func (w *topicWriter) send(ctx context.Context, r *recordline.Record, line int) 
 				cmp.Or(w.records.connectError(), errors.New("raise --timeout"))))
 		})
 	}
-	w.pending.Add(1)
+	w.slab = w.slab[1:]
 	w.records.Produce(w.records.ctx, rec, w.promise)
 	return nil
 }
@@ -336,6 +342,7 @@ func (w *topicWriter) clone(data []byte) []byte {
 // await runs op, which ends the wait of the buffered records, and waits for their promises.
 func (w *topicWriter) await(timeout time.Duration, op func(context.Context) error) {
 	_ = w.records.within(context.Background(), timeout, op)
+	w.pending.Add(-len(w.slab))
 	w.pending.Wait() // a stopped client fails them all
 }
 
@@ -370,7 +377,9 @@ func (w *topicWriter) end(err error) error {
 	failed := k.within(context.Background(), timeout, func(ctx context.Context) error {
 		return k.endTransaction(ctx, kgo.TransactionEndTry(err == nil))
 	})
-	if isAny(failed, kerr.ProducerFenced, kerr.InvalidProducerEpoch, kerr.TransactionAbortable) {
+	// An earlier attempt, whose response was lost, may have committed before the fencing.
+	if k.endTxnRequests.Load() <= 1 &&
+		isAny(failed, kerr.ProducerFenced, kerr.InvalidProducerEpoch, kerr.TransactionAbortable) {
 		err = cmp.Or(err, fmt.Errorf("the broker has aborted the transaction: %w", failed))
 	}
 	if err != nil {

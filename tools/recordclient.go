@@ -32,6 +32,8 @@ type recordClient struct {
 	ctx      context.Context // its cause is why the client has stopped
 	stop     context.CancelCauseFunc
 
+	endTxnRequests atomic.Int64 // that were sent
+
 	mu        sync.Mutex
 	dialErr   error     // of the latest attempt to connect
 	downSince time.Time // zero if dialErr is nil or has been reported
@@ -109,6 +111,15 @@ func (k *recordClient) OnBrokerConnect(
 	k.mu.Unlock()
 	if slow && k.settings.onSlow != nil && k.ctx.Err() == nil {
 		k.settings.onSlow(err)
+	}
+}
+
+// OnBrokerWrite implements kgo.HookBrokerWrite.
+func (k *recordClient) OnBrokerWrite(
+	_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error,
+) {
+	if kmsg.Key(key) == kmsg.EndTxn {
+		k.endTxnRequests.Add(1)
 	}
 }
 

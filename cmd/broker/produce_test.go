@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/iotest"
 	"time"
@@ -216,6 +218,55 @@ func TestATransactionThatIsCutShortCommitsNothing(t *testing.T) {
 	fmt.Fprintln(w, "late")
 	u.wait(j, 1, "nothing was committed: the transaction took longer than 1s")
 	u.prints("consume t", "kept\n")
+}
+
+// A lossyListener calls lose and hangs up instead of sending the first response to EndTxn.
+type lossyListener struct {
+	net.Listener
+	lost atomic.Bool
+	lose func()
+}
+
+type lossyConn struct {
+	net.Conn
+	l      *lossyListener
+	doomed atomic.Bool
+}
+
+func (l *lossyListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	return &lossyConn{Conn: conn, l: l}, err
+}
+
+func (c *lossyConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if n > 6 && kmsg.Key(binary.BigEndian.Uint16(p[4:])) == kmsg.EndTxn && !c.l.lost.Swap(true) {
+		c.doomed.Store(true)
+	}
+	return n, err
+}
+
+func (c *lossyConn) Write(p []byte) (int, error) {
+	if c.doomed.Swap(false) {
+		c.l.lose()
+		c.Close()
+	}
+	return c.Conn.Write(p)
+}
+
+func TestACommitWhoseResponseIsLostIsNotCalledAborted(t *testing.T) {
+	socket, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const line = "produce t --transaction --transactional-id me"
+	l := &lossyListener{Listener: socket}
+	u := terminalUser{T: t}
+	l.lose = func() { u.run("second", line, 0, "") }
+	u.Cluster = surveytest.StartOn(t, l)
+	surveytest.NewTopics(t, u.Cluster, 1, "t")
+	u.run("first", line, 1, "the commit was not confirmed")
+	u.prints("consume t", "first\nsecond\n")
 }
 
 func TestProduceTakesBackWhatConsumePrints(t *testing.T) {

@@ -75,8 +75,8 @@ func parseTopicSettings(args []string) (map[string]string, error) {
 		} else if _, twice := settings[key]; twice {
 			return nil, fmt.Errorf("%.100s is given twice", key)
 		}
-		n, err := strconv.ParseInt(value, 10, 64)
-		switch {
+		var n int64
+		switch _, err := strconv.ParseInt(value, 10, 64); {
 		case err == nil:
 		case isRetention(key) && value == "unlimited":
 			value = "-1"

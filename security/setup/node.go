@@ -139,8 +139,12 @@ func (n *Node) find(base *config.Broker) (err error) {
 // DataDir returns the directory that holds the policy.
 func (n *Node) DataDir() string { return filepath.Dir(n.Dir) }
 
-// Is reports whether both nodes have the same data directory, under whatever names.
+// Is reports whether both nodes have the same data directory, under whatever names. A broker that
+// is starting may not have created it yet.
 func (n *Node) Is(other *Node) bool {
+	if filepath.IsAbs(n.DataDir()) && n.DataDir() == other.DataDir() {
+		return true
+	}
 	a, errA := n.fsys.Stat(n.DataDir())
 	b, errB := n.fsys.Stat(other.DataDir())
 	return errA == nil && errB == nil && vfs.SameFile(a, b)

@@ -404,3 +404,11 @@ func TestListedRuleIsACommandOnlyIfItMeansTheSame(t *testing.T) {
 }
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the golden files")
+
+func TestANodeIsRecognizedBeforeItHasItsDirectory(t *testing.T) {
+	at := func(dir string) *Node { return load(t, dir, "", nil) }
+	dir := t.TempDir()
+	if !at(dir+"/a").Is(at(dir+"/a")) || at(dir+"/a").Is(at(dir+"/b")) {
+		t.Error("the directories are not told apart by their names")
+	}
+}

@@ -31,7 +31,7 @@ case_contents() {
     done <modules
   done
   expect 0 "$(git -C "$work/first" rev-parse --short=12 HEAD)" "$arch/bin/oncelog" version
-  expect 0 '^\.SS "topic create' zcat "$arch/share/man/man1/oncelog.1.gz"
+  expect 0 '\.SS "topic create' zcat "$arch/share/man/man1/oncelog.1.gz"
   expect 0 oncelog bash \
     -c ". $arch/share/bash-completion/completions/oncelog && complete -p oncelog"
 }

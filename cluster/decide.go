@@ -22,6 +22,7 @@ type decider struct {
 
 	sessions *sessions // nil on a single node
 	suspects []quorum.Suspect
+	outdated []int32 // the running nodes whose release is below quorum.Level
 
 	mutations   func(partitions int) error           // see Controller.Metered; may be nil
 	checkConfig func(*config.Broker, []string) error // see Options.CheckConfig; may be nil

@@ -74,6 +74,8 @@ func (e *edit) replay(rec record) error {
 				errCorrupt, e.im.ClusterID, rec.clusterID)
 		}
 		e.im.ClusterID = rec.clusterID
+	case levelRecord:
+		e.im.level = rec.level
 	case featureRecord:
 		e.replayFeature(rec)
 	case brokerRecord:
@@ -248,6 +250,9 @@ func (im *Image) records() []record {
 	var rs []record
 	if im.ClusterID != "" {
 		rs = append(rs, clusterRecord{im.ClusterID})
+	}
+	if im.level > 0 {
+		rs = append(rs, levelRecord{im.level})
 	}
 	for _, name := range slices.Sorted(maps.Keys(im.features)) {
 		rs = append(rs, featureRecord{name, im.features[name]})

@@ -95,6 +95,7 @@ func (c memberVoter) committed(term, index uint64) { c.member.Announce(term, ind
 
 func (c memberVoter) prepare(d *decider) {
 	d.clustered, d.sessions, d.suspects = true, &c.sessions, c.member.Suspects()
+	d.outdated = c.member.Outdated()
 }
 
 func (c memberVoter) confirm(ctx context.Context) error {

@@ -35,6 +35,7 @@ const (
 	// KRaft has no records like these.
 	keyCluster recordKey = 10000
 	keyRestart recordKey = 10001
+	keyLevel   recordKey = 10002
 )
 
 // The payload versions that are not 0.
@@ -97,6 +98,8 @@ func (r *reader) payload(key recordKey) (rec record) {
 		rec = clusterRecord{r.Text()}
 	case keyRestart:
 		rec = restartRecord{r.Int32()}
+	case keyLevel:
+		rec = r.level()
 	default:
 		r.failNewer("record type", key)
 	}

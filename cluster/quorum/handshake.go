@@ -15,6 +15,9 @@ import (
 	"oncelog/protocol"
 )
 
+// Level is raised by a release whose changes of the cluster the earlier ones cannot follow.
+const Level = 1
+
 const (
 	handshakeVersion = 1
 	handshakeTimeout = 5 * time.Second
@@ -41,6 +44,7 @@ type status struct {
 	Pulse   *pulse                  `json:"pulse,omitempty"` // nil from earlier releases
 	// Campaign is the last term for which it has taken its turn. It is sent before that is stored.
 	Campaign uint64 `json:"campaign,omitempty"`
+	Level    int16  `json:"level,omitempty"`
 }
 
 // A refusal is a peer's reason for closing a stream.

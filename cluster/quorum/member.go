@@ -257,6 +257,16 @@ func (m *Member) Reachable() (n int) {
 	return n
 }
 
+// Outdated returns the running voters whose release is below Level.
+func (m *Member) Outdated() (ids []int32) {
+	for _, id := range m.self.Voters {
+		if s, err := m.watched(id); err == nil && s.Level < Level {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
 // HasMajority reports whether enough voters answer to elect a leader.
 func (m *Member) HasMajority() bool { return m.Reachable() > len(m.self.Voters)/2 }
 
@@ -300,7 +310,7 @@ func (m *Member) status() status {
 	return status{
 		identity: m.self, Incarnation: m.incarnation, ClusterID: m.opts.ClusterID(),
 		Leader: m.Leader(), Members: m.members(), Pulse: m.assessment.Load().pulse,
-		Campaign: m.campaign.Load(),
+		Campaign: m.campaign.Load(), Level: Level,
 	}
 }
 

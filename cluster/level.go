@@ -1,0 +1,42 @@
+package cluster
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"oncelog/cluster/quorum"
+)
+
+// A release before level 1 cannot move replicas, and knows only static voters that are brokers. The
+// first operation that needs more writes a level record, which such a release refuses to replay.
+// Until then, a cluster can return to it.
+
+// levelRecord raises the level of the metadata.
+type levelRecord struct{ level int16 }
+
+func (l levelRecord) encode(w *writer) { w.plain(keyLevel, func() { w.Int16(l.level) }) }
+
+func (r *reader) level() record {
+	level := r.Int16()
+	if level < 1 || level > quorum.Level {
+		r.failNewer("level", level)
+	}
+	return levelRecord{level}
+}
+
+// requireLevel returns the records that must precede those of an operation which changes replicas
+// or members. It fails while a node of an earlier release runs. A stopped one is refused when it
+// returns.
+func (d *decider) requireLevel() ([]record, error) {
+	if d.im.level == quorum.Level || !d.clustered {
+		return nil, nil
+	}
+	if len(d.outdated) > 0 {
+		return nil, reject(kerr.UnsupportedVersion,
+			"The cluster cannot change while a node runs an earlier release. Upgrade node %s.",
+			strings.ReplaceAll(strings.Trim(fmt.Sprint(d.outdated), "[]"), " ", " and node "))
+	}
+	return []record{levelRecord{quorum.Level}}, nil
+}

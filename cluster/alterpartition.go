@@ -40,9 +40,11 @@ func (d *decider) alterPartition(
 			result := kmsg.AlterPartitionResponseTopicPartition{Partition: rp.Partition}
 			if isr, err := e.checkProposal(req, t, rp); err != nil {
 				result.ErrorCode = err.Code
+			} else if p := e.changeOnce(t, rp.Partition, changeRequest{
+				isr: isr, recovering: rp.LeaderRecoveryState == recovering,
+			}); !slices.Contains(p.Replicas, req.BrokerID) {
+				result.ErrorCode = kerr.NewLeaderElected.Code // the proposal has completed a move
 			} else {
-				p := e.changeOnce(t, rp.Partition,
-					changeRequest{isr: isr, recovering: rp.LeaderRecoveryState == recovering})
 				result.LeaderID, result.LeaderEpoch = p.Leader, p.LeaderEpoch
 				result.ISR, result.PartitionEpoch = p.ISR, p.PartitionEpoch
 				result.LeaderRecoveryState = p.recovery()

@@ -21,7 +21,7 @@ func (c *Controller) AlterAssignments(
 		return failAssignments(req, kerr.RequestTimedOut)
 	}
 	decide := func(d *decider) (*kmsg.AlterPartitionAssignmentsResponse, []record) {
-		return d.alterAssignments(req), nil
+		return d.alterAssignments(req)
 	}
 	resp, err := proposeResult(ctx, c, decide)
 	if err != nil {
@@ -60,38 +60,99 @@ func addAssignmentResults(
 	}
 }
 
-// alterAssignments only validates the request, because replicas cannot move between brokers.
+// alterAssignments starts, replaces and cancels moves. Each partition is decided independently.
 func (d *decider) alterAssignments(
 	req *kmsg.AlterPartitionAssignmentsRequest,
-) *kmsg.AlterPartitionAssignmentsResponse {
+) (*kmsg.AlterPartitionAssignmentsResponse, []record) {
 	resp := req.ResponseKind().(*kmsg.AlterPartitionAssignmentsResponse)
 	resp.AllowReplicationFactorChange = req.AllowReplicationFactorChange
 	if len(req.Topics) == 0 {
 		// Kafka's broker sends these values without consulting the controller.
 		resp.AllowReplicationFactorChange, resp.ErrorMessage = true, new("")
 	}
-	addAssignmentResults(req, resp, d.alterAssignment)
-	return resp
+	e := d.elector()
+	level, tooEarly := d.requireLevel()
+	addAssignmentResults(req, resp, func(rt *reassignedTopic, rp *reassignedPartition) error {
+		t := d.im.Topic(rt.Topic)
+		if t == nil {
+			return reject(kerr.UnknownTopicOrPartition, "Unable to find a topic named %s.",
+				rt.Topic)
+		}
+		a, err := e.requestedAssignment(req, t, rp)
+		if a == nil {
+			return err
+		}
+		if tooEarly == nil {
+			e.changeOnce(t, rp.Partition, changeRequest{assignment: a})
+		}
+		return tooEarly
+	})
+	if len(e.records) == 0 {
+		return resp, nil
+	}
+	return resp, append(level, e.records...)
 }
 
-func (d *decider) alterAssignment(rt *reassignedTopic, rp *reassignedPartition) error {
-	t := d.im.Topic(rt.Topic)
-	if t == nil {
-		return reject(kerr.UnknownTopicOrPartition, "Unable to find a topic named %s.", rt.Topic)
+// requestedAssignment returns the next assignment of a partition, or nil if it stays as it is.
+func (e *elector) requestedAssignment(
+	req *kmsg.AlterPartitionAssignmentsRequest, t *Topic, rp *reassignedPartition,
+) (*assignment, error) {
+	switch {
+	case rp.Partition < 0 || int(rp.Partition) >= len(t.Partitions):
+		return nil, reject(kerr.UnknownTopicOrPartition, "Unable to find partition %s:%d.",
+			t.Name, rp.Partition)
+	case e.changed[partitionID{t.ID, rp.Partition}]:
+		return nil, reject(kerr.InvalidRequest, "Partition %s:%d is listed more than once.",
+			t.Name, rp.Partition)
+	case rp.Replicas == nil:
+		return e.cancelMove(t, rp.Partition)
 	}
-	if rp.Partition < 0 || int(rp.Partition) >= len(t.Partitions) {
-		return reject(kerr.UnknownTopicOrPartition, "Unable to find partition %s:%d.",
-			rt.Topic, rp.Partition)
+	if err := e.d.checkReplicas(rp.Replicas, 0); err != nil {
+		return nil, err
 	}
-	if rp.Replicas == nil {
-		return kerr.NoReassignmentInProgress
+	p := &t.Partitions[rp.Partition]
+	switch target := p.target(); {
+	case slices.Equal(rp.Replicas, target):
+		return nil, nil
+	case req.Version >= 1 && !req.AllowReplicationFactorChange && len(rp.Replicas) != len(target):
+		return nil, reject(kerr.InvalidReplicationFactor,
+			"The replication factor is changed from %d to %d", len(target), len(rp.Replicas))
 	}
-	if err := d.checkReplicas(rp.Replicas, 0); err != nil {
-		return err
+	return e.d.moveTo(p, rp.Replicas), nil
+}
+
+// ListReassignments answers a ListPartitionReassignments request.
+func (im *Image) ListReassignments(
+	req *kmsg.ListPartitionReassignmentsRequest,
+) *kmsg.ListPartitionReassignmentsResponse {
+	resp := req.ResponseKind().(*kmsg.ListPartitionReassignmentsResponse)
+	list := func(t *Topic, index int32) {
+		if t == nil || index < 0 || int(index) >= len(t.Partitions) ||
+			!t.Partitions[index].Moving() {
+			return
+		}
+		if n := len(resp.Topics); n == 0 || resp.Topics[n-1].Topic != t.Name {
+			resp.Topics = append(resp.Topics,
+				kmsg.ListPartitionReassignmentsResponseTopic{Topic: t.Name})
+		}
+		p, rt := &t.Partitions[index], &resp.Topics[len(resp.Topics)-1]
+		rt.Partitions = append(rt.Partitions, kmsg.ListPartitionReassignmentsResponseTopicPartition{
+			Partition: index, Replicas: p.Replicas,
+			AddingReplicas: p.Adding, RemovingReplicas: p.Removing,
+		})
 	}
-	if !slices.Equal(rp.Replicas, t.Partitions[rp.Partition].Replicas) {
-		return reject(kerr.InvalidReplicaAssignment,
-			"Replicas cannot be moved between brokers.")
+	for _, rt := range req.Topics {
+		t := im.Topic(rt.Topic)
+		for _, index := range rt.Partitions {
+			list(t, index)
+		}
 	}
-	return nil
+	if req.Topics == nil {
+		for t := range im.Topics() {
+			for i := range t.Partitions {
+				list(t, int32(i))
+			}
+		}
+	}
+	return resp
 }

@@ -107,7 +107,7 @@ func (d *decider) addPartitions(t *kmsg.CreatePartitionsRequestTopic) (record, e
 			"The topic %s currently has %d partition(s); %d would not be an increase.",
 			t.Topic, first, t.Count)
 	}
-	n, factor := int(t.Count)-first, len(topic.Partitions[0].Replicas)
+	n, factor := int(t.Count)-first, len(topic.Partitions[0].target())
 	if t.Assignment == nil {
 		partitions, err := d.placeRoundRobin(topic.ID, first, n, factor)
 		if err != nil {

@@ -49,6 +49,8 @@ type changeRequest struct {
 	broker    int32 // the broker whose replica has the loss or the directory
 	loss      loss
 	directory *[16]byte
+
+	assignment *assignment // nil keeps the replicas
 }
 
 // partitionID identifies a partition.
@@ -134,6 +136,23 @@ func (e *elector) adapt(id int32, l loss) []record {
 
 // next returns old after the change, except for its epochs.
 func (e *elector) next(old *Partition, cfg *config.Topic, w changeRequest) Partition {
+	if w.assignment != nil {
+		old = old.with(w.assignment)
+	}
+	p := e.step(old, cfg, w)
+	if p.moveIsComplete() {
+		p = e.step(p.with(p.settledOn(p.target())), cfg, changeRequest{})
+	}
+	return p
+}
+
+// minISR returns the effective min.insync.replicas; see reassign.go.
+func (p *Partition) minISR(cfg *config.Topic) int {
+	return min(int(cfg.MinInsyncReplicas), len(p.Replicas)-len(p.Adding))
+}
+
+// step is like next, but keeps the assignment.
+func (e *elector) step(old *Partition, cfg *config.Topic, w changeRequest) Partition {
 	p := *old
 	if w.directory != nil {
 		p.setDirectory(w.broker, *w.directory)
@@ -146,7 +165,7 @@ func (e *elector) next(old *Partition, cfg *config.Topic, w changeRequest) Parti
 
 	p.ISR = filter(p.ISR, func(id int32) bool { return available(id) && complete(id) })
 	p.ELR = filter(union(old.ELR, old.ISR), complete) // trimmed once the ISR is final
-	minISR := min(int(cfg.MinInsyncReplicas), len(p.Replicas))
+	minISR := p.minISR(cfg)
 	candidates := e.avoid(&p, minISR)
 	if e.d.clustered {
 		p.LastKnownELR = union(removedFromISR(old, p.ISR), p.LastKnownELR)
@@ -161,8 +180,7 @@ func (e *elector) next(old *Partition, cfg *config.Topic, w changeRequest) Parti
 		e.forget(&p, w.broker)
 	}
 	if p.Leader = cleanLeader(&candidates, w.election, available); p.Leader == noLeader {
-		unclean := cfg.UncleanLeaderElection || w.election == uncleanLeader
-		if p.Leader = incompleteLeader(&p, unclean, available); p.Leader != noLeader {
+		if p.Leader = incompleteLeader(&p, cfg, w.election, available); p.Leader != noLeader {
 			p.ELR, p.Recovering = nil, true // its log now defines what is committed
 		}
 	}
@@ -179,7 +197,7 @@ func (e *elector) next(old *Partition, cfg *config.Topic, w changeRequest) Parti
 
 // removedFromISR returns the members of p's ISR that isr lacks, starting with the leader.
 func removedFromISR(p *Partition, isr []int32) []int32 {
-	left := filter(p.ISR, func(id int32) bool { return !slices.Contains(isr, id) })
+	left := except(p.ISR, isr)
 	if len(left) > 1 && slices.Contains(left, p.Leader) {
 		return union([]int32{p.Leader}, left)
 	}
@@ -214,10 +232,15 @@ func cleanLeader(p *Partition, kind election, available func(int32) bool) int32 
 
 // incompleteLeader returns a replica that may lack committed records, or noLeader. Unless unclean
 // elections are allowed, that is only the last known leader, once no complete replica can return.
-func incompleteLeader(p *Partition, unclean bool, available func(int32) bool) int32 {
+// A replica that is still being added may be empty, so only an operator can elect it.
+func incompleteLeader(
+	p *Partition, cfg *config.Topic, kind election, available func(int32) bool,
+) int32 {
 	switch {
-	case unclean:
-		return firstOf(union(p.LastKnownELR, p.Replicas), available)
+	case kind == uncleanLeader:
+		return firstOf(union(union(p.LastKnownELR, p.original()), p.Replicas), available)
+	case cfg.UncleanLeaderElection:
+		return firstOf(union(p.LastKnownELR, p.original()), available)
 	case len(p.ELR) == 0 && len(p.LastKnownELR) > 0:
 		return firstOf(p.LastKnownELR[:1], available)
 	}
@@ -226,11 +249,14 @@ func incompleteLeader(p *Partition, unclean bool, available func(int32) bool) in
 
 // forget keeps a replica that has lost everything from becoming the last known leader, because the
 // others would truncate their logs to match it. If no former member of the ISR remains, all other
-// replicas become candidates.
+// replicas become candidates, and those that are still being added only if there is no other.
 func (e *elector) forget(p *Partition, id int32) {
 	p.LastKnownELR = without(p.LastKnownELR, id)
 	if len(p.ISR) == 0 && !p.hasELR() {
-		others := without(p.Replicas, id)
+		others := without(p.original(), id)
+		if len(others) == 0 {
+			others = without(p.Replicas, id)
+		}
 		available := filter(others, func(id int32) bool { return e.available(p, id) })
 		p.LastKnownELR = union(available, others)
 	}
@@ -255,6 +281,11 @@ func filter(ids []int32, keep func(int32) bool) []int32 {
 
 func without(ids []int32, id int32) []int32 {
 	return filter(ids, func(other int32) bool { return other != id })
+}
+
+// except returns the ids of a that b lacks.
+func except(a, b []int32) []int32 {
+	return filter(a, func(id int32) bool { return !slices.Contains(b, id) })
 }
 
 // union returns a, followed by the ids that only b has.

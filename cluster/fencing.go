@@ -51,7 +51,7 @@ func (d *decider) rejoin(b *Broker, previousEpoch int64) []record {
 		}
 		w := changeRequest{broker: b.ID}
 		switch dir := p.Directory(b.ID); {
-		case added && !b.canUse(dir) && (len(p.Replicas) > 1 || !kept):
+		case added && !b.canUse(dir) && (len(without(p.established(), b.ID)) > 0 || !kept):
 			// The directory has been replaced. A replica that cannot be fetched again waits for
 			// its return, unless the whole node is new.
 			w.loss, w.directory = lostAll, new(d.directoryFor(b))

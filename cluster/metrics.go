@@ -70,6 +70,8 @@ func (c memberVoter) collectors() []prometheus.Collector {
 			c.countBrokers(func(b *Broker) bool { return b.Fenced })),
 		gauge("offline_partitions", "Partitions without a leader (OfflinePartitionsCount).",
 			c.countPartitions(func(p *Partition) bool { return p.Leader < 0 })),
+		gauge("moving_partitions", "Partitions with a reassignment in progress.",
+			c.countPartitions((*Partition).Moving)),
 		gauge("preferred_leader_imbalance",
 			"Partitions not led by their first replica (PreferredReplicaImbalanceCount).",
 			c.countPartitions(func(p *Partition) bool { return p.Leader != p.Replicas[0] })),

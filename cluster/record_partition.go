@@ -149,8 +149,8 @@ func notNil[T any](list []T) []T {
 	return list
 }
 
-// difference returns the record that turns old into next, and whether they differ. It compares
-// neither epochs nor assignments.
+// difference returns the record that turns old into next, and whether they differ. It does not
+// compare epochs. A dropped replica raises the leader epoch; see reassign.go.
 func difference(topicID [16]byte, index int32, old, next *Partition) (partitionChangeRecord, bool) {
 	c := partitionChangeRecord{
 		topicID: topicID, index: index, leader: sameLeader, recovery: sameRecovery,
@@ -158,15 +158,19 @@ func difference(topicID [16]byte, index int32, old, next *Partition) (partitionC
 		elr:          changedList(old.ELR, next.ELR),
 		lastKnownELR: changedList(old.LastKnownELR, next.LastKnownELR),
 		directories:  changedList(old.Directories, next.Directories),
+		replicas:     changedList(old.Replicas, next.Replicas),
+		adding:       changedList(old.Adding, next.Adding),
+		removing:     changedList(old.Removing, next.Removing),
 	}
-	if next.Leader != old.Leader {
+	if next.Leader != old.Leader || c.replicas != nil && len(except(old.Replicas, c.replicas)) > 0 {
 		c.leader = next.Leader
 	}
 	if next.Recovering != old.Recovering {
 		c.recovery = next.recovery()
 	}
 	return c, c.leader != sameLeader || c.recovery != sameRecovery ||
-		c.isr != nil || c.elr != nil || c.lastKnownELR != nil || c.directories != nil
+		c.isr != nil || c.elr != nil || c.lastKnownELR != nil || c.directories != nil ||
+		c.replicas != nil || c.adding != nil || c.removing != nil
 }
 
 func changedList[T comparable](old, next []T) []T {

@@ -22,7 +22,9 @@ func (s *script) admin(td *datadriven.TestData) (records []record, ok bool) {
 	case "elect":
 		return s.elect(td), true
 	case "reassign":
-		s.reassign(td)
+		return s.reassign(td), true
+	case "moves":
+		s.listMoves(td)
 		return nil, true
 	case "logdirs":
 		return s.logDirs(td), true
@@ -207,11 +209,11 @@ func (s *script) elect(td *datadriven.TestData) []record {
 	return records
 }
 
-// reassign runs "reassign". Each line is "topic index replicas". The replicas "cancel" stand for
-// null, and "none" for an empty list.
-func (s *script) reassign(td *datadriven.TestData) {
+// reassign runs "reassign [samefactor]". Each line is "topic index replicas". The replicas "cancel"
+// stand for null, and "none" for an empty list.
+func (s *script) reassign(td *datadriven.TestData) []record {
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
-	req.Version = 1
+	req.Version, req.AllowReplicationFactorChange = 1, !td.HasArg("samefactor")
 	for line := range strings.Lines(td.Input) {
 		words := strings.Fields(line)
 		p := kmsg.NewAlterPartitionAssignmentsRequestTopicPartition()
@@ -231,9 +233,28 @@ func (s *script) reassign(td *datadriven.TestData) {
 		t.Topic, t.Partitions = words[0], append(t.Partitions, p)
 		req.Topics = append(req.Topics, t)
 	}
-	for _, t := range s.d.alterAssignments(req).Topics {
+	resp, records := s.d.alterAssignments(req)
+	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			s.printResult("%s-%d", p.ErrorCode, p.ErrorMessage, t.Topic, p.Partition)
+		}
+	}
+	return records
+}
+
+// listMoves runs "moves". Each line is "topic indexes"; no line selects all partitions.
+func (s *script) listMoves(td *datadriven.TestData) {
+	req := kmsg.NewPtrListPartitionReassignmentsRequest()
+	for line := range strings.Lines(td.Input) {
+		words := strings.Fields(line)
+		req.Topics = append(req.Topics, kmsg.ListPartitionReassignmentsRequestTopic{
+			Topic: words[0], Partitions: ints(s.t, words[1]),
+		})
+	}
+	for _, t := range s.im.ListReassignments(req).Topics {
+		for _, p := range t.Partitions {
+			fmt.Fprintf(&s.out, "%s-%d replicas %v adding %v removing %v\n",
+				t.Topic, p.Partition, p.Replicas, p.AddingReplicas, p.RemovingReplicas)
 		}
 	}
 }

@@ -13,10 +13,15 @@ func (s *script) replication(td *datadriven.TestData) (records []record, ok bool
 	var id int
 	td.MaybeScanArgs(s.t, "id", &id)
 	switch td.Cmd {
-	case "form": // registers and unfences the brokers 1 to 3, with the directories a to c
+	case "form": // registers and unfences the brokers 1 to 3 or n=, with the directories a and on
+		n := 3
+		td.MaybeScanArgs(s.t, "n", &n)
 		s.d.clustered = true
-		s.im = formCluster(s.t, &s.d, 3)
+		s.im = formCluster(s.t, &s.d, int32(n))
 		s.d.im = s.im
+		return nil, true
+	case "outdated": // the node id= runs an earlier release; without it, none does
+		s.d.outdated = without([]int32{int32(id)}, 0)
 		return nil, true
 	case "fence":
 		return s.d.fence(int32(id)), true

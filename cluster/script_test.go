@@ -294,6 +294,8 @@ func (s *script) formatRecord(r record) string {
 	switch r := r.(type) {
 	case clusterRecord:
 		return "cluster " + r.clusterID
+	case levelRecord:
+		return fmt.Sprint("level ", r.level)
 	case featureRecord:
 		return fmt.Sprintf("feature %s %d", r.name, r.level)
 	case brokerRecord:

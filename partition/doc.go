@@ -98,8 +98,8 @@
 // lengthens recovery.
 //
 // Deletion for the disk budget (space.go) is retention with file.delete.delay.ms=0. truncate.go,
-// removals.go and move.go describe a follower's truncation, compaction while a follower is away,
-// and moves between log directories.
+// removals.go, move.go and reassign.go describe a follower's truncation, compaction while a
+// follower is away, and moves between log directories and between nodes.
 //
 // # Source files
 //

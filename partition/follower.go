@@ -19,6 +19,8 @@ type Follower struct {
 	p     *Partition
 	epoch int32
 	end   int64 // the log end offset at the last Position
+	// leaderHW is the high watermark of the last response, or unknownOffset before the first.
+	leaderHW int64
 }
 
 // followerState is the part of a replica that outlives a Follower. It is guarded by Partition.mu.
@@ -33,7 +35,7 @@ type followerState struct {
 
 // NewFollower returns a Follower for the leader epoch that was passed to Partition.Follow.
 func NewFollower(p *Partition, epoch int32) *Follower {
-	return &Follower{p: p, epoch: epoch, end: unknownOffset}
+	return &Follower{p: p, epoch: epoch, end: unknownOffset, leaderHW: unknownOffset}
 }
 
 // Position is what a follower reports to its leader.
@@ -86,12 +88,21 @@ func (f *Follower) Position() (Position, error) {
 	}
 	p.mu.Unlock()
 	if err == nil && committable(p.log, p.cfg.Load()) < at.End {
-		// On a full disk, Sync fails although the records are durable.
-		if err := p.Sync(); p.log.Durable() < at.End {
-			return at, errors.Join(err, kerr.KafkaStorageError)
-		}
+		err = f.sync()
+	}
+	if err == nil {
+		err = f.syncHistory()
 	}
 	return at, err
+}
+
+// sync makes the log durable up to the follower's position.
+func (f *Follower) sync() error {
+	// On a full disk, Sync fails although the records are durable.
+	if err := f.p.Sync(); f.p.log.Durable() < f.end {
+		return errors.Join(err, kerr.KafkaStorageError)
+	}
+	return nil
 }
 
 // A fetchedRun is a sequence of verified batches.
@@ -147,6 +158,11 @@ func (f *Follower) verify(records []byte) (run fetchedRun, err error) {
 func (f *Follower) Append(r Fetched, now time.Time) (end int64, err error) {
 	p := f.p
 	defer p.failOnPanic(&err)
+	defer func() { // without the lock
+		if f.leaderHW = r.HW; err == nil {
+			err = f.syncHistory() // here it delays only the replicas that catch up
+		}
+	}()
 	if err := f.DropUnmatched(r.LogStart, now); err != nil {
 		return f.end, err
 	}

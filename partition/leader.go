@@ -24,6 +24,7 @@ type Assignment struct {
 	LeaderEpoch    int32
 	PartitionEpoch int32 // negative to replace the ISR unconditionally
 	Replicas, ISR  []int32
+	Adding         int // number of replicas that a reassignment adds
 }
 
 // Progress is a follower's position as of one fetch.
@@ -234,9 +235,10 @@ func (l Leader) Pending(proposal *Proposal) (pending bool) {
 }
 
 // Adopt commits the ISR with which the controller accepted a proposal, unless that is superseded.
+// An ISR that completes a reassignment may raise the minimum, so it waits for its Assignment.
 func (l Leader) Adopt(proposal *Proposal, partitionEpoch int32, isr []int32) {
 	l.update(func(_ *view, s *replicaSet) {
-		if s.proposal == proposal {
+		if s.proposal == proposal && !s.completesMove(isr) {
 			s.commit(partitionEpoch, isr)
 		}
 	})
@@ -244,7 +246,7 @@ func (l Leader) Adopt(proposal *Proposal, partitionEpoch int32, isr []int32) {
 
 // Replication is a snapshot of a leader's replica set.
 type Replication struct {
-	Replicas, ISR, MinISR int // counts; MinISR is at most Replicas
+	Replicas, ISR, MinISR int // counts; Replicas omits those being added, and caps MinISR
 	Followers             []FollowerOffsets
 }
 

@@ -29,7 +29,7 @@ func newLeaderRig(t testing.TB, isr []int32, overrides ...string) *leaderRig {
 
 func (r *leaderRig) assign(leaderEpoch, partitionEpoch int32, isr ...int32) {
 	r.t.Helper()
-	must(r.t, r.Assign(Assignment{leaderEpoch, partitionEpoch, []int32{1, 2, 3}, isr}, r.now))
+	must(r.t, r.Assign(Assignment{leaderEpoch, partitionEpoch, []int32{1, 2, 3}, isr, 0}, r.now))
 }
 
 // produce appends n records with acks=1 and returns the wait for their commit.

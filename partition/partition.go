@@ -39,6 +39,7 @@ type Partition struct {
 		replayBytes int64
 	}
 	repairScheduled atomic.Bool
+	successor       atomic.Bool // see SetSuccessor
 }
 
 // newPartition returns a partition without a log.
@@ -69,7 +70,8 @@ func (p *Partition) Offsets() Offsets {
 // Lead makes this node the leader at an epoch, with the given replicas and in-sync replicas. An
 // older epoch is rejected. The current epoch updates the ISR.
 func (p *Partition) Lead(epoch int32, replicas, isr []int32) (err error) {
-	return p.Leader().Assign(Assignment{epoch, -1, replicas, isr}, time.Now())
+	a := Assignment{LeaderEpoch: epoch, PartitionEpoch: -1, Replicas: replicas, ISR: isr}
+	return p.Leader().Assign(a, time.Now())
 }
 
 // Resign ends leadership, unless the current leader epoch is newer than epoch. Until the next Lead,

@@ -20,7 +20,8 @@ const JoinTime = time.Second
 type replicaSet struct {
 	self           int32
 	partitionEpoch int32
-	assigned       int // number of replicas
+	assigned       int // number of replicas, without those that a reassignment adds
+	adding         int
 	isr            int // number of replicas in the committed ISR
 	selfInISR      bool
 	followers      []remoteReplica
@@ -61,9 +62,9 @@ func (s *replicaSet) reset(self int32) {
 }
 
 // assign sets the replicas. Followers that remain keep their state.
-func (s *replicaSet) assign(replicas []int32, now time.Time) {
+func (s *replicaSet) assign(a *Assignment, now time.Time) {
 	var followers []remoteReplica
-	for _, id := range replicas {
+	for _, id := range a.Replicas {
 		if f := s.follower(id); f != nil {
 			followers = append(followers, *f)
 		} else if id != s.self {
@@ -74,7 +75,13 @@ func (s *replicaSet) assign(replicas []int32, now time.Time) {
 		}
 	}
 	s.notify(true)
-	s.assigned, s.followers = len(replicas), followers
+	s.assigned, s.adding, s.followers = len(a.Replicas)-a.Adding, a.Adding, followers
+}
+
+// completesMove reports whether isr ends a reassignment that only adds replicas. Any other one ends
+// with a new leader epoch.
+func (s *replicaSet) completesMove(isr []int32) bool {
+	return s.adding > 0 && len(isr) == s.assigned+s.adding
 }
 
 // commit adopts the controller's ISR. No proposal for an earlier partition epoch can succeed.

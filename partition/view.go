@@ -95,7 +95,7 @@ func (v *view) lead(a *Assignment, self int32, end int64, now time.Time) {
 		return
 	}
 	v.leading, v.offsets.LeaderEpoch = true, a.LeaderEpoch
-	v.replicas.assign(a.Replicas, now)
+	v.replicas.assign(a, now)
 	v.replicas.commit(a.PartitionEpoch, a.ISR)
 	v.wakeLocked(false)
 }

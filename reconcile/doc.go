@@ -7,6 +7,9 @@
 //     So no coordinator appends to a log that may be truncated.
 //   - A replica is discarded only while another node leads and the metadata no longer counts it as
 //     a complete copy. See repair.go.
+//   - A replica that was reassigned resigns, loses its coordinator and is deleted, in that order.
+//     The first image must include this process's registration: an older one may lack a replica
+//     that has been added since. See reassign.go.
 //   - Images may be skipped. Only the difference between two of them counts.
 //
 // A [Reconciler] is safe for concurrent use. Reconciler.mu is a leaf. It has one goroutine, and up

@@ -205,16 +205,22 @@ func topicNames(im *cluster.Image) []string {
 }
 
 // removeStrays marks as stray the replicas on disk that the metadata does not assign to this node.
-// Their topic may have been deleted or recreated while the node was down.
+// Their topic may have been deleted or recreated while the node was down. It deletes those that
+// were reassigned meanwhile.
 func (r *Reconciler) removeStrays(im *cluster.Image) {
 	var strays []*partition.Partition
 	for p := range r.replicas.All() {
 		t := im.Topic(p.Topic())
 		// A replica without a topic ID is matched by name.
 		noID := p.TopicID() == [16]byte{}
-		if t == nil || t.ID != p.TopicID() && !noID || int(p.Index()) >= len(t.Partitions) ||
-			!slices.Contains(t.Partitions[p.Index()].Replicas, r.nodeID) {
+		switch {
+		case t == nil || t.ID != p.TopicID() && !noID || int(p.Index()) >= len(t.Partitions):
 			strays = append(strays, p)
+		case slices.Contains(t.Partitions[p.Index()].Replicas, r.nodeID):
+		case noID || !predates(p, &t.Partitions[p.Index()]):
+			strays = append(strays, p)
+		default:
+			r.release(t, p.Index())
 		}
 	}
 	for _, p := range strays {
@@ -283,7 +289,7 @@ func (r *Reconciler) brokerChanged(old, im *cluster.Image) bool {
 // partitions that have not changed since old, unless old is im.
 func (r *Reconciler) applyTopics(old, im *cluster.Image, names []string) {
 	var deleted []string
-	var work []replicaWork
+	var work, left []replicaWork
 	for _, name := range names {
 		var before *cluster.Topic
 		if old != nil {
@@ -306,9 +312,15 @@ func (r *Reconciler) applyTopics(old, im *cluster.Image, names []string) {
 			unchanged := old != im && before != nil && i < len(before.Partitions) &&
 				before.Partitions[i].PartitionEpoch == p.PartitionEpoch &&
 				old.Offline(&before.Partitions[i], r.nodeID) == offline
-			if !unchanged && slices.Contains(p.Replicas, r.nodeID) {
+			switch {
+			case unchanged:
+			case slices.Contains(p.Replicas, r.nodeID):
 				work = append(work,
 					replicaWork{topic: now, config: cfg, index: int32(i), offline: offline})
+			case before != nil && i < len(before.Partitions) &&
+				slices.Contains(before.Partitions[i].Replicas, r.nodeID):
+				r.leave(now, int32(i))
+				left = append(left, replicaWork{topic: now, index: int32(i)})
 			}
 		}
 	}
@@ -316,6 +328,9 @@ func (r *Reconciler) applyTopics(old, im *cluster.Image, names []string) {
 		r.hooks.TopicsDeleted(deleted)
 	}
 	r.applyReplicas(work)
+	for _, w := range left { // last, because it may wait for the disk
+		r.release(w.topic, w.index)
+	}
 }
 
 func (r *Reconciler) removeTopic(t *cluster.Topic) {

@@ -74,8 +74,11 @@ func (r *Reconciler) fault(replica *partition.Partition, p *cluster.Partition) p
 // watch starts the repair of a replica if it needs one.
 func (r *Reconciler) watch(t *cluster.Topic, index int32) {
 	p, id := &t.Partitions[index], replicaID{t.ID, index}
-	if len(p.Replicas) > 1 && r.repairs[id] == nil &&
-		(r.withdrawn(p) || r.fault(r.replicas.Get(t.Name, index), p) != partition.NoFault) {
+	if len(p.Replicas) == 1 || r.repairs[id] != nil {
+		return
+	}
+	replica := r.replicas.Get(t.Name, index)
+	if r.withdrawn(p) || r.fault(replica, p) != partition.NoFault || r.elsewhere(replica, p) {
 		r.repairs[id] = &repair{seen: time.Now()}
 	}
 }
@@ -112,6 +115,9 @@ func (r *Reconciler) repair(t *cluster.Topic, index int32, state *repair, now ti
 	dir, fault := p.Directory(r.nodeID), r.fault(replica, p)
 	if !r.withdrawn(p) {
 		if state.due = (time.Time{}); fault == partition.NoFault {
+			if r.online(replica) {
+				return r.replicas.DirectoryOf(replica)
+			}
 			return dir
 		}
 		state.seen = now
@@ -146,7 +152,7 @@ func (r *Reconciler) replace(
 ) (dir [16]byte) {
 	var err error
 	if old != nil {
-		if dir = r.replicas.DirectoryOf(old); !slices.Contains(r.replicas.IDs(), dir) {
+		if dir = r.replicas.DirectoryOf(old); !r.online(old) {
 			return cluster.DiscardedDirectory // the whole directory is offline until the next start
 		}
 		keep := len(t.Partitions[index].ISR) < keptCopies && !state.kept && old.Size() > 0

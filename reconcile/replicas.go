@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"runtime"
+	"slices"
 	"sync"
 	"time"
 
@@ -58,6 +59,7 @@ func (r *Reconciler) applyReplicas(work []replicaWork) {
 		case r.withdrawn(p):
 			r.roles.forget(w.replica) // the controller would not admit it to the ISR
 		default:
+			w.replica.SetSuccessor(p.Moving() && !slices.Contains(p.ISR, r.nodeID))
 			r.roles.follow(w.replica, p)
 		}
 		r.watch(w.topic, w.index)
@@ -70,6 +72,11 @@ func (r *Reconciler) applyReplica(w *replicaWork) (*partition.Partition, error) 
 	t, index := w.topic, w.index
 	p := &t.Partitions[index]
 	replica := r.replicas.Get(t.Name, index)
+	if r.elsewhere(replica, p) && !r.online(replica) && r.dispensable(p) {
+		r.roles.forget(replica)
+		_ = r.replicas.Release(t.Name, index, false) // a later start retires what remains
+		replica = nil
+	}
 	if replica != nil && !w.offline && r.dispensable(p) {
 		if err := r.replicas.DiscardDamaged(replica); err != nil {
 			return nil, err

@@ -167,5 +167,5 @@ func (l *Leaders) applyResult(c isrChange, result *kmsg.AlterPartitionResponseTo
 	default:
 		l.enqueue(c)
 	}
-	return code == 0
+	return code == 0 || code == kerr.NewLeaderElected.Code
 }

@@ -79,7 +79,7 @@ func (l *Leaders) Close() {
 func (l *Leaders) Lead(p *partition.Partition, state *cluster.Partition) error {
 	err := p.Leader().Assign(partition.Assignment{
 		LeaderEpoch: state.LeaderEpoch, PartitionEpoch: state.PartitionEpoch,
-		Replicas: state.Replicas, ISR: state.ISR,
+		Replicas: state.Replicas, ISR: state.ISR, Adding: len(state.Adding),
 	}, time.Now())
 	if err != nil {
 		return err

@@ -72,7 +72,7 @@ func (h *handlers) apiTable() apiTable {
 		43: serve(h.admin.ElectLeaders, 0, 2, blocks|forwarded),
 		44: serve(h.admin.IncrementalAlterConfigs, 0, 1, blocks|forwarded),
 		45: serve(h.admin.AlterPartitionReassignments, 0, 1, blocks|forwarded),
-		46: serve(adminapi.ListPartitionReassignments, 0, 0, onController),
+		46: serve(h.admin.ListPartitionReassignments, 0, 0, blocks|onController),
 		47: serve(h.groups.OffsetDelete, 0, 0, blocks),
 		48: serve(h.admin.DescribeClientQuotas, 0, 1, 0),
 		49: serve(h.admin.AlterClientQuotas, 0, 1, blocks|forwarded),

@@ -9,14 +9,20 @@ import (
 // AlterPartitionReassignments (45), versions 0 and 1.
 //
 // Behavior
-//   - Assigning a partition to its current replicas changes nothing. Any other assignment is
-//     INVALID_REPLICA_ASSIGNMENT. Null replicas cancel a reassignment, but none is ever in
-//     progress.
+//   - Starts a move to the given replicas, or replaces the one in progress. A new order of the same
+//     replicas takes effect at once and keeps the leader. cluster/reassign.go has the rules.
+//   - Null replicas cancel a move. That is INVALID_REPLICA_ASSIGNMENT if it would lose the last
+//     complete copy or take the ISR below min.insync.replicas.
+//   - While a node of an earlier release runs, a change is UNSUPPORTED_VERSION.
 //   - A timeout of 0 or less is REQUEST_TIMED_OUT, at the top level and for each partition.
 //   - The response echoes AllowReplicationFactorChange. It is always true after a top-level error
 //     or without partitions.
 //
 // Version notes: v1 adds AllowReplicationFactorChange (KIP-860).
+//
+// Where we differ: the added replicas do not raise the effective min.insync.replicas before the
+// move is complete, so it never stops writes. Kafka accepts a cancellation that stops writes, and
+// one that loses records if the topic allows unclean elections.
 
 func (h *Handler) AlterPartitionReassignments(
 	r *network.Request, req *kmsg.AlterPartitionAssignmentsRequest,

@@ -1,0 +1,64 @@
+package partition
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"oncelog/logdir"
+)
+
+// A reassignment deletes the old replicas as soon as the new ones are in sync. An old replica has
+// most of its records on disk, and a fresh copy may have none. So the copy is synced before any
+// fetch that can admit it to the ISR: one at or above the leader's high watermark.
+
+// SetSuccessor sets whether other replicas may be deleted when this one joins the ISR.
+func (p *Partition) SetSuccessor(successor bool) { p.successor.Store(successor) }
+
+// syncHistory makes the committed records of a successor durable once it has them all.
+func (f *Follower) syncHistory() error {
+	committed := f.leaderHW
+	if committed == unknownOffset {
+		committed = f.end
+	}
+	if !f.p.successor.Load() || f.end < committed || f.p.log.Durable() >= committed {
+		return nil
+	}
+	return f.sync()
+}
+
+// Release removes a replica that has been reassigned to other nodes. Unlike after Delete, its users
+// get NOT_LEADER_OR_FOLLOWER. If keep is set, its files stay in a stray directory. After an error,
+// the replica is Failed, unless its directory has failed.
+func (d *LogDirs) Release(topic string, index int32, keep bool) error {
+	d.placementMu.RLock()
+	defer d.placementMu.RUnlock()
+	suffix := logdir.DeleteSuffix
+	if keep {
+		suffix = logdir.StraySuffix
+	}
+	var errs []error
+	for _, s := range d.opened {
+		s.changeMu.Lock()
+		if p := s.Get(topic, index); p != nil {
+			errs = append(errs, d.releaseLocked(s, p, suffix))
+		}
+		s.changeMu.Unlock()
+	}
+	return errors.Join(errs...)
+}
+
+func (d *LogDirs) releaseLocked(s *LogDir, p *Partition, suffix string) error {
+	p.view.close(fmt.Errorf("%s was reassigned: %w", p.key, kerr.NotLeaderForPartition))
+	err := s.retire(p, suffix)
+	if err != nil && slices.Contains(d.IDs(), s.DirectoryID()) {
+		// If it is assigned here again, a new replica must not start among the old files.
+		failed := s.newPartition(p.key, p.id, p.cfg.Load())
+		failed.log = p.log
+		failed.view.close(err)
+		s.register(failed)
+	}
+	return err
+}

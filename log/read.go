@@ -93,6 +93,27 @@ func (s Slice) UpperBound() (int64, error) {
 	return e.next, nil
 }
 
+// TrimPartialBatch shortens the slice to its complete batches. It leaves a slice alone that has
+// none or that cannot be read, so that its reader finds the damage.
+func (s *Slice) TrimPartialBatch() {
+	if s.Len == 0 {
+		return
+	}
+	rest := *s
+	if e, _, err := s.segment.offsets.floor(byPosition, s.Pos+int64(s.Len)-1); err == nil &&
+		e.position > s.Pos && e.position < s.Pos+int64(s.Len) {
+		rest.Pos, rest.Len = e.position, s.Len-int(e.position-s.Pos)
+	}
+	end := rest.Pos
+	err := rest.Headers(func(h protocol.BatchHeader, _ int) bool {
+		end += int64(h.Size)
+		return true
+	})
+	if err == nil && end > s.Pos {
+		s.Len = int(end - s.Pos)
+	}
+}
+
 // Stale reports whether the slice's segment has been rewritten, removed or truncated. If so, the
 // owner's files for that segment may be gone.
 func (s Slice) Stale() bool { return s.segment != nil && s.segment.removed.Load() }

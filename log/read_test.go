@@ -104,6 +104,11 @@ func TestReadAgainstModel(t *testing.T) {
 			if bound, err := s.UpperBound(); err != nil || s.Len > 0 && bound < lastOffset(want) {
 				t.Fatalf("seed %d: upper bound %d, %v", seed, bound, err)
 			}
+			s.TrimPartialBatch()
+			if last := lastOffset(want); lastOffset(want[:s.Len]) != last ||
+				s.Len > 0 && lastOffset(want[:s.Len-1]) == last {
+				t.Fatalf("seed %d: trimmed %d bytes to %d", seed, len(want), s.Len)
+			}
 			s.Release()
 		}
 	}

@@ -31,6 +31,7 @@ type Topic struct {
 	Preallocate, UncleanLeaderElection           bool
 	DeadLetterQueue                              bool // share groups may write to it
 	DiskBudgetExempt                             bool
+	ThrottledLeaders, ThrottledFollowers         *ReplicaList
 
 	// RollEarly makes a compacted topic roll its active segment as soon as that segment holds most
 	// of the log, so that the cleaner keeps the log short. No setting controls it: the server sets
@@ -85,6 +86,8 @@ func (b *Broker) topic(overrides map[string]string) *Topic {
 		DeadLetterQueue:             get("errors.deadletterqueue.group.enable").i != 0,
 		DiskBudgetExempt:            get("disk.budget.exempt").i != 0,
 	}
+	t.ThrottledLeaders = newReplicaList(get("leader.replication.throttled.replicas").list)
+	t.ThrottledFollowers = newReplicaList(get("follower.replication.throttled.replicas").list)
 	policies := get("cleanup.policy").list
 	t.CleanupCompact = slices.Contains(policies, "compact")
 	t.CleanupDelete = slices.Contains(policies, "delete")

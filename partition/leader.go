@@ -188,6 +188,15 @@ func (l Leader) Release(replica int32) {
 	})
 }
 
+// Awaits reports whether the high watermark waits for a follower: it is in the ISR or joining it.
+func (l Leader) Awaits(replica int32) bool {
+	v := &l.p.view
+	v.Lock()
+	defer v.Unlock()
+	f := v.replicas.follower(replica)
+	return f != nil && f.awaited()
+}
+
 // Shrink proposes to remove the followers that have been behind for maxLag. It returns nil if there
 // are none. It must be called periodically: the lag of a follower that stopped at the log end
 // counts from the first call that finds it behind.

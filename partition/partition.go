@@ -58,6 +58,9 @@ func (s *LogDir) newPartition(k logdir.Key, id protocol.UUID, cfg *config.Topic)
 	return p
 }
 
+// Config returns the settings of the replica's topic.
+func (p *Partition) Config() *config.Topic { return p.cfg.Load() }
+
 // Offsets returns the current offsets. If the producer state fails to load, the partition goes
 // offline and LSO does not advance.
 func (p *Partition) Offsets() Offsets {

@@ -121,7 +121,7 @@ func (s *replicaSet) replicated(minInsyncReplicas int32) int64 {
 	}
 	end := int64(math.MaxInt64)
 	for i := range s.followers {
-		if f := &s.followers[i]; f.inISR || f.proposed || f.joining {
+		if f := &s.followers[i]; f.awaited() {
 			end = min(end, f.end)
 		}
 	}
@@ -153,6 +153,9 @@ func (s *replicaSet) propose(leaderEpoch int32, keep func(*remoteReplica) bool) 
 }
 
 func (f *remoteReplica) committed() bool { return f.inISR }
+
+// awaited reports whether the high watermark waits for the follower.
+func (f *remoteReplica) awaited() bool { return f.inISR || f.proposed || f.joining }
 
 // record notes a fetch. It reports whether the follower keeps pace: it has all that the leader had
 // at its previous fetch, a moment ago.

@@ -269,6 +269,9 @@ func (r *Reconciler) applyConfigs(old, im *cluster.Image, changed []cluster.Reso
 			r.replicas.SetConfig(name, r.hooks.TopicConfig(name))
 		}
 	}
+	if len(changed) > 0 {
+		r.roles.reconfigure()
+	}
 }
 
 // brokerChanged reports whether this node's dynamic configs differ between two images.

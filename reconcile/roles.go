@@ -1,6 +1,8 @@
 package reconcile
 
 import (
+	"slices"
+
 	"oncelog/cluster"
 	"oncelog/partition"
 	"oncelog/replication"
@@ -14,6 +16,8 @@ type replicaRoles interface {
 	follow(p *partition.Partition, state *cluster.Partition)
 	// forget is called before p is deleted.
 	forget(p *partition.Partition)
+	// reconfigure is called after the settings of the broker or of a topic have changed.
+	reconfigure()
 }
 
 // singleRoles serves a single node, whose replicas have no peers.
@@ -30,14 +34,16 @@ func (singleRoles) resign(p *partition.Partition, state *cluster.Partition) erro
 
 func (singleRoles) follow(*partition.Partition, *cluster.Partition) {}
 func (singleRoles) forget(*partition.Partition)                     {}
+func (singleRoles) reconfigure()                                    {}
 
 // Replicate makes r give the replicas their roles in a cluster. It must be called before Start.
 func (r *Reconciler) Replicate(leaders *replication.Leaders, followers *replication.Followers) {
-	r.roles = replicatedRoles{leaders, followers}
+	r.roles = replicatedRoles{r.nodeID, leaders, followers}
 }
 
 // replicatedRoles serves a clustered node.
 type replicatedRoles struct {
+	nodeID    int32
 	leaders   *replication.Leaders
 	followers *replication.Followers
 }
@@ -53,7 +59,16 @@ func (r replicatedRoles) resign(p *partition.Partition, state *cluster.Partition
 }
 
 func (r replicatedRoles) follow(p *partition.Partition, state *cluster.Partition) {
-	r.followers.Follow(p, state.Leader, state.LeaderEpoch)
+	if slices.Contains(state.ISR, r.nodeID) {
+		r.followers.Follow(p, state.Leader, state.LeaderEpoch)
+	} else {
+		r.followers.CatchUp(p, state.Leader, state.LeaderEpoch)
+	}
+}
+
+func (r replicatedRoles) reconfigure() {
+	r.leaders.Reconfigure()
+	r.followers.Reconfigure()
 }
 
 func (r replicatedRoles) forget(p *partition.Partition) {

@@ -17,9 +17,19 @@
 // and fetches again. The position of a fetch acknowledges the records before it. Up to 16 workers
 // apply the parts of a response that need an fsync. A fetcher exits when it has no partitions.
 //
-// Each leader gets up to two fetchers. The tail fetcher serves the replicas that keep up. A replica
-// that ends below the leader's high watermark cannot be in sync, and uses the catch-up fetcher
-// until it reaches that offset. Large reads therefore never delay an acknowledgement.
+// Each leader gets up to three fetchers. The tail fetcher serves the replicas that keep up. A
+// replica that ends below the leader's high watermark cannot be in sync, and uses the catch-up
+// fetcher or the throttled one until it reaches that offset. Large reads and throttles therefore
+// never delay an acknowledgement. A replica outside the ISR counts as behind from the start.
+//
+// # Throttles
+//
+// Each side has one [Throttle] for the replicas that are behind (KIP-73). The leader's Fetch
+// handler withholds the records of a throttled partition and serves the others. The throttled
+// fetcher sets MaxBytes to its grant. Until that covers any batch, it sets MinBytes and MaxWaitMs
+// to 0, which tells the leader to send nothing rather than a larger batch. While the high watermark
+// waits for a replica, the leader spares it and reports no high watermark beyond its log end, which
+// moves it to the tail fetcher.
 //
 // # Failures
 //
@@ -32,10 +42,11 @@
 //
 //   - A fetcher changes a replica only through a [partition.Follower], which rejects responses from
 //     an earlier leader epoch or position. A role change therefore never waits for a fetcher.
-//   - Followers.mu is acquired before link.mu. Neither is held during I/O.
+//   - Followers.mu is acquired before link.mu and Throttle.mu. None is held during I/O.
 //
 // # Files
 //
 // followers.go assigns replicas to fetchers, fetcher.go is the fetch loop, session.go builds its
-// requests, and link.go holds its connection. leaders.go and isr.go maintain the ISR.
+// requests, and link.go holds its connection. leaders.go and isr.go maintain the ISR. throttle.go
+// has the token buckets.
 package replication

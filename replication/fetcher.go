@@ -47,10 +47,7 @@ func newFetcher(owner *Followers, key fetcherKey) *fetcher {
 		req:     kmsg.NewFetchRequest(),
 	}
 	f.link.options, f.link.leader = &owner.options, key.leader
-	f.link.clientID = fmt.Sprintf("broker-%d-fetcher-0", owner.options.NodeID)
-	if key.catchUp {
-		f.link.clientID = fmt.Sprintf("broker-%d-fetcher-1", owner.options.NodeID)
-	}
+	f.link.clientID = fmt.Sprintf("broker-%d-fetcher-%d", owner.options.NodeID, key.kind)
 	f.req.Version, f.req.ReplicaState.ID = fetchVersion, owner.options.NodeID
 	return f
 }
@@ -80,7 +77,7 @@ func (f *fetcher) run() {
 		if report {
 			f.log.Warn("cannot fetch from the leader, retrying", "err", err)
 		}
-		f.sleep(now.Add(delay))
+		f.sleep(now.Add(delay), nil)
 	}
 }
 
@@ -88,9 +85,10 @@ func (f *fetcher) setting(name string) time.Duration {
 	return time.Duration(f.owner.options.Config().Int(name)) * time.Millisecond
 }
 
-// sleep blocks until the given time or a change of the assignments.
-func (f *fetcher) sleep(until time.Time) {
+// sleep blocks until the given time, a change of the assignments, or the close of cancel.
+func (f *fetcher) sleep(until time.Time, cancel <-chan struct{}) {
 	select {
+	case <-cancel:
 	case <-time.After(time.Until(until)):
 	case <-f.wake:
 	case <-f.owner.ctx.Done():
@@ -102,6 +100,11 @@ func (f *fetcher) takeAssignments() bool {
 	f.owner.mu.Lock()
 	defer f.owner.mu.Unlock()
 	for _, a := range f.inbox {
+		if a.fetcher == f && f.kind != tailFetcher && f.owner.ctx.Err() == nil {
+			if kind := f.owner.kindBehind(a.p); kind != f.kind {
+				f.owner.placeLocked(a, fetcherKey{a.leader, kind})
+			}
+		}
 		if a.fetcher != f {
 			f.session.remove(a)
 			continue
@@ -132,7 +135,7 @@ func (f *fetcher) fetch() error {
 	cfg := o.Config()
 	fresh := s.list(req, int32(cfg.Int("replica.fetch.max.bytes")), f.position)
 	if s.listed == 0 && len(req.ForgottenTopics) == 0 {
-		f.sleep(s.nextRetry)
+		f.sleep(s.nextRetry, nil)
 		return nil
 	}
 	// A leader holds a long poll even if it does not know a partition yet, so a request with fresh
@@ -141,21 +144,55 @@ func (f *fetcher) fetch() error {
 	if !fresh {
 		wait = f.pollDuration()
 	}
-	req.MaxWaitMillis = int32(wait.Milliseconds())
-	req.MinBytes = int32(cfg.Int("replica.fetch.min.bytes"))
+	req.MinBytes = int32(max(cfg.Int("replica.fetch.min.bytes"), 1)) // 0 makes MaxBytes strict
 	req.MaxBytes = int32(cfg.Int("replica.fetch.response.max.bytes"))
+	if f.kind == throttledFetcher {
+		return f.exchangeThrottled(wait)
+	}
+	_, err := f.exchange(wait)
+	return err
+}
+
+// exchangeThrottled is like exchange, but fetches only what the throttle grants and then waits for
+// the next grant. Without a grant it still fetches, to exchange offsets with the leader.
+func (f *fetcher) exchangeThrottled(wait time.Duration) error {
+	throttle := f.owner.throttle
+	g := throttle.Grant(f.leader)
+	if g.Strict {
+		f.req.MinBytes, f.req.MaxBytes, wait = 0, int32(g.Bytes), 0
+	} else {
+		f.req.MaxBytes = min(f.req.MaxBytes, int32(g.Bytes))
+	}
+	bytes, err := f.exchange(min(wait, maxGrantWait))
+	throttle.Spend(f.leader, g, bytes)
+	if next := throttle.Grant(f.leader); err == nil && (next.Bytes == 0 || bytes == 0 && g.Strict) {
+		f.sleep(time.Now().Add(next.Wait), g.Changed)
+	}
+	return err
+}
+
+// exchange sends the request, which the leader may hold for wait, and applies the response. It
+// returns the size of the records.
+func (f *fetcher) exchange(wait time.Duration) (bytes int64, err error) {
+	req := &f.req
+	req.MaxWaitMillis = int32(wait.Milliseconds())
 	if err := f.link.request(req, &f.resp, wait); err != nil {
-		return err
+		return 0, err
 	}
 	if err := kerr.ErrorForCode(f.resp.ErrorCode); err != nil {
-		return err
+		return 0, err
 	}
 	if f.backoff.logged {
 		f.log.Info("fetching from the leader again")
 	}
 	f.backoff = backoff{}
-	s.advance(f.resp.SessionID)
-	return f.applyResponse()
+	f.session.advance(f.resp.SessionID)
+	for _, t := range f.resp.Topics {
+		for i := range t.Partitions {
+			bytes += int64(len(t.Partitions[i].RecordBatches))
+		}
+	}
+	return bytes, f.applyResponse()
 }
 
 // pollDuration returns how long the leader may hold the next fetch.
@@ -297,8 +334,11 @@ func (f *fetcher) finish(u *update, now time.Time) {
 	f.owner.metrics.fetchedBytes.Add(float64(len(u.resp.RecordBatches)))
 	lag := max(0, u.resp.HighWatermark-u.end)
 	x.assignment.lag.Store(lag)
-	if f.catchUp != (lag > 0) {
-		f.owner.switchFetcher(x.assignment, f)
+	switch {
+	case lag == 0 && f.kind != tailFetcher:
+		f.owner.switchFetcher(x.assignment, f, tailFetcher)
+	case lag > 0 && f.kind == tailFetcher:
+		f.owner.switchFetcher(x.assignment, f, f.owner.kindBehind(x.assignment.p))
 	}
 }
 

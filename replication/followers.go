@@ -33,11 +33,12 @@ type FollowerOptions struct {
 
 // Followers copies replicas from their leaders. It is safe for concurrent use.
 type Followers struct {
-	options FollowerOptions
-	metrics followerMetrics
-	ctx     context.Context
-	cancel  context.CancelFunc
-	running sync.WaitGroup
+	options  FollowerOptions
+	throttle *Throttle
+	metrics  followerMetrics
+	ctx      context.Context
+	cancel   context.CancelFunc
+	running  sync.WaitGroup
 
 	mu struct {
 		sync.Mutex
@@ -48,9 +49,18 @@ type Followers struct {
 
 // A fetcherKey identifies a fetcher.
 type fetcherKey struct {
-	leader  int32
-	catchUp bool
+	leader int32
+	kind   fetcherKind
 }
+
+// A fetcherKind says which replicas a fetcher serves.
+type fetcherKind int8
+
+const (
+	tailFetcher      fetcherKind = iota // those that have reached the leader's high watermark
+	catchUpFetcher                      // those behind it
+	throttledFetcher                    // those behind it that the follower's throttle applies to
+)
 
 // An assignment is a replica's leader at one epoch.
 type assignment struct {
@@ -63,16 +73,47 @@ type assignment struct {
 // NewFollowers returns Followers without replicas. Its goroutines run until Close.
 func NewFollowers(o FollowerOptions) *Followers {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	f := &Followers{options: o}
+	f := &Followers{options: o, throttle: newFollowerThrottle(o.Config())}
 	f.ctx, f.cancel = context.WithCancel(context.Background())
 	f.mu.assigned, f.mu.fetchers = map[*partition.Partition]*assignment{}, map[fetcherKey]*fetcher{}
-	f.metrics.register(o.Registerer, f.maxLag)
+	f.metrics.register(f)
 	return f
 }
 
 // Follow starts copying p from a leader, or stops if leader is -1. The caller must have called
 // p.Follow(epoch). Repeating the last call for p has no effect.
 func (f *Followers) Follow(p *partition.Partition, leader, epoch int32) {
+	f.assign(p, leader, epoch, tailFetcher)
+}
+
+// CatchUp is like Follow, for a replica outside the ISR. Its first fetch already is throttled, and
+// does not delay those of the replicas in sync.
+func (f *Followers) CatchUp(p *partition.Partition, leader, epoch int32) {
+	f.assign(p, leader, epoch, f.kindBehind(p))
+}
+
+// kindBehind returns the kind of fetcher for p while it is behind the high watermark.
+func (f *Followers) kindBehind(p *partition.Partition) fetcherKind {
+	if p.Config().ThrottledFollowers.Contains(p.Index(), f.options.NodeID) && f.throttle.isSet() {
+		return throttledFetcher
+	}
+	return catchUpFetcher
+}
+
+// Reconfigure applies the throttle after the settings of the broker or of a topic have changed.
+func (f *Followers) Reconfigure() {
+	f.throttle.configure(f.options.Config())
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, a := range f.mu.assigned {
+		if kind := a.fetcher.kind; kind != tailFetcher && kind != f.kindBehind(a.p) {
+			a.fetcher.notifyLocked(a) // it passes a on between two fetches
+			a.fetcher.link.interrupt()
+		}
+	}
+}
+
+func (f *Followers) assign(p *partition.Partition, leader, epoch int32, kind fetcherKind) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if old := f.mu.assigned[p]; old != nil {
@@ -84,7 +125,7 @@ func (f *Followers) Follow(p *partition.Partition, leader, epoch int32) {
 	if leader >= 0 && f.ctx.Err() == nil {
 		a := &assignment{p: p, leader: leader, epoch: epoch}
 		f.mu.assigned[p] = a
-		f.placeLocked(a, fetcherKey{leader: leader})
+		f.placeLocked(a, fetcherKey{leader, kind})
 	}
 }
 
@@ -119,13 +160,13 @@ func (f *Followers) placeLocked(a *assignment, key fetcherKey) {
 	to.link.interrupt()
 }
 
-// switchFetcher moves an assignment to the other fetcher of its leader, if from still has it.
-func (f *Followers) switchFetcher(a *assignment, from *fetcher) {
+// switchFetcher moves an assignment to another fetcher of its leader, if from still has it.
+func (f *Followers) switchFetcher(a *assignment, from *fetcher, to fetcherKind) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if a.fetcher == from && f.ctx.Err() == nil {
 		from.notifyLocked(a)
-		f.placeLocked(a, fetcherKey{a.leader, !from.catchUp})
+		f.placeLocked(a, fetcherKey{a.leader, to})
 	}
 }
 
@@ -148,12 +189,23 @@ func (f *Followers) maxLag() float64 {
 	return float64(lag)
 }
 
+func (f *Followers) countThrottled() (n float64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, a := range f.mu.assigned {
+		if a.fetcher.kind == throttledFetcher {
+			n++
+		}
+	}
+	return n
+}
+
 type followerMetrics struct {
 	fetchedBytes, truncations, errors prometheus.Counter
 	all                               []prometheus.Collector
 }
 
-func (m *followerMetrics) register(r prometheus.Registerer, maxLag func() float64) {
+func (m *followerMetrics) register(f *Followers) {
 	counter := func(name, help string) prometheus.Counter {
 		return prometheus.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
 	}
@@ -164,13 +216,17 @@ func (m *followerMetrics) register(r prometheus.Registerer, maxLag func() float6
 	m.errors = counter("oncelog_replication_fetch_errors_total",
 		"Failed connections to leaders, and failed fetches of single partitions.")
 	m.all = []prometheus.Collector{
-		m.fetchedBytes, m.truncations, m.errors,
+		m.fetchedBytes, m.truncations, m.errors, f.throttle.bytes, f.throttle.waited,
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "oncelog_replication_max_lag_offsets",
 			Help: "Largest distance from a follower's log end to its leader's high watermark.",
-		}, maxLag),
+		}, f.maxLag),
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "oncelog_replication_follower_throttled_replicas",
+			Help: "Replicas that are catching up within follower.replication.throttled.rate.",
+		}, f.countThrottled),
 	}
-	if r != nil {
+	if r := f.options.Registerer; r != nil {
 		r.MustRegister(m.all...)
 	}
 }

@@ -40,6 +40,7 @@ type LeaderOptions struct {
 type Leaders struct {
 	o         LeaderOptions
 	rackAware bool
+	throttle  *Throttle
 	metrics   *leaderMetrics
 	wake      partition.Waiter // notified when a change is queued
 	stop      context.CancelFunc
@@ -61,6 +62,7 @@ func NewLeaders(o LeaderOptions) *Leaders {
 	l := &Leaders{o: o, wake: partition.NewWaiter(), stopped: make(chan struct{})}
 	l.mu.led = make(map[*partition.Partition]struct{})
 	l.rackAware = selectsByRack(o.Config(), o.Logger)
+	l.throttle = newLeaderThrottle(o.Config())
 	l.metrics = newLeaderMetrics(l)
 	ctx, stop := context.WithCancel(context.Background())
 	l.stop = stop
@@ -129,6 +131,19 @@ func (l *Leaders) Fetched(p *partition.Partition, r partition.Progress) (settled
 	}
 	return status == partition.Settled, err
 }
+
+// Throttles reports whether the records for a follower at an offset count against Throttle. A
+// follower is spared if it has reached the high watermark, or if that waits for it.
+func (l *Leaders) Throttles(p *partition.Partition, follower int32, offset int64) bool {
+	return p.Config().ThrottledLeaders.Contains(p.Index(), l.o.NodeID) &&
+		offset < p.Offsets().HW && l.throttle.isSet() && !p.Leader().Awaits(follower)
+}
+
+// Throttle returns the limit of leader.replication.throttled.rate.
+func (l *Leaders) Throttle() *Throttle { return l.throttle }
+
+// Reconfigure applies the throttle after the settings of the broker or of a topic have changed.
+func (l *Leaders) Reconfigure() { l.throttle.configure(l.o.Config()) }
 
 // excludesSuspect reports whether a follower is suspect and the ISR is large enough without it.
 func (l *Leaders) excludesSuspect(p *partition.Partition, id int32) bool {

@@ -73,4 +73,6 @@ func (m *leaderMetrics) Collect(to chan<- prometheus.Metric) {
 	to <- m.shrinks
 	to <- m.expands
 	to <- m.failures
+	to <- m.l.throttle.bytes
+	to <- m.l.throttle.waited
 }

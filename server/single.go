@@ -12,6 +12,7 @@ import (
 	"oncelog/network"
 	"oncelog/partition"
 	"oncelog/protocol"
+	"oncelog/replication"
 	"oncelog/server/internal/adminapi"
 )
 
@@ -79,6 +80,10 @@ func (s *Server) singleRole() role {
 type noFollowers struct{}
 
 func (noFollowers) PreferredReplica(*partition.Partition, string, int64) int32 { return -1 }
+
+func (noFollowers) Throttles(*partition.Partition, int32, int64) bool { return false }
+
+func (noFollowers) Throttle() *replication.Throttle { return nil }
 
 func (noFollowers) Fetched(*partition.Partition, partition.Progress) (bool, error) {
 	return false, kerr.NotLeaderForPartition

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/log"
 	"oncelog/partition"
 )
 
@@ -41,6 +42,12 @@ type Entry struct {
 func (e *Entry) Fail(code int16) {
 	e.ErrorCode = code
 	e.Result = partition.ReadResult{HW: -1, LSO: -1, LogStart: -1}
+}
+
+// ReleaseRecords removes the records from the entry's result and unpins their segment file.
+func (e *Entry) ReleaseRecords() {
+	e.Result.Slice.Release()
+	e.Result.Slice = log.Slice{}
 }
 
 // Redirect replaces the entry's records with the replica that the consumer should read from.
@@ -84,11 +91,7 @@ func (resp *Response) Results() []Entry { return resp.Entries }
 // ReleaseRecords unpins the segment files of all results.
 func (resp *Response) ReleaseRecords() {
 	for i := range resp.Entries {
-		e := &resp.Entries[i]
-		if !e.Unresolved && e.ErrorCode == 0 {
-			e.Result.Slice.Release()
-		}
-		e.Result.Slice.Len = 0
+		resp.Entries[i].ReleaseRecords()
 	}
 }
 

@@ -24,7 +24,7 @@ server             -> activity budget
                       protocol/report tracing doctor/host faults internal/prose
 server/internal/dataapi  -> server/internal/handler server/internal/txnapi network partition budget
                       cluster quota security/access protocol protocol/report internal/fetch
-                      internal/vfs
+                      internal/vfs replication
 server/internal/txnapi   -> server/internal/handler network txncoordinator coordinator partition
                       cluster security config controlmarkers protocol protocol/report internal/clock
 server/internal/adminapi -> server/internal/handler network cluster membership reconcile activity
@@ -37,7 +37,7 @@ server/internal/shareapi -> server/internal/handler network sharecoordinator sha
                       partition cluster quota security config protocol internal/flex
 server/internal/handler  -> network coordinator txncoordinator groupcoordinator sharecoordinator
                       partition cluster peer quota security security/access config protocol
-                      internal/clock server/internal/container
+                      internal/clock server/internal/container replication
 server/internal/container -> network protocol/report
 server/internal/watchdog -> server/internal/handler cluster cluster/quorum peer internal/diskwatch
                       internal/vfs
@@ -111,7 +111,7 @@ protocol/report    ->
 internal/clock     ->
 internal/diskwatch -> internal/vfs
 internal/docstest  ->
-internal/fetch     -> network partition protocol
+internal/fetch     -> network partition log protocol
 internal/flex      ->
 internal/cgroup    ->
 internal/java      ->

@@ -32,6 +32,9 @@ import (
 //   - A response beyond the client's quota is sent without partitions.
 //   - A follower's fetch reports its progress. In a session, its long poll also ends for any error,
 //     and a few milliseconds after the high watermark or the log start offset has moved.
+//   - A throttled follower gets records only as leader.replication.throttled.rate allows. Unlike in
+//     Kafka, a follower that sets MinBytes and MaxWaitMs to 0 never gets more than MaxBytes, and
+//     one that the high watermark waits for is told of no high watermark beyond its fetch offset.
 //   - With replica.selector.class, the leader refers a consumer to a follower in its rack.
 //   - OFFSET_OUT_OF_RANGE and a diverging epoch move a consumer, so only a leader that the
 //     controller confirms returns them. Any other replica returns NOT_LEADER_OR_FOLLOWER.
@@ -63,6 +66,7 @@ type fetchOp struct {
 	moved   bool         // a partition's leader epoch changed during the long poll
 	// unconfirmed lists the entries of the last read whose result moves a consumer.
 	unconfirmed []unconfirmedEntry
+	follower    followerRead
 }
 
 type unconfirmedEntry struct {
@@ -74,7 +78,7 @@ type unconfirmedEntry struct {
 func (f *fetchOp) Release() {
 	f.Response.Release()
 	f.h, f.request, f.quota, f.access, f.moved = nil, nil, nil, access.Fetch{}, false
-	f.unconfirmed = nil
+	f.unconfirmed, f.follower = nil, followerRead{}
 	fetchPool.Put(f)
 }
 
@@ -85,6 +89,7 @@ type fetchParams struct {
 	replicaEpoch int64 // the follower's broker epoch, or -1
 	rack         string
 	anyReplica   bool
+	strict       bool // not even the first batch may exceed maxBytes
 	maxBytes     int64
 	minBytes     int64
 	deadline     time.Time
@@ -154,6 +159,7 @@ func (f *fetchOp) setParams(req *kmsg.FetchRequest) {
 		p.isolation = partition.ReadUncommitted
 	}
 	p.anyReplica = p.replicaID < 0 && req.Version >= 11
+	p.strict = f.fromFollower() && req.MinBytes == 0 && req.MaxWaitMillis == 0
 	p.maxBytes = min(int64(req.MaxBytes), f.h.Config().Int("fetch.max.bytes"))
 	if !f.fromFollower() {
 		f.quota = f.h.Quotas.Fetch(f.request)
@@ -172,19 +178,17 @@ func (f *fetchOp) fromFollower() bool { return f.params.replicaID >= 0 }
 func (f *fetchOp) read(repeated bool) {
 	remaining, minOne := f.params.maxBytes, true
 	f.unconfirmed = nil
+	f.beginFollowerRead()
 	for i := range f.Entries {
 		e := &f.Entries[i]
 		if repeated && e.Unresolved {
 			continue
 		}
 		watched, epoch := e.Replica, e.Result.LeaderEpoch
-		readAt := f.readEntry(e, min(int64(e.MaxBytes), remaining), minOne)
-		if e.ErrorCode == 0 && e.Result.Diverging == nil {
-			f.replicate(e, repeated)
-		}
-		if f.params.replicaID == consumerID &&
-			(e.ErrorCode == kerr.OffsetOutOfRange.Code || e.Result.Diverging != nil) {
-			f.unconfirmed = append(f.unconfirmed, unconfirmedEntry{i, readAt})
+		if limit := min(int64(e.MaxBytes), remaining); f.fromFollower() {
+			f.readForFollower(e, limit, minOne, repeated)
+		} else {
+			f.readForConsumer(i, limit, minOne)
 		}
 		f.moved = f.moved || repeated && watched != nil && e.Result.LeaderEpoch != epoch
 		if repeated && e.Replica == nil {
@@ -246,25 +250,17 @@ func (f *fetchOp) readEntry(e *fetch.Entry, limit int64, minOne bool) (epoch int
 	return epoch
 }
 
-// replicate records a follower's progress, once per request, or chooses a consumer's replica. The
-// read must have shown that the fetcher's log is a prefix of this one.
-func (f *fetchOp) replicate(e *fetch.Entry, repeated bool) {
-	p, leaders := &f.params, f.h.Leaders
+// readForConsumer reads an entry for any fetcher but a follower, and chooses a consumer's replica.
+func (f *fetchOp) readForConsumer(index int, limit int64, minOne bool) {
+	e := &f.Entries[index]
+	readAt := f.readEntry(e, limit, minOne)
 	switch {
-	case p.replicaID == consumerID:
-		if id := leaders.PreferredReplica(e.Replica, p.rack, e.Offset); id >= 0 {
+	case f.params.replicaID != consumerID:
+	case e.ErrorCode == kerr.OffsetOutOfRange.Code || e.Result.Diverging != nil:
+		f.unconfirmed = append(f.unconfirmed, unconfirmedEntry{index, readAt})
+	case e.ErrorCode == 0:
+		if id := f.h.Leaders.PreferredReplica(e.Replica, f.params.rack, e.Offset); id >= 0 {
 			e.Redirect(id)
-		}
-	case p.replicaID >= 0 && !repeated:
-		var err error
-		e.Settled, err = leaders.Fetched(e.Replica, partition.Progress{
-			Replica: p.replicaID, BrokerEpoch: p.replicaEpoch, LeaderEpoch: e.Result.LeaderEpoch,
-			Offset: e.Offset, LogStart: e.LogStart, Subscriber: e.Subscriber(),
-			Now: f.request.Received,
-		})
-		if err != nil {
-			e.Result.Slice.Release()
-			e.Fail(handler.ErrorCode(err))
 		}
 	}
 }
@@ -383,17 +379,23 @@ func (f *fetchOp) longPoll(ctx context.Context) {
 	for {
 		changed, superseded := f.Refresh()
 		if superseded {
+			f.follower.spent = 0 // the records have been released
 			return
 		}
-		if changed || f.mayBeReady() {
+		if changed || f.follower.throttled || f.mayBeReady() {
 			f.read(true)
 			if f.ready() {
 				return
 			}
 			f.ReleaseRecords()
 		}
+		granted, reconfigured := f.throttleWait()
 		select {
 		case <-w:
+			continue
+		case <-granted:
+			continue
+		case <-reconfigured:
 			continue
 		case <-timer.C:
 		case <-ctx.Done():
@@ -438,6 +440,7 @@ func (f *fetchOp) finish() {
 			f.h.Sessions.Withhold(&f.Response)
 		}
 	}
+	f.chargeThrottle()
 	m := f.h.Metrics
 	for i := range f.Entries {
 		e := &f.Entries[i]

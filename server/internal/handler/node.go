@@ -18,6 +18,7 @@ import (
 	"oncelog/network"
 	"oncelog/partition"
 	"oncelog/quota"
+	"oncelog/replication"
 	"oncelog/security"
 	"oncelog/security/access"
 	"oncelog/server/internal/container"
@@ -57,6 +58,8 @@ type Node struct {
 // Leaders tracks the followers of the partitions that this node leads; see replication.Leaders.
 type Leaders interface {
 	Fetched(*partition.Partition, partition.Progress) (settled bool, err error)
+	Throttles(p *partition.Partition, follower int32, offset int64) bool
+	Throttle() *replication.Throttle
 	PreferredReplica(p *partition.Partition, rack string, offset int64) int32
 	AwaitLowWatermark(
 		ctx context.Context, p *partition.Partition, offset int64, changed func() <-chan struct{},

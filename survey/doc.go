@@ -2,8 +2,8 @@
 // same results, on one node and on several, under the caller's ACLs. Results are plain structs with
 // JSON tags.
 //
-//   - Every function takes a [Cluster], keeps no state outside a [Counter] or a [History], and is
-//     safe for concurrent use.
+//   - Every function takes a [Cluster], keeps no state outside a [Counter], a [History] or a
+//     [MoveWatch], and is safe for concurrent use.
 //   - Requests are batched by node, never sent for each topic or group.
 //   - Nodes are queried concurrently, one goroutine each. One that does not respond within
 //     [NodeTimeout] is a [Silence] in the result, not an error.
@@ -13,5 +13,7 @@
 // lists offsets. counter.go and counter_index.go count the records between two offsets: lag is in
 // records, because markers take offsets that no consumer commits. history.go is what a node
 // records of the last hour, history_trend.go judges it, and groups_progress.go applies that to
-// groups. verify*.go compare replicas. The other files are named after their subject.
+// groups. verify*.go compare replicas. moves.go starts and lists reassignments, moves_plan.go and
+// the pure moves_layout.go plan them, and moves_progress.go finds out how far they are and why they
+// wait. The other files are named after their subject.
 package survey

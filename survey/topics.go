@@ -3,6 +3,7 @@ package survey
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -23,13 +24,15 @@ type Topic struct {
 	Replicas        int    `json:"replicas"`
 	Offline         int    `json:"offlinePartitions"`
 	UnderReplicated int    `json:"underReplicatedPartitions"`
+	Moving          int    `json:"movingPartitions,omitempty"` // known once it is measured
 	// Records counts the retained offsets, so it includes markers and compacted records. It is -1
 	// if it is unknown for any partition, and so is Bytes.
 	Records int64 `json:"records"`
 	Bytes   int64 `json:"bytes"` // on the leaders; needs DESCRIBE on the cluster
 
-	id   [16]byte
-	rows []kmsg.MetadataResponseTopicPartition
+	id    [16]byte
+	rows  []kmsg.MetadataResponseTopicPartition
+	moves map[TopicPartition]Reassignment // set by noteMoves
 }
 
 // A PartitionState describes a partition. An unknown number is -1.
@@ -38,6 +41,7 @@ type PartitionState struct {
 	Leader     int32   `json:"leader"`
 	Replicas   []int32 `json:"replicas"`
 	InSync     []int32 `json:"inSync"`
+	Adding     []int32 `json:"adding,omitempty"` // among Replicas, by a move
 	Start      int64   `json:"startOffset"`
 	LastStable int64   `json:"lastStableOffset"`
 	End        int64   `json:"endOffset"` // the high watermark
@@ -50,15 +54,24 @@ func topicOf(t kmsg.MetadataResponseTopic) Topic {
 		Name: *t.Topic, Internal: t.IsInternal, Partitions: len(t.Partitions),
 		Records: -1, Bytes: -1, id: t.TopicID, rows: t.Partitions,
 	}
-	for _, p := range t.Partitions {
-		topic.Replicas = max(topic.Replicas, len(p.Replicas))
+	topic.count()
+	return topic
+}
+
+func (t *Topic) count() {
+	t.Replicas, t.Offline, t.UnderReplicated, t.Moving = 0, 0, 0, 0
+	for _, p := range t.rows {
+		m, moving := t.moves[TopicPartition{t.Name, p.Partition}]
+		factor := len(without(p.Replicas, m.Adding))
+		if t.Replicas = max(t.Replicas, factor); moving {
+			t.Moving++
+		}
 		if p.Leader < 0 {
-			topic.Offline++
-		} else if len(p.ISR) < len(p.Replicas) {
-			topic.UnderReplicated++
+			t.Offline++
+		} else if len(p.ISR) < factor {
+			t.UnderReplicated++
 		}
 	}
-	return topic
 }
 
 // ListTopics returns the topics, sorted by name. They have no records and bytes yet.
@@ -119,6 +132,7 @@ func MeasureTopics(ctx context.Context, c Cluster, topics []Topic) ([][]Partitio
 func measureTopics(
 	ctx context.Context, c Cluster, topics []Topic,
 ) (offsetRanges, [][]PartitionState, []Silence) {
+	noteMoves(ctx, c, topics)
 	x, work := offsetRanges{known: map[TopicPartition]*offsetRange{}}, map[int32][]TopicPartition{}
 	for _, t := range topics {
 		for _, row := range t.rows {
@@ -130,11 +144,15 @@ func measureTopics(
 		}
 	}
 	sizes, silent := Each(ctx, work,
-		func(ctx context.Context, node int32, led []TopicPartition) (logSizes, error) {
+		func(ctx context.Context, node int32, led []TopicPartition) (LogDirs, error) {
 			if err := x.measure(ctx, At(c, node), led); err != nil {
-				return nil, err
+				return LogDirs{}, err
 			}
-			return sizesAt(ctx, At(c, node), led)
+			dirs, err := DescribeLogDirs(ctx, At(c, node), led)
+			if errors.Is(err, kerr.ClusterAuthorizationFailed) {
+				err = nil // the sizes stay unknown
+			}
+			return dirs, err
 		})
 	states := make([][]PartitionState, len(topics))
 	for i := range topics {
@@ -143,6 +161,7 @@ func measureTopics(
 		for _, row := range t.rows {
 			p := TopicPartition{t.Name, row.Partition}
 			s := partitionState(row, x.known[p], sizes[row.Leader], p)
+			s.Adding = t.moves[p].Adding
 			states[i] = append(states[i], s)
 			t.Records = addKnown(t.Records, s.End-max(s.Start, 0))
 			t.Bytes = addKnown(t.Bytes, s.Bytes)
@@ -163,19 +182,19 @@ func addKnown(a, b int64) int64 {
 }
 
 func partitionState(
-	row kmsg.MetadataResponseTopicPartition, e *offsetRange, sizes logSizes, p TopicPartition,
+	row kmsg.MetadataResponseTopicPartition, e *offsetRange, dirs LogDirs, p TopicPartition,
 ) PartitionState {
 	s := PartitionState{
 		Partition: row.Partition, Leader: row.Leader, Replicas: row.Replicas, InSync: row.ISR,
 		Start: -1, LastStable: -1, End: -1, Bytes: -1,
 	}
-	if size, ok := sizes[p]; ok {
-		s.Bytes = size
+	if r, ok := dirs.Replicas[p]; ok {
+		s.Bytes = r.Bytes
 	}
 	switch {
 	case e == nil:
 		s.Error = "it has no leader"
-	case sizes == nil:
+	case dirs.Replicas == nil:
 		s.Error = "its leader does not respond"
 	case e.err != nil:
 		s.Error = e.err.Error()
@@ -183,32 +202,6 @@ func partitionState(
 		s.Start, s.LastStable, s.End = e.start, e.stable, e.end
 	}
 	return s
-}
-
-type logSizes map[TopicPartition]int64
-
-// sizesAt returns the sizes that the caller may see, in a map that is not nil.
-func sizesAt(ctx context.Context, node kmsg.Requestor, led []TopicPartition) (logSizes, error) {
-	req := &kmsg.DescribeLogDirsRequest{Version: 4}
-	for topic, indexes := range topicRuns(led) {
-		req.Topics = append(req.Topics,
-			kmsg.DescribeLogDirsRequestTopic{Topic: topic, Partitions: indexes})
-	}
-	resp, err := req.RequestWith(ctx, node)
-	if err != nil {
-		return nil, err
-	}
-	sizes := make(logSizes, len(led))
-	for _, dir := range resp.Dirs {
-		for _, t := range dir.Topics {
-			for _, p := range t.Partitions {
-				if !p.IsFuture {
-					sizes[TopicPartition{t.Topic, p.Partition}] = p.Size
-				}
-			}
-		}
-	}
-	return sizes, nil
 }
 
 // GroupsReading returns the listed groups that have an offset in a topic or subscribe to it.

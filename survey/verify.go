@@ -1,6 +1,7 @@
 package survey
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,6 +71,7 @@ func Verify(ctx context.Context, c Cluster, o VerifyOptions) (*Verification, err
 	if err != nil {
 		return nil, err
 	}
+	noteMoves(ctx, c, topics)
 	var done, total int64
 	for _, t := range topics {
 		total += int64(t.Partitions) * progressSteps
@@ -85,7 +87,7 @@ func Verify(ctx context.Context, c Cluster, o VerifyOptions) (*Verification, err
 		for _, row := range t.rows {
 			p := comparison{reader: r, progress: progress}
 			p.TopicPartition = TopicPartition{t.Name, row.Partition}
-			if len(row.Replicas) == 1 {
+			if len(t.comparable(row)) == 1 {
 				v.Unreplicated++
 			} else if fault := p.verify(ctx, t); fault.Count == 0 && fault.Error == "" {
 				v.Equal++
@@ -147,9 +149,17 @@ func (c *comparison) verify(ctx context.Context, t Topic) PartitionFault {
 			pause(ctx, verifyBackoff)
 		}
 		if fresh, err := FindTopic(ctx, c.reader.cluster, t.Name); err == nil {
-			t = fresh
+			one := []Topic{fresh}
+			noteMoves(ctx, c.reader.cluster, one)
+			t = one[0]
 		}
 	}
+}
+
+// comparable returns the replicas of a partition, without those that a move is still copying.
+func (t Topic) comparable(row kmsg.MetadataResponseTopicPartition) []int32 {
+	adding := t.moves[TopicPartition{t.Name, row.Partition}].Adding
+	return without(row.Replicas, without(adding, row.ISR))
 }
 
 func (c *comparison) attempt(ctx context.Context, t Topic) error {
@@ -159,7 +169,7 @@ func (c *comparison) attempt(ctx context.Context, t Topic) error {
 			continue
 		}
 		c.nodes, c.leader = slices.Sorted(slices.Values(row.ISR)), row.Leader
-		for _, id := range row.Replicas {
+		for _, id := range t.comparable(row) {
 			if !slices.Contains(row.ISR, id) {
 				c.Error = fmt.Sprintf("node %d is not in sync", id)
 			}
@@ -183,18 +193,9 @@ func (c *comparison) attempt(ctx context.Context, t Topic) error {
 func (f *PartitionFault) repair(ctx context.Context, c Cluster) {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeoutMillis*time.Millisecond)
 	defer cancel()
-	topic := kmsg.AlterReplicaLogDirsRequestDirTopic{Topic: f.Topic}
-	topic.Partitions = []int32{f.Partition}
-	req := kmsg.AlterReplicaLogDirsRequest{Version: 2, Dirs: []kmsg.AlterReplicaLogDirsRequestDir{
-		{Dir: report.CopyAgain, Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{topic}},
-	}}
-	resp, err := req.RequestWith(ctx, At(c, f.Odd))
-	if err == nil && (len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1) {
-		err = errIncomplete
-	} else if err == nil {
-		err = CodeError(resp.Topics[0].Partitions[0].ErrorCode, nil)
-	}
-	switch {
+	refused, err := MoveToLogDirs(ctx, At(c, f.Odd),
+		map[TopicPartition]string{f.TopicPartition: report.CopyAgain})
+	switch err = cmp.Or(err, refused[f.TopicPartition]); {
 	case err == nil:
 		f.Repairing = true
 	case errors.Is(err, kerr.LogDirNotFound):

@@ -1,0 +1,244 @@
+package survey
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/prose"
+	"oncelog/internal/sorting"
+	"oncelog/protocol/report"
+)
+
+// PlanOptions say what [PlanReplicas] should achieve.
+type PlanOptions struct {
+	Topics []string // sorted; nil for all, with the internal ones
+	Factor int      // 0 keeps that of each partition
+	Nodes  []int32  // those that may hold the replicas; nil for all
+
+	Rebalance   bool // also move replicas only to level each topic over racks and nodes
+	IgnoreRacks bool
+}
+
+// A ReplicaPlan is a set of moves that have not started yet.
+type ReplicaPlan struct {
+	Changes []ReplicaChange `json:"changes"` // sorted
+	Bytes   int64           `json:"bytes"`   // to copy
+	// Skipped lists the partitions that would have to change, but have no leader.
+	Skipped []TopicPartition `json:"skipped,omitempty"`
+	Notes   []string         `json:"notes,omitempty"` // what follows from the new factor
+}
+
+// A ReplicaChange is the plan for one partition.
+type ReplicaChange struct {
+	TopicPartition
+	From  []int32 `json:"from"`
+	To    []int32 `json:"to"`
+	Bytes int64   `json:"bytes"` // to copy
+}
+
+// PlanReplicas returns the moves that give topics a factor, or take them off the other nodes. They
+// copy as few bytes as possible. A partition that is moving counts as having its new replicas.
+func PlanReplicas(ctx context.Context, c Cluster, o PlanOptions) (*ReplicaPlan, error) {
+	nodes, err := Nodes(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	moves, err := ListMoves(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	topics, err := ListTopics(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	all, led := o.placements(topics, moves), map[int32][]TopicPartition{}
+	for _, n := range nodes {
+		if !n.Fenced {
+			led[n.ID] = nil
+		}
+	}
+	for _, p := range all {
+		if _, up := led[p.leader]; up {
+			led[p.leader] = append(led[p.leader], p.TopicPartition)
+		}
+	}
+	dirs, silent := LogDirsOf(ctx, c, led)
+	for _, s := range silent {
+		if o.Nodes == nil || slices.Contains(o.Nodes, s.Node) {
+			return nil, fmt.Errorf("node %d does not answer: %w", s.Node, s.Err)
+		}
+	}
+	for i, p := range all {
+		all[i].bytes = dirs[p.leader].Replicas[p.TopicPartition].Bytes
+	}
+	plan, err := o.plan(nodes, dirs, all, moves)
+	if err == nil && o.Factor > 0 {
+		plan.Notes = o.notes(ctx, c, plan, slices.Sorted(maps.Keys(dirs)))
+	}
+	return plan, err
+}
+
+// placements returns all partitions, sorted. Those of other topics only count as load.
+func (o PlanOptions) placements(
+	topics []Topic, moves map[TopicPartition]Reassignment,
+) (all []placement) {
+	for _, t := range topics {
+		_, selected := slices.BinarySearch(o.Topics, t.Name)
+		for _, row := range t.rows {
+			p := placement{
+				TopicPartition: TopicPartition{t.Name, row.Partition},
+				replicas:       row.Replicas, isr: row.ISR, leader: row.Leader,
+			}
+			if m, ok := moves[p.TopicPartition]; ok {
+				p.replicas = m.To()
+			}
+			if selected || o.Topics == nil {
+				p.factor = cmp.Or(o.Factor, len(p.replicas))
+			}
+			all = append(all, p)
+		}
+	}
+	sorting.SortFunc(all, func(a, b placement) int { return a.Compare(b.TopicPartition) })
+	return all
+}
+
+// plan is the part of PlanReplicas that does no I/O.
+func (o PlanOptions) plan(
+	nodes []Node, dirs map[int32]LogDirs, all []placement, moves map[TopicPartition]Reassignment,
+) (*ReplicaPlan, error) {
+	l := layout{rebalance: o.Rebalance, byID: map[int32]*host{}}
+	for _, n := range nodes {
+		if o.Nodes == nil || slices.Contains(o.Nodes, n.ID) {
+			h := &host{id: n.ID, rack: n.Rack, fenced: n.Fenced, cordoned: dirs[n.ID].Cordoned}
+			if l.hosts, l.byID[n.ID] = append(l.hosts, h), h; o.IgnoreRacks {
+				h.rack = ""
+			}
+		}
+	}
+	for _, id := range o.Nodes {
+		if l.byID[id] == nil {
+			return nil, fmt.Errorf("the cluster has no broker %d", id)
+		}
+	}
+	plan, input := &ReplicaPlan{Changes: []ReplicaChange{}}, slices.Clone(all)
+	for i := range input {
+		if p := &input[i]; p.leader < 0 && l.mustChange(*p) {
+			plan.Skipped, p.factor = append(plan.Skipped, p.TopicPartition), 0
+		}
+		if err := l.check(input[i]); err != nil {
+			return nil, err
+		}
+	}
+	growth := map[int32]int64{}
+	for i, to := range l.place(input) {
+		p := all[i]
+		if slices.Equal(to, p.replicas) {
+			continue
+		}
+		change := ReplicaChange{TopicPartition: p.TopicPartition, From: p.replicas, To: to}
+		if m, ok := moves[p.TopicPartition]; ok {
+			change.From = m.From()
+		}
+		for _, id := range without(without(to, change.From), p.isr) {
+			change.Bytes, growth[id] = change.Bytes+p.bytes, growth[id]+p.bytes
+		}
+		plan.Changes, plan.Bytes = append(plan.Changes, change), plan.Bytes+change.Bytes
+	}
+	for _, n := range nodes {
+		if free := dirs[n.ID].FreeBytes; free >= 0 && growth[n.ID] > free {
+			return nil, fmt.Errorf("node %d would get %s, but has only %s free", n.ID,
+				prose.Bytes(growth[n.ID]), prose.Bytes(free))
+		}
+	}
+	return plan, nil
+}
+
+// check returns an error if there are too few hosts for p.
+func (l *layout) check(p placement) error {
+	if !l.mustChange(p) {
+		return nil
+	}
+	var others []string
+	for _, h := range l.hosts {
+		if h.cordoned {
+			others = append(others, fmt.Sprintf("node %d is cordoned", h.id))
+		} else if h.fenced && !slices.Contains(p.replicas, h.id) {
+			others = append(others, fmt.Sprintf("node %d is fenced", h.id))
+		}
+	}
+	usable := len(l.hosts) - len(others)
+	if usable >= p.factor {
+		return nil
+	}
+	return TooFewNodesError{p.factor, usable, p.Topic, others}
+}
+
+// A TooFewNodesError is a replication factor that the nodes cannot hold.
+type TooFewNodesError struct {
+	Factor, Usable int
+
+	topic  string
+	others []string // why the other nodes are not usable
+}
+
+func (e TooFewNodesError) Error() string {
+	return fmt.Sprintf("%s needs %s, and only %s can hold one%s",
+		e.topic, prose.Count(e.Factor, "replica"), prose.Count(e.Usable, "node"),
+		strings.TrimSuffix(" ("+prose.Abridge(e.others)+")", " ()"))
+}
+
+// notes describes the settings that do not fit the new factor, as far as the user may read them.
+func (o PlanOptions) notes(
+	ctx context.Context, c Cluster, plan *ReplicaPlan, up []int32,
+) (notes []string) {
+	const minISR, defaultFactor = "min.insync.replicas", "default.replication.factor"
+	before := map[string]int{}
+	for _, change := range plan.Changes {
+		before[change.Topic] = len(change.From)
+	}
+	names := slices.Sorted(maps.Keys(before))
+	values, _ := topicSettings(ctx, c, names, minISR)
+	_, err := Report[[]report.Suspect](ctx, c, AnyNode, report.KindSuspects, "")
+	kinds := make([][]string, 4)
+	for _, name := range names {
+		n, _ := strconv.Atoi(values[name][minISR])
+		for i, applies := range []bool{
+			errors.Is(err, report.ErrUnsupported) && min(n, o.Factor) > before[name],
+			n >= o.Factor && o.Factor > 1, n > 1 && o.Factor == 1, n == 1 && o.Factor > 2,
+		} {
+			if applies {
+				kinds[i] = append(kinds[i], name)
+			}
+		}
+	}
+	set := `"oncelog topic set TOPIC ` + minISR + `=%d"`
+	for i, text := range []string{
+		"is above the old factor, so Apache Kafka rejects writes with acks=all until the copy " +
+			"is done.",
+		fmt.Sprintf("is not below the factor, so writes with acks=all stop while one replica is "+
+			"down. To avoid that, run "+set+".", o.Factor-1),
+		"is above 1, but counts as 1 with one replica.",
+		fmt.Sprintf("is 1, so a write is acknowledged even if only the leader is in sync. To "+
+			"require a second copy, run "+set+" afterwards.", 2),
+	} {
+		if kinds[i] != nil {
+			notes = append(notes, "For "+prose.Abridge(kinds[i])+", "+minISR+" "+text)
+		}
+	}
+	if o.Topics == nil && len(up) > 0 {
+		given := func(s kmsg.ConfigSource) bool { return s != kmsg.ConfigSourceDefaultConfig }
+		n := nodeSettings(ctx, c, up[0], given, defaultFactor)[defaultFactor]
+		if n != "" && n != fmt.Sprint(o.Factor) {
+			notes = append(notes, "New topics still get "+defaultFactor+"="+n+".")
+		}
+	}
+	return notes
+}

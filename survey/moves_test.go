@@ -1,0 +1,215 @@
+package survey
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// racked returns nodes 1 to n with one letter of racks each. A space is no rack.
+func racked(racks string) (nodes []Node) {
+	for i, r := range racks {
+		nodes = append(nodes, Node{ID: int32(i + 1), Rack: strings.TrimSpace(string(r))})
+	}
+	return nodes
+}
+
+// placed returns a topic whose partitions are in sync and led by their first replicas.
+func placed(topic string, n, factor int, replicas ...int32) (all []placement) {
+	for i := range int32(n) {
+		at := int(i) % len(replicas)
+		ids := slices.Concat(replicas[at:], replicas[:at])
+		all = append(all, placement{TopicPartition{topic, i}, ids, ids, ids[0], 100, factor})
+	}
+	return all
+}
+
+// applied plans, and returns the partitions as they are afterwards.
+func applied(
+	t *testing.T, o PlanOptions, nodes []Node, dirs map[int32]LogDirs, all []placement,
+) (*ReplicaPlan, []placement) {
+	t.Helper()
+	plan, err := o.plan(nodes, dirs, all, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	all = slices.Clone(all)
+	for _, c := range plan.Changes {
+		p := &all[slices.IndexFunc(all,
+			func(p placement) bool { return p.TopicPartition == c.TopicPartition })]
+		p.replicas, p.isr, p.leader = c.To, c.To, c.To[0]
+	}
+	return plan, all
+}
+
+func loads(all []placement) string {
+	replicas, leaders := map[int32]int{}, map[int32]int{}
+	for _, p := range all {
+		leaders[p.replicas[0]]++
+		for _, id := range p.replicas {
+			replicas[id]++
+		}
+	}
+	return strings.ReplaceAll(fmt.Sprint(replicas, leaders), "map", "")
+}
+
+func TestPlansAreEvenAndCopyLittle(t *testing.T) {
+	var small []placement
+	for _, name := range []string{"a", "b", "c"} {
+		small = append(small, placed(name, 1, 2, 1)...)
+	}
+	for _, c := range []struct {
+		name   string
+		o      PlanOptions
+		racks  string
+		all    []placement
+		copies int64
+		want   string // replicas and leaders by node
+	}{
+		{"one node to three", PlanOptions{}, "   ", placed("t", 6, 3, 1), 12,
+			"[1:6 2:6 3:6] [1:2 2:2 3:2]"},
+		{"small topics", PlanOptions{}, "    ", small, 3, "[1:3 2:1 3:1 4:1] [1:1 2:1 3:1]"},
+		{"lower", PlanOptions{}, "   ", placed("t", 6, 2, 1, 2, 3), 0,
+			"[1:4 2:4 3:4] [1:2 2:2 3:2]"},
+		{"racks first", PlanOptions{}, "aaab", placed("t", 4, 2, 1), 4, "[1:4 4:4] [1:2 4:2]"},
+		{"no racks", PlanOptions{IgnoreRacks: true}, "aab", placed("t", 6, 2, 1), 6,
+			"[1:6 2:3 3:3] [1:2 2:2 3:2]"},
+		{"drain", PlanOptions{Nodes: []int32{2, 3, 4}}, "    ", placed("t", 3, 3, 1, 2, 3), 3,
+			"[2:3 3:3 4:3] [2:1 3:1 4:1]"},
+		{"three nodes to six", PlanOptions{Rebalance: true}, "abcabc", placed("t", 6, 3, 1, 2, 3),
+			9, "[1:3 2:3 3:3 4:3 5:3 6:3] [1:1 2:1 3:1 4:1 5:1 6:1]"},
+		{"even already", PlanOptions{Rebalance: true}, "   ", placed("t", 6, 3, 1, 2, 3), 0,
+			"[1:6 2:6 3:6] [1:2 2:2 3:2]"},
+	} {
+		dirs := map[int32]LogDirs{}
+		for _, n := range racked(c.racks) {
+			dirs[n.ID] = LogDirs{FreeBytes: -1}
+		}
+		plan, after := applied(t, c.o, racked(c.racks), dirs, c.all)
+		if got := loads(after); got != c.want || plan.Bytes != 100*c.copies {
+			t.Errorf("%s: %s with %d bytes: %v", c.name, got, plan.Bytes, plan.Changes)
+		}
+		if again, _ := applied(t, c.o, racked(c.racks), dirs, after); len(again.Changes) > 0 {
+			t.Errorf("%s: the second plan is %v", c.name, again.Changes)
+		}
+	}
+}
+
+// In random clusters, a plan reaches the factor, keeps the leader, and adds no replica to a node
+// that is fenced or cordoned.
+func TestPlansKeepTheirRules(t *testing.T) {
+	for seed := range uint64(200) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		nodes, dirs := racked("aabbc c"), map[int32]LogDirs{}
+		fenced, cordoned := rng.Int32N(7)+1, rng.Int32N(7)+1
+		for i, n := range nodes {
+			nodes[i].Fenced = n.ID == fenced
+			dirs[n.ID] = LogDirs{FreeBytes: -1, Cordoned: n.ID == cordoned}
+		}
+		all := placed("t", 10, rng.IntN(5)+1, 1)
+		for i := range all {
+			p := &all[i]
+			p.replicas = nil
+			for _, id := range rng.Perm(7)[:rng.IntN(4)+2] {
+				p.replicas = append(p.replicas, int32(id+1))
+			}
+			p.isr = without(p.replicas, []int32{fenced})
+			p.leader = p.isr[0]
+		}
+		plan, after := applied(t, PlanOptions{}, nodes, dirs, all)
+		for _, c := range plan.Changes {
+			leader := all[c.Partition].leader
+			if slices.Contains(c.To, cordoned) || slices.Contains(without(c.To, c.From), fenced) ||
+				leader != cordoned && !slices.Contains(c.To, leader) {
+				t.Fatalf("seed %d: %+v", seed, c)
+			}
+		}
+		for _, p := range after {
+			if len(slices.Compact(slices.Sorted(slices.Values(p.replicas)))) != p.factor {
+				t.Fatalf("seed %d: %+v", seed, p)
+			}
+		}
+	}
+}
+
+func TestPlansSayWhatIsMissing(t *testing.T) {
+	nodes := racked("    ")
+	nodes[3].Fenced = true
+	dirs := map[int32]LogDirs{2: {FreeBytes: 150}, 3: {Cordoned: true}}
+	for want, all := range map[string][]placement{
+		"t needs 3 replicas, and only 2 nodes can hold one (node 3 is cordoned, " +
+			"node 4 is fenced)": placed("t", 1, 3, 1),
+		"node 2 would get 200 B, but has only 150 B free": placed("t", 2, 2, 1),
+	} {
+		if _, err := (PlanOptions{}).plan(nodes, dirs, all, nil); fmt.Sprint(err) != want {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+	offline := placed("t", 1, 2, 4)
+	offline[0].leader = -1
+	if plan, _ := applied(t, PlanOptions{}, nodes, dirs, offline); len(plan.Skipped) != 1 ||
+		len(plan.Changes) > 0 {
+		t.Errorf("%+v", plan)
+	}
+}
+
+var movingZero = TopicPartition{"t", 0}
+
+// sampleOf returns a move from node 1 to node 2 at a second, with the sizes of their replicas.
+func sampleOf(second int64, sizes ...int64) *moveSample {
+	s := &moveSample{
+		time: time.Unix(second, 0), nodes: map[int32]*movingNode{},
+		moves: map[TopicPartition]Reassignment{
+			movingZero: NewReassignment(movingZero, []int32{1}, []int32{2}),
+		},
+		rows: map[TopicPartition]kmsg.MetadataResponseTopicPartition{
+			movingZero: {Leader: 1, ISR: []int32{1}},
+		},
+		lists: settings{"t": {leaderList: "0:1", followerList: "10:2, 0:2"}},
+	}
+	for i, size := range sizes {
+		s.nodes[int32(i+1)] = &movingNode{rates: map[string]string{}, LogDirs: LogDirs{
+			FreeBytes: 1 << 20,
+			Replicas:  map[TopicPartition]StoredReplica{movingZero: {Bytes: size}},
+		}}
+	}
+	return s
+}
+
+func TestAMoveSaysWhyItWaits(t *testing.T) {
+	rate := func(node int32, key, value string) func(*moveSample) {
+		return func(s *moveSample) { s.nodes[node].rates[key] = value }
+	}
+	for want, harm := range map[string]func(*moveSample){
+		"":                       func(*moveSample) {},
+		"Node 2 is down":         func(s *moveSample) { delete(s.nodes, 2) },
+		"The leader, node 1":     func(s *moveSample) { delete(s.nodes, 1) },
+		"There is no leader":     func(s *moveSample) { clear(s.rows) },
+		"The disk of node 2":     func(s *moveSample) { s.nodes[2].FreeBytes = 599 },
+		"Node 2 has used up":     func(s *moveSample) { s.nodes[2].overBudget = true },
+		"Node 2 copies nothing":  func(s *moveSample) { s.nodes[2] = sampleOf(0, 0, 100).nodes[2] },
+		"Throttled to 200 B/s":   rate(1, leaderRate, "200"),
+		"Throttled to 300 B/s":   rate(2, followerRate, "300"),
+		"Producers write faster": rate(2, followerRate, "40"),
+		"Paused":                 rate(1, leaderRate, "0"),
+	} {
+		s := sampleOf(2, 1100, 500)
+		harm(s)
+		moves := s.progress(sampleOf(0, 1000, 100))
+		waits, stalled := moves.Waits(), want != "" && !strings.HasPrefix(want, "Throttled")
+		if got := fmt.Sprint(waits); !strings.HasPrefix(got, "["+want) ||
+			(want == "") != (waits == nil) || stalled != (moves.SecondsLeft < 0) ||
+			waits != nil && (waits[0].Stalled != stalled || waits[0].Remedy == "") {
+			t.Errorf("want %q, got %s and %s", want, got, moves.Summary())
+		}
+		const summary = "1 partition, 600 B to copy at 200 B/s, about 5s left"
+		if !stalled && moves.Summary() != summary {
+			t.Error(moves.Summary())
+		}
+	}
+}

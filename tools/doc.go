@@ -14,10 +14,12 @@
 // deadletters.go and redrive.go implement the command "queue", and produce*.go, consume*.go and
 // bench.go the commands of those names. producer*.go and consumer*.go are Kafka's console tools.
 //
+// reassign*.go are kafka-reassign-partitions, which plans with package survey.
+//
 // inprocess.go lets the console use an Admin without a socket.
 //
 // A tool runs on its caller's goroutine. The console tools also have franz-go's goroutines, which
 // end before the tool does: the share consumer prints on them, and the console consumer adds one
 // that looks for new topics. The console producer and kafka-acls start one for each read of their
-// input. Admin.Status probes each broker on a goroutine of its own.
+// input. Admin.Status and kafka-reassign-partitions ask each broker on a goroutine of its own.
 package tools

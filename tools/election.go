@@ -3,14 +3,11 @@ package tools
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"oncelog/config"
 )
 
 const electionHelp = `Usage: kafka-leader-election --bootstrap-server HOST:PORT OPTION...
@@ -77,17 +74,13 @@ func electionPartitions(c *command) ([]partition, error) {
 	case c.has("all-topic-partitions"):
 		return nil, nil
 	}
-	text, err := config.ReadText(c.value("path-to-json-file"))
-	if err != nil {
-		return nil, err
-	}
 	var file struct {
 		Partitions []struct {
 			Topic     string
 			Partition *int32
 		}
 	}
-	if err := json.Unmarshal([]byte(text), &file); err != nil {
+	if err := readJSON(c.value("path-to-json-file"), &file); err != nil {
 		return nil, failf("Replica election data is not valid: %v", err)
 	}
 	selected := map[partition]bool{}

@@ -32,6 +32,7 @@ var allTools = []tool{
 	{"kafka-metadata-quorum", quorumHelp, 1, runQuorum},
 	{"kafka-features", featuresHelp, 1, runFeatures},
 	{"kafka-leader-election", electionHelp, 0, runElection},
+	{"kafka-reassign-partitions", reassignHelp, 0, runReassign},
 	{"kafka-consumer-groups", groupsHelp, 0, runGroups},
 	{"kafka-groups", allGroupsHelp, 0, runAllGroups},
 	{"kafka-share-groups", shareGroupsHelp, 0, runShareGroups},

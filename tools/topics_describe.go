@@ -3,10 +3,12 @@ package tools
 import (
 	"context"
 	"strconv"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/protocol"
+	"oncelog/survey"
 )
 
 const partitionFilters = "unavailable-partitions under-replicated-partitions " +
@@ -24,6 +26,9 @@ func describeTopics(ctx context.Context, c *command) error {
 	if err != nil {
 		return err
 	}
+	// A user who may not list the moves still gets the topics, as in Kafka.
+	listMoves := sync.OnceValue(
+		func() map[partition]survey.Reassignment { return survey.KnownMoves(ctx, c.nodes()) })
 	for _, t := range topics {
 		partitions, err := describePartitions(ctx, c, *t.Topic)
 		if err != nil {
@@ -33,6 +38,13 @@ func describeTopics(ctx context.Context, c *command) error {
 		if err != nil {
 			return err
 		}
+		moveOf := func(p partitionState) (m survey.Reassignment) {
+			if len(p.ISR) < len(p.Replicas) {
+				m = listMoves()[partitionOf(*t.Topic, p.Partition)]
+			}
+			return m
+		}
+		factor := func(p partitionState) int { return len(p.Replicas) - len(moveOf(p).Adding) }
 		var overrides []string
 		var minISR int
 		for _, entry := range configs {
@@ -46,20 +58,24 @@ func describeTopics(ctx context.Context, c *command) error {
 		if len(filters) == 0 && (!onlyOverrides || len(overrides) > 0) {
 			c.printf("Topic: %s\tTopicId: %s\tPartitionCount: %d\t"+
 				"ReplicationFactor: %d\tConfigs: %s\n",
-				*t.Topic, protocol.UUID(t.TopicID), len(partitions), len(partitions[0].Replicas),
+				*t.Topic, protocol.UUID(t.TopicID), len(partitions), factor(partitions[0]),
 				joinAsHashMap(overrides, len(configs), ","))
 		}
 		for _, p := range partitions {
-			if onlyOverrides || len(filters) > 0 && !passesFilter(c, p, minISR) {
+			if onlyOverrides || len(filters) > 0 && !passesFilter(c, p, factor(p), minISR) {
 				continue
 			}
 			leader := "none"
 			if p.LeaderID >= 0 {
 				leader = strconv.Itoa(int(p.LeaderID))
 			}
-			c.printf("\tTopic: %s\tPartition: %d\tLeader: %s\tReplicas: %s\tIsr: %s\t"+
-				"Elr: %s\tLastKnownElr: %s\n",
-				*t.Topic, p.Partition, leader, joinIDs(p.Replicas), joinIDs(p.ISR),
+			c.printf("\tTopic: %s\tPartition: %d\tLeader: %s\tReplicas: %s\tIsr: %s",
+				*t.Topic, p.Partition, leader, joinIDs(p.Replicas), joinIDs(p.ISR))
+			if m := moveOf(p); m.Replicas != nil {
+				c.printf("\tAdding Replicas: %s\tRemoving Replicas: %s",
+					joinIDs(m.Adding), joinIDs(m.Removing))
+			}
+			c.printf("\tElr: %s\tLastKnownElr: %s\n",
 				joinIDs(p.EligibleLeaderReplicas), joinIDs(p.LastKnownELR))
 		}
 	}
@@ -67,9 +83,9 @@ func describeTopics(ctx context.Context, c *command) error {
 }
 
 // passesFilter reports whether any of the given partition filters selects p.
-func passesFilter(c *command, p partitionState, minISR int) bool {
+func passesFilter(c *command, p partitionState, factor, minISR int) bool {
 	return c.has("unavailable-partitions") && c.brokers[p.LeaderID] == "" ||
-		c.has("under-replicated-partitions") && len(p.ISR) < len(p.Replicas) ||
+		c.has("under-replicated-partitions") && len(p.ISR) < factor ||
 		c.has("under-min-isr-partitions") && (p.LeaderID < 0 || len(p.ISR) < minISR) ||
 		c.has("at-min-isr-partitions") && len(p.ISR) == minISR
 }

@@ -29,11 +29,19 @@ type shell struct {
 	dir, prefix, preamble string
 }
 
+// planFunction defines "plan t:0:1,2 ...", which writes the file plan: $P-t-0 on brokers 1 and 2.
+const planFunction = `plan() {
+	echo "$@" | sed -E 's/([a-z]+):([0-9]+):([0-9,]*)/{"topic":"'$P'-\1","partition":\2,"replicas":[\3]}/g
+		s/ /,/g; s/.*/{"version":1,"partitions":[&]}/' > plan
+}
+`
+
 func newShell(t *testing.T, address string) *shell {
 	s := &shell{t: t, dir: t.TempDir(), prefix: "tl" + rand.Text()[:4]}
 	bin := cmp.Or(os.Getenv("KAFKA_BIN"), s.dir)
 	s.preamble = fmt.Sprintf("export LC_ALL=C PATH='%s':\"$PATH\" B=%s P=%s\n",
 		bin, address, s.prefix)
+	s.preamble += planFunction
 	links := []string{"cub", "ub"}
 	for _, name := range []string{"topics", "broker-api-versions", "cluster", "metadata-quorum",
 		"consumer-groups", "configs", "console-producer", "console-consumer", "get-offsets",
@@ -45,7 +53,7 @@ func newShell(t *testing.T, address string) *shell {
 	}
 	for short, name := range map[string]string{
 		"all_groups": "groups", "share_groups": "share-groups", "streams_groups": "streams-groups",
-		"share_consumer": "console-share-consumer",
+		"share_consumer": "console-share-consumer", "reassign": "reassign-partitions",
 	} {
 		links = append(links, "kafka-"+name+".sh")
 		s.preamble += fmt.Sprintf("%s() { kafka-%s.sh --bootstrap-server $B \"$@\"; }\n",
@@ -141,20 +149,44 @@ func startSecured(t *testing.T, settings ...string) (*brokertest.Broker, *shell)
 	return b, s
 }
 
-func replay(t *testing.T, file string) {
+// startThree is like startBroker for three nodes with two log directories each. It returns the
+// address of the first.
+func startThree(t *testing.T) (string, *shell) {
+	t.Parallel()
+	address := brokertest.External()
+	if address == "" {
+		c := brokertest.NewCluster(t, 3)
+		for _, n := range c.Nodes {
+			n.Set(fmt.Sprintf("log.dirs=%s/data,%[1]s/data2", t.TempDir()))
+		}
+		c.Start()
+		address = c.Addrs()[0]
+	}
+	return address, newShell(t, address)
+}
+
+func startFor(t *testing.T, file string) (address string, s *shell) {
 	start := startBroker
-	if strings.Contains(file, "locked_") {
+	if strings.Contains(file, "three_") {
+		return startThree(t)
+	} else if strings.Contains(file, "locked_") {
 		start = startSecured
 	}
 	b, s := start(t)
+	return b.Addr(), s
+}
+
+func replay(t *testing.T, file string) {
+	address, s := startFor(t, file)
 	text, err := os.ReadFile(file)
 	must(t, err)
-	_, port, _ := net.SplitHostPort(b.Addr())
+	_, port, _ := net.SplitHostPort(address)
 	names := strings.NewReplacer(s.prefix, "prefix", port, "PORT.", "localhost", "127.0.0.1")
 	varying := regexp.MustCompile(`((?:TopicId|Cluster ?I[Dd]): +)[\w-]{22}|(HighWatermark: +|LeaderEpoch: +)\d+|\b\d{13}\b` +
+		`|/[\w./-]+/data2?\b` +
 		`|(tokenId : )\S+|(?:\S{22} )?[\w+/]{86}==|\b[\d-]{10}T\d\d:\d\d\b(?:( )|(\n))`)
 	var recorded strings.Builder
-	members := newMembers(t, b.Addr())
+	members := newMembers(t, address)
 	for _, want := range regexp.MustCompile(`(?m)^\$ `).Split(string(text), -1)[1:] {
 		script, rest, _ := strings.Cut(want, "\n")
 		var stdout, stderr string

@@ -58,6 +58,7 @@ func commands() []command {
 		clusterStatusCommand(),
 		clusterReplaceCommand(),
 		clusterVerifyCommand(),
+		replicasCommand(),
 		clientsCommand(),
 		verbOf(clientsCommand(), "list", "[flags]", "list the clients"),
 		verbOf(clientsCommand(), "describe", "CLIENT-ID [flags]", "show the clients with one id"),

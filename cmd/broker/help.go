@@ -34,6 +34,7 @@ var tasks = []struct {
 	{"Run a broker", []taskRow{
 		{"serve|config", "start it, or check its settings"},
 		{"health|cluster|disk", "the state of a node, the cluster, the disks"},
+		{"replicas", "change the number or the place of replicas"},
 		{"check|repair|dump|import", "work on a data directory"},
 	}},
 	{"Secure it", []taskRow{

@@ -51,6 +51,20 @@ func (p *progress) show(done, total int64) {
 		p.label, barWidth, strings.Repeat("#", percent*barWidth/100), percent)
 }
 
+// status is like show, for a line of text in place of the bar.
+func (p *progress) status(text string) {
+	if !p.due() {
+		return
+	} else if !p.terminal {
+		printLine(p, "%s: %s", p.label, text)
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.drawn = true
+	fmt.Fprintf(prose.Unguard(p.w), "\r%s: %s\x1b[K", p.label, text)
+}
+
 func (p *progress) due() bool {
 	interval := lineInterval
 	if p.terminal {

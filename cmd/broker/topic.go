@@ -100,10 +100,10 @@ func (p *process) listTopics(
 
 func topicNote(t survey.Topic, blocked int) string {
 	var notes []string
-	for i, n := range []int{t.Offline, t.UnderReplicated, blocked} {
+	for i, n := range []int{t.Offline, t.UnderReplicated, t.Moving, blocked} {
 		if n > 0 {
-			what := []string{"offline", "under-replicated", "with an open transaction"}[i]
-			notes = append(notes, fmt.Sprint(n, " ", what))
+			what := []string{"offline", "under-replicated", "moving", "with an open transaction"}
+			notes = append(notes, fmt.Sprint(n, " ", what[i]))
 		}
 	}
 	return strings.Join(notes, ", ")
@@ -175,6 +175,11 @@ func (p *process) printTopic(w io.Writer, d survey.TopicDetail, allSettings bool
 		records, committed := lagCells(d.Count, d.Topic.Records >= 0)
 		printRow(w, "all", " ", " ", " ", " ", " ", " ", records, committed,
 			bytesCell(d.Topic.Bytes))
+	}
+	if d.Topic.Moving > 0 {
+		fmt.Fprintln(w)
+		printLine(w, `Moving: %s. "%s replicas %s" follows the progress.`,
+			prose.Count(d.Topic.Moving, "partition"), p.name, d.Topic.Name)
 	}
 	if fmt.Fprintln(w); len(d.Settings) > 0 {
 		printRow(w, "SETTING", "VALUE", "FROM")

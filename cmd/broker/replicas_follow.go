@@ -1,0 +1,131 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"oncelog/internal/prose"
+	"oncelog/survey"
+)
+
+const (
+	// The polls of moves slow down from firstPoll to lastPoll.
+	firstPoll, lastPoll = 20 * time.Millisecond, time.Second
+	// followTimeout is how long polls may fail, as while the bootstrap node restarts.
+	followTimeout = time.Minute
+)
+
+// follow waits for the moves of the chosen topics, and then checks that those in want have their
+// new replicas. With --no-wait it sets result.Moves instead, if there are any.
+func (r *replicasRun) follow(ctx context.Context, want reassignments) error {
+	start := time.Now()
+	if !r.noWait {
+		if err := r.await(ctx); err != nil {
+			return err
+		}
+	} else if moves, err := survey.DescribeMoves(ctx, r.cluster, r.options.Topics); err != nil {
+		return err
+	} else if len(moves.Partitions) > 0 {
+		r.result.State, r.result.Moves = "moving", &moves
+		printLine(r.out, "Moving: %s.", moves.Summary())
+		for _, w := range moves.Waits() {
+			printLine(r.out, "%s %s", w, w.Remedy)
+		}
+		printLine(r.out, "%s follows the moves, and then removes their throttle.", r.again())
+		return nil
+	}
+	missed, err := r.missed(ctx, want)
+	if err != nil {
+		return err
+	}
+	r.result.State, r.result.Failed = "done", append(r.result.Failed, missed...)
+	if n := len(want) - len(missed); n > 0 {
+		printLine(r.out, "Moved %s in %v.", prose.Count(n, "partition"),
+			time.Since(start).Round(100*time.Millisecond))
+	} else if !r.plans() && missed == nil {
+		printLine(r.out, "No partition is moving.")
+	}
+	return nil
+}
+
+// await reports the progress until no move of the chosen topics is left.
+func (r *replicasRun) await(ctx context.Context) error {
+	bar := newProgress(r.stderr, "Moving")
+	defer bar.clear()
+	watch := survey.MoveWatch{Topics: r.options.Topics}
+	said := map[string]time.Time{} // when each reason was last true
+	say := func(reason, line string) {
+		if time.Since(said[reason]) > followTimeout {
+			printLine(bar, "%s", line)
+		}
+		said[reason] = time.Now()
+	}
+	for answered, poll := time.Now(), firstPoll; ; poll = min(poll*3/2, lastPoll) {
+		switch moves, err := watch.Sample(ctx, r.cluster); {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case err == nil && len(moves.Partitions) == 0:
+			return nil
+		case err == nil:
+			answered = time.Now()
+			for _, w := range moves.Waits() {
+				if w.Stalled {
+					say(w.Reason, w.String()+" "+w.Remedy)
+				} else {
+					say(w.Reason, w.String())
+				}
+			}
+			bar.status(moves.Summary())
+		case errors.Is(err, kerr.ClusterAuthorizationFailed), time.Since(answered) > followTimeout:
+			return fmt.Errorf("the moves go on, and %s follows them: %w", r.again(), err)
+		default:
+			say("", "Still trying: "+err.Error())
+		}
+		wait(ctx, poll)
+	}
+}
+
+// missed returns the partitions whose move somebody else has cancelled or replaced.
+func (r *replicasRun) missed(
+	ctx context.Context, want reassignments,
+) (missed []moveFailure, err error) {
+	partitions := slices.SortedFunc(maps.Keys(want), survey.TopicPartition.Compare)
+	var topics []string
+	for _, p := range partitions {
+		topics = append(topics, p.Topic)
+	}
+	topics = slices.Compact(topics)
+	// A Kafka broker may apply the end of a move later than the controller reports it.
+	for poll := firstPoll; ; poll *= 2 {
+		replicas, err := survey.Assignments(ctx, r.cluster, topics)
+		if missed = nil; err != nil {
+			return nil, err
+		}
+		for _, p := range partitions {
+			if is := replicas[p]; is == nil {
+				missed = append(missed, moveFailure{p, "its topic was deleted"})
+			} else if !slices.Equal(is, want[p].To()) {
+				missed = append(missed, moveFailure{p,
+					"its move was cancelled or replaced, and its replicas are " + nodesCell(is)})
+			}
+		}
+		if missed == nil || poll > lastPoll/2 {
+			return missed, nil
+		}
+		wait(ctx, poll)
+	}
+}
+
+// wait blocks for d, or until ctx is done.
+func wait(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}

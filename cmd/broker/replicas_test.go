@@ -1,0 +1,39 @@
+package main
+
+import (
+	"testing"
+
+	"oncelog/survey/surveytest"
+)
+
+func TestReplicasCommand(t *testing.T) {
+	c := surveytest.StartThree(t)
+	env := []string{"ONCELOG_BOOTSTRAP_SERVER=" + c.Addrs[0]}
+	runSteps(t, env, []step{
+		{"topic create orders -p 3 -r 1 min.insync.replicas=2", 0, "Created"},
+		{"topic create other -r 1", 0, "Created"},
+		{"replicas", 2, "expected a topic or --all"},
+		{"replicas orders 0", 2, "not a number of replicas"},
+		{"replicas --all orders 3", 2, "not a number of replicas"},
+		{"replicas orders 3 --throttle 50", 2, "at least 1kB"},
+		{"replicas orders 3 --cancel", 2, "--cancel takes only"},
+		{"replicas ordres 3", 1, "did you mean orders?"},
+		{"replicas orders 4", 1, "needs 4 replicas, and only 3 nodes can hold one"},
+		{"replicas orders --nodes 1,7", 1, "no broker 7"},
+		{"replicas orders", 0, "No partition is moving."},
+		{"replicas orders --nodes 1", 0, "Moved 2 partitions"},
+	})
+	surveytest.NewWriter(t, c, "").Write(ordersZero, 3)
+	runSteps(t, env, []step{
+		{"replicas orders 2 --dry-run", 0, "writes with acks=all stop while one replica is down"},
+		{"replicas orders 3 --dry-run --json", 0, `"state": "planned"`},
+		{"topic list orders", 0, "orders 3 1 3"},
+		{"replicas orders 3 --throttle 1GB", 0, "Removed the throttle."},
+		{"topic describe orders --all", 0, "3 partitions with 3 replicas"},
+		{"kafka-configs --describe --broker 2", 0, "!throttled"},
+		{"replicas orders 3", 0, "No partition needs other replicas."},
+		{"replicas --all 2 --json", 0, `"state": "done"`},
+		{"topic list", 0, "other 1 2"},
+		{"cluster verify", 0, "0 different"},
+	})
+}

@@ -332,6 +332,14 @@ func (t *Table) ApplyMarker(
 	return e, true
 }
 
+// ApplyEmptiedMarker applies a marker that compaction has reduced to its header. Compaction keeps
+// that for the producer's epoch, so that a new copy of the log fences the same producers.
+func (t *Table) ApplyEmptiedMarker(h *protocol.BatchHeader, nowMillis int64) {
+	if p := t.producer(h.ProducerID); p.txnFirst == none {
+		t.ApplyMarker(h, controlmarkers.Marker{CoordinatorEpoch: p.coordinatorEpoch}, nowMillis)
+	}
+}
+
 // AddUnreplicated keeps the transaction from first to its marker at last unstable until the high
 // watermark has passed the marker. ApplyMarker calls it; snapshots do not hold this state.
 func (t *Table) AddUnreplicated(first, last int64) {

@@ -261,8 +261,11 @@ func (f *Follower) applyLocked(batches []byte, segment int64, now time.Time) err
 		f.p.epochs.begin(op.header.LeaderEpoch, op.header.BaseOffset)
 		if op.header.Control() {
 			op.marker, op.isMarker, _ = controlmarkers.Decode(batches[:op.header.Size])
+			if op.header.NumRecords == 0 && op.header.ProducerID >= 0 {
+				f.p.producers.table.ApplyEmptiedMarker(&op.header, now.UnixMilli())
+			}
 			if !op.isMarker {
-				continue // emptied by compaction
+				continue
 			}
 		}
 		if err := f.p.producers.apply(&op, segment); err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"oncelog/controlmarkers"
 	"oncelog/internal/vfs"
 	"oncelog/logdir"
 	"oncelog/protocol"
@@ -65,6 +66,23 @@ func TestFollowerStopsAtTheFirstDefect(t *testing.T) {
 			!bytes.Equal(logBytes(t, r.Partition, 0), intact) {
 			t.Errorf("%s: %+v, %v", name, o, err)
 		}
+	}
+}
+
+// Compaction may leave only the header of a producer's last marker.
+func TestCopyLearnsAnEpochFromAnEmptiedMarker(t *testing.T) {
+	marker, err := controlmarkers.Encode(controlmarkers.Marker{}, 5, 7, start.UnixMilli()).
+		Filter(nil, protocol.FilterOptions{Keep: func(int) bool { return false }})
+	must(t, err)
+	marker.SetBase(0, 1)
+	r := openReplica(t, vfs.NewMem(), topicConfig(t))
+	mustCopy(t, follow(t, r.Partition, 1), marker, 1)
+	for _, when := range []string{"copied", "recovered"} {
+		must(t, r.loadProducers())
+		if r.producers.table.CheckMarker(5, 6, 0, 0) == nil {
+			t.Errorf("%s: epoch 6 is not fenced", when)
+		}
+		r = r.crash(t, nil)
 	}
 }
 

@@ -172,6 +172,10 @@ func replayBatch(
 		table.Apply(h, now)
 		return nil
 	}
+	if h.NumRecords == 0 {
+		table.ApplyEmptiedMarker(h, now)
+		return nil
+	}
 	m, ok, err := controlmarkers.Decode(b)
 	if err != nil {
 		return fmt.Errorf("control batch at %d: %w", h.BaseOffset, err)

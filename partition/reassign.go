@@ -17,13 +17,10 @@ import (
 // SetSuccessor sets whether other replicas may be deleted when this one joins the ISR.
 func (p *Partition) SetSuccessor(successor bool) { p.successor.Store(successor) }
 
-// syncHistory makes the committed records of a successor durable once it has them all.
+// syncHistory makes the log of a successor durable once it has reached the high watermark. That of
+// a new leader may lack committed records, so the whole log counts.
 func (f *Follower) syncHistory() error {
-	committed := f.leaderHW
-	if committed == unknownOffset {
-		committed = f.end
-	}
-	if !f.p.successor.Load() || f.end < committed || f.p.log.Durable() >= committed {
+	if !f.p.successor.Load() || f.end < f.leaderHW || f.p.log.Durable() >= f.end {
 		return nil
 	}
 	return f.sync()

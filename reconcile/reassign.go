@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"cmp"
 	"slices"
 
 	"oncelog/cluster"
@@ -20,19 +21,32 @@ func (r *Reconciler) leave(t *cluster.Topic, index int32) {
 	delete(r.repairs, replicaID{t.ID, index})
 }
 
-// release deletes a replica that has been reassigned. If the partition has lost all its complete
-// replicas since, this one may have the most records, and its files are kept.
+// release deletes a replica that has been reassigned, unless the newest image adds it again: the
+// heartbeats may already have offered its log for an election. If the partition has lost all its
+// complete replicas since, this one may have the most records, and its files are kept.
 func (r *Reconciler) release(t *cluster.Topic, index int32) {
-	p := &t.Partitions[index]
+	p := &cmp.Or(r.images.Image().TopicByID(t.ID), t).Partitions[index]
+	if slices.Contains(p.Replicas, r.nodeID) {
+		return
+	}
 	log, keep := r.log.With("topic", t.Name, "partition", index), len(p.ISR)+len(p.ELR) == 0
 	switch err := r.replicas.Release(t.Name, index, keep); {
 	case err != nil:
+		r.failed[t.Name] = true
 		log.Error("replica cannot be deleted", "error", err)
 	case keep:
 		log.Warn("replica was reassigned, but no other is complete; marking it as stray")
 	default:
 		log.Info("deleted a replica that was reassigned", "replicas", p.Replicas)
 	}
+}
+
+// holds reports whether this node has a replica of a partition, or has one according to t, which
+// may be nil. A replica that moves between log directories is briefly in neither.
+func (r *Reconciler) holds(name string, t *cluster.Topic, index int) bool {
+	return t != nil && index < len(t.Partitions) &&
+		slices.Contains(t.Partitions[index].Replicas, r.nodeID) ||
+		r.replicas.Get(name, int32(index)) != nil
 }
 
 // predates reports whether a replica was last written before the partition's leader epoch, which a

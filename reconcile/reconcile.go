@@ -320,8 +320,7 @@ func (r *Reconciler) applyTopics(old, im *cluster.Image, names []string) {
 			case slices.Contains(p.Replicas, r.nodeID):
 				work = append(work,
 					replicaWork{topic: now, config: cfg, index: int32(i), offline: offline})
-			case before != nil && i < len(before.Partitions) &&
-				slices.Contains(before.Partitions[i].Replicas, r.nodeID):
+			case r.holds(name, before, i):
 				r.leave(now, int32(i))
 				left = append(left, replicaWork{topic: now, index: int32(i)})
 			}
@@ -339,7 +338,7 @@ func (r *Reconciler) applyTopics(old, im *cluster.Image, names []string) {
 func (r *Reconciler) removeTopic(t *cluster.Topic) {
 	for i := range t.Partitions {
 		p := &t.Partitions[i]
-		if !slices.Contains(p.Replicas, r.nodeID) {
+		if !r.holds(t.Name, t, i) {
 			continue
 		}
 		if t.Internal {

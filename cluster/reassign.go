@@ -39,6 +39,31 @@ func (p *Partition) moveIsComplete() bool {
 	return p.Moving() && len(except(p.target(), p.ISR)) == 0
 }
 
+// The reasons why a move makes no progress, whatever the throttles.
+const (
+	waitsForLeader  = "no_leader"
+	waitsForBroker  = "broker_down"
+	waitsForReplica = "replica_offline"
+)
+
+// obstacle returns why the move of p makes no progress, or "".
+func (im *Image) obstacle(p *Partition) string {
+	if !p.Moving() {
+		return ""
+	}
+	if p.Leader == noLeader {
+		return waitsForLeader
+	}
+	for _, id := range except(p.target(), p.ISR) {
+		if b := im.Broker(id); b == nil || !b.active() {
+			return waitsForBroker
+		} else if im.Offline(p, id) {
+			return waitsForReplica
+		}
+	}
+	return ""
+}
+
 // settledOn returns the assignment that ends a move on some of p's replicas.
 func (p *Partition) settledOn(replicas []int32) *assignment {
 	a := &assignment{replicas: replicas}
@@ -76,18 +101,17 @@ func (d *decider) moveTo(p *Partition, target []int32) *assignment {
 }
 
 // cancelMove returns the assignment that restores a partition's original replicas. Unlike Kafka, it
-// never relies on an unclean election, and never takes the ISR below its minimum.
+// never relies on an unclean election, and never drops a complete replica that is needed for
+// min.insync.replicas.
 func (e *elector) cancelMove(t *Topic, index int32) (*assignment, error) {
 	p := &t.Partitions[index]
 	if !p.Moving() {
 		return nil, kerr.NoReassignmentInProgress
 	}
 	original := p.original()
-	best := p.ISR // the replicas that the next leader comes from
+	best := union(p.ISR, p.ELR) // the replicas that the next leader comes from
 	switch {
-	case len(p.ISR) > 0:
-	case len(p.ELR) > 0:
-		best = p.ELR
+	case len(best) > 0:
 	case len(p.LastKnownELR) > 0:
 		best = p.LastKnownELR[:1]
 	case len(p.Adding) > 0: // any of them may have the longest log
@@ -97,7 +121,7 @@ func (e *elector) cancelMove(t *Topic, index int32) (*assignment, error) {
 	}
 	minISR := p.minISR(e.config(t))
 	switch left := len(except(best, p.Adding)); {
-	case left == 0:
+	case left == 0, len(p.ISR) > 0 && len(except(p.ISR, p.Adding)) == 0:
 		return nil, reject(kerr.InvalidReplicaAssignment,
 			"Unable to revert partition assignment for %s:%d because it would require an unclean "+
 				"leader election. None of the original replicas %v is in sync; wait for one, or "+
@@ -106,6 +130,11 @@ func (e *elector) cancelMove(t *Topic, index int32) (*assignment, error) {
 		return nil, reject(kerr.InvalidReplicaAssignment,
 			"Unable to revert partition assignment for %s:%d because it would stop writes. Fewer "+
 				"than min.insync.replicas=%d of the original replicas %v are in sync; wait for "+
+				"them, or reassign the partition.", t.Name, index, minISR, original)
+	case left < min(minISR, len(best)):
+		return nil, reject(kerr.InvalidReplicaAssignment,
+			"Unable to revert partition assignment for %s:%d because fewer than "+
+				"min.insync.replicas=%d of the original replicas %v have all records; wait for "+
 				"them, or reassign the partition.", t.Name, index, minISR, original)
 	}
 	return p.settledOn(original), nil

@@ -12,7 +12,7 @@ import (
 //   - Starts a move to the given replicas, or replaces the one in progress. A new order of the same
 //     replicas takes effect at once and keeps the leader. cluster/reassign.go has the rules.
 //   - Null replicas cancel a move. That is INVALID_REPLICA_ASSIGNMENT if it would lose the last
-//     complete copy or take the ISR below min.insync.replicas.
+//     complete copy, or one that is needed for min.insync.replicas.
 //   - While a node of an earlier release runs, a change is UNSUPPORTED_VERSION.
 //   - A timeout of 0 or less is REQUEST_TIMED_OUT, at the top level and for each partition.
 //   - The response echoes AllowReplicationFactorChange. It is always true after a top-level error

@@ -76,6 +76,9 @@ func (d *decider) register(r Registration) ([]record, error) {
 		ID: r.BrokerID, Epoch: d.index, Incarnation: r.Incarnation, Endpoints: r.Endpoints,
 		Rack: r.Rack, Fenced: d.clustered, LogDirs: r.LogDirs,
 	}
+	if old != nil {
+		b.Cordoned = old.Cordoned
+	}
 	records := append(d.format(r.ClusterID), brokerRecord{broker: b})
 	if d.clustered {
 		return append(records, d.rejoin(&b, r.PreviousEpoch)...), nil

@@ -94,7 +94,7 @@ func checkBrokerConfigs(
 	if name != "" {
 		next = d.static.WithDynamic(d.im.Config(kmsg.ConfigResourceTypeBroker, ""), merged)
 	}
-	if err := checkDependentSettings(next); err != nil {
+	if err := cmp.Or(checkDependentSettings(next), d.checkCordons(next, changed)); err != nil {
 		return err
 	}
 	if err := d.checkThreads(changed); err != nil {

@@ -144,13 +144,17 @@ func (d *decider) setLogDirs(brokerID int32, brokerEpoch int64, dirs [][16]byte)
 }
 
 // directoryFor chooses the directory of a new replica: the first usable one with the fewest
-// replicas.
+// replicas. It is cordoned only if all are.
 func (d *decider) directoryFor(b *Broker) [16]byte {
-	switch len(b.LogDirs) {
+	dirs := b.uncordoned()
+	if len(dirs) == 0 {
+		dirs = b.LogDirs
+	}
+	switch len(dirs) {
 	case 0:
 		return [16]byte{}
 	case 1:
-		return b.LogDirs[0]
+		return dirs[0]
 	}
 	if d.replicasPerDir == nil {
 		d.replicasPerDir = map[[16]byte]int{}
@@ -162,7 +166,7 @@ func (d *decider) directoryFor(b *Broker) [16]byte {
 			}
 		}
 	}
-	best := slices.MinFunc(b.LogDirs, func(x, y [16]byte) int {
+	best := slices.MinFunc(dirs, func(x, y [16]byte) int {
 		return d.replicasPerDir[x] - d.replicasPerDir[y]
 	})
 	d.replicasPerDir[best]++

@@ -47,10 +47,13 @@ func (c *Controller) heartbeat(
 	usable := slices.DeleteFunc(slices.Clone(b.LogDirs), func(dir [16]byte) bool {
 		return slices.Contains(req.OfflineLogDirs, dir)
 	})
+	cordons := d.setCordons(b, req.CordonedLogDirs)
 	switch {
 	case len(usable) > 0 && len(usable) < len(b.LogDirs):
 		records, _ := d.setLogDirs(b.ID, b.Epoch, usable)
 		return records
+	case cordons != nil && resp.IsCaughtUp:
+		return cordons
 	case req.WantShutdown && b.active():
 		c.options.Logger.Info("a broker hands over its partitions", slog.Int("broker", int(b.ID)))
 		s.shutdownIndex, s.shutdownAt = d.index, now

@@ -88,6 +88,7 @@ type Broker struct {
 	Rack        *string
 	Fenced      bool
 	LogDirs     [][16]byte
+	Cordoned    [][16]byte // the log directories that get no new replicas
 
 	InControlledShutdown bool // it is about to stop, so it neither joins an ISR nor gets elected
 }

@@ -40,10 +40,8 @@ func TestKafkaRecordsRoundTrip(t *testing.T) {
 	seen := map[recordKey]bool{}
 	for _, fsys := range []fs.FS{os.DirFS("../tests/golden/testdata/metadata"), users} {
 		values := slices.DeleteFunc(kafkaRecords(t, fsys), func(value []byte) bool {
-			// No-ops, transactions, controller registrations and cordoned directories are not used.
-			key, version := recordKey(value[1]), value[2]
-			return slices.Contains([]recordKey{20, 23, 24, 27}, key) ||
-				key == keyBrokerChange && version == 3
+			// No-ops, transactions and controller registrations are not used.
+			return slices.Contains([]recordKey{20, 23, 24, 27}, recordKey(value[1]))
 		})
 		entry := binary.AppendUvarint([]byte{entryVersion, 1}, uint64(len(values)))
 		for _, value := range values {

@@ -59,6 +59,9 @@ func describe(im *Image) string {
 		if len(k.LogDirs) > 1 {
 			b.WriteString(" dirs " + formatDirs(k.LogDirs))
 		}
+		if len(k.Cordoned) > 0 {
+			b.WriteString(" cordoned " + formatDirs(k.Cordoned))
+		}
 		if k.Fenced {
 			b.WriteString(" fenced")
 		}

@@ -68,14 +68,26 @@ func (c memberVoter) collectors() []prometheus.Collector {
 			c.countBrokers(func(b *Broker) bool { return !b.Fenced })),
 		gauge("fenced_brokers", "Registered brokers that are fenced (FencedBrokerCount).",
 			c.countBrokers(func(b *Broker) bool { return b.Fenced })),
+		gauge("cordoned_brokers", "Registered brokers whose log directories are all cordoned.",
+			c.countBrokers((*Broker).cordoned)),
 		gauge("offline_partitions", "Partitions without a leader (OfflinePartitionsCount).",
 			c.countPartitions(func(p *Partition) bool { return p.Leader < 0 })),
 		gauge("moving_partitions", "Partitions with a reassignment in progress.",
 			c.countPartitions((*Partition).Moving)),
+		c.blockedMoves(waitsForLeader), c.blockedMoves(waitsForBroker),
+		c.blockedMoves(waitsForReplica),
 		gauge("preferred_leader_imbalance",
 			"Partitions not led by their first replica (PreferredReplicaImbalanceCount).",
 			c.countPartitions(func(p *Partition) bool { return p.Leader != p.Replicas[0] })),
 	}
+}
+
+func (c *Controller) blockedMoves(reason string) prometheus.Collector {
+	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Namespace: "oncelog", Subsystem: "controller", Name: "blocked_moves",
+		Help:        "Moves that cannot progress: no_leader, broker_down or replica_offline.",
+		ConstLabels: prometheus.Labels{"reason": reason},
+	}, c.countPartitions(func(p *Partition) bool { return c.Image().obstacle(p) == reason }))
 }
 
 var suspectDesc = prometheus.NewDesc("oncelog_controller_suspect",

@@ -92,6 +92,11 @@ func (d *decider) checkReplicas(replicas []int32, factor int) error {
 				"The manual partition assignment includes broker %d, but no such broker is "+
 					"registered.", id)
 		}
+		if d.im.Broker(id).cordoned() {
+			return reject(kerr.InvalidReplicaAssignment,
+				"The manual partition assignment includes broker %d, but all its log "+
+					"directories are cordoned.", id)
+		}
 		if i > 0 && sorted[i-1] == id {
 			return reject(kerr.InvalidReplicaAssignment,
 				"The manual partition assignment includes the broker %d more than once.", id)
@@ -128,8 +133,9 @@ func (d *decider) newPartition(replicas []int32) (p Partition, ok bool) {
 // id determines the first broker. Only active brokers become leaders. The followers rotate with
 // each round, so that all other brokers share the partitions of a lost leader.
 func (d *decider) placeRoundRobin(id [16]byte, first, n, factor int) ([]Partition, error) {
+	brokers := slices.DeleteFunc(slices.Clone(d.im.brokers), (*Broker).cordoned)
 	var alive, fenced []*Broker
-	for _, b := range d.im.brokers {
+	for _, b := range brokers {
 		if b.active() {
 			alive = append(alive, b)
 		} else {
@@ -138,21 +144,21 @@ func (d *decider) placeRoundRobin(id [16]byte, first, n, factor int) ([]Partitio
 	}
 	if len(alive) == 0 {
 		return nil, reject(kerr.InvalidReplicationFactor,
-			"Unable to replicate the partition %d time(s): All brokers are currently fenced.",
-			factor)
+			"Unable to replicate the partition %d time(s): All brokers are currently fenced, or "+
+				"have all their log directories cordoned.", factor)
 	}
-	if factor > len(d.im.brokers) {
+	if factor > len(brokers) {
 		return nil, reject(kerr.InvalidReplicationFactor,
 			"Unable to replicate the partition %d time(s): The target replication factor of %d "+
 				"cannot be reached because only %d broker(s) are registered or some brokers have "+
 				"all their log directories cordoned.",
-			factor, factor, len(d.im.brokers))
+			factor, factor, len(brokers))
 	}
 	start := int(binary.BigEndian.Uint32(id[:]) & 0xffff)
 	partitions := make([]Partition, n)
-	order := make([]*Broker, 0, len(d.im.brokers))
+	order := make([]*Broker, 0, len(brokers))
 	replicas := make([]int32, factor)
-	racks := newRackSpreader(d.im.brokers)
+	racks := newRackSpreader(brokers)
 	for i := range partitions {
 		turn := start + first + i
 		order = append(order[:0], alive[turn%len(alive)])

@@ -52,7 +52,7 @@ func (k recordKey) versions() (oldest, newest int) {
 	case keyPartition, keyPartitionChange:
 		return partitionVersion, partitionVersion
 	case keyBrokerChange:
-		return 0, 2
+		return 0, 3
 	}
 	return 0, 0
 }

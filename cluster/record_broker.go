@@ -24,6 +24,7 @@ type (
 		fenced   int8 // 1 fences the broker, and -1 unfences it
 		shutdown bool
 		logDirs  [][16]byte
+		cordoned [][16]byte // if empty but not nil, it removes all cordons
 	}
 
 	// removeBrokerRecord unregisters a broker.
@@ -69,6 +70,7 @@ func (r brokerRecord) encode(w *writer) {
 		w.Bool(b.InControlledShutdown)
 		w.Tags()
 		w.Tag(0, len(b.LogDirs) > 0, func() { w.IDs(b.LogDirs) })
+		w.Tag(1, len(b.Cordoned) > 0, func() { w.IDs(b.Cordoned) })
 	})
 }
 
@@ -86,10 +88,13 @@ func (r *reader) broker() (rec brokerRecord) {
 	})
 	b.Rack, b.Fenced, b.InControlledShutdown = r.Optional(), r.Bool(), r.Bool()
 	r.tags(func(tag uint64) bool {
-		if tag == 0 {
+		switch tag {
+		case 0:
 			b.LogDirs = r.IDs()
+		case 1:
+			b.Cordoned = r.IDs()
 		}
-		return tag == 0
+		return tag <= 1
 	})
 	return rec
 }
@@ -110,6 +115,8 @@ func (r *reader) endpoint() Endpoint {
 func (c brokerChangeRecord) encode(w *writer) {
 	version := 0
 	switch {
+	case c.cordoned != nil:
+		version = 3
 	case len(c.logDirs) > 0:
 		version = 2
 	case c.shutdown:
@@ -122,6 +129,7 @@ func (c brokerChangeRecord) encode(w *writer) {
 		w.Tag(0, c.fenced != 0, func() { w.Byte(byte(c.fenced)) })
 		w.Tag(1, c.shutdown, func() { w.Bool(true) })
 		w.Tag(2, len(c.logDirs) > 0, func() { w.IDs(c.logDirs) })
+		w.Tag(3, c.cordoned != nil, func() { w.IDs(c.cordoned) })
 	})
 }
 
@@ -135,8 +143,10 @@ func (r *reader) brokerChange() brokerChangeRecord {
 			c.shutdown = r.Bool()
 		case 2:
 			c.logDirs = r.IDs()
+		case 3:
+			c.cordoned = notNil(r.IDs())
 		}
-		return tag <= 2
+		return tag <= 3
 	})
 	return c
 }
@@ -159,6 +169,7 @@ func (c brokerChangeRecord) apply(b Broker) *Broker {
 	if len(c.logDirs) > 0 {
 		b.LogDirs = c.logDirs
 	}
+	setList(&b.Cordoned, c.cordoned)
 	return &b
 }
 

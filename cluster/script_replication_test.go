@@ -23,6 +23,10 @@ func (s *script) replication(td *datadriven.TestData) (records []record, ok bool
 	case "outdated": // the node id= runs an earlier release; without it, none does
 		s.d.outdated = without([]int32{int32(id)}, 0)
 		return nil, true
+	case "cordon": // the broker id= reports that exactly dirs= are cordoned
+		var dirs string
+		td.MaybeScanArgs(s.t, "dirs", &dirs)
+		return s.d.setCordons(s.im.Broker(int32(id)), parseDirs(dirs)), true
 	case "fence":
 		return s.d.fence(int32(id)), true
 	case "unfence":

@@ -329,6 +329,9 @@ func (s *script) formatRecord(r record) string {
 		if r.logDirs != nil {
 			change += "dirs " + formatDirs(r.logDirs)
 		}
+		if r.cordoned != nil {
+			change += "cordons [" + formatDirs(r.cordoned) + "]"
+		}
 		return fmt.Sprintf("broker %d epoch %d %s", r.id, r.epoch, change)
 	case removeBrokerRecord:
 		return fmt.Sprintf("remove broker %d", r.id)

@@ -250,6 +250,8 @@ func TestUnsupportedFeaturesAreRejected(t *testing.T) {
 		{[]string{"authorizer.class.name="}, ""},
 		{[]string{"remote.log.storage.system.enable=true"}, "tiered storage"},
 		{[]string{"log.dirs=/a,/b"}, ""},
+		{[]string{"log.dirs=/a,/b", "cordoned.log.dirs=/b/"}, ""},
+		{[]string{"log.dirs=/a,/b", "cordoned.log.dirs=/c"}, "not a log directory"},
 		{[]string{"log.dirs=/a,/a"}, ""},
 		{[]string{"process.roles=broker"}, "clusters"},
 		{[]string{"process.roles=broker,controller"}, ""},

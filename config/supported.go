@@ -19,6 +19,9 @@ func (b *Broker) checkSupported() error {
 	if key := "remote.log.storage.system.enable"; b.Bool(key) {
 		return b.reject(key, "tiered storage is not supported yet", "false")
 	}
+	if b.CheckCordons() != nil {
+		return b.reject(cordonedLogDirs, "not a log directory", "*, or entries of log.dirs")
+	}
 	return cmp.Or(b.checkSecurity(), b.checkQuorum())
 }
 

@@ -26,8 +26,8 @@ const (
 	formingTimeout = 2 * time.Second
 )
 
-// LifecycleOptions configure a [Lifecycle]. Registered, Pending, Registering and LogEnd are
-// optional.
+// LifecycleOptions configure a [Lifecycle]. Registered, Pending, Registering, LogEnd and Cordoned
+// are optional.
 type LifecycleOptions struct {
 	Link         *Link
 	Registration cluster.Registration // Incarnation is set by Register
@@ -44,9 +44,10 @@ type LifecycleOptions struct {
 	Pending     [16]byte
 	// LogEnd returns the end of a replica's log.
 	LogEnd func(topicID [16]byte, index int32) cluster.LogEnd
-	// LogDirs returns the log directories that are usable now.
-	LogDirs func() [][16]byte
-	Logger  *slog.Logger
+	// LogDirs returns the log directories that are usable now, and Cordoned those that the applied
+	// image cordons.
+	LogDirs, Cordoned func() [][16]byte
+	Logger            *slog.Logger
 }
 
 // A Lifecycle keeps one broker process registered.
@@ -164,7 +165,7 @@ func (lc *Lifecycle) Close() {
 	lc.running.Wait()
 }
 
-// Wake sends a heartbeat now, which reports the log directories that have failed.
+// Wake sends a heartbeat now, which reports the failed and the cordoned log directories.
 func (lc *Lifecycle) Wake() {
 	select {
 	case lc.wake <- struct{}{}:
@@ -221,6 +222,9 @@ func (lc *Lifecycle) request(applied int64) *kmsg.BrokerHeartbeatRequest {
 	cluster.DeclareFeatures(req)
 	if lc.opts.LogEnd != nil {
 		cluster.ReportLogEnds(req, lc.opts.Link.Controller.Image(), lc.opts.LogEnd)
+	}
+	if lc.opts.Cordoned != nil {
+		req.CordonedLogDirs = lc.opts.Cordoned()
 	}
 	usable := lc.opts.LogDirs()
 	for _, dir := range lc.opts.Registration.LogDirs {

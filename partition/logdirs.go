@@ -253,6 +253,16 @@ func (d *LogDirs) IDs() [][16]byte {
 	return ids
 }
 
+// Cordoned returns the IDs of the online directories that cordoned.log.dirs includes.
+func (d *LogDirs) Cordoned() (ids [][16]byte) {
+	for s := range d.usable() {
+		if s.brokerConfig().Cordons(s.dir) {
+			ids = append(ids, s.DirectoryID())
+		}
+	}
+	return ids
+}
+
 // Directories returns all directories, in configured order.
 func (d *LogDirs) Directories() []Directory {
 	var all []Directory

@@ -74,6 +74,8 @@ type Hooks struct {
 	SetConfig     func(clusterDefault, perBroker map[string]string) *config.Broker
 	TopicConfig   func(name string) *config.Topic
 	Assign        func([]cluster.Placement) error // records the directories of replicas
+	// Cordon, if not nil, reports the cordoned log directories when the image has others.
+	Cordon func(dirs [][16]byte)
 }
 
 // New returns a reconciler for a single node. It does nothing until Start.
@@ -161,6 +163,11 @@ func (r *Reconciler) apply(im *cluster.Image) {
 
 func (r *Reconciler) markApplied(im *cluster.Image) {
 	r.image = im
+	if b := im.Broker(r.nodeID); b != nil && r.hooks.Cordon != nil {
+		if dirs := r.replicas.Cordoned(); !slices.Equal(dirs, b.Cordoned) {
+			r.hooks.Cordon(dirs)
+		}
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.applied = im.Index

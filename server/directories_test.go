@@ -161,6 +161,20 @@ func TestSeveralLogDirs(t *testing.T) {
 	}
 }
 
+func TestCordonedLogDir(t *testing.T) {
+	base := t.TempDir()
+	s, _ := startStoppable(t, twoDirs(t, base))
+	c, a := dial(t, s), filepath.Join(base, "a")
+	equal(t, "cordon", c.alter(brokerResource, "1", "cordoned.log.dirs="+a), "0 null")
+	c.createTopic("t", 2)
+	equal(t, "flags", fmt.Sprint(c.cordons()), "[true false]")
+	equal(t, "replicas", c.logDirs(), "a:; b: t-0 t-1")
+	equal(t, "move", fmt.Sprint(codeName(c.moveTo(a, "t", 0)[0])), "INVALID_REPLICA_ASSIGNMENT")
+	equal(t, "lift", c.alter(brokerResource, "1", "!cordoned.log.dirs"), "0 null")
+	c.createTopic("u", 1)
+	equal(t, "replicas", c.logDirs(), "a: u-0; b: t-0 t-1")
+}
+
 // A coordinator's partition moves with its groups and transactions.
 func TestCoordinatorsMove(t *testing.T) {
 	base := t.TempDir()

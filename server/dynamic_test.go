@@ -103,7 +103,8 @@ func TestDynamicSettingsTakeEffect(t *testing.T) {
 		supported := def.Scope > config.StaticOnly && def.Use == config.Used &&
 			!slices.Contains(rejectedDynamicSettings, def.Name)
 		family, _, _ := strings.Cut(def.Name, ".")
-		if supported && !ok && family != "ssl" && family != "sasl" { // see TestDynamicSecurity
+		// See TestDynamicSecurity and TestCordonedLogDir.
+		if supported && !ok && !slices.Contains([]string{"ssl", "sasl", "cordoned"}, family) {
 			t.Errorf("%s is dynamic but has no test case", def.Name)
 		}
 		if !ok {

@@ -91,6 +91,7 @@ func (s *Server) memberRole() role {
 			return link.AssignDirectories(ctx, s.brokerEpoch.Load(), placements)
 		},
 		reportLogDirs: m.reportLogDirs,
+		reportCordons: m.reportLogDirs,
 	}
 }
 
@@ -176,7 +177,7 @@ func (m *member) register(
 	lc, err := membership.Register(ctx, membership.LifecycleOptions{
 		Link: m.link, Registration: r, Epoch: &m.brokerEpoch,
 		Interval: m.Duration("broker.heartbeat.interval.ms"),
-		Applied:  reconciler.Progress, LogDirs: replicas.IDs,
+		Applied:  reconciler.Progress, LogDirs: replicas.IDs, Cordoned: replicas.Cordoned,
 		// A kill during the registration must neither look like a loss of records nor hide one.
 		Registering: func(r cluster.Registration) {
 			replicas.SetIntegrity(logdir.Integrity{
@@ -228,7 +229,7 @@ func logEnd(p *partition.Partition) cluster.LogEnd {
 
 func (m *member) endHeartbeats() { m.lifecycle.Load().Close() }
 
-// reportLogDirs sends a heartbeat, which lists the failed log directories.
+// reportLogDirs sends a heartbeat, which lists the failed and the cordoned log directories.
 func (m *member) reportLogDirs([][16]byte) {
 	if lc := m.lifecycle.Load(); lc != nil { // otherwise the first heartbeat will
 		lc.Wake()

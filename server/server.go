@@ -110,6 +110,7 @@ type role struct {
 	allocateProducerIDs func(context.Context) (first int64, n int32, err error)
 	assignDirectories   func(context.Context, []cluster.Placement) error
 	reportLogDirs       func(remaining [][16]byte)
+	reportCordons       func(dirs [][16]byte)
 }
 
 // New returns a server that is not started yet.

@@ -62,6 +62,7 @@ func (s *Server) singleRole() role {
 		assignDirectories: func(ctx context.Context, placements []cluster.Placement) error {
 			return c.AssignDirectories(ctx, n.NodeID, placements)
 		},
+		reportCordons: s.recordCordons,
 		reportLogDirs: func(remaining [][16]byte) {
 			epoch := s.brokerEpoch.Load()
 			if epoch < 0 {
@@ -73,6 +74,14 @@ func (s *Server) singleRole() role {
 				n.Log.Error("cannot record failed log directory in the metadata", "error", err)
 			}
 		},
+	}
+}
+
+func (s *Server) recordCordons(dirs [][16]byte) {
+	ctx, cancel := context.WithTimeout(s.assigning, s.node.RequestTimeout())
+	defer cancel()
+	if err := s.controller.SetCordons(ctx, s.node.NodeID, dirs); err != nil {
+		s.node.Log.Error("cannot record cordoned log directories in the metadata", "error", err)
 	}
 }
 

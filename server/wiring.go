@@ -45,6 +45,7 @@ func (s *Server) openCoordinators() {
 		SetConfig:   s.setConfig,
 		TopicConfig: s.node.TopicConfig,
 		Assign:      s.assignDirectories,
+		Cordon:      s.role.reportCordons,
 	}, s.loggers.Logger(loglevel.StateChanges))
 	s.controller.Reconciler = s.reconciler
 	s.wireHandlers()

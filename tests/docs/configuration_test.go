@@ -23,7 +23,7 @@ const (
 		controller.quorum.election.timeout.ms controller.quorum.request.timeout.ms
 		controlled.shutdown.enable auto.leader.rebalance.enable
 		leader.imbalance.check.interval.seconds sasl.mechanism.controller.protocol
-		sasl.mechanism.inter.broker.protocol`
+		sasl.mechanism.inter.broker.protocol cordoned.log.dirs`
 )
 
 func TestConfigurationPage(t *testing.T) {

@@ -19,7 +19,8 @@ import (
 // Behavior
 //   - Moves replicas to a log directory, identified by the absolute path from DescribeLogDirs.
 //   - The errors, in order of precedence, are LOG_DIR_NOT_FOUND, KAFKA_STORAGE_ERROR for an offline
-//     directory, UNKNOWN_TOPIC_OR_PARTITION, and REPLICA_NOT_AVAILABLE for an offline replica.
+//     directory, INVALID_REPLICA_ASSIGNMENT for a cordoned one, UNKNOWN_TOPIC_OR_PARTITION, and
+//     REPLICA_NOT_AVAILABLE for an offline replica.
 //   - Success means that the move is queued. DescribeLogDirs shows the copy in progress. To
 //     clients, the end of the move looks like a leader change.
 //   - If a partition is listed twice, its last directory wins and it gets one result.
@@ -80,6 +81,9 @@ func (h *LogDirs) moveReplica(path, topic string, index int32) error {
 	}
 	if dirs[i].Err != nil {
 		return kerr.KafkaStorageError
+	}
+	if h.Config().Cordons(path) {
+		return kerr.InvalidReplicaAssignment
 	}
 	name := handler.KeyOf(topic, index)
 	p := h.Replicas.Get(name.Topic, name.Index)

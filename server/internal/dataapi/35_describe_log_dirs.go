@@ -24,7 +24,7 @@ import (
 //   - Topics and partitions are sorted, where Kafka uses hash order.
 //
 // Version notes: v3 adds a top-level error (KIP-784). v4 adds the volume's total and usable bytes,
-// or -1 if unknown (KIP-827). v5 adds IsCordoned (KIP-1066), which is always false.
+// or -1 if unknown (KIP-827). v5 adds IsCordoned (KIP-1066).
 
 func (h *LogDirs) DescribeLogDirs(
 	_ *network.Request, req *kmsg.DescribeLogDirsRequest,
@@ -48,6 +48,7 @@ func (h *LogDirs) DescribeLogDirs(
 				dir.TotalBytes, dir.UsableBytes = total, usable
 			}
 		}
+		dir.IsCordoned = h.Config().Cordons(d.Path)
 		dir.Topics = h.describeReplicas(d.ID, replicas, moving)
 		resp.Dirs = append(resp.Dirs, dir)
 	}

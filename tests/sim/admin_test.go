@@ -13,7 +13,7 @@ import (
 	"oncelog/protocol"
 )
 
-// An admin repeats one operation from the operator's host, each time through a random node.
+// An admin repeats one operation from the operator's host, each time through a random broker.
 type admin struct {
 	*workloads
 	rng *rand.Rand
@@ -27,7 +27,7 @@ func (w *workloads) startAdmins() {
 		a := admin{w, w.namedStream("admin " + name)}
 		w.spawn(func() {
 			for sleep(w.ctx, upTo(a.rng, most)) && !w.draining.Load() {
-				if err := do(a, 1+a.rng.IntN(w.size)); err != nil {
+				if err := do(a, w.anyBroker(a.rng)); err != nil {
 					w.trace.notef("%s: %v", name, err)
 				}
 			}
@@ -41,6 +41,7 @@ func (w *workloads) startAdmins() {
 	every("stale reads", w.on["stale-reads"], 150*time.Millisecond, admin.readLatest)
 	every("inspection", w.on["inspection"], 500*time.Millisecond, admin.inspect)
 	every("recreation", w.on["recreation"], 500*time.Millisecond, w.newRecreator().step)
+	w.startChanges()
 }
 
 // fill writes records that are not in the history to the partitions that node leads in its own

@@ -17,7 +17,7 @@ func (s *sim) now() time.Time { return time.Now().Add(time.Duration(s.aged.Load(
 func (s *sim) age(d time.Duration) {
 	s.trace.notef("%v pass", d)
 	s.aged.Add(int64(d))
-	for _, n := range s.nodes {
+	for _, n := range s.nodes() {
 		n.process.Load().setClock()
 	}
 }
@@ -25,7 +25,7 @@ func (s *sim) age(d time.Duration) {
 // expireAll moves the clocks of a healthy cluster beyond expiry, and runs what is then due.
 func (s *sim) expireAll() {
 	s.aged.Add(int64(expiry + day))
-	if err := s.nodes[0].process.Load().faults.AdvanceTime(s.ctx, expiry+day); err != nil {
+	if err := s.brokers()[0].process.Load().faults.AdvanceTime(s.ctx, expiry+day); err != nil {
 		s.trace.notef("AdvanceTime: %v", err) // it does not retry on a connection that was reset
 	}
 	s.age(0)

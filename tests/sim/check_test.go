@@ -30,7 +30,7 @@ func (w *workloads) checkLogs() {
 	byName := func(a, b topicPartition) int { return cmp.Compare(a.String(), b.String()) }
 	all := slices.SortedFunc(maps.Keys(w.ends), byName)
 	for _, tp := range all {
-		batches, err := w.agreedLog(tp, w.ends[tp])
+		batches, err := w.agreedLog(tp, partitionOf(w.final, tp).Replicas, w.ends[tp])
 		if err == nil && slices.Contains(w.history.topics, tp.topic) {
 			logs[tp], err = entriesOf(batches)
 			for _, r := range w.readers {
@@ -65,16 +65,21 @@ func (w *workloads) checkLogs() {
 
 // agreedLog returns the batches below the high watermark, which must be the same on all replicas.
 // Replicas remove records independently, so a lossy log is compared by the headers that remain.
-func (s *sim) agreedLog(tp topicPartition, end int64) (agreed []protocol.Batch, err error) {
+func (s *sim) agreedLog(
+	tp topicPartition, replicas []int32, end int64,
+) (agreed []protocol.Batch, err error) {
 	compacted := s.compacted(tp)
 	seen := map[int64]protocol.Batch{}
-	replicas := 0
-	for _, n := range s.nodes {
+	for _, n := range s.nodes() {
 		batches, found := s.readLog(n.process.Load().disk, tp)
-		if !found {
+		switch assigned := slices.Contains(replicas, int32(n.id)); {
+		case found && !assigned:
+			return nil, fmt.Errorf("node %d has a leftover copy beside %v", n.id, replicas)
+		case !found && assigned && end > 0: // an empty replica may have no directory yet
+			return nil, fmt.Errorf("node %d lacks its replica", n.id)
+		case !found:
 			continue
 		}
-		replicas++
 		batches = slices.DeleteFunc(batches, func(b protocol.Batch) bool {
 			return b.Header().BaseOffset >= end
 		})
@@ -103,9 +108,6 @@ func (s *sim) agreedLog(tp topicPartition, end int64) (agreed []protocol.Batch, 
 			return nil, fmt.Errorf("node %d ends at %d, the high watermark is %d", n.id, next, end)
 		}
 		agreed = batches
-	}
-	if replicas != s.replicas() && end > 0 { // an empty replica may have no directory yet
-		return nil, fmt.Errorf("there are %d replicas", replicas)
 	}
 	return agreed, nil
 }

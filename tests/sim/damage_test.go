@@ -101,7 +101,7 @@ func (m *nemesis) damageDerivedFiles(n *node, d time.Duration) {
 // Often the others are killed too, which leaves it a candidate in the elections.
 func (m *nemesis) damage(n *node, d time.Duration, change func(*vfs.Mem, string, int64)) {
 	m.awaitHealthy()
-	if m.size == 1 || !m.eventually("the ISRs are full before the damage", m.checkHealthy) {
+	if m.size == 1 || !m.awaitWhole("the ISRs are full before the damage") {
 		return
 	}
 	m.endDamaged(n, d, func(disk *vfs.Mem, dir string, highWatermark int64) {
@@ -111,7 +111,7 @@ func (m *nemesis) damage(n *node, d time.Duration, change func(*vfs.Mem, string,
 	})
 	n.diesRegistering.Store(oneIn(m.rng, 3))
 	all := !oneIn(m.rng, 3)
-	for _, other := range m.nodes {
+	for _, other := range m.nodes() {
 		if all && other != n {
 			other.process.Load().end(ending{downtime: m.downFor(upTo(m.rng, d))})
 		}

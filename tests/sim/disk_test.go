@@ -45,6 +45,9 @@ func (p *process) beforeDiskOp(op vfs.Op) error {
 			p.end(ending{downtime: func() {}})
 		}
 	}
+	if op.Kind == vfs.OpRename {
+		p.checkRemoval(op.Name)
+	}
 	if err := p.diskFault(op); err != nil {
 		return err
 	}

@@ -21,6 +21,13 @@
 // retention, DeleteRecords, the disk budget, topic recreation, config changes, directory moves,
 // elections, the other group types, transactions of version 1 and raft snapshots.
 //
+// # Changes
+//
+// During all faults, an operator changes the cluster (changes_test.go): moves, cancellations, new
+// factors and orders, throttles and cordons, also of the internal topics. Partitions keep two
+// replicas, except with "single-copies", which has no fault that destroys synced data. The operator
+// rests while a fault waits for full ISRs.
+//
 // # Faults
 //
 //   - Network: partitions in one or both directions, ports that drop traffic, delays, names that
@@ -54,7 +61,11 @@
 //   - The segment files of all replicas are equal below the high watermark.
 //   - All replicas serve the same committed records, or the same last value of each key, and have
 //     the same last stable offset. If nothing was removed from their logs, they also have the same
-//     aborted transactions and producers.
+//     aborted transactions. Unless their start has moved, they have the same producers.
+//   - In every image (images_test.go), a reassignment stops no writes, a new replica avoids
+//     cordons, and an added one joins the ISR only with its history on disk.
+//   - No node removes a copy that the newest image counts as complete. In the end, each has exactly
+//     its replicas, and each acknowledged reassignment has reached its target.
 //   - Each consumer has read exactly the records that its isolation level shows, in order.
 //   - A transaction's records and offsets are visible together or not at all, in accordance with
 //     what its producer was told.

@@ -46,7 +46,7 @@ func (m *nemesis) run(d time.Duration) {
 	for !passed(end) && sleep(m.ctx, upTo(m.rng, gap)) {
 		if len(once) > 0 && passed(next) {
 			began := time.Now()
-			once[0](pick(m.rng, m.nodes...))
+			once[0](pick(m.rng, m.nodes()...))
 			once, end = once[1:], end.Add(time.Since(began)/2)
 		} else if len(chosen) > 0 {
 			n, lasts := m.victim(), upTo(m.rng, pick(m.rng, 50*time.Millisecond, time.Second,
@@ -77,14 +77,19 @@ type trap struct {
 
 // victim returns a random node, or one that is in the middle of a critical request.
 func (m *nemesis) victim() *node {
-	n, within := pick(m.rng, m.nodes...), upTo(m.rng, 8*m.net.latency)
+	n, within := pick(m.rng, m.nodes()...), upTo(m.rng, 8*m.net.latency)
 	if oneIn(m.rng, 2) {
 		return n
 	}
-	t := &trap{fired: make(chan *node, 1), key: pick(m.rng,
+	keys := []kmsg.Key{
 		kmsg.Produce, kmsg.EndTxn, kmsg.EndTxn, kmsg.WriteTxnMarkers, kmsg.AddPartitionsToTxn,
 		kmsg.OffsetCommit, kmsg.TxnOffsetCommit, kmsg.AlterPartition, kmsg.CreateTopics,
-		kmsg.ShareAcknowledge, kmsg.WriteShareGroupState, kmsg.ConsumerGroupHeartbeat)}
+		kmsg.ShareAcknowledge, kmsg.WriteShareGroupState, kmsg.ConsumerGroupHeartbeat,
+	}
+	for _, c := range m.enabledChanges() {
+		keys = append(keys, c.critical...)
+	}
+	t := &trap{fired: make(chan *node, 1), key: pick(m.rng, keys...)}
 	m.trap.Store(t)
 	select {
 	case n = <-t.fired:
@@ -113,7 +118,7 @@ func (m *nemesis) isolate(n *node, d time.Duration) {
 }
 
 func (m *nemesis) partition(n *node, d time.Duration) {
-	other := pick(m.rng, m.nodes...).id
+	other := pick(m.rng, m.nodes()...).id
 	inside := func(host int) bool {
 		return host == n.id || host == other || host >= clientHost && host%2 == 0
 	}
@@ -203,7 +208,7 @@ func (m *nemesis) crash(n *node, how ending) {
 // crashAll ends all processes at once.
 func (m *nemesis) crashAll(_ *node, d time.Duration) {
 	powerLoss := m.on["flush"] && m.mayLoseData()
-	for _, n := range m.nodes {
+	for _, n := range m.nodes() {
 		n.process.Load().end(ending{powerLoss: powerLoss, downtime: m.downFor(upTo(m.rng, d))})
 	}
 }
@@ -211,7 +216,7 @@ func (m *nemesis) crashAll(_ *node, d time.Duration) {
 // replace gives a node of a healthy cluster an empty disk, as the manual describes it.
 func (m *nemesis) replace(n *node) {
 	m.awaitHealthy()
-	if !m.eventually("the ISRs are full before a replacement", m.checkHealthy) {
+	if !m.awaitWhole("the ISRs are full before a replacement") {
 		return
 	}
 	m.trace.notef("fault: node %d is replaced", n.id)

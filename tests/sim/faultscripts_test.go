@@ -48,6 +48,7 @@ func faultScripts() []option {
 		scriptOption("deposed-coordinator", 10, probeTopic, (*faultScript).deposeCoordinator),
 		scriptOption("raised-minimum", 10, probeTopic, (*faultScript).raiseMinimum),
 		scriptOption("moved-proposal", 10, probeTopic, (*faultScript).moveProposal),
+		scriptOption("raised-factor", 10, probeTopic, (*faultScript).raiseFactor),
 		scriptOption("copied-leader", 10, rolledTopic, (*faultScript).leadFromCopy),
 		scriptOption("compacted-tail", 10, rolledTopic, (*faultScript).compactOverTail),
 		scriptOption("unsynced-roll", 8, rolledTopic, (*faultScript).cutPowerInRoll),
@@ -56,8 +57,9 @@ func faultScripts() []option {
 }
 
 func (a *faultScript) selectTarget(topic string) bool {
+	defer a.rest()()
 	return a.eventually("the ISRs are full before a script", func() error {
-		if err := errors.Join(a.createTopic(topic, 1), a.checkHealthy()); err != nil {
+		if err := errors.Join(a.createTopic(topic, a.firstBroker()), a.checkHealthy()); err != nil {
 			return err
 		}
 		a.witness, a.leader, a.followers = a.controller(), nil, nil
@@ -69,9 +71,9 @@ func (a *faultScript) selectTarget(topic string) bool {
 		p := a.state()
 		for _, id := range p.ISR {
 			if id == p.LeaderID {
-				a.leader = a.nodes[id-1]
+				a.leader = a.node(id)
 			} else {
-				a.followers = append(a.followers, a.nodes[id-1])
+				a.followers = append(a.followers, a.node(id))
 			}
 		}
 		if len(a.followers) < 2 {
@@ -166,7 +168,7 @@ func (a *faultScript) expectRepair() {
 	a.eventually("a partition with a faulty replica takes writes", func() error {
 		return a.probe.write(a.ctx, a.witness, a.tp, nil)
 	})
-	a.eventually("a faulty replica is copied again", a.checkHealthy)
+	a.awaitWhole("a faulty replica is copied again")
 }
 
 // failReplica makes a write to one replica fail. Its node is not restarted.
@@ -223,7 +225,7 @@ func (a *faultScript) damageLastLeader() {
 	}
 	sleep(a.ctx, 200*time.Millisecond) // they are fenced, or one would be the last leader
 	a.endDamaged(a.leader, time.Second, pick(a.rng, a.shortenLog, a.removeReplica))
-	if release(); a.eventually("the ISRs are full after a loss", a.checkHealthy) {
+	if release(); a.awaitWhole("the ISRs are full after a loss") {
 		a.checkEligible(committed)
 	}
 }
@@ -256,7 +258,7 @@ func (a *faultScript) deposeCoordinator() {
 		if err := a.probe.write(ctx, a.witness, a.tp, in); err != nil {
 			return err
 		}
-		old := a.nodes[max(1, a.partitionState(shard).Leader)-1]
+		old := a.node(max(1, a.partitionState(shard).Leader))
 		a.disturb(d, rule{stall: true}, func(r route) bool { return r.touches(old.id) })
 		a.faults.extend(d)
 		sleep(ctx, d/2)
@@ -354,7 +356,7 @@ func (a *faultScript) cutPowerInRoll() {
 		n.disk.fileSyncsHung.extend(200 * time.Millisecond)
 		a.roll(4, 10*time.Millisecond)
 		n.process.Load().end(ending{powerLoss: a.mayLoseData(), downtime: func() {}})
-		a.eventually("the ISRs are full after a power loss", a.checkHealthy)
+		a.awaitWhole("the ISRs are full after a power loss")
 	}
 }
 
@@ -368,7 +370,7 @@ func (a *faultScript) trimInsideTail() {
 		a.trim(a.leader.id, a.tp, base+2)
 	}
 	revive()
-	a.eventually("a replica that diverges below the log start returns", a.checkHealthy)
+	a.awaitWhole("a replica that diverges below the log start returns")
 }
 
 // compactOverTail compacts the offsets of a dead leader's unreplicated tail away. It returns to a
@@ -384,7 +386,7 @@ func (a *faultScript) compactOverTail() {
 	}
 	a.handToCopy(a.followers[0])
 	revive()
-	a.eventually("a replica that diverges among compacted offsets returns", a.checkHealthy)
+	a.awaitWhole("a replica that diverges among compacted offsets returns")
 }
 
 // dieWithTail kills the leader after n records that no follower gets, and targets its successor.
@@ -399,7 +401,7 @@ func (a *faultScript) dieWithTail(n int) (revive func()) {
 	second()
 	a.witness = a.followers[0].id
 	a.awaitISR(2)
-	a.leader = a.nodes[max(1, a.state().LeaderID)-1]
+	a.leader = a.node(max(1, a.state().LeaderID))
 	return func() { close(revived) }
 }
 
@@ -410,7 +412,7 @@ func (a *faultScript) checkEligible(offset int64) {
 	}
 	p := a.state()
 	for _, id := range append(p.ISR, p.EligibleLeaderReplicas...) {
-		log, _ := a.readLog(a.nodes[id-1].process.Load().disk, a.tp)
+		log, _ := a.readLog(a.node(id).process.Load().disk, a.tp)
 		if len(log) == 0 || log[len(log)-1].Header().LastOffset() < offset {
 			a.failf("node %d lacks the acknowledged offset %d of %v, with ISR %v and ELR %v",
 				id, offset, a.tp, p.ISR, p.EligibleLeaderReplicas)

@@ -26,6 +26,10 @@ type history struct {
 
 	acknowledged map[topicPartition]int64 // the end of the acknowledged records
 	deleted      map[topicPartition]int64 // the highest offset that DeleteRecords was sent
+
+	beforeMove map[topicPartition]int64   // acknowledged, as of the start of the latest move
+	targets    map[topicPartition][]int32 // of the last acknowledged reassignment; nil if canceled
+	inDoubt    map[topicPartition]bool    // a reassignment may take effect at any time
 }
 
 // A write is one record. The fields are guarded by history.mu.

@@ -13,7 +13,7 @@ import (
 func (a admin) inspect(node int) (err error) {
 	topic := pick(a.rng, append(a.lossyTopics, firstTopic)...)
 	tp := topicPartition{topic, a.rng.Int32N(partitions)}
-	switch p := a.nodes[node-1].process.Load(); a.rng.IntN(5) {
+	switch p := a.node(int32(node)).process.Load(); a.rng.IntN(5) {
 	case 0:
 		if p.serving.Load() {
 			if _, err := p.metrics.Gather(); err != nil {

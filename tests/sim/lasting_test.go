@@ -82,12 +82,12 @@ func (m *nemesis) checkLasting(p *probe, n *node) {
 		return *onlyFlag != "" && !slices.Contains(namedOptions(), f.name)
 	})
 	m.awaitHealthy()
-	if len(candidates) == 0 || !m.eventually("the ISRs are full before a fault", m.checkHealthy) {
+	if len(candidates) == 0 || !m.awaitWhole("the ISRs are full before a fault") {
 		return
 	}
 	sleep(m.ctx, 2*time.Second) // for the preferred leaders and the coordinators
 	if oneIn(m.rng, 3) {
-		n = m.nodes[m.controller()-1]
+		n = m.node(int32(m.controller()))
 	}
 	f := m.lastingFault(candidates)
 	// A transaction of the probe takes about thirty round trips.
@@ -136,5 +136,3 @@ func (m *nemesis) misdirect(n *node, d time.Duration) {
 	})
 	m.net.reset(n.id)
 }
-
-func (s *sim) next(n *node) *node { return s.nodes[n.id%s.size] }

@@ -3,6 +3,8 @@ package sim
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -30,6 +32,7 @@ type node struct {
 	process atomic.Pointer[process] // the latest
 	disk    diskFaults
 	skew    time.Duration // by which its clock is ahead
+	removed atomic.Bool   // it has left the cluster, so faults and checks ignore it
 
 	diesRegistering atomic.Bool // once, before it records the controller's answer
 }
@@ -62,6 +65,7 @@ type process struct {
 
 	ctx        context.Context // done once the process has ended
 	cancel     context.CancelFunc
+	server     atomic.Pointer[server.Server]
 	serving    atomic.Bool
 	sigterm    chan ending // capacity 1; a second signal is dropped
 	paused     period
@@ -82,7 +86,36 @@ type remains struct {
 	downtime func()
 }
 
-func (s *sim) newNode(id int) *node {
+// nodes returns the nodes that belong to the cluster, sorted by id.
+func (s *sim) nodes() []*node {
+	return slices.DeleteFunc(slices.Clone(*s.started.Load()),
+		func(n *node) bool { return n.removed.Load() })
+}
+
+// brokers returns those of nodes that serve clients.
+func (s *sim) brokers() []*node {
+	return slices.DeleteFunc(s.nodes(), func(n *node) bool {
+		return !slices.Contains(n.config.List("process.roles"), "broker")
+	})
+}
+
+func (s *sim) node(id int32) *node { return (*s.started.Load())[id-1] }
+
+func (s *sim) firstBroker() int { return s.brokers()[0].id }
+
+func (s *sim) anyBroker(rng *rand.Rand) int { return pick(rng, s.brokers()...).id }
+
+// next returns the broker after n, in a circle.
+func (s *sim) next(n *node) *node {
+	brokers := s.brokers()
+	return brokers[max(0, slices.IndexFunc(brokers, func(b *node) bool { return b.id > n.id }))]
+}
+
+// addNode starts a node with the next id and an empty disk. The overrides replace the settings of
+// a node of the first start. Only one goroutine at a time may add nodes.
+func (s *sim) addNode(overrides ...string) *node {
+	started := *s.started.Load()
+	id := len(started) + 1
 	settings := append([]string{
 		fmt.Sprint("node.id=", id),
 		fmt.Sprint("broker.rack=rack", id),
@@ -98,7 +131,7 @@ func (s *sim) newNode(id int) *node {
 		voters = append(voters, fmt.Sprintf("%d@%s", id, hostAddr(id, controllerPort)))
 	}
 	settings = append(settings, "controller.quorum.voters="+strings.Join(voters, ","))
-	cfg, _, err := config.Load(config.LoadOptions{Set: settings})
+	cfg, _, err := config.Load(config.LoadOptions{Set: append(settings, overrides...)})
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -107,6 +140,7 @@ func (s *sim) newNode(id int) *node {
 		n.skew = upTo(rng, pick(rng, time.Second, 10*time.Second, time.Hour))
 	}
 	n.boot(remains{disk: vfs.NewMem(), raftDir: s.newRaftDir()})
+	s.started.Store(new(append(slices.Clip(started), n)))
 	s.machines.Go(n.supervise)
 	return n
 }
@@ -150,6 +184,7 @@ func (p *process) run() {
 		Observe:  func(r *network.Request) { s.observe(p, r) },
 	})
 	if err == nil {
+		p.server.Store(srv)
 		err = srv.Start(p.ctx)
 	}
 	if err != nil {
@@ -157,9 +192,11 @@ func (p *process) run() {
 		p.end(crashLoop)
 		return
 	}
+	s.noteImage(p.controller().Image())
 	p.serving.Store(true)
+	s.machines.Go(p.watchImages)
 	if s.on["snapshots"] {
-		s.machines.Go(func() { p.takeSnapshots(srv) })
+		s.machines.Go(p.takeSnapshots)
 	}
 	how := crashLoop
 	select {

@@ -89,12 +89,16 @@ func (s *sim) create(node int, name string, configs ...string) (id [16]byte, err
 	return resp.Topics[0].TopicID, nil
 }
 
+// setConfig removes the key if value is empty.
 func (s *sim) setConfig(node int, kind kmsg.ConfigResourceType, name, key, value string) error {
 	req := &kmsg.IncrementalAlterConfigsRequest{Version: 1}
 	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
 		ResourceType: kind, ResourceName: name,
 		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: key, Value: &value}},
 	}}
+	if value == "" {
+		req.Resources[0].Configs[0].Op = kmsg.IncrementalAlterConfigOpDelete
+	}
 	return failure(ask[*kmsg.IncrementalAlterConfigsResponse](s, node, req))
 }
 
@@ -130,10 +134,10 @@ func produceAt(
 	return resp.Topics[0].Partitions[0].BaseOffset, nil
 }
 
-// partitionState returns a partition as node 1 reports it.
+// partitionState returns a partition as the first broker reports it.
 func (s *sim) partitionState(tp topicPartition) (p kmsg.MetadataResponseTopicPartition) {
-	s.eventually("node 1 reports "+tp.String(), func() error {
-		t, err := s.topic(s.ctx, s.operator, 1, tp.topic)
+	s.eventually("a broker reports "+tp.String(), func() error {
+		t, err := s.topic(s.ctx, s.operator, s.firstBroker(), tp.topic)
 		if err == nil {
 			p = t.Partitions[tp.partition]
 		}
@@ -178,25 +182,27 @@ func (s *sim) metadata(node int) (*kmsg.MetadataResponse, error) {
 	return ask[*kmsg.MetadataResponse](s, node, &kmsg.MetadataRequest{Version: 12})
 }
 
-// checkHealthy returns an error unless every node serves, and reports all replicas in sync. A node
-// that has restarted knows at least its own registration, so a stale answer cannot hide a crash.
+// checkHealthy returns an error unless every node serves, and every broker reports all replicas in
+// sync, which excludes moves. A node that has restarted knows at least its own registration, so a
+// stale answer cannot hide a crash.
 func (s *sim) checkHealthy() error {
-	for _, n := range s.nodes {
+	for _, n := range s.nodes() {
 		if !n.process.Load().serving.Load() {
 			return fmt.Errorf("node %d does not serve", n.id)
 		}
 	}
-	for _, n := range s.nodes {
+	brokers := s.brokers()
+	for _, n := range brokers {
 		resp, err := s.metadata(n.id)
 		if err != nil {
 			return fmt.Errorf("node %d: %w", n.id, err)
 		}
-		if len(resp.Brokers) < s.size {
+		if len(resp.Brokers) < len(brokers) {
 			return fmt.Errorf("node %d lists %d brokers", n.id, len(resp.Brokers))
 		}
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
-				if p.Leader < 0 || len(p.ISR) < s.replicas() {
+				if p.Leader < 0 || len(p.ISR) < len(p.Replicas) {
 					return fmt.Errorf("node %d reports leader %d and ISR %v of %v for %s-%d",
 						n.id, p.Leader, p.ISR, p.Replicas, *t.Topic, p.Partition)
 				}
@@ -208,7 +214,7 @@ func (s *sim) checkHealthy() error {
 
 // stableEnds returns the high watermarks of all partitions, or an error if a transaction is open.
 func (s *sim) stableEnds() (map[topicPartition]int64, error) {
-	resp, err := s.metadata(1)
+	resp, err := s.metadata(s.firstBroker())
 	if err != nil {
 		return nil, err
 	}

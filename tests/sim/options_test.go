@@ -42,6 +42,7 @@ func options() []option {
 		{"skew", 6, nil},           // the nodes' clocks differ
 		{"days", 4, nil},           // days pass during a long fault
 		{"lasting", 3, nil},        // progress is checked while one of lastingFaults lasts
+		{"single-copies", 8, nil},  // reassignments also leave one replica
 
 		{"isolate", 2, (*nemesis).isolate}, {"partition", 2, (*nemesis).partition},
 		{"delay", 3, (*nemesis).delay}, {"lose", 3, (*nemesis).lose},
@@ -60,6 +61,9 @@ func options() []option {
 	}
 	for _, a := range faultScripts() {
 		all = append(all, option{a.name, a.oneIn, nil})
+	}
+	for _, c := range changes() {
+		all = append(all, option{c.name, c.oneIn, nil})
 	}
 	return all
 }
@@ -92,6 +96,7 @@ func (s *sim) chooseOptions() {
 	for _, a := range faultScripts() { // they wait for followers to lag, which "lasting" prolongs
 		s.on[a.name] = s.on[a.name] && !s.on["lasting"] && s.size > 1
 	}
+	s.combineChanges()
 	s.on["delete-records"] = s.on["delete-records"] || s.on["trimmed-tail"]
 	s.on["moves"] = s.on["moves"] || s.on["moved-proposal"]
 	s.on["compaction"] = s.on["compaction"] || s.on["copied-leader"] || s.on["unsynced-roll"] ||

@@ -44,13 +44,13 @@ func (s *sim) newProbe(coordinators int32, interval time.Duration) *probe {
 	p := &probe{sim: s, coordinators: coordinators, interval: interval}
 	p.stack = s.net.boot(probeHost)
 	s.eventually("the probe's topic is created", func() error {
-		return s.createTopic(probeTopic, 1)
+		return s.createTopic(probeTopic, s.firstBroker())
 	})
 	for i := range coordinators {
 		s.eventually("a transaction of the probe commits", func() error {
 			ctx, cancel := context.WithTimeout(s.ctx, probeTimeout)
 			defer cancel()
-			return p.commit(ctx, 1, p.newID(i))
+			return p.commit(ctx, s.firstBroker(), p.newID(i))
 		})
 	}
 	return p

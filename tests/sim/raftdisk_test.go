@@ -7,9 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"reflect"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -18,7 +16,6 @@ import (
 	"oncelog/cluster"
 	"oncelog/cluster/raftstore"
 	"oncelog/internal/vfs"
-	"oncelog/server"
 )
 
 // A raftDisk runs the real raft store of one process in a temporary directory. The store syncs
@@ -110,10 +107,9 @@ func (d *raftDisk) copyLocked(dir string) error {
 }
 
 // takeSnapshots compacts raft's log every second, so that a node that was away needs a snapshot.
-// The server has no setting for the thresholds, hence the reflection.
-func (p *process) takeSnapshots(srv *server.Server) {
-	field := reflect.ValueOf(srv).Elem().FieldByName("node").Elem().FieldByName("Metadata")
-	r := (*atomic.Pointer[cluster.Controller])(field.Addr().UnsafePointer()).Load().Member().Raft()
+// The server has no setting for the thresholds.
+func (p *process) takeSnapshots() {
+	r := p.controller().Member().Raft()
 	c := r.ReloadableConfig()
 	c.TrailingLogs = 1
 	if err := r.ReloadConfig(c); err != nil {

@@ -30,7 +30,7 @@ func (w *workloads) newReader(level kgo.IsolationLevel) *reader {
 		kgo.ConsumeTopics(firstTopic), kgo.FetchIsolationLevel(level), kgo.KeepControlRecords(),
 		kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()),
 		kgo.ConsumeResetOffset(kgo.NoResetOffset()), kgo.FetchMaxWait(time.Second),
-		kgo.Rack(fmt.Sprint("rack", r.rng.IntN(2)*r.rng.IntN(w.size+1))),
+		kgo.Rack(fmt.Sprint("rack", r.rng.IntN(2)*r.rng.IntN(len(w.nodes())+1))),
 		kgo.RecheckPreferredReplicaInterval(5*time.Second))
 	if w.on["compaction"] {
 		r.client.AddConsumeTopics(keyedTopic)

@@ -18,7 +18,7 @@ func (m *nemesis) copyAgain(n *node, _ time.Duration) {
 		return
 	}
 	all, replicas := oneIn(m.rng, 2), somePartitions(m.rng)
-	for _, other := range m.nodes {
+	for _, other := range m.brokers() {
 		if all || other == n {
 			m.net.late.Go(func() { m.alterLogDir(other.id, report.CopyAgain, replicas...) })
 		}
@@ -30,7 +30,10 @@ func (m *nemesis) copyAgain(n *node, _ time.Duration) {
 // verify runs "oncelog cluster verify --repair", and returns an error if it finds a fault.
 func (s *sim) verify(topics ...string) error {
 	send := func(ctx context.Context, node int32, req kmsg.Request) (kmsg.Response, error) {
-		return request[kmsg.Response](ctx, s.operator, max(1, int(node)), req)
+		if node < 1 {
+			node = int32(s.firstBroker())
+		}
+		return request[kmsg.Response](ctx, s.operator, int(node), req)
 	}
 	v, err := survey.Verify(s.ctx, survey.ClusterFunc(send),
 		survey.VerifyOptions{Topics: topics, Repair: true})

@@ -15,6 +15,7 @@ import (
 type view struct {
 	start, stable int64
 	records       []*kgo.Record // of a compacted topic, the last one of each key that has a value
+	served        []*kgo.Record // all records, also those of the replicas compared so far
 	aborted       []string
 	producers     []string
 }
@@ -22,7 +23,7 @@ type view struct {
 // compareReplicas returns the views of the lossy topics, or an error if two replicas differ. Their
 // logs may start at different offsets, so it compares them from the highest.
 func (s *sim) compareReplicas() (map[topicPartition]view, error) {
-	meta, err := s.metadata(1)
+	meta, err := s.metadata(s.firstBroker())
 	if err != nil {
 		return nil, err
 	}
@@ -40,6 +41,7 @@ func (s *sim) compareReplicas() (map[topicPartition]view, error) {
 				if v, err = s.view(int(p.Replicas[i]), tp, start); i > 0 && err == nil {
 					err = v.compare(views[tp])
 				}
+				v.served = append(v.served, views[tp].served...)
 				if views[tp] = v; err != nil {
 					err = fmt.Errorf("node %d of %v: %w", p.Replicas[i], p.Replicas, err)
 				}
@@ -104,7 +106,7 @@ func (s *sim) view(node int, tp topicPartition, start int64) (view, error) {
 		}
 		offset = next
 	}
-	if s.compacted(tp) {
+	if v.served = slices.Clip(v.records); s.compacted(tp) {
 		last := map[string]*kgo.Record{}
 		for _, r := range v.records {
 			if last[string(r.Key)] = r; r.Value == nil {
@@ -117,6 +119,8 @@ func (s *sim) view(node int, tp topicPartition, start int64) (view, error) {
 	}
 	if s.lossy(tp) { // a replica may never have had the batches that were removed
 		v.aborted = nil
+	}
+	if tp.topic == trimmedTopic { // only compaction keeps the last batch of each producer
 		return v, nil
 	}
 	resp, err := ask[*kmsg.DescribeProducersResponse](s, node, &kmsg.DescribeProducersRequest{
@@ -131,6 +135,9 @@ func (s *sim) view(node int, tp topicPartition, start int64) (view, error) {
 		if time.Duration(s.aged.Load()) > expiry && p.LastSequence < 0 {
 			continue // expireAll may cause an abort, which expires on a node that jumps after it
 		}
+		if s.compacted(tp) {
+			p.CoordinatorEpoch = -1 // it is lost with the record of a marker
+		}
 		v.producers = append(v.producers, fmt.Sprintf("%d/%d sequence %d coordinator %d open at %d",
 			p.ProducerID, p.ProducerEpoch, p.LastSequence, p.CoordinatorEpoch,
 			p.CurrentTxnStartOffset))
@@ -143,6 +150,11 @@ func (s *sim) checkView(tp topicPartition, v view, visible []bool) error {
 	h := &s.history
 	if v.start > h.deleted[tp] && (s.compacted(tp) || !s.on["retention"] && !s.on["budget"]) {
 		return fmt.Errorf("it starts at %d, beyond the deletion at %d", v.start, h.deleted[tp])
+	}
+	for _, r := range v.served {
+		if string(r.Key) != fillerKey && !visible[writeOf(r)] {
+			return fmt.Errorf("a replica serves the aborted offset %d", r.Offset)
+		}
 	}
 	last := map[string]int64{}
 	for i, w := range h.writes {

@@ -34,7 +34,7 @@ func scenarios() map[string]func(*nemesis, *probe) {
 		// A link fault is between a node and the next, so "other" has no link to the controller.
 		for distance, role := range []string{"controller", "other"} {
 			all[f.name+"."+role] = func(m *nemesis, p *probe) {
-				n := m.nodes[(m.controller()-1+distance)%m.size]
+				n := m.nodes()[(m.controller()-1+distance)%m.size]
 				m.trace.notef("fault: %s, node %d", f.name, n.id)
 				f.inject(m, n, forever)
 				m.expectRecovery(p, n, f.goalFor(distance == 0))
@@ -91,7 +91,7 @@ func (m *nemesis) expectRecovery(p *probe, faulty *node, goal time.Duration) {
 
 // One mkdir fails while a topic is created. The replica must return, at the latest after a restart.
 func failedCreation(m *nemesis, _ *probe) {
-	n := m.nodes[0]
+	n := m.node(1)
 	n.disk.only.Store(new("/" + firstTopic + "-1"))
 	n.disk.failing.extend(time.Second)
 	m.eventually("a topic is created", func() error { return m.createTopic(firstTopic, 2) })
@@ -108,7 +108,7 @@ func (m *nemesis) restartAndWait(n *node) {
 // The leader is alone in the ISR when its replica fails. The other replicas are eligible.
 func failedSoleLeader(m *nemesis, p *probe) {
 	tp := topicPartition{probeTopic, 0}
-	n := m.nodes[m.partitionState(tp).Leader-1]
+	n := m.node(m.partitionState(tp).Leader)
 	write := func() {
 		req := produceRequest(tp, nil, m.now(), protocol.Record{Value: []byte("x")})
 		req.Acks = 1
@@ -130,7 +130,7 @@ func failedSoleLeader(m *nemesis, p *probe) {
 
 // A node's name points to another node for a while. No connection may stay there.
 func nameCorrected(m *nemesis, p *probe) {
-	for _, n := range m.nodes {
+	for _, n := range m.nodes() {
 		m.misdirect(n, 3*time.Second)
 		p.watch(n, 3*time.Second, networkGoal)
 		if _, err := p.watch(n, 10*time.Second, networkGoal); err != nil {
@@ -142,7 +142,7 @@ func nameCorrected(m *nemesis, p *probe) {
 
 // A node needs a snapshot of the metadata after an absence, and again as a replacement.
 func catchUpBySnapshot(m *nemesis, _ *probe) {
-	n, changes := m.nodes[2], 0
+	n, changes := m.node(3), 0
 	for _, wipe := range []bool{false, true} {
 		back := make(chan struct{})
 		n.process.Load().terminate(ending{wipe: wipe, downtime: func() { <-back }})
@@ -163,7 +163,7 @@ func catchUpBySnapshot(m *nemesis, _ *probe) {
 		if m.net.snapshotsSent(n.id) == sent {
 			m.failf("node %d has needed no snapshot", n.id)
 		}
-		for _, n := range m.nodes {
+		for _, n := range m.nodes() {
 			m.restartAndWait(n)
 		}
 	}
@@ -173,12 +173,13 @@ func catchUpBySnapshot(m *nemesis, _ *probe) {
 func (s *sim) controller() (id int) {
 	id = 1
 	s.eventually("a controller is active", func() error {
-		resp, err := ask[*kmsg.DescribeQuorumResponse](s, 1, &kmsg.DescribeQuorumRequest{
+		req := &kmsg.DescribeQuorumRequest{
 			Topics: []kmsg.DescribeQuorumRequestTopic{{
 				Topic:      "__cluster_metadata",
 				Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}},
 			}},
-		})
+		}
+		resp, err := ask[*kmsg.DescribeQuorumResponse](s, s.firstBroker(), req)
 		if err = failure(resp, err); err == nil {
 			id = int(resp.Topics[0].Partitions[0].LeaderID)
 		}

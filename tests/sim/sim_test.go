@@ -19,6 +19,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/cluster"
 	"oncelog/internal/testenv"
 	"oncelog/network"
 	"oncelog/tests/workload"
@@ -50,7 +51,7 @@ type sim struct {
 	// Set before the first node starts.
 	t        *testing.T
 	seed     uint64
-	size     int
+	size     int             // the nodes of the first start
 	on       map[string]bool // the options
 	settings []string
 	maxLag   time.Duration // replica.lag.time.max.ms
@@ -58,7 +59,6 @@ type sim struct {
 	trace    trace
 	net      *fabric
 	operator *stack
-	nodes    []*node
 
 	ctx         context.Context // ends the clients; canceled early by a violation
 	cancel      context.CancelFunc
@@ -69,6 +69,9 @@ type sim struct {
 	noDeletions atomic.Bool // the admin deletes no records
 	trap        atomic.Pointer[trap]
 	groups      atomic.Pointer[workload.Groups]
+	started     atomic.Pointer[[]*node]       // see addNode
+	newest      atomic.Pointer[cluster.Image] // see watchImages
+	resting     atomic.Int32                  // while positive, the operator changes nothing
 	history     history
 	raftDirs    atomic.Int32
 	aged        atomic.Int64 // see now
@@ -78,7 +81,10 @@ func simulate(t *testing.T, seed uint64, body func(*sim)) {
 	s := &sim{seed: seed, tempDir: t.TempDir(), history: history{
 		inits:        map[string]int{},
 		acknowledged: map[topicPartition]int64{}, deleted: map[topicPartition]int64{},
+		beforeMove: map[topicPartition]int64{}, targets: map[topicPartition][]int32{},
+		inDoubt: map[topicPartition]bool{},
 	}}
+	s.started.Store(new([]*node))
 	// With more processors, the nodes would tune the scheduler by sleeping in real time.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	if patched {
@@ -146,8 +152,8 @@ func (s *sim) run() {
 
 // startNodes reports whether the cluster has formed.
 func (s *sim) startNodes() bool {
-	for id := 1; id <= s.size; id++ {
-		s.nodes = append(s.nodes, s.newNode(id))
+	for range s.size {
+		s.addNode()
 	}
 	return s.eventually("the cluster forms", s.checkHealthy)
 }
@@ -163,7 +169,7 @@ func (s *sim) shutDown() {
 		s.net.late.Wait()
 		close(stopped)
 	}()
-	for _, n := range s.nodes {
+	for _, n := range *s.started.Load() {
 		p, how := n.process.Load(), ending{downtime: func() {}}
 		if p.serving.Load() && s.healthy {
 			p.terminate(how)

@@ -134,7 +134,7 @@ func (x *transactor) chooseTopics() []string {
 	var n int
 	h.locked(func() { n = len(h.topics) })
 	name := fmt.Sprint("t", n)
-	if n < maxTopics && oneIn(x.rng, 12) && x.createTopic(name, 1+x.rng.IntN(x.size)) == nil {
+	if n < maxTopics && oneIn(x.rng, 12) && x.createTopic(name, x.anyBroker(x.rng)) == nil {
 		for _, r := range x.readers {
 			r.client.AddConsumeTopics(name)
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"oncelog/cluster"
 	"oncelog/tests/workload"
 )
 
@@ -42,6 +43,7 @@ type workloads struct {
 	// Set by settle.
 	ends  map[topicPartition]int64 // the high watermarks
 	views map[topicPartition]view
+	final *cluster.Image
 }
 
 // A worker is a client on its own host.
@@ -69,7 +71,8 @@ func (w *workloads) start() bool {
 	}
 	w.lossyTopics = slices.Clip(w.lossyTopics)
 	for _, topic := range append(w.lossyTopics, firstTopic) {
-		if !w.eventually("a topic is created", func() error { return w.createTopic(topic, 1) }) {
+		create := func() error { return w.createTopic(topic, w.firstBroker()) }
+		if !w.eventually("a topic is created", create) {
 			return false
 		}
 	}
@@ -115,7 +118,7 @@ func (w *workloads) startGroups() {
 		Dialer: func(client string) workload.DialFunc { return w.newWorker(client).dial },
 		Fail:   w.failf,
 	}
-	for _, n := range w.nodes {
+	for _, n := range w.brokers() {
 		o.Brokers = append(o.Brokers, hostAddr(n.id, brokerPort).String())
 	}
 	groups := workload.StartGroups(w.ctx, o)
@@ -133,8 +136,8 @@ func (w *worker) pace(most time.Duration) bool {
 
 func (w *worker) newClient(opts ...kgo.Opt) *kgo.Client {
 	var seeds []string
-	for _, i := range w.rng.Perm(w.size) {
-		seeds = append(seeds, hostAddr(i+1, brokerPort).String())
+	for _, id := range w.shuffledBrokers(w.rng) {
+		seeds = append(seeds, hostAddr(int(id), brokerPort).String())
 	}
 	cl, err := kgo.NewClient(append([]kgo.Opt{
 		kgo.SeedBrokers(seeds...), kgo.ClientID(w.name), kgo.WithContext(w.ctx),
@@ -272,6 +275,7 @@ func (w *worker) fetchOffset(cl *kgo.Client) (int64, error) {
 // settle checks that the cluster recovers from the faults. It ends the workers, and returns
 // once no transaction is open, the readers have read everything and the replicas agree.
 func (w *workloads) settle() {
+	w.rest()
 	calm, groups := time.Now(), w.groups.Load()
 	w.eventually("every client makes progress", func() error {
 		for _, worker := range w.workers {
@@ -294,7 +298,7 @@ func (w *workloads) settle() {
 		}
 		return nil
 	})
-	w.eventually("the ISRs are full", w.checkHealthy)
+	w.awaitWhole("the ISRs are full")
 	stable := func() (err error) {
 		w.ends, err = w.stableEnds()
 		return err
@@ -318,6 +322,8 @@ func (w *workloads) settle() {
 		w.expireAll()
 	}
 	sleep(w.ctx, 5*time.Second) // the internal topics grow until sessions and locks have expired
+	w.eventually("the operator's changes are complete", w.checkChanges)
+	w.final = w.image()
 	if w.eventually("all replicas serve the same", compare) && w.on["copy-again"] {
 		if err := w.verify(); err != nil {
 			w.failf("the verification of equal replicas fails: %v", err)

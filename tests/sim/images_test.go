@@ -1,0 +1,177 @@
+package sim
+
+import (
+	"path"
+	"reflect"
+	"slices"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/cluster"
+	"oncelog/logdir"
+)
+
+// controller returns nil until the server has opened its metadata. The server does not export it,
+// hence the reflection.
+func (p *process) controller() *cluster.Controller {
+	field := reflect.ValueOf(p.server.Load()).Elem().FieldByName("node").Elem().
+		FieldByName("Metadata")
+	return (*atomic.Pointer[cluster.Controller])(field.Addr().UnsafePointer()).Load()
+}
+
+// image returns the newest metadata that any node has served with.
+func (s *sim) image() *cluster.Image { return s.newest.Load() }
+
+// partitionOf returns nil if the partition does not exist.
+func partitionOf(im *cluster.Image, tp topicPartition) *cluster.Partition {
+	if t := im.Topic(tp.topic); t != nil && int(tp.partition) < len(t.Partitions) {
+		return &t.Partitions[tp.partition]
+	}
+	return nil
+}
+
+// watchImages notes the images of a process until it ends.
+func (p *process) watchImages() {
+	pauseWith(nil)
+	for !p.ended.Load() {
+		c := p.controller()
+		changed := c.Changed()
+		p.node.sim.noteImage(c.Image())
+		select {
+		case <-changed:
+		case <-p.ctx.Done():
+		}
+	}
+}
+
+// noteImage checks the step from the newest image to a newer one. The step may span many entries.
+func (s *sim) noteImage(im *cluster.Image) {
+	old := s.image()
+	if old != nil && im.Index <= old.Index || !s.newest.CompareAndSwap(old, im) || old == nil {
+		return
+	}
+	for t := range im.Topics() {
+		before := old.TopicByID(t.ID)
+		for i := range t.Partitions {
+			step := imageStep{
+				sim: s, old: old, im: im, tp: topicPartition{t.Name, int32(i)},
+				was: &cluster.Partition{PartitionEpoch: -1}, is: &t.Partitions[i],
+			}
+			if before != nil && i < len(before.Partitions) {
+				step.was = &before.Partitions[i]
+			}
+			if step.is.PartitionEpoch != step.was.PartitionEpoch {
+				step.checkWritable()
+				step.checkCordons()
+				step.checkSuccessors()
+			}
+		}
+	}
+}
+
+// An imageStep is the change of one partition between two images.
+type imageStep struct {
+	*sim
+	old, im *cluster.Image
+	tp      topicPartition
+	was, is *cluster.Partition // was is empty for a new partition
+}
+
+// minimum returns the size of the ISR that p needs for writes.
+func (c imageStep) minimum(im *cluster.Image, p *cluster.Partition) int {
+	const key = "min.insync.replicas"
+	value, ok := im.Config(kmsg.ConfigResourceTypeTopic, c.tp.topic)[key]
+	if !ok {
+		value = im.Config(kmsg.ConfigResourceTypeBroker, "")[key]
+	}
+	configured, _ := strconv.Atoi(value)
+	return min(configured, len(p.Replicas)-len(p.Adding))
+}
+
+// checkWritable checks that a change of the replicas leaves as many complete ones as writes need,
+// if there were that many, and that a completed move has all its replicas in sync.
+func (c imageStep) checkWritable() {
+	was, is := c.was, c.is
+	if c.im.Index != c.old.Index+1 || is.PartitionEpoch != was.PartitionEpoch+1 ||
+		was.Replicas == nil || slices.Equal(was.Replicas, is.Replicas) {
+		return
+	}
+	needed, needs := c.minimum(c.old, was), c.minimum(c.im, is)
+	gained := slices.ContainsFunc(is.Replicas, func(id int32) bool {
+		return slices.Contains(was.Adding, id) && !slices.Contains(is.Adding, id)
+	})
+	switch {
+	case len(was.ISR) >= needed && len(is.ISR) < needs:
+		c.failf("a reassignment stops the writes to %v: %+v, then %+v", c.tp, *was, *is)
+	case len(is.ISR)+len(is.ELR) < min(needs, len(was.ISR)+len(was.ELR)) && !is.Recovering,
+		gained && len(is.ISR) < len(is.Replicas) && len(is.ISR) < len(was.ISR):
+		c.failf("a reassignment costs %v a complete replica: %+v, then %+v", c.tp, *was, *is)
+	}
+}
+
+// checkCordons checks that no replica is placed in a cordoned directory.
+func (c imageStep) checkCordons() {
+	for _, id := range c.is.Replicas {
+		cordoned := func(im *cluster.Image) bool {
+			b := im.Broker(id)
+			return b != nil && slices.Contains(b.Cordoned, c.is.Directory(id))
+		}
+		if c.im.Index == c.old.Index+1 && !slices.Contains(c.was.Replicas, id) &&
+			cordoned(c.old) && cordoned(c.im) {
+			c.failf("%v gets a replica in a cordoned directory of node %d", c.tp, id)
+		}
+	}
+}
+
+// checkSuccessors checks that an added replica which joins the ISR would keep the records from
+// before the move in a power loss. The old replicas may be deleted from then on.
+func (c imageStep) checkSuccessors() {
+	var want int64
+	c.history.locked(func() {
+		if !c.was.Moving() {
+			c.history.beforeMove[c.tp] = c.history.acknowledged[c.tp]
+		}
+		want = c.history.beforeMove[c.tp]
+	})
+	for _, id := range c.was.Adding {
+		if c.lossy(c.tp) || want == 0 || slices.Contains(c.was.ISR, id) ||
+			!slices.Contains(c.is.ISR, id) {
+			continue
+		}
+		p, end := c.node(id).process.Load(), int64(0)
+		log, _ := c.readLog(p.disk.CrashClone(c.stream(uint64(time.Now().UnixNano()))), c.tp)
+		for _, b := range log {
+			end = max(end, b.Header().LastOffset()+1)
+		}
+		if end < want && slices.Contains(partitionOf(c.image(), c.tp).ISR, id) {
+			c.failf("node %d joins the ISR of %v with %d of %d records synced", id, c.tp, end, want)
+		}
+	}
+}
+
+// checkRemoval checks that a directory which is about to be renamed is not the node's only copy of
+// a replica that the newest metadata counts as complete.
+func (p *process) checkRemoval(name string) {
+	s, id := p.node.sim, int32(p.node.id)
+	topic, index, suffix, ok := logdir.ParseDirName(path.Base(name))
+	im, tp := s.image(), topicPartition{topic, index}
+	if !ok || suffix != "" || topic == cycledTopic || im == nil {
+		return
+	}
+	if c := p.controller(); c != nil && c.Image().Index > im.Index {
+		im = c.Image()
+	}
+	copies := 0
+	for _, dir := range s.logDirs() {
+		if _, err := p.disk.Stat(path.Join(dir, tp.String())); err == nil {
+			copies++
+		}
+	}
+	if at := partitionOf(im, tp); copies == 1 && at != nil &&
+		(slices.Contains(at.ISR, id) || slices.Contains(at.ELR, id)) {
+		s.failf("node %d removes its copy of %v, with ISR %v and ELR %v", id, tp, at.ISR, at.ELR)
+	}
+}

@@ -253,8 +253,9 @@ func (s *script) listMoves(td *datadriven.TestData) {
 	}
 	for _, t := range s.im.ListReassignments(req).Topics {
 		for _, p := range t.Partitions {
-			fmt.Fprintf(&s.out, "%s-%d replicas %v adding %v removing %v\n",
-				t.Topic, p.Partition, p.Replicas, p.AddingReplicas, p.RemovingReplicas)
+			fmt.Fprintf(&s.out, "%s-%d replicas %v adding %v removing %v obstacle %q\n",
+				t.Topic, p.Partition, p.Replicas, p.AddingReplicas, p.RemovingReplicas,
+				s.im.obstacle(&s.im.Topic(t.Topic).Partitions[p.Partition]))
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"path"
 	"reflect"
 	"slices"
@@ -80,6 +81,12 @@ type imageStep struct {
 	was, is *cluster.Partition // was is empty for a new partition
 }
 
+func (c imageStep) String() string {
+	was, is := *c.was, *c.is
+	was.Directories, is.Directories = nil, nil
+	return fmt.Sprintf("%+v, then %+v", was, is)
+}
+
 // minimum returns the size of the ISR that p needs for writes.
 func (c imageStep) minimum(im *cluster.Image, p *cluster.Partition) int {
 	const key = "min.insync.replicas"
@@ -105,10 +112,10 @@ func (c imageStep) checkWritable() {
 	})
 	switch {
 	case len(was.ISR) >= needed && len(is.ISR) < needs:
-		c.failf("a reassignment stops the writes to %v: %+v, then %+v", c.tp, *was, *is)
+		c.failf("a reassignment stops the writes to %v: %v", c.tp, c)
 	case len(is.ISR)+len(is.ELR) < min(needs, len(was.ISR)+len(was.ELR)) && !is.Recovering,
 		gained && len(is.ISR) < len(is.Replicas) && len(is.ISR) < len(was.ISR):
-		c.failf("a reassignment costs %v a complete replica: %+v, then %+v", c.tp, *was, *is)
+		c.failf("a reassignment costs %v a complete replica: %v", c.tp, c)
 	}
 }
 

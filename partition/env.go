@@ -26,6 +26,7 @@ type env struct {
 	scheduler        *background.Scheduler
 	createPool       background.Pool // creates the files of new partitions
 	syncPool         background.Pool // runs background syncs
+	writeBehindPool  background.Pool // writes back the logs that reassignments copy
 	dirSync          dirSync
 	observeFlush     func(time.Duration)             // may be nil
 	onStorageError   func()                          // may be nil

@@ -336,6 +336,7 @@ func (s *LogDir) stopBackground() {
 	s.stopped.Wait()
 	s.env.flusher.close()
 	s.env.createPool.Close()
+	s.env.writeBehindPool.Close()
 	s.env.syncPool.Close()
 	if s.collector != nil {
 		s.registerer.Unregister(s.collector)

@@ -68,6 +68,7 @@ func newLogDir(o Options, lock *logdir.Lock, now time.Time) *LogDir {
 			scheduler:        background.NewScheduler(),
 			createPool:       background.Pool{Limit: runtime.GOMAXPROCS(0)},
 			syncPool:         background.Pool{Limit: maxConcurrentSyncs},
+			writeBehindPool:  background.Pool{Limit: maxWriteBehinds},
 			dirSync:          dirSync{fsys: o.FS, dir: o.Dir},
 			flusher:          newRecoveryPointFlusher(),
 		},

@@ -15,7 +15,8 @@
 // A fetcher is one goroutine with one connection to a leader. It sends Fetch in an incremental
 // session (KIP-227) that lists only the partitions whose position has changed, appends the response
 // and fetches again. The position of a fetch acknowledges the records before it. Up to 16 workers
-// apply the parts of a response that need an fsync. A fetcher exits when it has no partitions.
+// apply the parts of a response that may wait for the disk. A fetcher exits when it has no
+// partitions.
 //
 // Each leader gets up to three fetchers. The tail fetcher serves the replicas that keep up. A
 // replica that ends below the leader's high watermark cannot be in sync, and uses the catch-up

@@ -240,8 +240,14 @@ type update struct {
 
 func (u *update) diverges() bool { return u.resp.DivergingEpoch.EndOffset >= 0 }
 
-// applyResponse applies the response to each partition. Truncations and first appends need fsyncs,
-// so they run concurrently.
+// appendMayBlock reports whether an append to x may wait for the disk. The first one needs an
+// fsync. That of a replica that is behind is large, and the last one of a move syncs the log.
+func (f *fetcher) appendMayBlock(x *slot) bool {
+	return x.sent.End == x.sent.Start || f.kind != tailFetcher
+}
+
+// applyResponse applies the response to each partition. Truncations and appends that may block run
+// concurrently.
 func (f *fetcher) applyResponse() error {
 	var slow []update
 	var outOfRange []*slot
@@ -258,7 +264,7 @@ func (f *fetcher) applyResponse() error {
 				outOfRange = append(outOfRange, x)
 			case u.resp.ErrorCode != 0:
 				f.suspend(x, kerr.ErrorForCode(u.resp.ErrorCode), now)
-			case u.diverges(), x.sent.End == x.sent.Start && len(u.resp.RecordBatches) > 0:
+			case u.diverges(), len(u.resp.RecordBatches) > 0 && f.appendMayBlock(x):
 				slow = append(slow, u)
 			default:
 				u.apply(now)

@@ -166,7 +166,11 @@ func (f *fetcher) exchangeThrottled(wait time.Duration) error {
 	bytes, err := f.exchange(min(wait, maxGrantWait))
 	throttle.Spend(f.leader, g, bytes)
 	if next := throttle.Grant(f.leader); err == nil && (next.Bytes == 0 || bytes == 0 && g.Strict) {
-		f.sleep(time.Now().Add(next.Wait), g.Changed)
+		until := time.Now().Add(next.Wait)
+		if s := &f.session; len(s.waiting) > 0 && s.nextRetry.Before(until) {
+			until = s.nextRetry // that partition may need no records to join the ISR
+		}
+		f.sleep(until, g.Changed)
 	}
 	return err
 }

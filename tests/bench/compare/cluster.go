@@ -245,17 +245,26 @@ func (c *cluster) controller(ctx context.Context) (index int, err error) {
 // producer creates a topic with three replicas and min.insync.replicas=2, in which node i leads the
 // partitions p with p%3 == i. It returns the options of an idempotent acks=all producer for it.
 func (c *cluster) producer(ctx context.Context, partitions int) (string, []kgo.Opt, error) {
+	return c.assignedProducer(ctx, partitions, func(p int32) (replicas []int32) {
+		for r := range int32(clusterSize) {
+			replicas = append(replicas, (p+r)%clusterSize+1)
+		}
+		return replicas
+	})
+}
+
+// assignedProducer is like producer, with the given replicas for each partition.
+func (c *cluster) assignedProducer(
+	ctx context.Context, partitions int, replicas func(partition int32) []int32,
+) (string, []kgo.Opt, error) {
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.Topic = fmt.Sprint(topicPrefix, time.Now().UnixNano())
 	t.NumPartitions, t.ReplicationFactor = -1, -1
 	t.Configs = []kmsg.CreateTopicsRequestTopicConfig{
-		{Name: "min.insync.replicas", Value: kmsg.StringPtr("2")},
+		{Name: "min.insync.replicas", Value: new(fmt.Sprint(min(2, len(replicas(0)))))},
 	}
 	for p := range int32(partitions) {
-		a := kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: p}
-		for r := range int32(clusterSize) {
-			a.Replicas = append(a.Replicas, (p+r)%clusterSize+1)
-		}
+		a := kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: p, Replicas: replicas(p)}
 		t.ReplicaAssignment = append(t.ReplicaAssignment, a)
 	}
 	req := kmsg.NewPtrCreateTopicsRequest()
@@ -285,7 +294,7 @@ func (c *cluster) producer(ctx context.Context, partitions int) (string, []kgo.O
 func (c *cluster) awaitInSync(ctx context.Context, topic string) error {
 	return c.await(ctx, []string{topic}, func(m *kmsg.MetadataResponse) error {
 		for _, p := range m.Topics[0].Partitions {
-			if len(p.ISR) < clusterSize || p.Leader != p.Replicas[0] {
+			if len(p.ISR) < len(p.Replicas) || p.Leader != p.Replicas[0] {
 				return fmt.Errorf("partition %d has leader %d and ISR %v",
 					p.Partition, p.Leader, p.ISR)
 			}

@@ -42,8 +42,8 @@ func clusterMain(ctx context.Context, args []string) (err error) {
 	flags.StringVar(&o.loads, "load", "", "run only the loads that match `pattern`")
 	flags.BoolVar(&o.list, "list", false, "list the loads")
 	flags.StringVar(&o.brokers, "brokers", "", "kafka, oncelog, or both with a comma")
-	flags.IntVar(&o.rounds, "rounds", 3, "number of measured pairs of the produce loads")
-	flags.Float64Var(&o.scale, "scale", 1, "scale factor for the length of the produce loads")
+	flags.IntVar(&o.rounds, "rounds", 3, "number of measured pairs of the produce and move loads")
+	flags.Float64Var(&o.scale, "scale", 1, "scale factor for the length of those loads")
 	flags.IntVar(&o.faults, "faults", 1, "number of measured pairs of the stop and kill loads")
 	flags.IntVar(&o.partitions, "partitions", 3000, "number of partitions of the failover load")
 	flags.Float64Var(&o.minutes, "minutes", 10, "length of the steady load on each broker")
@@ -101,6 +101,9 @@ func (o clusterOptions) allLoads() []clusterLoad {
 	}
 	loads := []clusterLoad{{load: form, rounds: 1}}
 	for _, l := range replicatedLoads() {
+		loads = append(loads, clusterLoad{load: l, rounds: o.rounds})
+	}
+	for _, l := range moveLoads() {
 		loads = append(loads, clusterLoad{load: l, rounds: o.rounds})
 	}
 	for _, l := range faultLoads() {

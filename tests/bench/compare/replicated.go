@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -20,7 +21,8 @@ type replicatedLoad struct {
 	size      int // bytes per record value
 	perSecond int // 0 sends as fast as the client can
 	linger    time.Duration
-	buffered  int // records that the client holds before Produce blocks
+	buffered  int          // records that the client holds before Produce blocks
+	stop      *atomic.Bool // if not nil, ends send early
 }
 
 // run sends warm records and then measures n more.
@@ -74,6 +76,9 @@ func (l replicatedLoad) send(ctx context.Context, cl *kgo.Client, n int) (*histo
 	}
 	const bulkGroup = 16 // records that share a clock reading
 	for start, tick := time.Now(), 1; sent < n && ctx.Err() == nil; tick++ {
+		if l.stop != nil && l.stop.Load() {
+			break
+		}
 		if l.perSecond == 0 {
 			produce(time.Now(), min(bulkGroup, n-sent))
 			continue

@@ -1,0 +1,205 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sys/unix"
+)
+
+// moveLoad reassigns the only replicas of a topic from node 1 to node 2.
+type moveLoad struct {
+	partitions int
+	bytes      int // of all partitions
+	throttle   int // bytes per second on both ends; 0 for none
+}
+
+// A move is a filled topic that is ready to be reassigned.
+type move struct {
+	moveLoad
+	cluster *cluster
+	admin   *kadm.Client
+	topic   string
+	size    float64 // bytes of the topic's logs
+}
+
+// run fills a topic, sets the throttle and calls measure.
+func (l moveLoad) run(
+	ctx context.Context, b *testbed, measure func(*move) (result, error),
+) (result, error) {
+	m := &move{moveLoad: l, cluster: b.cluster}
+	topic, opts, err := b.cluster.assignedProducer(ctx, l.partitions,
+		func(int32) []int32 { return []int32{1} })
+	if err != nil {
+		return result{}, err
+	}
+	cl, err := kgo.NewClient(append(opts, kgo.ProducerLinger(50*time.Millisecond))...)
+	if err != nil {
+		return result{}, err
+	}
+	defer cl.Close()
+	m.topic, m.admin = topic, kadm.NewClient(cl)
+	if err := cmp.Or(m.fill(ctx, cl, b.scaled(l.bytes)), m.setThrottle(ctx)); err != nil {
+		return result{}, err
+	}
+	unix.Sync() // otherwise the move would wait for the writeback of its source
+	r, err := measure(m)
+	return r, errors.Join(err, b.deleteTopic(ctx, topic))
+}
+
+// fill writes records of 1 KiB to one partition after another, in batches of up to 1 MB.
+func (m *move) fill(ctx context.Context, cl *kgo.Client, bytes int) error {
+	list, written := values(1<<10), kgo.AbortingFirstErrPromise(cl)
+	records := max(bytes>>10, m.partitions)
+	for i := range records {
+		r := &kgo.Record{Partition: int32(i * m.partitions / records), Value: list[i%len(list)]}
+		cl.Produce(ctx, r, written.Promise())
+	}
+	if err := written.Err(); err != nil {
+		return err
+	}
+	dirs, err := m.admin.DescribeBrokerLogDirs(ctx, 1, nil)
+	dirs.EachPartition(func(p kadm.DescribedLogDirPartition) {
+		if p.Topic == m.topic {
+			m.size += float64(p.Size)
+		}
+	})
+	return err
+}
+
+// setThrottle sets Kafka's four settings. The rates stay, but apply to no later topic.
+func (m *move) setThrottle(ctx context.Context) error {
+	if m.throttle == 0 {
+		return nil
+	}
+	both := func(name, value string) []kadm.AlterConfig {
+		return []kadm.AlterConfig{
+			{Name: "leader.replication.throttled." + name, Value: &value},
+			{Name: "follower.replication.throttled." + name, Value: &value},
+		}
+	}
+	brokers, err1 := m.admin.AlterBrokerConfigs(ctx, both("rate", strconv.Itoa(m.throttle)), 1, 2)
+	topics, err2 := m.admin.AlterTopicConfigs(ctx, both("replicas", "*"), m.topic)
+	err := errors.Join(err1, err2)
+	for _, r := range append(brokers, topics...) {
+		err = errors.Join(err, r.Err)
+	}
+	return err
+}
+
+// execute requests the move and blocks until every node lists node 2 as the only replica.
+func (m *move) execute(ctx context.Context) error {
+	var plan kadm.AlterPartitionAssignmentsReq
+	for p := range int32(m.partitions) {
+		plan.Assign(m.topic, p, []int32{2})
+	}
+	started, err := m.admin.AlterPartitionAssignments(ctx, plan)
+	if err := cmp.Or(err, started.Error()); err != nil {
+		return fmt.Errorf("reassign: %w", err)
+	}
+	return m.cluster.await(ctx, []string{m.topic}, func(r *kmsg.MetadataResponse) error {
+		for _, p := range r.Topics[0].Partitions {
+			if len(p.Replicas) > 1 || p.Leader != 2 {
+				return fmt.Errorf("partition %d is on %v", p.Partition, p.Replicas)
+			}
+		}
+		return kerr.ErrorForCode(r.Topics[0].ErrorCode)
+	})
+}
+
+// speed measures the move on an idle cluster.
+func (l moveLoad) speed(ctx context.Context, b *testbed) (result, error) {
+	return l.run(ctx, b, func(m *move) (result, error) {
+		err := cmp.Or(b.begin(), m.execute(ctx), b.end())
+		return result{work: m.size / 1e9, unit: "GB"}, err
+	})
+}
+
+const throttleError, slowdown = "error %", "p99 during/before"
+
+// accuracy compares the move's average rate with the throttle.
+func (l moveLoad) accuracy(ctx context.Context, b *testbed) (result, error) {
+	return l.run(ctx, b, func(m *move) (result, error) {
+		start := time.Now()
+		err := m.execute(ctx)
+		rate := m.size / time.Since(start).Seconds()
+		return result{extra: figures{
+			"MB/s": rate / 1e6, throttleError: 100 * math.Abs(rate/float64(l.throttle)-1),
+		}}, err
+	})
+}
+
+// latency measures the acknowledgments of another topic before the move and during it.
+func (l moveLoad) latency(ctx context.Context, b *testbed) (result, error) {
+	topic, opts, err := b.cluster.producer(ctx, replicatedPartitions)
+	if err != nil {
+		return result{}, err
+	}
+	cl, err := kgo.NewClient(append(opts, kgo.MaxBufferedRecords(100_000))...)
+	if err != nil {
+		return result{}, err
+	}
+	defer cl.Close()
+	r, err := l.run(ctx, b, func(m *move) (result, error) {
+		paced := replicatedLoad{size: 1 << 10, perSecond: 1000, stop: new(atomic.Bool)}
+		if err := produceToAll(ctx, cl, replicatedPartitions); err != nil {
+			return result{}, err
+		}
+		before, err := paced.send(ctx, cl, b.scaled(4*paced.perSecond))
+		if err != nil {
+			return result{}, err
+		}
+		start, moved := time.Now(), make(chan error, 1)
+		go func() {
+			moved <- m.execute(ctx)
+			paced.stop.Store(true)
+		}()
+		during, err := paced.send(ctx, cl, math.MaxInt32)
+		if err := errors.Join(err, <-moved); err != nil {
+			return result{}, err
+		}
+		return result{extra: figures{
+			"MB/s":          m.size / 1e6 / time.Since(start).Seconds(),
+			"p99 before ms": before.millis(.99), "p99 during ms": during.millis(.99),
+			slowdown: during.millis(.99) / before.millis(.99),
+		}}, nil
+	})
+	return r, errors.Join(err, b.deleteTopic(ctx, topic))
+}
+
+func moveLoads() []load {
+	faster := []goal{{figure: rate, min: 1.5}}
+	exact := []goal{{figure: throttleError, max: 5, versus: absolute}}
+	steady := []goal{{figure: slowdown, max: 1.5, versus: absolute}}
+	return []load{
+		{
+			name: "move/large", about: "1 GiB in 4 partitions, on an idle cluster",
+			goals: faster, run: moveLoad{partitions: 4, bytes: 1 << 30}.speed,
+		}, {
+			name: "move/small", about: "128 MiB in 500 partitions, on an idle cluster",
+			goals: faster, run: moveLoad{partitions: 500, bytes: 128 << 20}.speed,
+		}, {
+			name: "move/throttled", about: "15 MiB in 3 partitions at 1 MB/s", cold: true,
+			goals: exact, run: moveLoad{partitions: 3, bytes: 15 << 20, throttle: 1e6}.accuracy,
+		}, {
+			name: "move/slow", about: "300 KiB in 30 partitions at 20,000 B/s", cold: true,
+			goals: exact, run: moveLoad{partitions: 30, bytes: 300 << 10, throttle: 2e4}.accuracy,
+		}, {
+			name: "move/busy", about: "1 GiB without a throttle, beside 1,000 records/s",
+			goals: steady, run: moveLoad{partitions: 4, bytes: 1 << 30}.latency,
+		}, {
+			name: "move/gentle", about: "100 MiB at 20 MB/s, beside 1,000 records/s", cold: true,
+			goals: steady, run: moveLoad{partitions: 4, bytes: 100 << 20, throttle: 20e6}.latency,
+		},
+	}
+}

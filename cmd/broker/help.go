@@ -32,9 +32,8 @@ var tasks = []struct {
 		{"explain|doctor", "find out why something is stalled or wrong"},
 	}},
 	{"Run a broker", []taskRow{
-		{"serve|config", "start it, or check its settings"},
-		{"health|cluster|disk", "the state of a node, the cluster, the disks"},
-		{"replicas", "change the number or the place of replicas"},
+		{"serve|config|health|disk", "start a node; its settings, state and disks"},
+		{"cluster|replicas", "see and change nodes, voters and replicas"},
 		{"check|repair|dump|import", "work on a data directory"},
 	}},
 	{"Secure it", []taskRow{

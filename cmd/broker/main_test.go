@@ -39,7 +39,7 @@ var commandLineTests = []struct {
 	stdout string
 	stderr string
 }{
-	{args: "--help", stdout: "broker health"},
+	{args: "--help", stdout: "broker serve|config|health"},
 	{args: "serve --help", stdout: "--set key=value"},
 	{args: "help", stdout: "broker --version"},
 	{args: "--version", stdout: "oncelog "},

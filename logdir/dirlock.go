@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"path/filepath"
 
 	"oncelog/internal/vfs"
@@ -19,7 +18,7 @@ type Lock struct {
 // Acquire locks a log directory and checks that it belongs to the node. It creates the directory
 // and its meta.properties if they do not exist.
 func Acquire(fsys vfs.FS, dir string, nodeID int32) (*Lock, error) {
-	if err := makeDir(fsys, dir); err != nil {
+	if err := vfs.MakeDir(fsys, dir); err != nil {
 		return nil, err
 	}
 	lock, err := fsys.Lock(filepath.Join(dir, LockFile))
@@ -38,20 +37,3 @@ func Acquire(fsys vfs.FS, dir string, nodeID int32) (*Lock, error) {
 
 // Release unlocks the directory.
 func (l *Lock) Release() error { return l.file.Close() }
-
-// makeDir durably creates a directory and its missing parents.
-func makeDir(fsys vfs.FS, dir string) error {
-	if _, err := fsys.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	parent := filepath.Dir(dir)
-	if parent != dir {
-		if err := makeDir(fsys, parent); err != nil {
-			return err
-		}
-	}
-	if err := fsys.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
-	return fsys.SyncDir(parent)
-}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"path/filepath"
 
 	"oncelog/internal/vfs"
 	"oncelog/protocol"
@@ -48,11 +47,7 @@ func FormatEach(
 	}
 	for _, path := range fresh {
 		p := Properties{ClusterID: cluster, NodeID: nodeID, DirectoryID: protocol.NewUUID()}
-		err := makeDir(fsys, path)
-		if err == nil {
-			err = vfs.WriteFileAtomic(fsys, filepath.Join(path, PropertiesFile), p.format())
-		}
-		if err != nil {
+		if err := WriteProperties(fsys, path, p); err != nil {
 			failed[path] = err
 		}
 	}

@@ -55,6 +55,17 @@ func parseProperties(data []byte) (Properties, error) {
 	return p, nil
 }
 
+// WriteProperties creates dir if necessary, and replaces its meta.properties.
+func WriteProperties(fsys vfs.FS, dir string, p Properties) error {
+	if reservedDirectoryID(p.DirectoryID) {
+		return fmt.Errorf("the directory id %s is reserved", p.DirectoryID)
+	}
+	if err := vfs.MakeDir(fsys, dir); err != nil {
+		return err
+	}
+	return vfs.WriteFileAtomic(fsys, filepath.Join(dir, PropertiesFile), p.format())
+}
+
 func (p Properties) format() []byte {
 	return fmt.Appendf(nil, "#\ncluster.id=%s\ndirectory.id=%s\nnode.id=%d\nversion=1\n",
 		p.ClusterID, p.DirectoryID, p.NodeID)

@@ -12,6 +12,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
+
+	"oncelog/internal/vfs"
 )
 
 // The log and the snapshots hold credentials, so other users cannot read them.
@@ -39,7 +41,7 @@ func OpenMember(dir string, logger *slog.Logger, raftLogger hclog.Logger) (*Stor
 func open(
 	dir string, singleVoter bool, logger *slog.Logger, raftLogger hclog.Logger,
 ) (*Store, error) {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := vfs.MakeDir(vfs.OS, dir); err != nil {
 		return nil, err
 	}
 	if err := checkPresent(dir); err != nil {

@@ -101,6 +101,23 @@ func ReadFile(fsys FS, name string, maxBytes int64) ([]byte, error) {
 	return nil, err
 }
 
+// MakeDir durably creates a directory and its missing parents.
+func MakeDir(fsys FS, dir string) error {
+	if _, err := fsys.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	parent := filepath.Dir(dir)
+	if parent != dir {
+		if err := MakeDir(fsys, parent); err != nil {
+			return err
+		}
+	}
+	if err := fsys.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	return fsys.SyncDir(parent)
+}
+
 // WriteFileAtomic atomically and durably replaces the contents of a file. Like Kafka's checkpoint
 // writer, it writes and syncs <name>.tmp, renames it, and syncs the directory.
 func WriteFileAtomic(fsys FS, name string, data []byte) error {

@@ -92,7 +92,7 @@ peer               -> security/login cluster config protocol
 cluster            -> cluster/quorum cluster/raftstore security config protocol internal/flex
                       internal/clock
 cluster/quorum     -> config protocol internal/loglimit internal/diskwatch
-cluster/raftstore  ->
+cluster/raftstore  -> internal/vfs
 replication        -> partition cluster config protocol
 partition          -> logdir log idempotence controlmarkers config protocol
                       internal/vfs internal/clock partition/internal/

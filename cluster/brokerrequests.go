@@ -6,6 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/cluster/quorum"
 )
 
 // Request returns r as a BrokerRegistration request.
@@ -20,7 +22,7 @@ func (r Registration) Request() *kmsg.BrokerRegistrationRequest {
 			SecurityProtocol: int16(slices.Index(securityProtocols, e.Protocol)),
 		})
 	}
-	for _, f := range features {
+	for _, f := range slices.Concat(features, []Feature{{KRaftVersion, 0, 1}}) {
 		req.Features = append(req.Features, kmsg.BrokerRegistrationRequestFeature{
 			Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max,
 		})
@@ -69,14 +71,15 @@ func parseRegistration(req *kmsg.BrokerRegistrationRequest) (Registration, error
 	return r, nil
 }
 
-// checkRegistration rejects a broker that is not a voter of this cluster, uses the id of another
+// checkRegistration rejects a broker that is not a member of this cluster, uses the id of another
 // running process, or fails checkCapabilities.
 func (c *Controller) checkRegistration(im *Image, req *kmsg.BrokerRegistrationRequest) error {
 	running := c.member.Peer(req.BrokerID).Incarnation
 	switch {
 	case req.ClusterID != im.ClusterID:
 		return kerr.InconsistentClusterID
-	case !slices.Contains(c.member.Voters(), req.BrokerID):
+	case running.IsZero() && !slices.ContainsFunc(c.member.Nodes(),
+		func(n quorum.Node) bool { return n.ID == req.BrokerID }):
 		return kerr.InvalidRegistration
 	case !running.IsZero() && running != req.IncarnationID:
 		return kerr.DuplicateBrokerRegistration

@@ -2,11 +2,17 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"math"
+	"slices"
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/config"
+	"oncelog/internal/prose"
+	"oncelog/protocol"
 )
 
 // producerIDBlock is the number of producer ids that a broker is allocated at a time.
@@ -24,6 +30,9 @@ func (d *decider) format(clusterID string) []record {
 	records := []record{clusterRecord{clusterID}}
 	for _, f := range features {
 		records = append(records, featureRecord{f.Name, f.Max})
+	}
+	if !d.clustered && d.static.QuorumState().Initial == config.Standalone {
+		records = append(records, featureRecord{KRaftVersion, 1})
 	}
 	value, _ := d.static.Value(minInsyncReplicas)
 	return append(records, configRecord{
@@ -132,10 +141,21 @@ func (d *decider) allocateProducerIDs(
 func (c *Controller) Unregister(
 	ctx context.Context, req *kmsg.UnregisterBrokerRequest,
 ) *kmsg.UnregisterBrokerResponse {
-	wasVoter, err := c.voting.forget(ctx, req.BrokerID)
+	check := func(d *decider) ([]record, error) {
+		if protocol.IsForced(req) {
+			return nil, nil
+		}
+		return nil, d.im.checkLastCopies(req.BrokerID)
+	}
+	wasVoter, err := false, c.proposeOrReject(ctx, check)
+	if err == nil {
+		wasVoter, err = c.voting.forget(ctx, req.BrokerID)
+	}
 	if err == nil {
 		err = c.proposeOrReject(ctx, func(d *decider) ([]record, error) {
-			if wasVoter && d.im.Broker(req.BrokerID) == nil {
+			if _, err := check(d); err != nil {
+				return nil, err
+			} else if wasVoter && d.im.Broker(req.BrokerID) == nil {
 				return nil, nil // it has never registered
 			}
 			return d.unregister(req.BrokerID)
@@ -164,6 +184,36 @@ func (d *decider) unregister(brokerID int32) ([]record, error) {
 	}
 	records := d.electorWith(brokerID, nil).adapt(brokerID, lost)
 	return append(records, removeBrokerRecord{brokerID, b.Epoch}), nil
+}
+
+// checkLastCopies returns a rejection if a fenced broker may have the only complete copy of a
+// partition.
+func (im *Image) checkLastCopies(brokerID int32) error {
+	if b := im.Broker(brokerID); b == nil || !b.Fenced {
+		return nil
+	}
+	var names []string
+	for t := range im.Topics() {
+		for i, p := range t.Partitions {
+			// The eligible replicas have every committed record. The last known ones may, and
+			// without those, any replica may.
+			holders := union(p.ISR, p.ELR)
+			if len(holders) == 0 {
+				holders = p.LastKnownELR
+			}
+			if p.Leader == noLeader && slices.Contains(p.Replicas, brokerID) &&
+				len(without(holders, brokerID)) == 0 {
+				names = append(names, fmt.Sprintf("%s-%d", t.Name, i))
+			}
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	slices.Sort(names)
+	return reject(kerr.InvalidRequest, "Broker ID %d has the only complete copy of %s. Start it "+
+		`and move its replicas, or give them up with "oncelog cluster replace %[1]d --force".`,
+		brokerID, prose.Abridge(names))
 }
 
 func errRunning(brokerID int32) error {

@@ -36,11 +36,14 @@ type Options struct {
 	// CheckConfig, if not nil, may reject this node's next configuration, in which a request has
 	// set or removed keys.
 	CheckConfig func(next *config.Broker, keys []string) error
-	// Dial connects to the controller listener of a voter. It is required if Config is clustered.
+	// Dial connects to the controller listener of a voter. A clustered node needs either this or
+	// Membership.DialAddress.
 	Dial func(ctx context.Context, voter int32) (net.Conn, error)
 	// Examine returns a clustered node's health; see quorum.Options. If it is nil, the node takes
 	// no part in suspicion.
 	Examine func(elapsed time.Duration) quorum.Findings
+	// Membership describes a node that is more than a static voter. A single node uses DirectoryID.
+	Membership quorum.Membership
 }
 
 // Stores holds raft's log, its term and vote, and its snapshots.
@@ -135,18 +138,22 @@ type Controller struct {
 	sessions         sessions
 }
 
-// voting is the part of a controller that differs between the only voter and one of several.
+// voting is the part of a controller that differs between a single node and a member of a cluster.
 type voting interface {
 	run(ctx context.Context) // is the controller's goroutine
 	close() error            // waits for run, whose context is done
 
 	voters() []int32
+	nodes() []quorum.Node
 	suspects() []quorum.Suspect
 	collectors() []prometheus.Collector
 	confirm(ctx context.Context) error // see Controller.Confirm
 	// forget frees the id of a dead node, so that a node with a new disk can take it. It reports
 	// whether the id was taken.
 	forget(ctx context.Context, id int32) (wasVoter bool, err error)
+	// addVoter and removeVoter return the errors of package quorum.
+	addVoter(ctx context.Context, key voterKey) error
+	removeVoter(ctx context.Context, key voterKey) error
 
 	prepare(d *decider)           // adds the controller's view of the other nodes
 	committed(term, index uint64) // is called after each entry that this node commits

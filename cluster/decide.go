@@ -17,12 +17,14 @@ type decider struct {
 	nodeID int32          // the node that received the request
 	newID  func() [16]byte
 
-	clustered bool  // the quorum has several voters
+	clustered bool  // the node is a member of a cluster
 	index     int64 // raft index of the entry that is being decided; 0 means im.Index+1
 
 	sessions *sessions // nil on a single node
 	suspects []quorum.Suspect
 	outdated []int32 // the running nodes whose release is below quorum.Level
+	// brokerVoters are the brokers that exist even if they have not registered.
+	brokerVoters []int32
 
 	mutations   func(partitions int) error           // see Controller.Metered; may be nil
 	checkConfig func(*config.Broker, []string) error // see Options.CheckConfig; may be nil
@@ -36,8 +38,16 @@ func (d *decider) broker() *config.Broker { return d.im.BrokerConfig(d.static, d
 
 func (d *decider) numPartitions() int32 { return int32(d.static.Int("num.partitions")) }
 
+// replicationFactor returns the default. Unlike in Kafka, three brokers imply three replicas.
 func (d *decider) replicationFactor() int16 {
-	return int16(d.static.Int("default.replication.factor"))
+	const key, safe = "default.replication.factor", 3
+	switch {
+	case d.static.IsSet(key) || d.sessions == nil:
+		return int16(d.static.Int(key))
+	case max(len(d.im.Brokers()), len(d.brokerVoters)) >= safe:
+		return safe
+	}
+	return 1
 }
 
 func newTopicID() [16]byte { return protocol.NewUUID() }

@@ -32,9 +32,10 @@
 // changes fail with a retriable error and reads continue. Each of its starts raises all leader
 // epochs with one record.
 //
-// With several voters (member.go), package quorum forms the quorum and elects. A node rejects
-// proposals with NOT_CONTROLLER unless it is the active controller. That node also tracks the
-// brokers' sessions in memory (sessions.go), and steps down if it cannot write.
+// In a cluster (member.go), package quorum forms the quorum, elects and changes the voters
+// (voters.go). A node rejects proposals with NOT_CONTROLLER unless it is the active controller.
+// That node also tracks the brokers' sessions in memory (sessions.go), and steps down if it cannot
+// write.
 //
 // # On disk
 //

@@ -24,7 +24,10 @@ const (
 	// keeps no earlier release out of the cluster.
 	ELRVersion = "eligible.leader.replicas.version"
 
-	kraftVersion       = "kraft.version"
+	// KRaftVersion is at level 1 if the voters change by request (KIP-853). It is not among the
+	// Features, because it is never enabled without an operator, and never disabled.
+	KRaftVersion = "kraft.version"
+
 	metadataVersion    = "metadata.version"
 	transactionVersion = "transaction.version"
 )
@@ -85,7 +88,7 @@ func (d *decider) updateFeatures(req *kmsg.UpdateFeaturesRequest) ([]record, err
 				kind = featureSafeDowngrade
 			}
 		}
-		if isImplied(u, req) {
+		if u.Feature == ELRVersion && u.MaxVersionLevel == 1 {
 			continue
 		}
 		if err := d.checkFeature(u.Feature, u.MaxVersionLevel, kind); err != nil {
@@ -93,22 +96,20 @@ func (d *decider) updateFeatures(req *kmsg.UpdateFeaturesRequest) ([]record, err
 				"The update failed for all features since the following feature had an error: %s",
 				err.message)
 		}
-		if d.im.features[u.Feature] != u.MaxVersionLevel || d.im.neverHad(u.Feature) {
+		if u.Feature == KRaftVersion {
+			if u.MaxVersionLevel == 0 {
+				continue
+			}
+			more, err := d.allowChanges(true)
+			if err != nil {
+				return nil, err
+			}
+			records = append(records, more...)
+		} else if d.im.features[u.Feature] != u.MaxVersionLevel || d.im.neverHad(u.Feature) {
 			records = append(records, featureRecord{u.Feature, u.MaxVersionLevel})
 		}
 	}
 	return records, nil
-}
-
-// isImplied reports whether an update is accepted without effect. The upgrade to a release names
-// kraft.version beside metadata.version, and must not fail because the voters stay static.
-func isImplied(u *kmsg.UpdateFeaturesRequestFeatureUpdate, req *kmsg.UpdateFeaturesRequest) bool {
-	ofRelease := slices.ContainsFunc(req.FeatureUpdates,
-		func(other kmsg.UpdateFeaturesRequestFeatureUpdate) bool {
-			return other.Feature == metadataVersion
-		})
-	return u.MaxVersionLevel == 1 &&
-		(u.Feature == ELRVersion || u.Feature == kraftVersion && ofRelease)
 }
 
 // checkFeature returns a rejection if the feature cannot be set to level.
@@ -127,6 +128,11 @@ func (d *decider) checkFeature(name string, level int16, kind int8) *rejection {
 		return invalid("A feature version cannot be less than 0.")
 	case name == ELRVersion:
 		return invalid("Eligible leader replicas are always at level 1.")
+	case name == KRaftVersion && level > 1:
+		return invalid("Local controller %d only supports versions 0-1", d.nodeID)
+	case name == KRaftVersion && level < current:
+		return invalid("Can't downgrade the version of this feature.")
+	case name == KRaftVersion:
 	case i < 0 && level == 0:
 		return invalid("Feature %s not found.", name)
 	case i < 0:

@@ -72,7 +72,7 @@ func (c *Controller) heartbeat(
 		resp.IsFenced = false
 		return d.unfence(b.ID)
 	}
-	return append(d.enableFeatures(c.member.Voters()), d.electLongestLogs(s)...)
+	return append(d.enableFeatures(d.brokerVoters), d.electLongestLogs(s)...)
 }
 
 // staleHeartbeat reports whether a heartbeat may come from a process that has ended since.

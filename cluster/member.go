@@ -48,7 +48,7 @@ func Seed(o Options, a Access) error {
 	return errors.Join(err, stores.Close())
 }
 
-// openMember starts this node as one of several voters.
+// openMember starts this node as a voter or an observer.
 func (c *Controller) openMember(context.Context) (_ voting, err error) {
 	o := &c.options
 	timeout := func(key string) time.Duration {
@@ -73,6 +73,8 @@ func (c *Controller) openMember(context.Context) (_ voting, err error) {
 		Log: c.stores.Log, Stable: c.stores.Stable, Snapshots: c.stores.Snapshots,
 		Dial: o.Dial, RequestTimeout: timeout("controller.quorum.request.timeout.ms"),
 		Failed: c.fail, Logger: o.Logger, SuspicionTimeout: suspicion, Examine: o.Examine,
+		Dynamic: func() bool { return c.Image().dynamic() }, Prepare: c.prepareChange,
+		Membership: o.Membership,
 	})
 	if err != nil {
 		return nil, errors.Join(err, c.stores.Close())
@@ -87,15 +89,24 @@ func (c *Controller) fail(err error) {
 	}
 }
 
-// memberVoter implements voting for one of several voters.
+// memberVoter implements voting for a member of a cluster.
 type memberVoter struct{ *Controller }
 
 func (c memberVoter) voters() []int32              { return c.member.Voters() }
+func (c memberVoter) nodes() []quorum.Node         { return c.member.Nodes() }
 func (c memberVoter) committed(term, index uint64) { c.member.Announce(term, index) }
 
 func (c memberVoter) prepare(d *decider) {
 	d.clustered, d.sessions, d.suspects = true, &c.sessions, c.member.Suspects()
-	d.outdated = c.member.Outdated()
+	d.outdated, d.brokerVoters = c.member.Outdated(), c.member.BrokerVoters()
+}
+
+func (c memberVoter) addVoter(ctx context.Context, key voterKey) error {
+	return c.member.AddVoter(ctx, key.id, key.directory)
+}
+
+func (c memberVoter) removeVoter(ctx context.Context, key voterKey) error {
+	return c.member.RemoveVoter(ctx, key.id, key.directory)
 }
 
 func (c memberVoter) confirm(ctx context.Context) error {
@@ -203,7 +214,12 @@ func (c memberVoter) becomeActive(term uint64) error {
 	}
 	id := cmp.Or(c.member.ClusterID(), protocol.NewUUID().String())
 	return c.commitBatch(term, []*proposal{newProposal(func(d *decider) []record {
-		return append(d.format(id), seed.records()...)
+		records := append(d.format(id), seed.records()...)
+		if c.member.Dynamic() {
+			more, _ := d.allowChanges(true) // no earlier release founds a dynamic quorum
+			records = append(records, more...)
+		}
+		return records
 	})})
 }
 

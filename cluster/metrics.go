@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/raft"
@@ -64,6 +65,16 @@ func (c memberVoter) collectors() []prometheus.Collector {
 		suspectCollector{c.Controller},
 		gauge("voters_reachable", "Voters that answer this node, including itself.",
 			func() float64 { return float64(c.member.Reachable()) }),
+		gauge("voters", "Voters of the metadata quorum (NumberOfVoters).",
+			func() float64 { return float64(len(c.voters())) }),
+		gauge("observers", "Nodes that follow the metadata without a vote (NumberOfObservers).",
+			func() float64 { return float64(max(len(c.nodes())-len(c.voters()), 0)) }),
+		gauge("is_voter", "1 if this node is a voter, and 0 if it is an observer.", func() float64 {
+			if slices.Contains(c.voters(), c.options.NodeID) {
+				return 1
+			}
+			return 0
+		}),
 		gauge("active_brokers", "Registered brokers that are not fenced (ActiveBrokerCount).",
 			c.countBrokers(func(b *Broker) bool { return !b.Fenced })),
 		gauge("fenced_brokers", "Registered brokers that are fenced (FencedBrokerCount).",
@@ -99,7 +110,8 @@ func (suspectCollector) Describe(ch chan<- *prometheus.Desc) { ch <- suspectDesc
 
 func (sc suspectCollector) Collect(ch chan<- prometheus.Metric) {
 	suspects := sc.c.Suspects()
-	for _, id := range sc.c.member.Voters() {
+	for _, n := range sc.c.member.Nodes() {
+		id := n.ID
 		value, evidence := 0.0, ""
 		for _, s := range suspects {
 			if s.Node == id {

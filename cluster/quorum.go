@@ -1,6 +1,10 @@
 package cluster
 
-import "context"
+import (
+	"context"
+
+	"oncelog/cluster/quorum"
+)
 
 // Quorum describes the state of the metadata quorum. Offsets are raft indexes.
 type Quorum struct {
@@ -9,6 +13,7 @@ type Quorum struct {
 	HighWatermark int64 // entries below this index are committed
 	End           int64 // log end offset on this node
 	Voters        []int32
+	Nodes         []quorum.Node // the voters and the observers
 }
 
 // Quorum returns this node's view of the quorum.
@@ -19,6 +24,7 @@ func (c *Controller) Quorum() Quorum {
 		HighWatermark: int64(c.raft.CommitIndex()) + 1,
 		End:           int64(c.raft.LastIndex()) + 1,
 		Voters:        c.voting.voters(),
+		Nodes:         c.voting.nodes(),
 	}
 }
 

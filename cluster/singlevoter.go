@@ -51,7 +51,8 @@ func (c *Controller) openSingle(ctx context.Context) (voting, error) {
 }
 
 var errClustered = errors.New(
-	"it belongs to a node of a cluster: list all voters in controller.quorum.voters")
+	"it belongs to a node of a cluster: list all voters in controller.quorum.voters, or restore " +
+		"quorum.properties with the line member=true")
 
 // onlyVoter implements voting for a single node.
 type onlyVoter struct {
@@ -61,6 +62,34 @@ type onlyVoter struct {
 }
 
 func (s *onlyVoter) voters() []int32 { return []int32{s.c.options.NodeID} }
+
+func (s *onlyVoter) nodes() []quorum.Node {
+	o := &s.c.options
+	n := quorum.Node{ID: o.NodeID, Voter: true}
+	if id := o.Membership.DirectoryID; id != nil && s.c.Image().dynamic() {
+		n.DirectoryID = id()
+	}
+	return []quorum.Node{n}
+}
+
+// addVoter fails, because a node that was running would have made this one a member.
+func (s *onlyVoter) addVoter(_ context.Context, key voterKey) error {
+	if key.id == s.c.options.NodeID {
+		return s.unlessStatic(quorum.ErrIsVoter)
+	}
+	return s.unlessStatic(quorum.ErrUnreachable)
+}
+
+func (s *onlyVoter) removeVoter(context.Context, voterKey) error {
+	return s.unlessStatic(quorum.ErrNoVoter)
+}
+
+func (s *onlyVoter) unlessStatic(err error) error {
+	if !s.c.Image().dynamic() && len(s.c.options.Config.Voters()) > 0 {
+		return quorum.ErrStatic
+	}
+	return err
+}
 
 func (*onlyVoter) suspects() []quorum.Suspect                  { return nil }
 func (*onlyVoter) collectors() []prometheus.Collector          { return nil }

@@ -39,6 +39,8 @@ type Broker struct {
 	initialTopics                     []InitialTopic
 	initialUsers                      []User
 	overridden                        bool // LoadOptions.Override supplied settings
+	quorum                            QuorumState
+	uncapped                          *Broker // the receiver of Standalone, in its result
 
 	listener string            // views only
 	written  map[string]string // views only: the prefixed key that supplies each key
@@ -122,6 +124,7 @@ func (b *Broker) WithDynamic(clusterDefault, perBroker map[string]string) *Broke
 		entries:        b.entries,
 		initialTopics:  b.initialTopics,
 		overridden:     b.overridden,
+		quorum:         b.quorum,
 		clusterDefault: filterDynamic(clusterDefault, ClusterWide),
 		perBroker:      filterDynamic(perBroker, PerBroker),
 		extraDefault:   filterExtra(clusterDefault),

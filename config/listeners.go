@@ -40,8 +40,13 @@ func (b *Broker) AlternateListener() (Listener, bool) {
 	return *b.listeners.alternate, true
 }
 
-// Listeners returns the client listeners. There is at least one.
+// Listeners returns the client listeners. There is at least one, unless the node is ControllerOnly.
 func (b *Broker) Listeners() []Listener { return b.listeners.clients }
+
+// FirstListener returns the first client listener, or else the first controller listener.
+func (b *Broker) FirstListener() Listener {
+	return slices.Concat(b.listeners.clients, b.listeners.controllers, []Listener{{}})[0]
+}
 
 // ControllerListeners returns the configured listeners that controller.listener.names lists.
 func (b *Broker) ControllerListeners() []Listener { return b.listeners.controllers }
@@ -58,7 +63,7 @@ func (b *Broker) InterBrokerListener() string {
 	if name == "" {
 		name = b.String("security.inter.broker.protocol")
 	}
-	if !hasListener(b.listeners.clients, name) {
+	if !hasListener(b.listeners.clients, name) && !b.ControllerOnly() {
 		name = b.listeners.clients[0].Name
 	}
 	return name
@@ -148,7 +153,10 @@ func (b *Broker) readListeners() (listeners, error) {
 			r.clients = append(r.clients, l)
 		}
 	}
-	if len(r.clients) == 0 {
+	if b.ControllerOnly() {
+		_, err = parseListeners("advertised.listeners", b.String("advertised.listeners"))
+		return listeners{controllers: r.controllers}, err
+	} else if len(r.clients) == 0 {
 		return r, b.reject("listeners", "no listener for clients",
 			"at least one that is not in controller.listener.names")
 	}

@@ -267,7 +267,7 @@ func TestUnsupportedFeaturesAreRejected(t *testing.T) {
 			"listeners=PLAINTEXT://:2,C://:1",
 		}, ""},
 		{[]string{"controller.quorum.voters=1@localhost:9093"}, ""},
-		{[]string{"controller.quorum.bootstrap.servers=a:1,b:1"}, "clusters"},
+		{[]string{"controller.quorum.bootstrap.servers=a:1,b:1"}, ""},
 		{[]string{"controller.quorum.bootstrap.servers=localhost:9093"}, ""},
 	} {
 		err := load(t, LoadOptions{Set: c.set}).Supported()

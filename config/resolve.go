@@ -47,6 +47,7 @@ func (l *loader) resolve() (*Broker, error) {
 		return nil, err
 	}
 	b.listeners.alternate = l.alternate
+	b.loadQuorumState()
 	l.warnUnenforced(b)
 	l.warnLenient(b)
 	if err := cmp.Or(l.reportEffects(b), l.checkGuardSpelling(b)); err != nil {

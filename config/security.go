@@ -64,7 +64,7 @@ func (b *Broker) hasEffect(key string) bool {
 	case d.Use != Used:
 		return key == providersKey // for static settings
 	case d.clustered:
-		return key == name && b.Clustered()
+		return key == name && b.SeeksCluster()
 	case d.authorizer:
 		return key == name && b.AuthorizerEnabled()
 	case strings.HasPrefix(name, "ssl."):

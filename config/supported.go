@@ -4,11 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"slices"
 )
 
 // Supported returns an *Error if the configuration needs a feature that is not implemented and is
-// unsafe to ignore: plugins, tiered storage, a controller without a broker, or dynamic voters.
+// unsafe to ignore: plugins or tiered storage. It also checks the node's part in the quorum.
 func (b *Broker) Supported() error { return withOrigin(b.checkSupported(), b.entries) }
 
 func (b *Broker) checkSupported() error {
@@ -25,26 +24,18 @@ func (b *Broker) checkSupported() error {
 	return cmp.Or(b.checkSecurity(), b.checkQuorum())
 }
 
-// checkQuorum rejects every layout but a single node and a cluster of static voters. A broker that
-// is not one of several voters is rejected later, when it tries to join.
+// checkQuorum rejects a node that can neither be a member nor run alone.
 func (b *Broker) checkQuorum() error {
-	const reason = "clusters need every node to be a broker and a static voter"
-	isSelf := func(v Voter) bool { return v.ID == b.NodeID() }
-	outsider := b.Clustered() && !slices.ContainsFunc(b.Voters(), isSelf)
-	if roles := b.List("process.roles"); len(roles) == 1 && !(outsider && roles[0] == "broker") {
-		return b.reject("process.roles", reason, "broker,controller")
-	}
-	if b.Clustered() {
-		return b.checkVoters()
-	}
-	for _, voter := range b.List("controller.quorum.voters") {
-		if id, _, _ := splitVoter(voter); id != b.NodeID() {
-			return b.reject("controller.quorum.voters", reason,
-				fmt.Sprintf("only this node, %d@host:port", b.NodeID()))
-		}
-	}
-	if key := "controller.quorum.bootstrap.servers"; len(b.List(key)) > 1 {
-		return b.reject(key, reason, "only this node, or controller.quorum.voters instead")
+	voters := b.Voters()
+	switch {
+	case b.uncapped == nil && b.SeeksCluster():
+		return b.checkMember()
+	case b.brokerOnly():
+		return b.reject("process.roles", "clusters need a controller, and none is listed",
+			"broker,controller")
+	case len(voters) > 0 && voters[0].ID != b.NodeID():
+		return b.reject("controller.quorum.voters", "this node runs alone",
+			fmt.Sprintf("only this node, %d@host:port", b.NodeID()))
 	}
 	return nil
 }
@@ -60,7 +51,7 @@ var replicaCounts = []string{
 // and this node is the only controller. capped lists the changed settings as key=value, with their
 // original values. A clustered configuration is returned unchanged.
 func (b *Broker) Standalone() (single *Broker, capped []string) {
-	if b.Clustered() {
+	if b.Clustered() || b.ControllerOnly() {
 		return b, nil
 	}
 	static, entries := maps.Clone(b.static), maps.Clone(b.entries)
@@ -75,18 +66,19 @@ func (b *Broker) Standalone() (single *Broker, capped []string) {
 			limit(key, "1")
 		}
 	}
-	if b.String("process.roles") == "broker" {
+	if b.brokerOnly() {
 		limit("process.roles", "broker,controller")
 	}
 	if voters := b.Voters(); len(voters) == 1 && voters[0].ID != b.NodeID() {
 		limit("controller.quorum.voters", "")
 	}
-	if len(b.List("controller.quorum.bootstrap.servers")) > 1 {
-		limit("controller.quorum.bootstrap.servers", "")
+	if len(b.List(bootstrapKey)) > 1 {
+		limit(bootstrapKey, "")
 	}
 	single = newBroker(static, b.extra)
 	single.listeners, single.entries, single.initialUsers = b.listeners, entries, b.initialUsers
-	single.overridden = b.overridden
+	single.overridden, single.uncapped = b.overridden, cmp.Or(b.uncapped, b)
+	single.quorum = b.quorum
 	for _, t := range b.initialTopics {
 		if t.Replicas > 1 {
 			capped = append(capped,

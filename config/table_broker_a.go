@@ -30,7 +30,7 @@ var brokerTableA = []Def{
 	{Name: "controller.performance.always.log.threshold.ms", Type: Long, Default: "2000", check: atLeast(0), ReadOnly: true, Internal: true, Doc: "Controller events that take this long are always logged."},
 	{Name: "controller.performance.sample.period.ms", Type: Long, Default: "60000", check: atLeast(100), ReadOnly: true, Internal: true, Doc: "How often the controller reports event processing times."},
 	{Name: "controller.quorum.append.linger.ms", Type: Int, Default: "25", check: atLeast(0), ReadOnly: true, Doc: "How long the metadata leader collects records before it writes them."},
-	{Name: "controller.quorum.auto.join.enable", Type: Boolean, Default: "false", ReadOnly: true, Doc: "Let a new controller join the quorum by itself."},
+	{Name: "controller.quorum.auto.join.enable", Type: Boolean, Default: "false", ReadOnly: true, Use: Used, clustered: true, Doc: "Let a new controller join the quorum by itself."},
 	{Name: "controller.quorum.bootstrap.servers", Type: List, check: bootstrapServers, ReadOnly: true, Use: Used, Doc: "Addresses at which the controllers can be found."},
 	{Name: "controller.quorum.election.backoff.max.ms", Type: Int, Default: "1000", check: atLeast(0), ReadOnly: true, Doc: "Maximum backoff between elections of the metadata leader."},
 	{Name: "controller.quorum.election.timeout.ms", Type: Int, Default: "1000", check: atLeast(0), ReadOnly: true, Use: Used, clustered: true, Doc: "How long a candidate waits for votes."},

@@ -29,6 +29,7 @@ func (b *Broker) view(listener string, prefixes ...string) *Broker {
 		perBroker: map[string]string{}, written: map[string]string{},
 		extra: b.extra, extraDefault: b.extraDefault, extraPerBroker: b.extraPerBroker,
 		listeners: b.listeners, entries: b.entries, listener: strings.ToUpper(listener),
+		quorum: b.quorum,
 	}
 	layers := v.layers()
 	for i, l := range b.layers() {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 
 	"oncelog/internal/sorting"
@@ -16,17 +17,19 @@ type Voter struct {
 	Listener Listener
 }
 
-// Clustered reports whether the node is one of several: controller.quorum.voters has more than one
-// entry.
-func (b *Broker) Clustered() bool { return len(b.List("controller.quorum.voters")) > 1 }
-
-// Voters returns controller.quorum.voters, sorted by id.
-func (b *Broker) Voters() []Voter {
+// ControllerEndpoint returns the name and protocol of the listener that controllers serve.
+func (b *Broker) ControllerEndpoint() Listener {
 	l := Listener{Protocol: plaintext}
 	if names := b.controllerNames(); len(names) > 0 {
 		protocols, _ := b.protocols() // checked by Load
 		l.Name, l.Protocol = names[0], cmp.Or(protocols[names[0]], plaintext)
 	}
+	return l
+}
+
+// Voters returns controller.quorum.voters, sorted by id.
+func (b *Broker) Voters() []Voter {
+	l := b.ControllerEndpoint()
 	var voters []Voter
 	for _, entry := range b.List("controller.quorum.voters") {
 		id, endpoint, _ := splitVoter(entry)
@@ -39,26 +42,39 @@ func (b *Broker) Voters() []Voter {
 
 const controllerMechanismKey = "sasl.mechanism.controller.protocol"
 
-// checkVoters rejects a clustered node that its peers could not reach.
-func (b *Broker) checkVoters() error {
+// checkMember rejects a clustered node that could not talk to the others.
+func (b *Broker) checkMember() error {
 	const key = "controller.quorum.voters"
-	if !b.IsSet("node.id") {
+	voters, endpoint := b.Voters(), b.ControllerEndpoint()
+	if !b.IsSet("node.id") && len(voters) > 1 {
 		return &Error{Key: "node.id", Reason: "it must be set to this node's id in " + key}
+	} else if !b.IsSet("node.id") {
+		return &Error{Key: "node.id", Reason: "each node of a cluster needs an id of its own"}
 	}
-	voters := b.Voters()
-	if mechanism := b.String(controllerMechanismKey); voters[0].Listener.UsesSASL() &&
+	if mechanism := b.String(controllerMechanismKey); endpoint.UsesSASL() &&
 		mechanism != "PLAIN" && mechanism != "OAUTHBEARER" {
 		return b.reject(controllerMechanismKey, "voters log in before they have metadata",
 			"PLAIN or OAUTHBEARER")
 	}
+	listed := false
 	for i, v := range voters {
 		if reason := v.invalidReason(voters[:i]); reason != "" {
 			return b.reject(key, reason,
 				"one id@host:port per node, with the address of its controller listener")
 		}
-		if v.ID == b.NodeID() && !hasListener(b.ControllerListeners(), v.Listener.Name) {
-			return b.reject("controller.listener.names", "a voter needs a controller listener",
-				"the name of an entry of listeners, such as CONTROLLER://:9093")
+		listed = listed || v.ID == b.NodeID()
+	}
+	switch _, reachable := b.AdvertisedController(); {
+	case listed && b.brokerOnly():
+		return b.reject("process.roles", "this node is in "+key, "broker,controller")
+	case !reachable && (listed || slices.Contains(b.List("process.roles"), "controller")):
+		return b.reject("controller.listener.names", "a voter needs a controller listener",
+			"the name of an entry of listeners, such as CONTROLLER://:9093")
+	case !reachable && len(voters) == 0 && len(b.List(bootstrapKey)) == 0:
+		return &Error{
+			Key:     bootstrapKey,
+			Reason:  "this node belongs to a cluster, and needs to find its controllers",
+			Allowed: "the addresses of their controller listeners",
 		}
 	}
 	return nil

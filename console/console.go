@@ -38,7 +38,8 @@ const (
 // Request sends req to the broker, using the version set in req, and returns the response.
 type Request func(ctx context.Context, req kmsg.Request) (kmsg.Response, error)
 
-// Options configure a Console. Address, Request and Gatherer are required.
+// Options configure a Console. Address and Gatherer are required, and so is Request unless the
+// node has no broker.
 type Options struct {
 	Address  string // host:port to listen on; port 0 selects a free port
 	Request  Request
@@ -136,7 +137,9 @@ func New(o Options) *Console {
 	if o.RequestAt != nil {
 		c.nodeID = o.NodeID
 	}
-	own.MustRegister(newLagCollector(o, counter, c.log))
+	if o.Request != nil {
+		own.MustRegister(newLagCollector(o, counter, c.log))
+	}
 	c.authenticator = newAuthenticator(o, c.pending, own, c.log)
 	routes := c.routes(prometheus.Gatherers{o.Gatherer, own})
 	routeFaults(routes, o)
@@ -245,7 +248,7 @@ func (c *Console) ready(w http.ResponseWriter, r *http.Request) {
 }
 
 func (c *Console) checkReady(ctx context.Context) error {
-	if err := c.pending(); err != nil {
+	if err := c.pending(); err != nil || c.request == nil {
 		return err
 	}
 	req := kmsg.NewPtrDescribeClusterRequest()
@@ -270,6 +273,9 @@ func (c *Console) checkReady(ctx context.Context) error {
 func roundTrip[R kmsg.Response](
 	ctx context.Context, request Request, req kmsg.Request,
 ) (resp R, err error) {
+	if request == nil {
+		return resp, errors.New("this node has no broker")
+	}
 	r, err := request(ctx, req)
 	if err != nil {
 		return resp, err

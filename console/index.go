@@ -28,8 +28,7 @@ func (c *Console) index(w http.ResponseWriter, r *http.Request) {
 	}
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.Version, req.IncludeFencedBrokers = 2, true
-	resp, err := roundTrip[*kmsg.DescribeClusterResponse](ctx, c.request, req)
-	if err == nil {
+	if resp, err := roundTrip[*kmsg.DescribeClusterResponse](ctx, c.request, req); err == nil {
 		cluster = resp.ClusterID
 		for _, b := range resp.Brokers {
 			brokers = append(brokers, net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))))

@@ -31,7 +31,7 @@ func judgeVersions(v reporter, nodes []Node) {
 func judgeFeatures(v reporter, features []Feature) {
 	var low, flags []string
 	for _, f := range features {
-		if f.Level < f.Max {
+		if f.Level < f.Max && f.Name != "kraft.version" { // a static quorum is a choice
 			low = append(low, fmt.Sprintf("%s is at %d of %d", f.Name, f.Level, f.Max))
 			flags = append(flags, fmt.Sprintf("--feature %s=%d", f.Name, f.Max))
 		}

@@ -74,12 +74,12 @@ func (r *Rule) subject() subject { return subject{r.Topic, r.Group, r.Transactio
 func fromClients(key int16) bool {
 	return !slices.Contains([]int16{
 		4, 5, 6, 7, 17, 36, 52, 53, 54, 56, 58, 59, 62, 63, 67, 70, 73,
-		80, 81, 82, 83, 84, 85, 86, 87,
+		82, 83, 84, 85, 86, 87,
 	}, key) && key <= lastAPI
 }
 
 // lastAPI is the highest key that the broker serves.
-const lastAPI = 93
+const lastAPI = 94
 
 func parseAPI(text string) (int16, error) {
 	if strings.EqualFold(text, "AlterPartitionReassignments") { // kmsg has another name for it

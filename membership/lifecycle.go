@@ -131,7 +131,7 @@ func (lc *Lifecycle) Serve(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, formingTimeout)
 	defer cancel()
 	l.await(ctx, func(im *cluster.Image) bool {
-		return !slices.ContainsFunc(l.Controller.Member().Voters(),
+		return !slices.ContainsFunc(l.Controller.Member().BrokerVoters(),
 			func(id int32) bool { return !serves(im, id) })
 	})
 	return nil

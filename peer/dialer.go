@@ -25,6 +25,9 @@ type Dialer struct {
 
 	// ClusterID returns "" while it is unknown. Only connections to a given node require it.
 	ClusterID func() string
+	// Address, if not nil, returns that of a node's controller listener, or "". Otherwise only the
+	// nodes in controller.quorum.voters have one.
+	Address func(id int32) string
 	// WrongNode, if not nil, is called when another node has answered at the endpoint of id.
 	WrongNode func(id int32, e cluster.Endpoint)
 }
@@ -95,14 +98,26 @@ func (d *Dialer) Broker(im *cluster.Image, id int32) (cluster.Endpoint, error) {
 		id, kerr.BrokerNotAvailable)
 }
 
-// Voter returns the controller endpoint of a voter.
+// Voter returns the controller endpoint of a node.
 func (d *Dialer) Voter(id int32) (cluster.Endpoint, error) {
+	if d.Address != nil {
+		return d.Controller(d.Address(id))
+	}
 	for _, v := range d.Config().Voters() {
-		if l := v.Listener; v.ID == id {
-			return cluster.Endpoint{
-				Name: l.Name, Host: l.Host, Port: l.Port, Protocol: l.Protocol,
-			}, nil
+		if v.ID == id {
+			return d.Controller(v.Listener.Address())
 		}
 	}
 	return cluster.Endpoint{}, fmt.Errorf("node %d is not in controller.quorum.voters", id)
+}
+
+// Controller returns the endpoint of the controller listener at an address.
+func (d *Dialer) Controller(address string) (cluster.Endpoint, error) {
+	host, port, err := net.SplitHostPort(address)
+	if err != nil {
+		return cluster.Endpoint{}, errors.New("the node has no known controller listener")
+	}
+	l := d.Config().ControllerEndpoint()
+	n, err := strconv.ParseUint(port, 10, 16)
+	return cluster.Endpoint{Name: l.Name, Host: host, Port: int32(n), Protocol: l.Protocol}, err
 }

@@ -54,6 +54,7 @@
 //	Envelope response              10000  index of the image           membership/envelope.go
 //	Fetch response, partition      100    removal horizon              removals.go
 //	ShareAcknowledge and response  100    queue counts                 queuecounts.go
+//	UnregisterBroker               100    give up last copies          forced.go
 //	WriteTxnMarkers                100    sender and generation        markerstamp.go
 //	WriteTxnMarkers, topic         100    leader epochs                markerstamp.go
 //	WriteTxnMarkers, topic         101    topic id                     markerstamp.go

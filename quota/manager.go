@@ -151,7 +151,8 @@ func busyTime(r *network.Request, now time.Time) time.Duration {
 		kmsg.CreateACLs, kmsg.DeleteACLs, kmsg.AlterConfigs, kmsg.IncrementalAlterConfigs,
 		kmsg.CreateDelegationToken, kmsg.RenewDelegationToken, kmsg.ExpireDelegationToken,
 		kmsg.ElectLeaders, kmsg.AlterPartitionAssignments, kmsg.AlterClientQuotas,
-		kmsg.AlterUserSCRAMCredentials, kmsg.UpdateFeatures, kmsg.UnregisterBroker:
+		kmsg.AlterUserSCRAMCredentials, kmsg.UpdateFeatures, kmsg.UnregisterBroker,
+		kmsg.AddRaftVoter, kmsg.RemoveRaftVoter, kmsg.UnregisterController:
 		return min(took, maxControllerCharge)
 	}
 	return took

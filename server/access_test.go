@@ -65,7 +65,7 @@ func startGuarded(t testing.TB, settings ...string) (*Server, *testenv.LogBuffer
 
 func TestEveryAPIHasAnAuthorizationRule(t *testing.T) {
 	apis := new(handlers).apiTable()
-	new(handlers).addClusterAPIs(apis)
+	new(handlers).addClusterAPIs(apis, true)
 	for key := range int16(max(len(apis), kmsg.MaxKey+1)) {
 		if served := apis.lookup(key) != nil; served != access.HasRule(key) {
 			t.Errorf("%s: served is %t, but its row in security/access disagrees",

@@ -20,7 +20,7 @@ type api struct {
 	handle   func(*network.Request) network.Pending
 }
 
-type apiFlags uint8
+type apiFlags uint16
 
 const (
 	blocks       apiFlags = 1 << iota // the handler may block without calling Request.WillBlock
@@ -31,6 +31,7 @@ const (
 	negotiation                       // opens a connection, so it is served during startup
 	ifTelemetry                       // advertised only while a subscription requests metrics
 	advertiseV0                       // advertised from version 0, regardless of min
+	unlisted                          // never advertised
 )
 
 // serve returns the row for a handler. The handler's request type determines the API key.
@@ -97,7 +98,7 @@ func (t apiTable) advertised(
 ) []kmsg.ApiVersionsResponseApiKey {
 	var keys []kmsg.ApiVersionsResponseApiKey
 	for a := range t.all {
-		if a.servedOn(l) && (withTelemetry || !a.has(ifTelemetry)) {
+		if a.servedOn(l) && !a.has(unlisted) && (withTelemetry || !a.has(ifTelemetry)) {
 			keys = append(keys, advertisedVersions(a))
 		}
 	}

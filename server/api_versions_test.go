@@ -64,7 +64,7 @@ func TestApiVersionsListsTheTable(t *testing.T) {
 		}
 		want := map[string]int16{"metadata.version": 33}
 		if version >= 4 { // earlier clients cannot read a range that starts at 0
-			want["eligible.leader.replicas.version"] = 1
+			want[cluster.ELRVersion], want[cluster.KRaftVersion] = 1, 1
 			for _, f := range cluster.Features() {
 				want[f.Name] = f.Max
 			}
@@ -83,17 +83,11 @@ func TestApiVersionsListsTheTable(t *testing.T) {
 	}
 }
 
-// unsupportedAPIs lists the keys that Apache Kafka serves and this broker does not.
-var unsupportedAPIs = []int16{
-	80, 81, 94,
-}
-
 func TestApiVersionsMatchKafka(t *testing.T) {
 	var want, got []string
 	for _, k := range kafkaAPIs {
 		switch {
 		case k[0] == 71 || k[0] == 72: // listed only with a subscription
-		case slices.Contains(unsupportedAPIs, k[0]):
 		case k[0] == 0:
 			want = append(want, "Produce 0 13\n")
 		default:

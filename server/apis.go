@@ -29,7 +29,7 @@ type handlers struct {
 // docs/compatibility.md all derive from it. Each API also needs a row in the matrix of package
 // security/access. A row is the key, the handler, the min and max version, and flags.
 func (h *handlers) apiTable() apiTable {
-	return apiTable{
+	return h.withShareState(apiTable{
 		0:  serve(h.data.Produce, 3, 13, zeroCopy|advertiseV0),
 		1:  serve(h.data.Fetch, 4, 18, 0),
 		2:  serve(h.data.ListOffsets, 1, 11, 0),
@@ -95,23 +95,32 @@ func (h *handlers) apiTable() apiTable {
 		77: serve(h.groups.ShareGroupDescribe, 1, 1, blocks),
 		78: serve(h.delivery.ShareFetch, 1, 2, 0),
 		79: serve(h.delivery.ShareAcknowledge, 1, 2, 0),
-		83: serve(h.shareState.InitializeShareGroupState, 0, 0, blocks),
-		84: serve(h.shareState.ReadShareGroupState, 0, 0, blocks),
-		85: serve(h.shareState.WriteShareGroupState, 0, 1, 0),
-		86: serve(h.shareState.DeleteShareGroupState, 0, 0, blocks),
-		87: serve(h.shareState.ReadShareGroupStateSummary, 0, 1, blocks),
+		80: serve(h.admin.AddRaftVoter, 0, 1, blocks|forwarded),
+		81: serve(h.admin.RemoveRaftVoter, 0, 0, blocks|forwarded),
 		88: serve(h.groups.StreamsGroupHeartbeat, 0, 1, blocks),
 		89: serve(h.groups.StreamsGroupDescribe, 0, 1, blocks),
 		90: serve(h.groups.DescribeShareGroupOffsets, 0, 1, blocks),
 		91: serve(h.groups.AlterShareGroupOffsets, 0, 0, blocks),
 		92: serve(h.groups.DeleteShareGroupOffsets, 0, 0, blocks),
 		93: serve(h.groups.StreamsGroupTopologyDescriptionUpdate, 0, 0, 0),
-	}
+		94: serve(h.admin.UnregisterController, 0, 0, blocks|forwarded),
+	})
+}
+
+// withShareState adds the APIs that brokers send to the share coordinator.
+func (h *handlers) withShareState(t apiTable) apiTable {
+	t[83] = serve(h.shareState.InitializeShareGroupState, 0, 0, blocks)
+	t[84] = serve(h.shareState.ReadShareGroupState, 0, 0, blocks)
+	t[85] = serve(h.shareState.WriteShareGroupState, 0, 1, 0)
+	t[86] = serve(h.shareState.DeleteShareGroupState, 0, 0, blocks)
+	t[87] = serve(h.shareState.ReadShareGroupStateSummary, 0, 1, blocks)
+	return t
 }
 
 // addClusterAPIs adds the APIs that the nodes of a cluster send to their active controller. A
-// single node does not serve them, because no other broker can join it.
-func (h *handlers) addClusterAPIs(t apiTable) {
+// single node does not serve them. Without a controller listener, a node takes relayed requests on
+// its inter-broker listener.
+func (h *handlers) addClusterAPIs(t apiTable, hasController bool) {
 	const flags = blocks | betweenNodes
 	t[56] = serve(h.voter.AlterPartition, 2, 3, flags)
 	t[58] = serve(h.voter.Envelope, 0, 0, flags)
@@ -119,4 +128,7 @@ func (h *handlers) addClusterAPIs(t apiTable) {
 	t[63] = serve(h.voter.BrokerHeartbeat, 0, 1, flags)
 	t[67] = serve(h.voter.AllocateProducerIDs, 0, 0, flags)
 	t[73] = serve(h.voter.AssignReplicasToDirs, 0, 0, flags)
+	if !hasController {
+		t[58] = serve(h.voter.RelayedEnvelope, 0, 0, blocks|unlisted)
+	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
+	"oncelog/cluster/quorum"
 	"oncelog/config"
 	"oncelog/internal/vfs"
 	"oncelog/logdir"
@@ -77,6 +78,7 @@ func rehearse(ctx context.Context, cfg *config.Broker) (*config.Broker, error) {
 	c, err := cluster.Open(cluster.Options{
 		NodeID: nodeID, ClusterID: clusterID, Dir: scratch, Config: cfg,
 		Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry(),
+		Membership: quorum.Membership{Grown: cfg.QuorumState().Member},
 		// The copy must not contact other nodes as if it were this voter.
 		Dial: func(context.Context, int32) (net.Conn, error) { return nil, net.ErrClosed },
 	})

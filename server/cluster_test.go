@@ -285,7 +285,6 @@ func TestForeignNodesAreRejected(t *testing.T) {
 			"node.id=3", "cluster.id=7Hq2vXkTQ1eYb0sLr3mWdg",
 		},
 		"node id 2 is used by a running node": {"node.id=2"},
-		"node 4 is not among the voters":      {"process.roles=broker"},
 		"list different voters": {
 			"node.id=3", "controller.quorum.voters=1@127.0.0.1:9093,2@127.0.0.2:9093,3@127.0.0.3:9093," +
 				"5@127.0.0.5:9093",
@@ -311,9 +310,9 @@ func TestMetadataKeepsItsKindOfNode(t *testing.T) {
 		c.stop(1)
 		alone := []string{"controller.quorum.voters=1@127.0.0.1:9093"}
 		c.nodes[1].settings = alone
-		expectRefusal(t, c.launch(1), "it belongs to a node of a cluster")
+		expectRefusal(t, c.launch(1), "its voters are [1 2 3], but controller.quorum.voters")
 		c.nodes[1].settings = []string{"controller.quorum.voters=1@127.0.0.1:9093,2@127.0.0.2:9093"}
-		expectRefusal(t, c.launch(1), "the voters of a cluster cannot change")
+		expectRefusal(t, c.launch(1), `see "Change the voters"`)
 
 		c.kill(2)
 		c.kill(3)

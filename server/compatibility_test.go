@@ -78,13 +78,8 @@ func TestDifferencesPage(t *testing.T) {
 
 func compatibility() string {
 	var rows string
-	var missing []string
 	for _, k := range kafkaAPIs {
 		name, row := kmsg.NameForKey(k[0]), table.lookup(k[0])
-		if row == nil {
-			missing = append(missing, name)
-			continue
-		}
 		versions := span(row.min, row.max)
 		if kafka := span(k[1], k[2]); kafka != versions {
 			versions += " (Kafka: " + kafka + ")"
@@ -93,13 +88,10 @@ func compatibility() string {
 	}
 	return fmt.Sprintf(`## APIs
 
-Oncelog serves %d of the %d APIs that Apache Kafka 4.4 has on its broker listeners.
-It lacks %s.
-The version ranges equal Kafka's unless the table shows both. ApiVersions omits what is not supported. As in Kafka, a
-request for it closes the connection.
+Oncelog serves all %d APIs that Apache Kafka 4.4 has on its broker listeners. The version ranges equal Kafka's unless
+the table shows both. As in Kafka, a request for another API or version closes the connection.
 
-`, len(kafkaAPIs)-len(missing), len(kafkaAPIs), strings.Join(missing, ", ")) +
-		docstest.Header("Key", "API", "Versions") + rows
+`, len(kafkaAPIs)) + docstest.Header("Key", "API", "Versions") + rows
 }
 
 func span(low, high int16) string {

@@ -23,7 +23,8 @@ func TestControllerListener(t *testing.T) {
 	}
 	c := dialController()
 	// The APIs of a Kafka 4.4 controller, except those between nodes.
-	want := "[17 18 19 20 29 30 31 32 33 36 37 38 39 40 41 43 44 45 46 49 50 51 55 57 60 64]"
+	want := "[17 18 19 20 29 30 31 32 33 36 37 38 39 40 41 43 44 45 46 49 50 51 55 57 60 64 " +
+		"80 81 94]"
 	var keys []int16
 	for _, k := range do(c, kmsg.NewPtrApiVersionsRequest()).ApiKeys {
 		keys = append(keys, k.ApiKey)

@@ -27,10 +27,7 @@ const importJournal = ".import"
 // MetadataDir returns the directory of the node's metadata. It is in metadata.log.dir, or by
 // default in the first log directory.
 func MetadataDir(cfg *config.Broker) string {
-	if dir, null := cfg.Value("metadata.log.dir"); !null && dir != "" {
-		return filepath.Join(dir, metadataDirName)
-	}
-	return filepath.Join(cfg.LogDirs()[0], metadataDirName)
+	return filepath.Join(cfg.MetadataHome(), metadataDirName)
 }
 
 // dataDirs inspects a node's directories before they are opened.
@@ -85,11 +82,11 @@ func lostMetadataAdvice(cfg *config.Broker) string {
 	return cluster.RepairAdvice
 }
 
-// storedClusterID returns the cluster ID of the log directories, or "" if none is formatted. It
+// storedClusterID returns the cluster ID of the directories, or "" if none is formatted. It
 // fails if they belong to another node.
 func storedClusterID(fsys vfs.FS, cfg *config.Broker) (string, error) {
 	nodeID := int32(cfg.Int("node.id")) // 0 if it is not set, unlike cfg.NodeID
-	for _, dir := range cfg.LogDirs() {
+	for _, dir := range FormattedDirs(cfg) {
 		p, err := logdir.ReadProperties(fsys, dir)
 		if err == nil && p.NodeID != nodeID {
 			return "", fmt.Errorf("%s belongs to node %d, but node.id is %d", dir, p.NodeID, nodeID)
@@ -150,27 +147,6 @@ func (d dataDirs) newClusterID() string {
 	id := d.cfg.String("cluster.id")
 	if id != "" && formattedDir(d.fs, d.cfg) == "" {
 		return id
-	}
-	return ""
-}
-
-// Format formats the log directories of cfg with its cluster.id, as the first start would. If one
-// of them is already formatted, Format changes nothing and returns that directory.
-func Format(cfg *config.Broker) (formatted string, err error) {
-	if dir := formattedDir(vfs.OS, cfg); dir != "" {
-		_, err := logdir.ReadProperties(vfs.OS, dir)
-		return dir, err
-	}
-	return "", logdir.Format(vfs.OS, cfg.LogDirs(), cfg.String("cluster.id"),
-		int32(cfg.Int("node.id")))
-}
-
-// formattedDir returns a log directory that has or may have a meta.properties, or "".
-func formattedDir(fsys vfs.FS, cfg *config.Broker) string {
-	for _, dir := range cfg.LogDirs() {
-		if _, err := logdir.ReadProperties(fsys, dir); !errors.Is(err, fs.ErrNotExist) {
-			return dir
-		}
 	}
 	return ""
 }

@@ -14,6 +14,8 @@
 //
 // A single node is a cluster of one, and runs the same handlers. New chooses its role once:
 // single.go and member.go hold all that differs, including the order of the startup steps.
+// quorumstate.go makes the choice from the settings and the disk. A member without a broker has the
+// steps of controlleronly.go.
 //
 // # Invariants
 //

@@ -31,7 +31,7 @@ import (
 // its load, and an unacknowledged stream of deliveries costs one write in that time.
 const shareLease = 100 * time.Millisecond
 
-// memberRole returns the role of a node that is one of several.
+// memberRole returns the role of a voter or an observer.
 //
 // The node votes before it opens its logs, because their recovery may take long and a new node
 // learns its cluster ID from the quorum. The broker is unfenced only when its replicas have their
@@ -42,14 +42,16 @@ func (s *Server) memberRole() role {
 		env: s.env, Node: n, frontend: &s.frontend, budget: s.budget, link: link,
 		watchdog: watchdog.New(n, s.opts.FS, n.Peers.Dialer),
 	}
-	s.handlers.addClusterAPIs(s.apis)
+	_, hasController := s.opts.Config.AdvertisedController()
+	s.handlers.addClusterAPIs(s.apis, hasController)
 	n.Barrier = coordinator.ShareBarrier(link.Barrier)
 	n.Suspect = func(id int32) bool { return m.quorum().IsSuspect(id) }
-	n.Voters = adminapi.ConfiguredVoters
+	n.Voters = adminapi.Controllers
 	n.AwaitAcks = network.LongPoll // the fetches that end the wait need request memory too
 	n.Peers.Failed = m.watchdog.Redial
 	n.Peers.Dialer.ClusterID = func() string { return m.quorum().ClusterID() }
-	return role{
+	n.Peers.Dialer.Address = func(id int32) string { return m.quorum().Address(id) }
+	r := role{
 		steps: []step{
 			{"listeners", s.openListeners, s.closeListeners},
 			{"log directories", s.dirs.check, nil},
@@ -75,6 +77,7 @@ func (s *Server) memberRole() role {
 		commitTimeout:  handler.ReplicationWait,
 		shareLease:     shareLease,
 		examine:        m.watchdog.Examine,
+		membership:     m.membership,
 		replicaOptions: m.replicaOptions,
 		// The log directories are not open yet.
 		loginSeed: func() []byte { return fmt.Append(nil, m.quorum().Directory()) },
@@ -93,6 +96,10 @@ func (s *Server) memberRole() role {
 		reportLogDirs: m.reportLogDirs,
 		reportCordons: m.reportLogDirs,
 	}
+	if s.opts.Config.ControllerOnly() {
+		r.steps = s.controllerSteps(m)
+	}
+	return r
 }
 
 // A member starts and stops the components that only a clustered node has.
@@ -142,17 +149,28 @@ func (m *member) join(ctx context.Context) error {
 	if err == nil && stored == "" {
 		err = m.link.AwaitClusterID(ctx)
 	}
+	// A broker formats its log directories when it opens them.
+	cfg := m.opts.Config
+	if home := cfg.MetadataHome(); err == nil &&
+		(cfg.ControllerOnly() || !slices.Contains(cfg.LogDirs(), home)) {
+		id := cmp.Or(stored, m.Image().ClusterID)
+		err = logdir.Format(m.opts.FS, []string{home}, id, m.NodeID)
+		m.loadDirectoryID()
+	}
 	return err
 }
 
 // pending returns why the node does not serve clients yet, or nil.
 func (m *member) pending() error {
-	if err := m.refusal.Load(); m.frontend.ready.Load() && err != nil {
+	q, ready := m.quorum(), m.frontend.ready.Load()
+	if err := m.refusal.Load(); ready && err != nil {
 		return *err
-	} else if m.frontend.ready.Load() {
+	} else if ready && (q.Leader() >= 0 || !m.Config().ControllerOnly()) {
 		return nil
 	}
-	q := m.quorum()
+	if len(q.Voters()) == 0 {
+		return errors.New("waiting for the controllers")
+	}
 	if up, all := q.Reachable(), len(q.Voters()); up < all && q.Leader() < 0 {
 		return fmt.Errorf("waiting for the other voters, with %d of %d reachable", up, all)
 	}
@@ -165,9 +183,7 @@ func (m *member) register(
 	replicas *partition.LogDirs, reconciler *reconcile.Reconciler,
 ) error {
 	for i := range r.Endpoints {
-		if e := &r.Endpoints[i]; e.Host == "" {
-			m.setDefaultAddress(e)
-		}
+		m.setDefaultAddress(&r.Endpoints[i])
 	}
 	found := replicas.Integrity()
 	m.reconciler, r.PreviousEpoch = reconciler, found.Epoch
@@ -193,26 +209,6 @@ func (m *member) register(
 	})
 	m.lifecycle.Store(lc)
 	return err
-}
-
-// setDefaultAddress completes an endpoint without an advertised host. It uses the host that the
-// listener is bound to, or else the one under which the other voters reach this node.
-func (m *member) setDefaultAddress(e *cluster.Endpoint) {
-	for _, c := range m.Config().Listeners() {
-		if c.Name == e.Name && !net.ParseIP(c.Host).IsUnspecified() {
-			e.Host = c.Host
-		}
-	}
-	for _, v := range m.Config().Voters() {
-		if v.ID == m.NodeID {
-			e.Host = cmp.Or(e.Host, v.Listener.Host)
-		}
-	}
-	for _, l := range m.Listeners {
-		if l.Name == e.Name && e.Port == 0 {
-			_, e.Port = network.SplitAddr(l.Addr())
-		}
-	}
 }
 
 // logEnd returns the end of a replica's log. A missing replica has an empty one.
@@ -302,7 +298,9 @@ func (m *member) awaitBrokers(ctx context.Context) error {
 			}
 			needed = max(needed, int(t.Replicas))
 		}
-		if needed <= len(im.Brokers()) || needed > len(cfg.Voters()) { // the latter cannot succeed
+		listed := len(cfg.Voters())
+		if needed <= len(im.Brokers()) ||
+			listed > 1 && needed > listed && m.quorum().BrokerVoters() != nil { // surely a mistake
 			return nil
 		}
 		if !logged {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"sync/atomic"
@@ -22,6 +23,7 @@ import (
 	"oncelog/membership"
 	"oncelog/network"
 	"oncelog/partition"
+	"oncelog/protocol"
 	"oncelog/protocol/report"
 	"oncelog/reconcile"
 	"oncelog/security/access"
@@ -55,6 +57,10 @@ type Options struct {
 	// Joining, if not nil, is called by Start before a clustered node waits for the other voters.
 	// pending returns why the node does not serve clients yet, or nil once it does.
 	Joining func(ctx context.Context, pending func() error) error
+	// Restart, if not nil, is called when another node wants to join a single node. Unless it
+	// returns an error, the caller must soon stop this server and start one with next. It must not
+	// block, and may be called again until then.
+	Restart func(next *config.Broker) error
 }
 
 // A Server is one broker. It starts, connects and stops the broker's components. Start and Stop may
@@ -85,6 +91,7 @@ type env struct {
 	node        *handler.Node
 	loggers     *loglevel.Registry
 	brokerEpoch atomic.Int64 // -1 until the broker has registered
+	directoryID atomic.Value // protocol.UUID: of the metadata's meta.properties, or zero
 
 	ctx        context.Context // canceled when Stop no longer waits for requests
 	cancel     context.CancelFunc
@@ -101,6 +108,7 @@ type role struct {
 	shareLease    time.Duration                       // see sharepartition.Options
 	examine       func(time.Duration) quorum.Findings // see cluster.Options
 
+	membership     func() quorum.Membership       // see cluster.Options
 	replicaOptions func(*partition.Options) error // completes the options
 	loginSeed      func() []byte                  // see login.Options
 	acceptVoter    func(context.Context, *network.Session, net.Conn)
@@ -117,6 +125,13 @@ type role struct {
 func New(o Options) (*Server, error) {
 	if o.Config == nil {
 		return nil, errors.New("server needs a configuration")
+	}
+	if o.FS == nil {
+		o.FS = vfs.OS
+	}
+	if o.Config = resolve(o.FS, o.Config); o.Config.ControllerOnly() && !o.Config.Clustered() {
+		return nil, fmt.Errorf("%s holds the data of a single node, which needs its broker: "+
+			"set process.roles=broker,controller", o.Config.MetadataHome())
 	}
 	e := newEnv(o)
 	n, cfg, reg := e.node, o.Config, e.opts.Registry
@@ -147,9 +162,6 @@ func New(o Options) (*Server, error) {
 }
 
 func newEnv(o Options) *env {
-	if o.FS == nil {
-		o.FS = vfs.OS
-	}
 	if o.Listen == nil {
 		o.Listen = new(net.ListenConfig).Listen
 	}
@@ -168,13 +180,19 @@ func newEnv(o Options) *env {
 	n.Peers = handler.NewPeers(n, o.Dial)
 	e := &env{opts: o, node: n, loggers: loggers, failed: make(chan error, 1)}
 	e.brokerEpoch.Store(-1)
+	e.directoryID.Store(protocol.UUID{})
 	e.ctx, e.cancel = context.WithCancel(context.Background())
 	e.failure, e.setFailure = context.WithCancelCause(context.Background())
 	return e
 }
 
 // Startup returns what Start found in the log directories.
-func (s *Server) Startup() partition.Startup { return s.replicas.Startup() }
+func (s *Server) Startup() partition.Startup {
+	if s.replicas == nil {
+		return partition.Startup{}
+	}
+	return s.replicas.Startup()
+}
 
 // Addrs returns the address of each listener by name. It must be called after Start.
 func (s *Server) Addrs() map[string]net.Addr {

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -9,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"oncelog/cluster"
+	"oncelog/cluster/quorum"
 	"oncelog/network"
 	"oncelog/partition"
 	"oncelog/protocol"
@@ -45,11 +47,8 @@ func (s *Server) singleRole() role {
 		loginSeed: func() []byte {
 			return fmt.Append(nil, s.replicas.ClusterID(), s.replicas.IDs())
 		},
-		acceptVoter: func(ctx context.Context, from *network.Session, conn net.Conn) {
-			n.Log.Log(ctx, n.Warnings.Level(from.IP.String()), "refused a node",
-				slog.String("from", conn.RemoteAddr().String()),
-				slog.String("reason", "it lists this single node in its controller.quorum.voters"))
-		},
+		membership:  func() quorum.Membership { return quorum.Membership{} },
+		acceptVoter: s.acceptJoiner,
 		register: func(ctx context.Context, r cluster.Registration) error {
 			r.Incarnation = protocol.NewUUID()
 			epoch, err := c.Register(ctx, r)
@@ -82,6 +81,30 @@ func (s *Server) recordCordons(dirs [][16]byte) {
 	defer cancel()
 	if err := s.controller.SetCordons(ctx, s.node.NodeID, dirs); err != nil {
 		s.node.Log.Error("cannot record cordoned log directories in the metadata", "error", err)
+	}
+}
+
+// acceptJoiner answers a node that dials the controller listener. The first one that may join
+// makes this node restart as a member.
+func (s *Server) acceptJoiner(ctx context.Context, from *network.Session, conn net.Conn) {
+	n, im := s.node, s.node.Image()
+	single := quorum.Single{
+		NodeID: n.NodeID, ClusterID: im.ClusterID, Voters: s.opts.Config.Voters(),
+		Dynamic: im.Features()[cluster.KRaftVersion] > 0,
+		Grow: func() error {
+			if s.opts.Restart == nil {
+				return errors.New("its program cannot restart it")
+			}
+			next := asMember(s.opts.Config)
+			if err := next.Supported(); err != nil {
+				return err
+			}
+			return s.opts.Restart(next)
+		},
+	}
+	if err := single.Accept(conn, n.Guard.AdmitVoter(from)); err != nil {
+		n.Log.Log(ctx, n.Warnings.Level(from.IP.String()), "refused a node",
+			slog.String("from", conn.RemoteAddr().String()), slog.String("reason", err.Error()))
 	}
 }
 

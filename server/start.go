@@ -10,6 +10,8 @@ import (
 	"oncelog/cluster"
 	"oncelog/config"
 	"oncelog/internal/loglevel"
+	"oncelog/logdir"
+	"oncelog/protocol"
 )
 
 // A step is one stage of startup and the corresponding stage of shutdown.
@@ -76,10 +78,13 @@ func (s *Server) openMetadata(context.Context) error {
 	if err != nil {
 		return err
 	}
+	s.loadDirectoryID()
+	membership := s.role.membership()
+	membership.DirectoryID = func() protocol.UUID { return s.directoryID.Load().(protocol.UUID) }
 	c, err := cluster.Open(cluster.Options{
 		NodeID:     s.node.NodeID,
 		ClusterID:  cmp.Or(clusterID, s.dirs.newClusterID()),
-		Dial:       s.node.Peers.ConnectVoter,
+		Membership: membership,
 		Dir:        MetadataDir(s.opts.Config),
 		Stores:     s.opts.RaftStores,
 		Config:     s.opts.Config,
@@ -97,6 +102,13 @@ func (s *Server) openMetadata(context.Context) error {
 	return err
 }
 
+// loadDirectoryID keeps the ID in memory, because the quorum must not wait for a disk to report it.
+func (e *env) loadDirectoryID() {
+	if p, err := logdir.ReadProperties(e.opts.FS, e.opts.Config.MetadataHome()); err == nil {
+		e.directoryID.Store(p.DirectoryID)
+	}
+}
+
 func (s *Server) closeMetadata(context.Context) error {
 	s.node.Peers.Close()
 	return s.controller.Close()
@@ -104,6 +116,7 @@ func (s *Server) closeMetadata(context.Context) error {
 
 // register blocks until this incarnation of the broker is registered and its image is up to date.
 func (s *Server) register(ctx context.Context) error {
+	s.loadDirectoryID()
 	r := cluster.Registration{
 		BrokerID:  s.node.NodeID,
 		ClusterID: s.replicas.ClusterID(),

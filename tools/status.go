@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/protocol"
 	"oncelog/survey/health"
 )
 
@@ -36,7 +37,11 @@ func (a Admin) Replace(ctx context.Context, id int32, o ReplaceOptions) (bool, e
 	if err != nil {
 		return false, err
 	}
-	resp, err := (&kmsg.UnregisterBrokerRequest{BrokerID: id}).RequestWith(ctx, a.client)
+	req := &kmsg.UnregisterBrokerRequest{BrokerID: id}
+	if o.Force {
+		protocol.PutForced(req)
+	}
+	resp, err := req.RequestWith(ctx, a.client)
 	if err != nil || resp.ErrorCode == kerr.BrokerIDNotRegistered.Code {
 		return false, err
 	}

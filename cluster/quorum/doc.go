@@ -1,16 +1,27 @@
-// Package quorum runs hashicorp/raft as one of several static voters. It forms the quorum, carries
-// raft's messages, and watches the other voters. The content of entries is opaque to it.
+// Package quorum runs hashicorp/raft as a voter or an observer. It forms the quorum, changes its
+// members, carries raft's messages, and watches the other nodes. The content of entries is opaque
+// to it.
 //
 // # Identity
 //
-// A voter is a node id and a random directory id, which is stored with its votes before any peer is
-// dialed. Raft's configuration holds both, as the address "id/directory", and a voter accepts only
+// A node is an id and a random directory id, which is stored with its votes before any peer is
+// dialed. Raft's configuration holds both, as the address "id/directory", and a node accepts only
 // the messages that are meant for its directory. So a node whose disk was emptied can neither vote
-// nor acknowledge under its old name. It joins as a new voter after [Member.Forget].
+// nor acknowledge under its old name. Its old entry must be removed before it joins again.
 //
 // The first configuration needs the directory ids of all voters, so all must be running for it. The
-// voter with the lowest id writes it; if that fails, the next one does. Network addresses come from
-// the settings and may change.
+// voter with the lowest id writes it; if that fails, the next one does. A single node that has
+// grown needs none: it rewrites its own entry.
+//
+// # Membership
+//
+// Every node is in raft's configuration, so a promotion is one entry. Only voters count for a
+// majority, campaign or receive the leadership. The leader admits a caller as an observer, makes
+// one change at a time, and refuses one that would leave no running majority.
+//
+// In a static quorum, the settings name the voters and their addresses. Elsewhere an entry also
+// holds the node's address and the directory id that Kafka's tools know. Unlike the metadata, the
+// configuration is available before a starting node has a leader.
 //
 // # On the wire
 //
@@ -21,16 +32,16 @@
 //
 // Unless the status is a refusal, raft's own protocol follows if the hello names a directory.
 // Otherwise the stream is a watch: the callee sends its status at each change, and four times a
-// second as its pulse, or
-// health report.
+// second as its pulse, or health report. A node without a controller listener offers each voter an
+// unused stream, on which the voter is then the caller.
 //
 // # Failure detection
 //
-// Each voter watches every voter. When a watch breaks, it dials again at once. A refused connection
-// means that the process is gone. If that was the leader, the others start an election without
-// waiting for raft's timers, one after the other in the order of their ids. A voter skips its turn
-// once another has begun, unless that one's log is shorter. A wrong suspicion costs an election and
-// never data.
+// Each node watches the voters, and each voter every node. When a watch breaks, it dials again at
+// once. A refused connection means that the process is gone; a node that offers streams is tried at
+// its broker port. If that was the leader, the others start an election without waiting for raft's
+// timers, one after the other in the order of their ids. A voter skips its turn once another has
+// begun, unless that one's log is shorter. A wrong suspicion costs an election and never data.
 //
 // # Suspicion
 //
@@ -47,12 +58,15 @@
 // # Concurrency
 //
 // A [Member] is safe for concurrent use. Member.mu and streams.mu are leaves. Close ends its
-// goroutines: a supervisor, an observer, a message pump and a monitor; a watch, a watch reader and
-// a commit announcer for each voter; and one for each unanswered message of [Member.Confirm].
+// goroutines: one each for elections, changes, raft's events, the status, raft's messages and
+// suspicion; a search for each bootstrap address; a watch, a watch reader and a commit announcer
+// for each peer; and one for each unanswered message of [Member.Confirm].
 //
 // # Files
 //
-// identity.go and handshake.go decide who may talk. watch.go, pulse.go and verdict.go detect
-// failures. supervise.go forms the quorum and starts elections. transport.go and streams.go carry
-// raft's messages, and stores.go handles failed writes.
+// identity.go, handshake.go and single.go decide who may talk. founding.go finds or forms the
+// quorum, and configuration.go and changes.go hold and change its members. peers.go chooses whom to
+// watch. watch.go, pulse.go and verdict.go detect failures, and supervise.go starts elections.
+// transport.go, followers.go, streams.go and offers.go carry raft's messages, and stores.go handles
+// failed writes.
 package quorum

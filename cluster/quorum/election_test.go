@@ -120,7 +120,7 @@ func TestLateVoteRequestOfTheWinnerStartsNoElection(t *testing.T) {
 		term := winner.raft.CurrentTerm()
 		for range 10 { // some come just after a heartbeat
 			err := winner.transport.RequestVote(serverID(other),
-				address(other, winner.members()[other]), &raft.RequestVoteRequest{
+				address(other, voters[other].member.Load().Directory()), &raft.RequestVoteRequest{
 					RPCHeader: winner.header(), Term: term, LastLogIndex: 1,
 					LeadershipTransfer: true,
 				}, new(raft.RequestVoteResponse))

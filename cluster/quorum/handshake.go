@@ -23,29 +23,51 @@ const (
 	handshakeTimeout = 5 * time.Second
 )
 
+// anyNode is the callee of a hello to a bootstrap server.
+const anyNode = -1
+
 // A hello opens a stream.
 type hello struct {
 	Version int    `json:"version"`
 	From    status `json:"from"`
 	To      int32  `json:"to"`
-	// Directory is that of the voter whom raft addresses. It is zero for a watch.
+	// Directory is that of the node whom raft addresses. It is zero for a watch and an offer.
 	Directory protocol.UUID `json:"directory,omitzero"`
+	// Offer lets the callee use the stream later, to call a node without a controller listener.
+	Offer bool `json:"offer,omitempty"`
 }
 
-// A status describes the voter that sends it.
+// A status describes the node that sends it.
 type status struct {
 	identity
 	Incarnation protocol.UUID `json:"incarnation"` // of the process
 	ClusterID   string        `json:"clusterId"`   // empty until it is known
 	Leader      int32         `json:"leader"`      // -1 if none is known
-	// Members is raft's configuration as the voter knows it. It is empty before it has joined.
+	// Members are the voters in raft's configuration. There are none before the node has joined.
 	Members map[int32]protocol.UUID `json:"members"`
 	Refusal string                  `json:"refusal,omitempty"`
 	Pulse   *pulse                  `json:"pulse,omitempty"` // nil from earlier releases
 	// Campaign is the last term for which it has taken its turn. It is sent before that is stored.
 	Campaign uint64 `json:"campaign,omitempty"`
-	Level    int16  `json:"level,omitempty"`
+
+	// Releases before level 1 send none of the other fields. Most are explained in Options.
+	Level          int16            `json:"level,omitempty"`
+	Retry          bool             `json:"retry,omitempty"` // the refusal will pass
+	Dynamic        bool             `json:"dynamic,omitempty"`
+	Addresses      map[int32]string `json:"addresses,omitempty"` // of the Members
+	Founders       []int32          `json:"founders,omitempty"`  // until it has joined
+	Address        string           `json:"address,omitempty"`
+	BrokerAddress  string           `json:"brokerAddress,omitempty"`
+	DirectoryID    protocol.UUID    `json:"directoryId,omitzero"`
+	ControllerOnly bool             `json:"controllerOnly,omitempty"`
+	AutoJoin       bool             `json:"autoJoin,omitempty"`
 }
+
+// joined reports whether the node belongs to a quorum.
+func (s *status) joined() bool { return len(s.Members) > 0 || !s.Origin.IsZero() }
+
+// offers reports whether the node can be reached only through the streams that it offers.
+func (s *status) offers() bool { return s.Level > 0 && s.Address == "" }
 
 // A refusal is a peer's reason for closing a stream.
 type refusal string
@@ -59,7 +81,7 @@ type misdirection string
 func (m misdirection) Error() string { return string(m) }
 
 func appendMessage(b []byte, message any) []byte {
-	data, _ := json.Marshal(message) // both types always encode, in a few hundred bytes
+	data, _ := json.Marshal(message) // both types always encode, and maxNodes bounds their size
 	return append(binary.BigEndian.AppendUint16(b, uint16(len(data))), data...)
 }
 
@@ -75,49 +97,73 @@ func readMessage(r io.Reader, message any) error {
 	return json.Unmarshal(data, message)
 }
 
-// refusalOf returns why the voter s refuses h, or "". running reports whether the caller's node id
-// belongs to a voter that s is watching.
-func (s *status) refusalOf(h *hello, running bool) string {
+// refusalOf returns why the node s refuses h, or "", and whether the caller should try again. known
+// is the caller's entry in the configuration of s, and running the status of the process that s
+// watches under the caller's id. Both are zero if there is none.
+func (s *status) refusalOf(h *hello, known Node, running *status) (reason string, retry bool) {
 	from := &h.From
-	known, isMember := s.Members[from.NodeID]
+	if reason = s.mismatch(h, known); reason != "" || !h.Directory.IsZero() {
+		return reason, false // for raft, the caller's configuration may be newer than that of s
+	}
+	const used = "node id %d is used by a running node: give each node its own node.id"
+	other := !running.Incarnation.IsZero() && running.Incarnation != from.Incarnation
+	replaced := !known.directory.IsZero() && known.directory != from.Directory
+	switch {
+	case from.NodeID == s.NodeID && from.Incarnation != s.Incarnation,
+		replaced && running.Directory == known.directory:
+		return fmt.Sprintf(used, from.NodeID), false
+	case other && from.Level > 0 && running.Level > 0 &&
+		(from.offers() || from.Address != running.Address):
+		return fmt.Sprintf(used, from.NodeID), true // unless that one has lost its power
+	case replaced && known.Voter && !s.Dynamic && s.listed():
+		return fmt.Sprintf("node %d has lost the disk with which it joined: bring that back, "+
+			"or let it join as a new node with \"broker cluster replace %[1]d\"",
+			from.NodeID), false
+	}
+	return "", false
+}
+
+// mismatch returns why the two ends of h do not belong together, or "".
+func (s *status) mismatch(h *hello, known Node) string {
+	from := &h.From
+	acquainted := known.directory == from.Directory || from.Members[s.NodeID] == s.Directory
+	// The list of an observer only gives it addresses.
+	static := !s.Dynamic && !from.Dynamic && s.listed() &&
+		(from.listed() || !from.offers() && len(from.Voters) > 1)
 	switch {
 	case h.Version != handshakeVersion:
 		return fmt.Sprintf("node %d has version %d of the quorum protocol, and node %d has %d",
 			from.NodeID, h.Version, s.NodeID, handshakeVersion)
+	case from.NodeID < 0 || from.Directory.IsZero() || !validAddress(from.Address):
+		return "the node's id or address is malformed"
 	case from.ClusterID != "" && s.ClusterID != "" && from.ClusterID != s.ClusterID:
 		return fmt.Sprintf("node %d belongs to cluster %.40s, and node %d to cluster %s: "+
 			"check cluster.id and log.dirs", from.NodeID, from.ClusterID, s.NodeID, s.ClusterID)
-	case h.To != s.NodeID:
+	case h.To != s.NodeID && h.To != anyNode:
 		return fmt.Sprintf("node %d answers at the address of voter %d: "+
 			"check its name, node.id and controller.quorum.voters", s.NodeID, h.To)
-	case !slices.Contains(s.Voters, from.NodeID):
-		return fmt.Sprintf("node %d is not among the voters %v, and only voters can join: "+
-			"check node.id and controller.quorum.voters", from.NodeID, s.Voters)
-	case !slices.Equal(from.Voters, s.Voters):
+	case static && !slices.Contains(s.Voters, from.NodeID):
+		return fmt.Sprintf("node %d is not among the voters %v: check node.id and "+
+			"controller.quorum.voters, or set process.roles=broker", from.NodeID, s.Voters)
+	case static && !slices.Equal(from.Voters, s.Voters):
 		return fmt.Sprintf("nodes %d and %d list different voters: "+
 			"give all nodes the same controller.quorum.voters", from.NodeID, s.NodeID)
+	case s.joined() && from.joined() && s.Origin != from.Origin && !acquainted:
+		return fmt.Sprintf("nodes %d and %d have the same cluster id, but unrelated metadata: "+
+			"a node can join only with empty directories", from.NodeID, s.NodeID)
 	case !h.Directory.IsZero() && h.Directory != s.Directory:
 		return fmt.Sprintf("node %d has another disk than the voter of that name", s.NodeID)
-	case !h.Directory.IsZero():
-		return "" // the caller's configuration may be newer than Members
-	case from.NodeID == s.NodeID && from.Incarnation != s.Incarnation,
-		isMember && known != from.Directory && running:
-		return fmt.Sprintf("node id %d is used by a running node: "+
-			"give each node its own node.id", from.NodeID)
-	case isMember && known != from.Directory:
-		return fmt.Sprintf("node %d has lost the disk with which it joined: bring that back, "+
-			"or let it join as a new node with \"broker cluster replace %[1]d\"", from.NodeID)
 	}
 	return ""
 }
 
-// open dials a voter and exchanges the first messages. A refusal comes with the voter's status.
+// open dials a node and exchanges the first messages. A refusal comes with the node's status.
 func (m *Member) open(
-	ctx context.Context, to int32, directory protocol.UUID,
+	ctx context.Context, h hello, dial func(context.Context) (net.Conn, error),
 ) (conn net.Conn, peer status, err error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	if conn, err = m.opts.Dial(ctx, to); err != nil {
+	if conn, err = dial(ctx); err != nil {
 		return nil, peer, err
 	}
 	if conn, err = m.streams.track(conn); err != nil {
@@ -125,23 +171,51 @@ func (m *Member) open(
 	}
 	socket := conn // a return clears conn, possibly while the function below runs
 	disarm := context.AfterFunc(ctx, func() { socket.Close() })
-	h := hello{handshakeVersion, m.status(), to, directory}
+	h.Version, h.From = handshakeVersion, m.status()
 	if _, err = conn.Write(appendMessage([]byte(protocol.StreamMagic), h)); err == nil {
 		err = readMessage(conn, &peer)
 	}
 	if !disarm() {
-		err = errors.New("no answer")
-	} else if err == nil && peer.Refusal != "" {
-		err = refusal(peer.Refusal)
-		if peer.NodeID >= 0 && peer.NodeID != to {
-			err = misdirection(peer.Refusal)
-		}
+		err = errNoAnswer
+	} else if err == nil {
+		err = peer.refused(&h)
 	}
 	if err != nil {
 		conn.Close()
 		return nil, peer, err
 	}
 	return conn, peer, nil
+}
+
+var errNoAnswer = errors.New("no answer")
+
+// refused returns the error for the status s in answer to h, or nil.
+func (s *status) refused(h *hello) error {
+	switch {
+	case s.Refusal == "":
+		return nil
+	case s.NodeID >= 0 && s.NodeID != h.To && h.To != anyNode:
+		return misdirection(s.Refusal)
+	case s.NodeID >= 0 && s.Level < Level && !h.From.listed() &&
+		(h.To == anyNode || h.From.offers()):
+		return fmt.Errorf("node %d runs an earlier release, which admits no node: upgrade it",
+			s.NodeID)
+	case s.Retry:
+		return errors.New(s.Refusal)
+	}
+	return refusal(s.Refusal)
+}
+
+// readHello reads the first message of a stream.
+func readHello(conn net.Conn) (h hello, err error) {
+	// A deadline could undo the one with which the listener interrupts reads.
+	defer time.AfterFunc(handshakeTimeout, func() { conn.Close() }).Stop()
+	err = readMessage(conn, &h)
+	return h, err
+}
+
+func denial(why error) status {
+	return status{identity: identity{NodeID: -1}, Refusal: why.Error()}
 }
 
 // Accept serves a stream whose magic has been read, until it ends or ctx is done. If denied is not
@@ -152,30 +226,55 @@ func (m *Member) Accept(ctx context.Context, socket net.Conn, denied error) {
 		return
 	}
 	defer conn.Close()
-	// A deadline could undo the one with which the listener interrupts reads.
-	timeout := time.AfterFunc(handshakeTimeout, func() { conn.Close() })
-	var h hello
-	err = readMessage(conn, &h)
-	if timeout.Stop(); err != nil {
+	h, err := readHello(conn)
+	if err != nil {
 		return
 	}
-	own := m.status()
-	if own.Refusal = own.refusalOf(&h, m.Peer(h.From.NodeID).Reachable); denied != nil {
-		own = status{identity: identity{NodeID: -1}, Refusal: denied.Error()}
+	own, isRaft := m.answer(&h, denied), !h.Directory.IsZero()
+	if own.Refusal == "" && !isRaft && !h.Offer {
+		hangUp, ok := m.noteCaller(&h.From, conn)
+		defer hangUp()
+		if !ok {
+			own.Refusal = fmt.Sprintf("a cluster has at most %d nodes", maxNodes)
+		}
 	}
 	if _, err := conn.Write(appendMessage(nil, own)); err != nil {
 		return
 	}
-	isWatch := h.Directory.IsZero()
 	switch {
-	case own.Refusal != "" && isWatch:
+	case own.Refusal != "" && !isRaft && !own.Retry:
 		m.opts.Logger.Log(ctx, m.warnings.Level("in", own.Refusal), "refused a node",
 			slog.String("from", conn.RemoteAddr().String()), slog.String("reason", own.Refusal))
 	case own.Refusal != "":
-	case isWatch:
-		m.noteCaller(&h.From)
-		m.serveWatch(ctx, conn)
-	default:
+	case isRaft:
 		m.streams.serve(ctx, conn)
+	case h.Offer:
+		m.keepOffer(ctx, h.From.NodeID, conn)
+	default:
+		m.serveWatch(ctx, conn)
 	}
+}
+
+// answer returns this node's status for the sender of h. Raft's first message makes this node join
+// the sender's quorum.
+func (m *Member) answer(h *hello, denied error) status {
+	if denied != nil {
+		return denial(denied)
+	}
+	known, _ := m.config().node(h.From.NodeID)
+	running, err := m.watched(h.From.NodeID)
+	if err != nil {
+		running = status{}
+	}
+	own := m.status()
+	own.Refusal, own.Retry = own.refusalOf(h, known, &running)
+	if own.Refusal != "" || h.Directory.IsZero() || m.joined.Load() && own.joined() {
+		return own
+	}
+	if err := m.join(h.From.Origin); err != nil {
+		own.Refusal, own.Retry = err.Error(), true
+	} else if *m.origin.Load() != h.From.Origin {
+		own.Refusal = "it has joined another quorum"
+	}
+	return own
 }

@@ -10,8 +10,8 @@ import (
 
 func testStatus(id int32) status {
 	return status{
-		identity:    identity{id, protocol.UUID{byte(id)}, []int32{1, 2, 3}},
-		Incarnation: protocol.UUID{0, byte(id)}, ClusterID: "c",
+		identity:    identity{id, protocol.UUID{byte(id)}, []int32{1, 2, 3}, protocol.UUID{1}},
+		Incarnation: protocol.UUID{0, byte(id)}, ClusterID: "c", Level: Level, Address: "h:1",
 		Members: map[int32]protocol.UUID{1: {1}, 2: {2}, 3: {3}},
 	}
 }
@@ -33,6 +33,13 @@ func TestJudge(t *testing.T) {
 		{func(h *hello) { h.From.NodeID = 4 }, false, "not among the voters"},
 		{func(h *hello) { h.From.Voters = []int32{1, 2} }, false, "different voters"},
 		{func(h *hello) { h.From.NodeID = 1 }, false, "node id 1 is used"},
+		{func(h *hello) { h.From.NodeID, h.From.Address = 4, "" }, false, ""},
+		{func(h *hello) { h.From.NodeID, h.From.Voters = 4, nil }, false, ""},
+		{func(h *hello) { h.From.Address = "h\n:1" }, false, "malformed"},
+		{func(h *hello) { h.From.Incarnation[0], h.From.Address = 9, "x:1" }, true, "id 2 is used"},
+		{func(h *hello) {
+			h.From = status{identity: identity{4, protocol.UUID{4}, nil, protocol.UUID{4}}}
+		}, false, "unrelated metadata"},
 		{emptied, true, "node id 2 is used"},
 		{emptied, false, "node 2 has lost the disk"},
 		{func(h *hello) { h.Directory = protocol.UUID{9} }, false, "node 1 has another disk"},
@@ -40,16 +47,21 @@ func TestJudge(t *testing.T) {
 	} {
 		own, h := testStatus(1), hello{Version: handshakeVersion, From: testStatus(2), To: 1}
 		c.change(&h)
-		got := own.refusalOf(&h, c.running)
+		var running status
+		if c.running {
+			running = testStatus(h.From.NodeID)
+		}
+		directory, isVoter := own.Members[h.From.NodeID]
+		got, _ := own.refusalOf(&h, Node{Voter: isVoter, directory: directory}, &running)
 		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%+v: %q, want %q", h, got, c.want)
 		}
 	}
 }
 
-// Whatever a caller sends, an accepted one is a voter, and the answer can be read back.
+// Whatever a caller sends, an accepted one has an identity, and the answer can be read back.
 func FuzzHello(f *testing.F) {
-	f.Add(appendMessage(nil, hello{handshakeVersion, testStatus(2), 1, protocol.UUID{1}}))
+	f.Add(appendMessage(nil, hello{handshakeVersion, testStatus(2), 1, protocol.UUID{1}, false}))
 	f.Add(appendMessage(nil, hello{Version: handshakeVersion, From: testStatus(7)}))
 	f.Add([]byte("\xff\xff{"))
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -58,8 +70,12 @@ func FuzzHello(f *testing.F) {
 			return
 		}
 		own := testStatus(1)
-		own.Refusal = own.refusalOf(&h, false)
-		if _, isVoter := own.Members[h.From.NodeID]; own.Refusal == "" && !isVoter {
+		own.Refusal, _ = own.refusalOf(&h, Node{}, new(status))
+		n := Node{
+			ID: h.From.NodeID, directory: h.From.Directory, Address: h.From.Address,
+			described: true,
+		}
+		if parsed, ok := parseAddress(n.raftAddress()); own.Refusal == "" && (!ok || parsed != n) {
 			t.Errorf("accepted %+v", h)
 		}
 		if err := readMessage(bytes.NewReader(appendMessage(nil, own)), new(status)); err != nil {

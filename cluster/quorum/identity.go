@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/hashicorp/raft"
 
@@ -15,15 +13,25 @@ import (
 
 var identityKey = []byte("voter")
 
-// An identity is what a voter stores about itself, beside raft's term and vote.
+// An identity is what a node stores about itself, beside raft's term and vote.
 type identity struct {
 	NodeID    int32         `json:"nodeId"`
 	Directory protocol.UUID `json:"directory"`
-	Voters    []int32       `json:"voters"`
+	Voters    []int32       `json:"voters"` // of controller.quorum.voters
+	// Origin is the directory of the quorum's first founder. It tells apart two quorums with one
+	// cluster id, whose logs raft would mix. It is zero if an earlier release has founded this one.
+	Origin protocol.UUID `json:"origin,omitzero"`
 }
 
-// loadIdentity returns the stored identity, or stores a new one. The settings may differ from it
-// only until the node has joined a quorum.
+// listed reports whether the node's settings name it as a voter.
+func (id *identity) listed() bool { return slices.Contains(id.Voters, id.NodeID) }
+
+func (id identity) store(s raft.StableStore) error {
+	data, _ := json.Marshal(id)
+	return s.Set(identityKey, data)
+}
+
+// loadIdentity returns the stored identity, or stores a new one.
 func loadIdentity(o *Options, voters []int32) (id identity, err error) {
 	joined, err := raft.HasExistingState(o.Log, o.Stable, o.Snapshots)
 	if err != nil {
@@ -34,45 +42,68 @@ func loadIdentity(o *Options, voters []int32) (id identity, err error) {
 			return id, fmt.Errorf("voter identity: %w", err)
 		}
 	}
+	fresh := identity{NodeID: o.NodeID, Directory: protocol.NewUUID(), Voters: voters}
 	switch {
-	case id.Directory.IsZero() && joined:
-		return id, errSingleNode
-	case id.NodeID == o.NodeID && slices.Equal(id.Voters, voters):
-		return id, nil
-	case !joined:
-		id = identity{o.NodeID, protocol.NewUUID(), voters}
-		data, _ := json.Marshal(id)
-		return id, o.Stable.Set(identityKey, data)
-	case id.NodeID != o.NodeID:
+	case joined && id.Directory.IsZero():
+		if !o.Grown || len(voters) > 1 {
+			return id, errSingleNode
+		}
+	case joined && id.NodeID != o.NodeID:
 		return id, fmt.Errorf("it belongs to node %d, but node.id is %d", id.NodeID, o.NodeID)
+	case joined:
+		return id, nil
+	case !id.Directory.IsZero() && id.NodeID == o.NodeID && slices.Equal(id.Voters, voters):
+		id.Origin = protocol.UUID{}
+		return id, nil
 	}
-	return id, fmt.Errorf("its voters are %v, but controller.quorum.voters lists %v: "+
-		"the voters of a cluster cannot change", id.Voters, voters)
+	return fresh, fresh.store(o.Stable)
 }
 
-var errSingleNode = errors.New("it belongs to a single node, which cannot become a cluster: " +
-	"list only this node in controller.quorum.voters, or use empty directories")
+var errSingleNode = errors.New("it belongs to a single node: list only this node in " +
+	`controller.quorum.voters, and see "Grow a single node" in cluster.md; ` +
+	"or use empty directories")
 
-func serverID(nodeID int32) raft.ServerID { return raft.ServerID(strconv.Itoa(int(nodeID))) }
-
-func address(nodeID int32, directory protocol.UUID) raft.ServerAddress {
-	return raft.ServerAddress(fmt.Sprintf("%d/%s", nodeID, directory))
+// checkStored compares the stored identity with the settings, which must not change the voters of
+// a static quorum. A single node that has grown becomes the origin.
+func (m *Member) checkStored(stored identity) error {
+	c := m.config()
+	if len(c.nodes) > 0 && c.nodes[0].single && stored.Origin.IsZero() {
+		if !m.opts.Grown || len(m.self.Voters) > 1 {
+			return errSingleNode
+		}
+		defer m.parsed.Store(new(configuration))
+		return m.join(m.self.Directory)
+	}
+	fixed := func(id *identity) bool { return id.listed() && len(id.Voters) > 1 }
+	if !c.dynamic && (fixed(&stored) || fixed(&m.self)) &&
+		!slices.Equal(stored.Voters, m.self.Voters) {
+		return fmt.Errorf("its voters are %v, but controller.quorum.voters lists %v: "+
+			`restore the setting, and see "Change the voters" in cluster.md`,
+			stored.Voters, m.self.Voters)
+	}
+	if len(c.nodes) > 0 || !stored.Origin.IsZero() {
+		return m.join(stored.Origin)
+	}
+	return nil
 }
 
-// parseAddress reverses address. ok is false for the address of a single voter.
-func parseAddress(a raft.ServerAddress) (nodeID int32, directory protocol.UUID, ok bool) {
-	before, after, _ := strings.Cut(string(a), "/")
-	id, err := strconv.ParseInt(before, 10, 32)
+// join makes this node part of the quorum with the given origin, unless it is part of one. It must
+// precede raft's first write.
+func (m *Member) join(origin protocol.UUID) error {
+	m.joining.Lock()
+	defer m.joining.Unlock()
+	if m.joined.Load() {
+		return nil
+	}
+	id := m.self
+	id.Origin = origin
+	err := m.opts.Joining()
+	if err == nil && origin != *m.origin.Load() {
+		err = id.store(m.opts.Stable)
+	}
 	if err == nil {
-		directory, err = protocol.ParseUUID(after)
+		m.origin.Store(&origin)
+		m.joined.Store(true)
 	}
-	return int32(id), directory, err == nil
-}
-
-// IsCluster reports whether a configuration was written by a [Member].
-func IsCluster(c raft.Configuration) bool {
-	return slices.ContainsFunc(c.Servers, func(s raft.Server) bool {
-		_, _, ok := parseAddress(s.Address)
-		return ok
-	})
+	return err
 }

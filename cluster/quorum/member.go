@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,10 +19,10 @@ import (
 	"oncelog/protocol"
 )
 
-// Options configure a [Member]. All are required, except for the last two.
+// Options configure a [Member]. The static voters of a test need only those up to Logger.
 type Options struct {
 	NodeID int32
-	Voters []config.Voter
+	Voters []config.Voter // of controller.quorum.voters
 	// ClusterID returns the id of this node's cluster, or "" while it has none.
 	ClusterID func() string
 
@@ -31,93 +32,161 @@ type Options struct {
 	Stable    raft.StableStore // each value must be durable when Set returns
 	Snapshots raft.SnapshotStore
 
-	// Dial returns a connection to the controller listener of a voter, after TLS and SASL.
+	// Dial returns a connection to the controller listener of a node, after TLS and SASL. It is
+	// used if there is no DialAddress.
 	Dial func(ctx context.Context, voter int32) (net.Conn, error)
-	// RequestTimeout limits one exchange with another voter.
+	// RequestTimeout limits one exchange with another node.
 	RequestTimeout time.Duration
 	// Failed is called if the node is refused or cannot store its vote. It is then cut off.
 	Failed func(error)
 	Logger *slog.Logger
 
-	// SuspicionTimeout is the silence that makes a voter suspect. With 0, this node takes no part.
+	// SuspicionTimeout is the silence that makes a node suspect. With 0, this node takes no part.
 	SuspicionTimeout time.Duration
 	// Examine is called ten times a second if there is a SuspicionTimeout, with the time for which
 	// the process has run since. It must not block.
 	Examine func(elapsed time.Duration) Findings
+
+	// Dynamic reports whether the metadata has kraft.version 1. Prepare commits what must precede a
+	// change that earlier releases cannot follow, including that feature if dynamic is set.
+	Dynamic func() bool
+	Prepare func(ctx context.Context, dynamic bool) error
+
+	Membership
 }
 
-// A Member is this node as one of several voters.
+// Membership describes a node beyond the settings that static voters share.
+type Membership struct {
+	// Address is that of this node's controller listener, or "". The default is in Voters.
+	Address string
+	// BrokerAddress is that of its inter-broker listener.
+	BrokerAddress  string
+	ControllerOnly bool
+	// DirectoryID returns Node.DirectoryID.
+	DirectoryID func() protocol.UUID
+
+	Bootstrap []string // addresses of controllers
+	// Founders are the first voters of a dynamic quorum. With FoundWithBootstrap, they are the
+	// nodes at the addresses of Bootstrap.
+	Founders           []int32
+	FoundWithBootstrap bool
+	AutoJoin           bool // this node asks to become a voter
+	Grown              bool // a single node's stores may become those of a quorum
+
+	// Joining is called before the stores first belong to a quorum, and by each later Open.
+	Joining func() error
+	// DialAddress is like Options.Dial. Probe only opens a TCP connection and closes it.
+	DialAddress func(ctx context.Context, address string) (net.Conn, error)
+	Probe       func(ctx context.Context, address string) error
+}
+
+// A Member is this node as a voter or an observer.
 type Member struct {
 	// Immutable once started is closed.
 	opts        Options
-	self        identity
+	self        identity // with the voters of the settings, and without the origin
 	incarnation protocol.UUID
 	raft        *raft.Raft
 	transport   *transport
 	streams     *streams
-	commits     map[int32]chan commit    // by follower; capacity 1, a new commit replaces the old
-	confirming  map[int32]chan struct{}  // by follower; semaphore of maxConfirmations
-	offered     map[int32]*atomic.Uint64 // by follower; the last term in which Resign chose it
-	outranked   chan uint64              // capacity 1; the term of a candidate with a shorter log
-	campaign    atomic.Uint64            // the last term for which this node has taken its turn
+	outranked   chan uint64   // capacity 1; the term of a candidate with a shorter log
+	changing    chan struct{} // capacity 1; held during a change of the configuration
+	campaign    atomic.Uint64 // the last term for which this node has taken its turn
 	started     chan struct{}
 	warnings    loglimit.Limiter
 	disk        diskwatch.Disk // of the stores
 	assessment  atomic.Pointer[assessment]
+	parsed      atomic.Pointer[configuration]
+	published   atomic.Pointer[publication]
+	autoJoin    atomic.Bool // until it has been a voter, so that a removal holds (KAFKA-19850)
 	ctx         context.Context
 	cancel      context.CancelFunc
 
+	joining sync.Mutex // serializes join, which sets the next two
+	joined  atomic.Bool
+	origin  atomic.Pointer[protocol.UUID]
+
 	mu       sync.Mutex     // guards the fields below
 	running  sync.WaitGroup // added to only until ctx is canceled
-	watches  map[int32]*watch
-	progress map[int32]Progress
+	peers    map[int32]*peer
+	contacts []contact     // parallel to opts.Bootstrap
+	founders []int32       // set at most once
 	lostTerm uint64        // its leader has ended or is isolated, and supervise has not seen that
 	changed  chan struct{} // closed and replaced by notify
 }
 
-// Open starts raft on the stores and begins to dial the other voters. It does not wait for them.
-func Open(o Options) (*Member, error) {
-	var voters []int32
-	for _, v := range o.Voters {
-		voters = append(voters, v.ID)
+func voterIDs(voters []config.Voter) (ids []int32) {
+	for _, v := range voters {
+		ids = append(ids, v.ID)
 	}
-	self, err := loadIdentity(&o, voters)
+	return ids
+}
+
+func (o *Options) setDefaults() {
+	o.Address = cmp.Or(o.Address, o.listedAddress(o.NodeID))
+	if o.Joining == nil {
+		o.Joining = func() error { return nil }
+	}
+	if o.DirectoryID == nil {
+		o.DirectoryID = func() protocol.UUID { return protocol.UUID{} }
+	}
+	if o.Dynamic == nil {
+		o.Dynamic = func() bool { return false }
+		o.Prepare = func(context.Context, bool) error { return nil }
+	}
+	if o.DialAddress == nil {
+		o.Bootstrap = nil
+	}
+}
+
+func (o *Options) listedAddress(id int32) string {
+	for _, v := range o.Voters {
+		if v.ID == id {
+			return v.Listener.Address()
+		}
+	}
+	return ""
+}
+
+// Open starts raft on the stores and begins to dial the other nodes. It does not wait for them.
+func Open(o Options) (*Member, error) {
+	o.setDefaults()
+	voters := voterIDs(o.Voters)
+	stored, err := loadIdentity(&o, voters)
 	if err != nil {
 		return nil, err
 	}
 	m := &Member{
-		opts: o, self: self, incarnation: protocol.NewUUID(),
-		commits: map[int32]chan commit{}, confirming: map[int32]chan struct{}{},
-		offered: map[int32]*atomic.Uint64{}, started: make(chan struct{}),
-		outranked: make(chan uint64, 1), warnings: loglimit.Limiter{Window: time.Minute},
-		watches: map[int32]*watch{}, progress: map[int32]Progress{}, changed: make(chan struct{}),
+		opts: o, incarnation: protocol.NewUUID(), started: make(chan struct{}),
+		self:      identity{NodeID: o.NodeID, Directory: stored.Directory, Voters: voters},
+		outranked: make(chan uint64, 1), changing: make(chan struct{}, 1),
+		warnings: loglimit.Limiter{Window: time.Minute}, changed: make(chan struct{}),
+		peers: map[int32]*peer{}, contacts: make([]contact, len(o.Bootstrap)), founders: o.Founders,
 	}
 	m.disk.Name = "its metadata directory"
 	m.assessment.Store(new(assessment))
+	m.parsed.Store(new(configuration))
+	m.published.Store(&publication{outdated: make(chan struct{})})
+	m.origin.Store(&stored.Origin)
+	m.autoJoin.Store(o.AutoJoin && o.Address != "")
 	m.ctx, m.cancel = context.WithCancel(context.Background())
-	for _, id := range voters {
-		m.watches[id] = &watch{err: errNotDialed, wake: make(chan struct{}, 1)}
-		if id != o.NodeID {
-			m.commits[id] = make(chan commit, 1)
-			m.confirming[id] = make(chan struct{}, maxConfirmations)
-			m.offered[id] = new(atomic.Uint64)
-		}
-	}
 	if err := m.openRaft(); err != nil {
 		return nil, err
 	}
+	if err := m.checkStored(stored); err != nil {
+		return nil, errors.Join(err, m.Close())
+	}
+	m.updatePeers()
 	m.spawn(func() { m.transport.pump(m.ctx) })
 	m.spawn(m.observe)
+	m.spawn(m.publish)
 	m.spawn(m.supervise)
+	m.spawn(m.reconfigure)
 	if o.SuspicionTimeout > 0 {
 		m.spawn(m.monitor)
 	}
-	for _, id := range voters {
-		wake := m.watches[id].wake
-		m.spawn(func() { m.watch(id, wake) })
-		if id != o.NodeID {
-			m.spawn(func() { m.announce(id) })
-		}
+	for i := range o.Bootstrap {
+		m.spawn(func() { m.search(i) })
 	}
 	return m, nil
 }
@@ -129,7 +198,7 @@ func (m *Member) openRaft() (err error) {
 		accepted: make(chan net.Conn), closed: make(chan struct{}), open: map[*stream]struct{}{},
 		dial: func(to int32, directory protocol.UUID) (net.Conn, error) {
 			<-m.started
-			conn, _, err := m.open(m.ctx, to, directory)
+			conn, _, err := m.call(m.ctx, hello{To: to, Directory: directory})
 			return conn, err
 		},
 	}
@@ -143,15 +212,12 @@ func (m *Member) openRaft() (err error) {
 	}
 	o.Raft.LocalID = serverID(o.NodeID)
 	log := &guardedLog{LogStore: o.Log, closing: m.ctx.Done(), disk: &m.disk}
-	m.raft, err = raft.NewRaft(o.Raft, o.Machine, log, guardedStable{o.Stable, m.fail, &m.disk},
-		o.Snapshots, m.transport)
+	m.raft, err = raft.NewRaft(o.Raft, o.Machine, log, guardedStable{o.Stable, m}, o.Snapshots,
+		m.transport)
 	close(m.started)
 	if err != nil {
 		m.cancel()
 		return errors.Join(err, m.transport.Close())
-	}
-	if c := m.raft.GetConfiguration().Configuration(); len(c.Servers) > 0 && !IsCluster(c) {
-		return errors.Join(errSingleNode, m.Close())
 	}
 	return nil
 }
@@ -159,6 +225,9 @@ func (m *Member) openRaft() (err error) {
 // Close stops raft and all connections. It does not close the stores.
 func (m *Member) Close() error {
 	m.Disconnect()
+	// A shutdown can leave a change without a result forever. Without connections, it fails.
+	m.changing <- struct{}{}
+	defer func() { <-m.changing }()
 	err := m.raft.Shutdown().Error()
 	m.running.Wait()
 	return errors.Join(err, m.transport.Close())
@@ -184,6 +253,10 @@ func (m *Member) fail(err error) {
 func (m *Member) spawn(f func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.spawnLocked(f)
+}
+
+func (m *Member) spawnLocked(f func()) {
 	if m.ctx.Err() == nil {
 		m.running.Go(f)
 	}
@@ -236,8 +309,8 @@ func (m *Member) Directory() protocol.UUID { return m.self.Directory }
 // Leader returns the node id of raft's leader, or -1 if none is known.
 func (m *Member) Leader() int32 {
 	a, _ := m.raft.LeaderWithID()
-	if id, _, ok := parseAddress(a); ok {
-		return id
+	if n, ok := parseAddress(a); ok {
+		return n.ID
 	}
 	return -1
 }
@@ -247,9 +320,11 @@ func (m *Member) Leads(term uint64) bool {
 	return m.raft.State() == raft.Leader && m.raft.CurrentTerm() == term
 }
 
-// Reachable returns the number of voters that answer, including this one.
-func (m *Member) Reachable() (n int) {
-	for _, id := range m.self.Voters {
+// Reachable returns the number of voters that answer, including this node if it is one.
+func (m *Member) Reachable() int { return m.countReachable(m.Voters()) }
+
+func (m *Member) countReachable(ids []int32) (n int) {
+	for _, id := range ids {
 		if m.Peer(id).Reachable {
 			n++
 		}
@@ -257,9 +332,19 @@ func (m *Member) Reachable() (n int) {
 	return n
 }
 
+// BrokerVoters returns the voters if each has a broker, as far as this node knows, and otherwise
+// nil. These brokers exist even before they have registered.
+func (m *Member) BrokerVoters() []int32 {
+	voters := m.Voters()
+	if slices.ContainsFunc(voters, func(id int32) bool { return m.Peer(id).ControllerOnly }) {
+		return nil
+	}
+	return voters
+}
+
 // Outdated returns the running voters whose release is below Level.
 func (m *Member) Outdated() (ids []int32) {
-	for _, id := range m.self.Voters {
+	for _, id := range m.Voters() {
 		if s, err := m.watched(id); err == nil && s.Level < Level {
 			ids = append(ids, id)
 		}
@@ -268,12 +353,18 @@ func (m *Member) Outdated() (ids []int32) {
 }
 
 // HasMajority reports whether enough voters answer to elect a leader.
-func (m *Member) HasMajority() bool { return m.Reachable() > len(m.self.Voters)/2 }
+func (m *Member) HasMajority() bool {
+	voters := m.config().voters
+	if len(voters) == 0 {
+		voters = m.self.Voters
+	}
+	return m.countReachable(voters) > len(voters)/2
+}
 
-// ClusterID returns the cluster id that this node or else another voter has been given, or "".
+// ClusterID returns the cluster id that this node or else a voter has been given, or "".
 func (m *Member) ClusterID() string {
 	id := m.opts.ClusterID()
-	for _, voter := range m.self.Voters {
+	for _, voter := range m.Voters() {
 		s, _ := m.watched(voter)
 		id = cmp.Or(id, s.ClusterID)
 	}
@@ -286,33 +377,38 @@ func (m *Member) ClusterID() string {
 // It tries each voter once a term. A second transfer to a stalled voter can block inside raft for
 // ever, and raft then rejects all writes whenever this node leads.
 func (m *Member) Resign() {
-	members, term := m.members(), m.raft.CurrentTerm()
-	for _, id := range m.self.Voters {
-		if directory, ok := members[id]; ok && id != m.self.NodeID && m.Peer(id).Reachable &&
-			!m.IsSuspect(id) && m.offered[id].Swap(term) != term {
-			m.raft.LeadershipTransferToServer(serverID(id), address(id, directory)).Error()
+	term := m.raft.CurrentTerm()
+	for _, n := range m.config().nodes {
+		p := m.peer(n.ID)
+		if s, _ := m.watched(n.ID); p != nil && n.Voter && n.ID != m.self.NodeID && !s.offers() &&
+			m.Peer(n.ID).Reachable && !m.IsSuspect(n.ID) && p.successor.Swap(term) != term {
+			m.raft.LeadershipTransferToServer(serverID(n.ID), n.raftAddress()).Error()
 			return
 		}
 	}
 }
 
-// members returns the directory of each voter in raft's latest configuration.
-func (m *Member) members() map[int32]protocol.UUID {
-	members := map[int32]protocol.UUID{}
-	for _, s := range m.raft.GetConfiguration().Configuration().Servers {
-		id, directory, _ := parseAddress(s.Address)
-		members[id] = directory
-	}
-	return members
-}
-
 func (m *Member) status() status {
-	return status{
-		identity: m.self, Incarnation: m.incarnation, ClusterID: m.opts.ClusterID(),
-		Leader: m.Leader(), Members: m.members(), Pulse: m.assessment.Load().pulse,
-		Campaign: m.campaign.Load(), Level: Level,
+	o, c := &m.opts, m.config()
+	s := status{
+		identity: m.self, Incarnation: m.incarnation, ClusterID: o.ClusterID(), Leader: m.Leader(),
+		Members: map[int32]protocol.UUID{}, Pulse: m.assessment.Load().pulse,
+		Campaign: m.campaign.Load(), Level: Level, Dynamic: c.dynamic || o.Dynamic(),
+		Addresses: map[int32]string{}, Address: o.Address, DirectoryID: o.DirectoryID(),
+		ControllerOnly: o.ControllerOnly, AutoJoin: m.autoJoin.Load(),
 	}
+	if s.Origin = *m.origin.Load(); s.offers() {
+		s.BrokerAddress = o.BrokerAddress
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, n := range c.nodes {
+		if n.Voter {
+			s.Members[n.ID], s.Addresses[n.ID] = n.directory, m.claimedAddressLocked(n.ID)
+		}
+	}
+	if len(c.nodes) == 0 {
+		s.Founders = m.founders
+	}
+	return s
 }
-
-// Voters returns the ids of controller.quorum.voters in order. The caller must not modify them.
-func (m *Member) Voters() []int32 { return m.self.Voters }

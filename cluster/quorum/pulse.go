@@ -2,6 +2,7 @@ package quorum
 
 import (
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"time"
@@ -15,6 +16,9 @@ const (
 	sampleInterval = 100 * time.Millisecond
 	// If a voter answers again within twice the timeout, its timeout is doubled for lenientPeriod.
 	lenientPeriod = 10 * time.Minute
+
+	// An observer that is silent for so long has been fenced, and no longer counts among the nodes.
+	absence = time.Minute
 
 	slowFlush     = 50 * time.Millisecond
 	flushSlowdown = 10
@@ -68,12 +72,13 @@ func (m *Member) IsSuspect(id int32) bool {
 // A monitor times the voters' pulses and finds the suspects. It never waits for a disk, raft or the
 // log output. One goroutine owns it.
 type monitor struct {
-	m        *Member
-	timeout  time.Duration
-	now      time.Duration // for how long this process has run
-	findings Findings
-	peers    map[int32]*silence
-	verdict  verdict
+	m         *Member
+	timeout   time.Duration
+	now       time.Duration // for how long this process has run
+	findings  Findings
+	peers     map[int32]*silence
+	observers []int32 // those that are not absent
+	verdict   verdict
 }
 
 // A silence is the time since a voter's last status.
@@ -86,9 +91,6 @@ type silence struct {
 
 func (m *Member) monitor() {
 	mo := &monitor{m: m, timeout: m.opts.SuspicionTimeout, peers: map[int32]*silence{}}
-	for _, id := range m.self.Voters {
-		mo.peers[id] = new(silence)
-	}
 	tick := time.NewTicker(sampleInterval)
 	defer tick.Stop()
 	for last, elapsed := time.Now(), time.Duration(0); ; {
@@ -119,21 +121,29 @@ func (mo *monitor) listen(elapsed time.Duration) (pulses map[int32]*pulse, leade
 		Serving: mo.findings.Serving, Fault: mo.findings.Fault, Flush: mo.findings.FlushHigh,
 	}
 	own.Misses, pulses = map[int32]string{}, map[int32]*pulse{m.self.NodeID: own}
-	for _, id := range m.self.Voters {
-		if id == m.self.NodeID {
+	for _, id := range mo.findings.Slow {
+		own.Misses[id] = slowBroker
+	}
+	for _, id := range mo.findings.Unreachable {
+		own.Misses[id] = silentBroker
+	}
+	watches := m.watches()
+	maps.DeleteFunc(mo.peers, func(id int32, _ *silence) bool { return watches[id] == nil })
+	mo.observers = mo.observers[:0]
+	for _, n := range m.config().nodes {
+		id, w := n.ID, watches[n.ID]
+		if id == m.self.NodeID || w == nil {
 			continue
 		}
-		m.mu.Lock()
-		w := *m.watches[id]
-		m.mu.Unlock()
-		if mo.silent(id, &w, elapsed) {
+		silent := mo.silent(id, w, elapsed) || w.err == nil && w.last.Directory != n.directory
+		if !n.Voter && mo.peers[id].length >= absence {
+			continue
+		} else if !n.Voter {
+			mo.observers = append(mo.observers, id)
+		}
+		if silent {
 			own.Misses[id] = silentController
 			continue
-		}
-		if slices.Contains(mo.findings.Unreachable, id) {
-			own.Misses[id] = silentBroker
-		} else if slices.Contains(mo.findings.Slow, id) {
-			own.Misses[id] = slowBroker
 		}
 		if w.last.Pulse != nil {
 			if pulses[id] = w.last.Pulse; w.last.Leader == id {
@@ -163,6 +173,10 @@ func flushesSlowly(self int32, best time.Duration, pulses map[int32]*pulse) bool
 // silent advances the silence of a voter, and reports whether it has reached the timeout.
 func (mo *monitor) silent(id int32, w *watch, elapsed time.Duration) bool {
 	s := mo.peers[id]
+	if s == nil {
+		s = new(silence)
+		mo.peers[id] = s
+	}
 	switch {
 	case w.last.Incarnation != s.incarnation:
 		*s = silence{received: w.received, incarnation: w.last.Incarnation}
@@ -182,7 +196,11 @@ func (mo *monitor) silent(id int32, w *watch, elapsed time.Duration) bool {
 func (mo *monitor) judge(pulses map[int32]*pulse, leaders []int32) *assessment {
 	m, self := mo.m, mo.m.self.NodeID
 	o, leader := &assessment{pulse: pulses[self]}, m.Leader()
-	found := findSuspects(m.self.Voters, pulses, leader)
+	voters := m.config().voters
+	var found []finding
+	if m.votes() { // an observer hears too few nodes
+		found = findSuspects(voters, mo.observers, pulses, leader)
+	}
 	mo.verdict.update(found, mo.now, mo.timeout)
 	if leader == self {
 		o.pulse.Term, o.pulse.Suspects = m.raft.CurrentTerm(), mo.verdict.suspects
@@ -193,7 +211,7 @@ func (mo *monitor) judge(pulses map[int32]*pulse, leaders []int32) *assessment {
 		}
 	}
 	newest := o.pulse
-	for _, id := range m.self.Voters {
+	for _, id := range voters {
 		if p := pulses[id]; p != nil && p.Term > newest.Term {
 			newest = p // this node does not hear the leader
 		}
@@ -201,18 +219,18 @@ func (mo *monitor) judge(pulses map[int32]*pulse, leaders []int32) *assessment {
 	o.suspects = newest.Suspects
 
 	// This node isolates another only if a majority will do the same and can elect without it.
-	healthy := len(pulses)
+	silent := func(id int32) bool { return pulses[id] == nil }
+	healthy := slices.DeleteFunc(slices.Clone(voters), silent)
 	for _, f := range found {
 		if f.Node == self {
 			return &assessment{pulse: o.pulse, suspects: o.suspects, selfFault: true}
-		} else if pulses[f.Node] != nil {
-			healthy--
 		}
-		if f.certain {
+		healthy = slices.DeleteFunc(healthy, func(id int32) bool { return id == f.Node })
+		if f.certain && slices.Contains(voters, f.Node) {
 			o.isolated = append(o.isolated, f.Node)
 		}
 	}
-	if n := len(m.self.Voters); o.isolated != nil && (healthy <= n/2 || len(m.members()) < n) {
+	if len(healthy) <= len(voters)/2 {
 		o.isolated = nil
 	}
 	return o

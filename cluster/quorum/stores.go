@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -14,23 +15,31 @@ import (
 // on in memory instead, where no peer can hear it.
 type guardedStable struct {
 	raft.StableStore
-	failed func(error)
-	disk   *diskwatch.Disk
+	m *Member
 }
 
+var errMayNotLead = errors.New("this node may not lead")
+
+// Set also fails this node's vote for itself unless it may lead. Raft would elect it alone if its
+// id was once the only voter's.
 func (g guardedStable) Set(key, value []byte) error {
-	g.disk.Begin(diskwatch.Sync)
+	if string(key) == "LastVoteCand" && string(value) == string(g.m.streams.local) {
+		if <-g.m.started; !g.m.mayLead() {
+			return errMayNotLead
+		}
+	}
+	g.m.disk.Begin(diskwatch.Sync)
 	return g.check(g.StableStore.Set(key, value))
 }
 
 func (g guardedStable) SetUint64(key []byte, value uint64) error {
-	g.disk.Begin(diskwatch.Sync)
+	g.m.disk.Begin(diskwatch.Sync)
 	return g.check(g.StableStore.SetUint64(key, value))
 }
 
 func (g guardedStable) check(err error) error {
-	if g.disk.End(diskwatch.Sync, err) != nil {
-		g.failed(fmt.Errorf("storing a vote: %w", err))
+	if g.m.disk.End(diskwatch.Sync, err) != nil {
+		g.m.fail(fmt.Errorf("storing a vote: %w", err))
 	}
 	return nil
 }

@@ -71,6 +71,11 @@ func (ss *streams) serve(ctx context.Context, s *stream) {
 	case <-s.closed:
 	case <-ctx.Done():
 	}
+	s.await(ctx)
+}
+
+// await blocks until s is closed or ctx is done.
+func (s *stream) await(ctx context.Context) {
 	select {
 	case <-s.closed:
 	case <-ctx.Done():
@@ -89,11 +94,11 @@ func (ss *streams) Accept() (net.Conn, error) {
 func (ss *streams) Addr() net.Addr { return ss.local }
 
 func (ss *streams) Dial(a raft.ServerAddress, _ time.Duration) (net.Conn, error) {
-	id, directory, ok := parseAddress(a)
+	n, ok := parseAddress(a)
 	if !ok {
 		return nil, fmt.Errorf("%q is not the address of a voter", a)
 	}
-	return ss.dial(id, directory)
+	return ss.dial(n.ID, n.directory)
 }
 
 // Close closes all connections and rejects new ones. It may be called more than once.

@@ -19,11 +19,9 @@ const (
 	// A node without a leader logs that after firstReport, and then once per reportInterval.
 	firstReport    = 300 * time.Millisecond
 	reportInterval = 30 * time.Second
-
-	changeTimeout = 10 * time.Second // limits the wait to start a change of the configuration
 )
 
-// supervise forms the quorum, admits replaced voters and shortens elections.
+// supervise forms the quorum, chooses whom to watch and shortens elections.
 func (m *Member) supervise() {
 	var form, campaign, report <-chan time.Time
 	var contact time.Time   // raft's last contact when the leader was lost
@@ -33,6 +31,7 @@ func (m *Member) supervise() {
 	joined := false         // a leader has been seen
 	for {
 		changed := m.Changed()
+		m.updatePeers()
 		leader := m.Leader()
 		if leader >= 0 {
 			fresh, joined, report = false, true, nil
@@ -44,13 +43,12 @@ func (m *Member) supervise() {
 			return
 		}
 		// Whoever writes the first configuration campaigns at once, so the voters take turns.
-		if _, ok := m.firstConfiguration(); !ok {
+		if _, _, ok := m.firstConfiguration(); !ok {
 			form = nil
 		} else if form == nil {
-			turn := slices.Index(m.self.Voters, m.self.NodeID)
+			turn := slices.Index(m.firstVoters(), m.self.NodeID)
 			form = time.After(time.Duration(turn) * campaignStep)
 		}
-		m.admit()
 		m.forgetStaleLeader()
 		lost := m.takeLostTerm()
 		if lost > 0 {
@@ -85,10 +83,11 @@ func (m *Member) supervise() {
 }
 
 // refused returns an error if another process is this voter, or if so many voters refuse this node
-// that it cannot be part of a majority.
+// that it cannot follow a majority. Until it knows the voters, all bootstrap servers must refuse.
 func (m *Member) refused() error {
 	var refusals []error
-	for _, id := range m.self.Voters {
+	voters := m.Voters()
+	for _, id := range voters {
 		_, err := m.watched(id)
 		if _, ok := errors.AsType[refusal](err); !ok {
 			continue
@@ -98,73 +97,21 @@ func (m *Member) refused() error {
 			return refusals[len(refusals)-1]
 		}
 	}
-	if n := len(m.self.Voters); n-len(refusals) <= n/2 {
+	if n := len(voters); n > 0 && n-len(refusals) <= n/2 {
 		return refusals[0]
+	} else if n > 0 {
+		return nil
 	}
-	return nil
-}
-
-// firstConfiguration returns the configuration of a new quorum, which is the same on each voter. ok
-// is true if all voters are present and none has a configuration.
-func (m *Member) firstConfiguration() (c raft.Configuration, ok bool) {
-	clusterID := ""
-	for _, id := range m.self.Voters {
-		s, err := m.watched(id)
-		if id == m.self.NodeID {
-			s, err = m.status(), nil
-		}
-		clusterID = cmp.Or(clusterID, s.ClusterID)
-		if err != nil || len(s.Members) > 0 || s.ClusterID != "" && s.ClusterID != clusterID {
-			return c, false
-		}
-		c.Servers = append(c.Servers,
-			raft.Server{ID: serverID(id), Address: address(id, s.Directory)})
-	}
-	return c, true
-}
-
-// bootstrap writes the first configuration, unless another voter has been faster.
-func (m *Member) bootstrap() {
-	if c, ok := m.firstConfiguration(); ok && m.raft.BootstrapCluster(c).Error() == nil {
-		m.notify()
-	}
-}
-
-// admit makes the leader add a voter that has come back after Forget.
-func (m *Member) admit() {
-	for _, id := range m.self.Voters {
-		_, isMember := m.members()[id]
-		s, err := m.watched(id)
-		if isMember || err != nil || m.raft.State() != raft.Leader {
-			continue
-		}
-		added := m.raft.AddVoter(serverID(id), address(id, s.Directory), 0, changeTimeout)
-		if added.Error() == nil {
-			m.opts.Logger.Info("a voter has joined", slog.Int("voter", int(id)))
-			m.notify()
+	var first error
+	for i, c := range m.contactList() {
+		if _, ok := errors.AsType[refusal](c.err); ok {
+			first = cmp.Or(first, fmt.Errorf("refused by %s: %w", m.opts.Bootstrap[i], c.err))
+		} else if c.err != nil || c.incarnation != m.incarnation {
+			return nil
 		}
 	}
+	return first
 }
-
-// Forget makes the leader remove a voter that is not running, so that a node with another disk can
-// take its id. It reports whether the voter was a member.
-func (m *Member) Forget(id int32) (wasMember bool, err error) {
-	members := m.members()
-	if _, ok := members[id]; !ok {
-		return false, nil
-	}
-	if m.Peer(id).Reachable {
-		return true, fmt.Errorf("node %d is running: %w", id, ErrNotRemovable)
-	}
-	if m.Reachable() <= (len(members)-1)/2 {
-		return true, fmt.Errorf("too few other voters are running: %w", ErrNotRemovable)
-	}
-	defer m.notify()
-	return true, m.raft.RemoveServer(serverID(id), 0, changeTimeout).Error()
-}
-
-// ErrNotRemovable is wrapped by the reasons for which Forget keeps a voter.
-var ErrNotRemovable = errors.New("the voter cannot be removed")
 
 // forgetStaleLeader makes a candidate forget a leader that no longer says that it leads. After
 // startElection, raft notes the winner of the same term but stays a candidate, and a candidate has
@@ -181,12 +128,12 @@ func (m *Member) forgetStaleLeader() {
 
 // leaderless reports whether an election could succeed and no voter knows of a leader.
 func (m *Member) leaderless() bool {
-	for _, id := range m.self.Voters {
+	for _, id := range m.Voters() {
 		if s, err := m.watched(id); err == nil && s.Leader >= 0 {
 			return false
 		}
 	}
-	return len(m.members()) > 0 && m.HasMajority()
+	return m.mayLead() && m.HasMajority()
 }
 
 func (m *Member) takeLostTerm() uint64 {
@@ -199,7 +146,7 @@ func (m *Member) takeLostTerm() uint64 {
 
 // rank returns the number of voters, other than a lost leader, that may campaign before this one.
 func (m *Member) rank(lost int32) (n int) {
-	for _, id := range m.self.Voters {
+	for _, id := range m.config().voters {
 		s, err := m.watched(id)
 		canCampaign := len(s.Members) > 0 || lost >= 0 // a leader has sent the configuration
 		if err == nil && canCampaign && id < m.self.NodeID && id != lost {
@@ -212,10 +159,10 @@ func (m *Member) rank(lost int32) (n int) {
 // takeTurn starts an election, unless this node is faulty or another voter has started one after
 // term. With a slow disk, that voter's vote request can take longer than a turn to arrive.
 func (m *Member) takeTurn(term uint64) {
-	if m.assessment.Load().selfFault {
+	if m.assessment.Load().selfFault || !m.mayLead() {
 		return
 	}
-	for _, id := range m.self.Voters {
+	for _, id := range m.config().voters {
 		if s, err := m.watched(id); err == nil && id != m.self.NodeID && s.Campaign > term {
 			return
 		}
@@ -237,16 +184,34 @@ func (m *Member) startElection() {
 // report.
 func (m *Member) reportWaiting(joined bool) time.Duration {
 	var missing, reasons []string
-	for _, v := range m.opts.Voters {
-		if _, err := m.watched(v.ID); err != nil && v.ID != m.self.NodeID {
-			missing = append(missing, fmt.Sprintf("%d@%s", v.ID, v.Listener.Address()))
-			reasons = append(reasons, fmt.Sprintf("%d: %v", v.ID, err))
+	for _, id := range m.Voters() {
+		if _, err := m.watched(id); err != nil && id != m.self.NodeID {
+			missing = append(missing, fmt.Sprintf("%d@%s", id, m.Address(id)))
+			reasons = append(reasons, fmt.Sprintf("%d: %v", id, err))
 		}
 	}
-	needs := "a majority"
-	if len(m.members()) == 0 {
+	isNew := len(m.config().nodes) == 0
+	message, needs := "waiting for the other voters", "a majority"
+	hint := "for a single node, list only itself in controller.quorum.voters"
+	if isNew && !m.self.listed() {
+		for i, c := range m.contactList() {
+			if address := m.opts.Bootstrap[i]; c.err != nil {
+				missing = append(missing, address)
+				reasons = append(reasons, fmt.Sprintf("%s: %v", address, c.err))
+			}
+		}
+		message, needs = "waiting for the controllers", "a running cluster"
+		hint = "to run alone, remove controller.quorum.voters and " +
+			"controller.quorum.bootstrap.servers"
+	}
+	switch {
+	case m.isSuperseded():
+		m.opts.Logger.Warn(fmt.Sprintf("waiting, because voter %d has another disk: bring that "+
+			`back, or run "broker cluster replace %[1]d"`, m.self.NodeID))
+		return reportInterval
+	case isNew && (len(m.firstVoters()) > 0 || m.opts.FoundWithBootstrap):
 		needs = "all voters, to form the cluster"
-	} else if m.HasMajority() {
+	case !isNew && m.HasMajority():
 		missing = nil // an election is running
 	}
 	if len(missing) == 0 {
@@ -256,10 +221,16 @@ func (m *Member) reportWaiting(joined bool) time.Duration {
 		slog.String("voters", strings.Join(missing, ",")), slog.String("needs", needs),
 		slog.String("why", strings.Join(reasons, "; ")),
 	}
-	if !joined && len(m.members()) == 0 {
-		attrs = append(attrs, slog.String("hint",
-			"for a single node, list only itself in controller.quorum.voters"))
+	if !joined && isNew && !m.opts.ControllerOnly {
+		attrs = append(attrs, slog.String("hint", hint))
 	}
-	m.opts.Logger.Warn("waiting for the other voters", attrs...)
+	m.opts.Logger.Warn(message, attrs...)
 	return reportInterval
+}
+
+// isSuperseded reports whether the leader has a voter with this node's id and another disk, and
+// will not replace it by itself.
+func (m *Member) isSuperseded() bool {
+	directory, ok := m.leaderStatus().Members[m.self.NodeID]
+	return ok && directory != m.self.Directory && !m.autoJoin.Load()
 }

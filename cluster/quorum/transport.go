@@ -55,12 +55,40 @@ func (t *transport) pump(ctx context.Context) {
 				}
 			case *raft.RequestPreVoteRequest:
 				t.substituteID(&req.RPCHeader)
+			case *raft.TimeoutNowRequest:
+				if !t.m.mayLead() {
+					rpc.Respond(nil, errMayNotLead)
+					continue
+				}
+			case *raft.AppendEntriesRequest:
+				if slices.ContainsFunc(req.Entries, isConfiguration) {
+					rpc = t.notifyAfter(ctx, rpc)
+				}
+			case *raft.InstallSnapshotRequest:
+				rpc = t.notifyAfter(ctx, rpc)
 			}
 			t.deliver(ctx, rpc)
 		case <-ctx.Done():
 			return
 		}
 	}
+}
+
+func isConfiguration(l *raft.Log) bool { return l.Type == raft.LogConfiguration }
+
+// notifyAfter returns rpc with a notification after its answer. Raft does not report a follower's
+// new configuration.
+func (t *transport) notifyAfter(ctx context.Context, rpc raft.RPC) raft.RPC {
+	answers := make(chan raft.RPCResponse, 1)
+	t.m.spawn(func() {
+		select {
+		case answer := <-answers:
+			rpc.Respond(answer.Response, answer.Error)
+			t.m.notify()
+		case <-ctx.Done():
+		}
+	})
+	return raft.RPC{Command: rpc.Command, Reader: rpc.Reader, RespChan: answers}
 }
 
 // vote delivers the request of a candidate that has skipped the pre-vote, for a new term. A refusal
@@ -92,13 +120,13 @@ func (t *transport) isolates(rpc raft.RPC) bool {
 	if len(isolated) == 0 || !ok || rpc.Reader != nil {
 		return false
 	}
-	id, _, ok := parseAddress(raft.ServerAddress(req.GetRPCHeader().Addr))
-	return ok && slices.Contains(isolated, id)
+	n, ok := parseAddress(raft.ServerAddress(req.GetRPCHeader().Addr))
+	return ok && slices.Contains(isolated, n.ID)
 }
 
 func (t *transport) substituteID(candidate *raft.RPCHeader) {
-	if known := t.m.raft.GetConfiguration().Configuration().Servers; len(known) > 0 {
-		candidate.ID = []byte(known[0].ID)
+	if known := t.m.config().voters; len(known) > 0 {
+		candidate.ID = []byte(serverID(known[0]))
 	}
 }
 
@@ -133,6 +161,9 @@ func (t *transport) RequestVote(
 	id raft.ServerID, to raft.ServerAddress,
 	req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
 ) error {
+	if !t.m.mayLead() {
+		return errMayNotLead
+	}
 	return redialing(t.NetworkTransport.RequestVote, id, to, req, resp)
 }
 
@@ -140,6 +171,9 @@ func (t *transport) RequestPreVote(
 	id raft.ServerID, to raft.ServerAddress,
 	req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
 ) error {
+	if <-t.m.started; !t.m.mayLead() {
+		return errMayNotLead
+	}
 	return redialing(t.NetworkTransport.RequestPreVote, id, to, req, resp)
 }
 
@@ -151,15 +185,19 @@ func (t *transport) AppendEntries(
 ) error {
 	m := t.m
 	<-m.started
-	nodeID, directory, _ := parseAddress(to)
+	n, _ := parseAddress(to)
+	if m.isRedundant(n.ID, req) {
+		*resp = raft.AppendEntriesResponse{Term: req.Term, LastLog: req.PrevLogEntry, Success: true}
+		return nil
+	}
 	for {
 		changed := m.Changed()
 		err := redialing(t.NetworkTransport.AppendEntries, id, to, req, resp)
 		if err == nil {
-			m.noteProgress(nodeID, req, resp)
+			m.noteProgress(n.ID, req, resp)
 			return nil
 		}
-		if !m.Leads(req.Term) || m.members()[nodeID] != directory {
+		if now, _ := m.config().node(n.ID); !m.Leads(req.Term) || now.directory != n.directory {
 			return err
 		}
 		select {
@@ -169,142 +207,4 @@ func (t *transport) AppendEntries(
 			return err
 		}
 	}
-}
-
-// Progress is what the leader knows of a follower.
-type Progress struct {
-	LastIndex             uint64
-	LastContact, CaughtUp time.Time
-}
-
-func (m *Member) noteProgress(
-	id int32, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
-) {
-	end := resp.LastLog // from before the request
-	if n := len(req.Entries); n > 0 && resp.Success {
-		end = req.Entries[n-1].Index
-	}
-	now, last := time.Now(), m.raft.LastIndex()
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	p := m.progress[id]
-	p.LastIndex, p.LastContact = end, now
-	if end >= last {
-		p.CaughtUp = now
-	}
-	m.progress[id] = p
-}
-
-// Progress returns the last answer of a follower to this node as its leader.
-func (m *Member) Progress(id int32) Progress {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.progress[id]
-}
-
-// A commit is an entry that this node has committed as the leader of the entry's term.
-type commit struct{ term, index uint64 }
-
-// sendEmpty sends a follower an AppendEntries without entries, as the leader of c.term. If c has an
-// index and the follower has that entry, it learns that the entry is committed.
-func (m *Member) sendEmpty(to int32, c commit) (resp raft.AppendEntriesResponse, err error) {
-	directory, ok := m.members()[to]
-	if !ok {
-		return resp, errors.New("not a member")
-	}
-	req := raft.AppendEntriesRequest{RPCHeader: m.header(), Term: c.term}
-	if c.index > 0 {
-		req.PrevLogEntry, req.PrevLogTerm, req.LeaderCommitIndex = c.index, c.term, c.index
-	}
-	err = redialing(m.transport.NetworkTransport.AppendEntries,
-		serverID(to), address(to, directory), &req, &resp)
-	return resp, err
-}
-
-func (m *Member) header() raft.RPCHeader {
-	return raft.RPCHeader{
-		ProtocolVersion: raft.ProtocolVersionMax,
-		ID:              []byte(serverID(m.self.NodeID)),
-		Addr:            []byte(m.transport.LocalAddr()),
-	}
-}
-
-// Announce tells the followers that the entry at index, which this node wrote as the leader of
-// term, is committed. Raft itself would tell them only with the next entry or timeout. One
-// goroutine at a time may call it.
-func (m *Member) Announce(term, index uint64) {
-	for _, latest := range m.commits {
-		select {
-		case <-latest:
-		default:
-		}
-		latest <- commit{term, index}
-	}
-}
-
-// announce sends the commits to one follower. It tries again for a short time if the announcement
-// has overtaken the entry.
-func (m *Member) announce(to int32) {
-	const firstRetry, lastRetry = time.Millisecond, 64 * time.Millisecond
-	var c commit
-	var retry <-chan time.Time
-	for pause := firstRetry; ; {
-		select {
-		case c = <-m.commits[to]:
-			pause = firstRetry
-		case <-retry:
-			pause *= 2
-		case <-m.ctx.Done():
-			return
-		}
-		retry = nil
-		if resp, err := m.sendEmpty(to, c); err == nil && !resp.Success && pause <= lastRetry {
-			retry = time.After(pause)
-		}
-	}
-}
-
-// maxConfirmations limits the unanswered messages of Confirm to one follower. Each takes a
-// connection, and a majority answers without the follower that is silent.
-const maxConfirmations = 4
-
-// Confirm returns nil if a majority still follows this node in term, in answer to messages that
-// are sent after the call. No other leader can have committed an entry before the call then.
-func (m *Member) Confirm(ctx context.Context, term uint64) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	members := m.members()
-	answers := make(chan bool, len(members))
-	for id := range members {
-		if id == m.self.NodeID {
-			answers <- m.Leads(term)
-			continue
-		}
-		m.spawn(func() {
-			select {
-			case m.confirming[id] <- struct{}{}:
-				resp, err := m.sendEmpty(id, commit{term: term})
-				<-m.confirming[id]
-				answers <- err == nil && resp.Success
-			case <-ctx.Done():
-			}
-		})
-	}
-	missing := len(members)/2 + 1
-	for range members {
-		select {
-		case yes := <-answers:
-			if yes {
-				missing--
-			}
-			if missing == 0 {
-				return nil
-			}
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-m.ctx.Done():
-			return raft.ErrRaftShutdown
-		}
-	}
-	return raft.ErrNotLeader
 }

@@ -22,15 +22,30 @@ type finding struct {
 	certain bool
 }
 
-// findSuspects explains all complaints in pulses by as few nodes as it can. pulses lacks the voters
+// maxEvidence limits the complaints that are quoted about one suspect.
+const maxEvidence = 8
+
+// findSuspects explains all complaints in pulses by as few nodes as it can. pulses lacks the nodes
 // that are silent or do not take part. The result is empty unless the other nodes are a majority,
-// so a fault that all nodes share has no suspect.
-func findSuspects(voters []int32, pulses map[int32]*pulse, leader int32) (found []finding) {
-	majority := len(voters)/2 + 1
-	for rest := slices.Clone(voters); len(rest) >= majority; {
+// both of the voters and of all, so a fault that all nodes share has no suspect.
+func findSuspects(
+	voters, observers []int32, pulses map[int32]*pulse, leader int32,
+) (found []finding) {
+	involved := map[int32]bool{}
+	for id, p := range pulses {
+		p = cmp.Or(p, new(pulse))
+		involved[id] = involved[id] || p.Fault != "" || len(p.Misses) > 0
+		for other := range p.Misses {
+			involved[other] = true
+		}
+	}
+	rest := slices.Concat(voters, observers)
+	spareVoters, spare := (len(voters)-1)/2, (len(rest)-1)/2
+	rest = slices.DeleteFunc(rest, func(id int32) bool { return !involved[id] })
+	for spareVoters >= 0 && len(found) <= spare {
 		var worst nodeEvidence
 		for _, id := range rest {
-			if c := evidenceOf(id, rest, pulses); len(c.evidence) > 0 &&
+			if c := evidenceOf(id, rest, voters, pulses); len(c.evidence) > 0 &&
 				(worst.evidence == nil || c.compare(&worst, leader) > 0) {
 				worst = c
 			}
@@ -39,10 +54,12 @@ func findSuspects(voters []int32, pulses map[int32]*pulse, leader int32) (found 
 			return found
 		}
 		found = append(found, finding{
-			Suspect{worst.node, strings.Join(worst.evidence, "; ")},
-			worst.faulty || worst.links >= majority,
+			Suspect{worst.node, strings.Join(worst.evidence, "; ")}, worst.certain,
 		})
 		rest = slices.DeleteFunc(rest, func(id int32) bool { return id == worst.node })
+		if !worst.observer {
+			spareVoters--
+		}
 	}
 	return nil
 }
@@ -50,32 +67,41 @@ func findSuspects(voters []int32, pulses map[int32]*pulse, leader int32) (found 
 // nodeEvidence sums up the complaints that involve one node.
 type nodeEvidence struct {
 	node     int32
+	observer bool
 	faulty   bool // it reports a fault of its own
+	certain  bool // see finding
 	links    int  // nodes that it misses or that miss it
 	missedBy int
 	evidence []string
 }
 
-func evidenceOf(id int32, among []int32, pulses map[int32]*pulse) nodeEvidence {
-	c, own := nodeEvidence{node: id}, cmp.Or(pulses[id], new(pulse))
+func evidenceOf(id int32, among, voters []int32, pulses map[int32]*pulse) nodeEvidence {
+	c := nodeEvidence{node: id, observer: !slices.Contains(voters, id)}
+	own, none, voterLinks := cmp.Or(pulses[id], new(pulse)), new(pulse), 0
 	if c.faulty = own.Fault != ""; c.faulty {
 		c.evidence = append(c.evidence, own.Fault)
 	}
 	for _, other := range among {
-		in, out := cmp.Or(pulses[other], new(pulse)).Misses[id], own.Misses[other]
+		in, out := cmp.Or(pulses[other], none).Misses[id], own.Misses[other]
+		if in == "" && out == "" {
+			continue
+		}
+		if c.links++; slices.Contains(voters, other) {
+			voterLinks++
+		}
 		if in != "" {
 			c.missedBy++
+		}
+		if in != "" && len(c.evidence) < maxEvidence {
 			c.evidence = append(c.evidence,
 				fmt.Sprintf("node %d gets %s", other, describe(in, "its")))
 		}
-		if out != "" {
+		if out != "" && len(c.evidence) < maxEvidence {
 			c.evidence = append(c.evidence,
 				fmt.Sprintf("it gets %s of node %d", describe(out, "the"), other))
 		}
-		if in != "" || out != "" {
-			c.links++
-		}
 	}
+	c.certain = c.faulty || voterLinks > len(voters)/2
 	return c
 }
 
@@ -87,7 +113,8 @@ func describe(complaint, article string) string {
 }
 
 // compare orders nodes by how likely they are at fault. Of the two ends of a broken link it blames
-// the follower, which saves an election.
+// the observer, or else the follower, which saves an election. Observers that are certainly at
+// fault come first, because each of them adds a link to every voter.
 func (c *nodeEvidence) compare(o *nodeEvidence, leader int32) int {
 	rank := func(b bool) int {
 		if b {
@@ -95,7 +122,8 @@ func (c *nodeEvidence) compare(o *nodeEvidence, leader int32) int {
 		}
 		return 0
 	}
-	return cmp.Or(rank(c.faulty)-rank(o.faulty), c.links-o.links,
+	return cmp.Or(rank(c.observer && c.certain)-rank(o.observer && o.certain),
+		rank(c.faulty)-rank(o.faulty), c.links-o.links, rank(c.observer)-rank(o.observer),
 		rank(o.node == leader)-rank(c.node == leader), c.missedBy-o.missedBy,
 		cmp.Compare(c.node, o.node))
 }

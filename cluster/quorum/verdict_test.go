@@ -40,7 +40,7 @@ func TestFindSuspects(t *testing.T) {
 		for i, p := range c.pulses {
 			voters, pulses[int32(i+1)] = append(voters, int32(i+1)), p
 		}
-		for _, f := range findSuspects(voters, pulses, 3) {
+		for _, f := range findSuspects(voters, nil, pulses, 3) {
 			if got += fmt.Sprint(f.Node); f.certain {
 				got += "!"
 			}

@@ -23,7 +23,7 @@ const (
 	maxRedial = time.Second
 )
 
-// A Peer is what a member knows of a voter's process.
+// A Peer is what a member knows of another node's process. An observer knows only the voters.
 type Peer struct {
 	// Reachable means that the voter answers, with the disk that the quorum knows, if any.
 	Reachable bool
@@ -33,64 +33,64 @@ type Peer struct {
 	Incarnation protocol.UUID
 	// Serving means that it reports that its broker accepts connections.
 	Serving bool
+	// ControllerOnly means that it had no broker when it last answered.
+	ControllerOnly bool
+	// Watched means that this node follows its status.
+	Watched bool
 }
 
-// A watch is the state of the connection to one voter. Member.mu guards it.
+// A watch is the state of the connection on which a node sends its status.
 type watch struct {
 	last     status // the last status of the node, even if err is set
 	err      error  // nil while the watch is established
 	conn     net.Conn
-	received uint64        // the number of statuses
-	wake     chan struct{} // capacity 1; ends the backoff; not guarded
+	received uint64 // the number of statuses
 }
 
 var errNotDialed = errors.New("not dialed yet")
 
-// Peer returns the state of a voter, which may be this node.
+// Peer returns the state of a node, which may be this one.
 func (m *Member) Peer(id int32) Peer {
 	if id == m.self.NodeID {
-		return Peer{Reachable: true, Incarnation: m.incarnation}
+		return Peer{
+			Reachable: true, Incarnation: m.incarnation, ControllerOnly: m.opts.ControllerOnly,
+		}
 	}
 	s, err := m.watched(id)
-	if err != nil {
-		return Peer{Gone: errors.Is(err, syscall.ECONNREFUSED)}
+	p := Peer{ControllerOnly: s.ControllerOnly, Watched: err != errNotDialed}
+	if p.Gone = errors.Is(err, syscall.ECONNREFUSED); err == nil {
+		known, isMember := m.config().node(id)
+		p.Reachable, p.Incarnation = !isMember || known.directory == s.Directory, s.Incarnation
+		p.Serving = s.Pulse != nil && s.Pulse.Serving
 	}
-	known, isMember := m.members()[id]
-	return Peer{
-		Reachable: !isMember || known == s.Directory, Incarnation: s.Incarnation,
-		Serving: s.Pulse != nil && s.Pulse.Serving,
-	}
+	return p
 }
 
-// watched returns the last status of a voter, and why it is not current.
+// watched returns the last status of a node, and why it is not current.
 func (m *Member) watched(id int32) (status, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if w := m.watches[id]; w != nil {
-		return w.last, w.err
+	if p := m.peers[id]; p != nil {
+		return p.last, p.err
 	}
 	return status{}, errNotDialed
 }
 
-// watch follows the status of a voter until the member closes. Watching this node's own address
-// reveals a second process with the same node id.
-func (m *Member) watch(id int32, wake <-chan struct{}) {
+// watch follows the status of a node until ctx is done. Watching this node's own address reveals a
+// second process with the same node id.
+func (m *Member) watch(ctx context.Context, p *peer) {
 	for pause := minRedial; ; pause = min(2*pause, maxRedial) {
 		began := time.Now()
-		conn, s, err := m.open(m.ctx, id, protocol.UUID{})
-		for err == nil {
-			m.noteStatus(id, s, conn, nil)
-			conn.SetReadDeadline(time.Now().Add(statusTimeout))
-			s = status{}
-			err = readMessage(conn, &s)
+		conn, s, err := m.call(ctx, hello{To: p.id})
+		if err == nil {
+			err = m.follow(ctx, p, conn, s)
 		}
-		if m.ctx.Err() != nil {
+		if ctx.Err() != nil {
 			return
 		}
-		m.noteStatus(id, s, nil, err)
+		m.noteStatus(ctx, p, status{}, nil, err)
 		if conn != nil {
-			conn.Close()
-			if id == m.self.NodeID {
+			if p.id == m.self.NodeID {
 				return
 			} else if pause = 0; time.Since(began) < minRedial {
 				pause = minRedial
@@ -99,56 +99,101 @@ func (m *Member) watch(id int32, wake <-chan struct{}) {
 		select {
 		case <-time.After(pause):
 			pause = max(pause, minRedial)
-		case <-wake:
-		case <-m.ctx.Done():
+		case <-p.wake:
+		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// noteStatus records the outcome of a watch's latest read or dial.
-func (m *Member) noteStatus(id int32, s status, conn net.Conn, err error) {
+// follow notes s and the statuses that follow it on conn, until that fails.
+func (m *Member) follow(ctx context.Context, p *peer, conn net.Conn, s status) (err error) {
+	session, cancel := context.WithCancel(ctx)
+	defer cancel()
+	m.spawn(func() {
+		if m.opts.Address == "" {
+			m.offer(session, p.id)
+		}
+		<-session.Done()
+		conn.Close()
+	})
+	for err == nil {
+		m.noteStatus(ctx, p, s, conn, nil)
+		conn.SetReadDeadline(time.Now().Add(statusTimeout))
+		s = status{}
+		err = readMessage(conn, &s)
+	}
+	return err
+}
+
+// noteStatus records the outcome of a watch's latest read or dial, unless ctx has ended the watch.
+func (m *Member) noteStatus(ctx context.Context, p *peer, s status, conn net.Conn, err error) {
 	switch err.(type) {
 	case refusal, misdirection:
-		m.opts.Logger.Log(m.ctx, m.warnings.Level("out", err.Error()), "refused by a voter",
-			slog.Int("voter", int(id)), slog.String("reason", err.Error()))
+		m.opts.Logger.Log(ctx, m.warnings.Level("out", err.Error()), "refused by a voter",
+			slog.Int("voter", int(p.id)), slog.String("reason", err.Error()))
 	}
 	term, leader := m.raft.CurrentTerm(), m.Leader()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	w := m.watches[id]
-	before := *w
-	if w.conn, w.err = conn, err; err == nil {
-		w.last = s
-		w.received++
+	if ctx.Err() != nil {
+		return
+	}
+	before := p.watch
+	if p.conn, p.err = conn, err; err == nil {
+		p.last = s
+		p.received++
+		p.noteAddress(&s)
 	}
 	gone := errors.Is(err, syscall.ECONNREFUSED)
-	restarted := !before.last.Incarnation.IsZero() && w.last.Incarnation != before.last.Incarnation
-	if id == leader && id != m.self.NodeID &&
+	restarted := !before.last.Incarnation.IsZero() && p.last.Incarnation != before.last.Incarnation
+	if restarted {
+		p.acknowledged = commit{}
+	}
+	if p.id == leader && p.id != m.self.NodeID &&
 		(restarted || gone && !errors.Is(before.err, syscall.ECONNREFUSED)) {
 		m.lostTerm = term
 	}
 	if (err == nil) != (before.err == nil) || err != nil && err.Error() != before.err.Error() ||
-		!reflect.DeepEqual(w.last, before.last) {
+		!reflect.DeepEqual(p.last, before.last) {
 		m.notifyLocked()
 	}
 }
 
-// noteCaller dials a voter at once that has just dialed this node. A watch of its previous process
-// may not have noticed the end, as after a power failure.
-func (m *Member) noteCaller(from *status) {
-	m.mu.Lock()
-	w := *m.watches[from.NodeID]
-	m.mu.Unlock()
-	if w.conn != nil && w.last.Incarnation == from.Incarnation {
-		return
+// A publication is this node's encoded status. It is immutable.
+type publication struct {
+	message  []byte
+	outdated chan struct{} // closed when the next one is published
+}
+
+// publish encodes the status once for all watchers, at each change and as the pulse.
+func (m *Member) publish() {
+	interval := statusInterval
+	if m.opts.SuspicionTimeout > 0 {
+		interval = pulseInterval
 	}
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
-	if w.conn != nil && from.NodeID != m.self.NodeID {
-		w.conn.Close()
+	tick := time.NewTicker(interval)
+	defer tick.Stop()
+	for due := true; ; {
+		// Most changes concern other nodes, and leave this status unchanged.
+		changed, last := m.Changed(), m.published.Load()
+		message := appendMessage(nil, m.status())
+		differs := !bytes.Equal(message, last.message)
+		if due || differs {
+			m.published.Store(&publication{message, make(chan struct{})})
+			close(last.outdated)
+		}
+		if due && differs {
+			m.notify() // nothing else reports a truncated configuration or a new directory id
+		}
+		select {
+		case <-changed:
+			due = false
+		case <-tick.C:
+			due = true
+		case <-m.ctx.Done():
+			return
+		}
 	}
 }
 
@@ -158,26 +203,13 @@ func (m *Member) serveWatch(ctx context.Context, conn *stream) {
 		io.Copy(io.Discard, conn)
 		conn.Close()
 	})
-	interval := statusInterval
-	if m.opts.SuspicionTimeout > 0 {
-		interval = pulseInterval
-	}
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
-	var sent []byte
 	for {
-		// Most changes concern other watches, and leave this status unchanged.
-		changed := m.Changed()
-		if message := appendMessage(nil, m.status()); !bytes.Equal(message, sent) {
-			if _, err := conn.Write(message); err != nil {
-				return
-			}
-			sent = message
+		p := m.published.Load()
+		if _, err := conn.Write(p.message); err != nil {
+			return
 		}
 		select {
-		case <-changed:
-		case <-tick.C:
-			sent = nil
+		case <-p.outdated:
 		case <-conn.closed:
 			return
 		case <-ctx.Done():

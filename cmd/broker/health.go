@@ -104,7 +104,7 @@ func (p *process) findProbe(f configFlags) (probe, error) {
 	if err != nil {
 		return nil, err
 	}
-	address, listener := cfg.String("http.listener"), cfg.Listeners()[0]
+	address, listener := cfg.String("http.listener"), cfg.FirstListener()
 	hasHTTP := address != "" && !strings.HasSuffix(address, ":0")
 	overHTTP := probeHTTP(dialable(address), http.DefaultClient)
 	if (config.Listener{Protocol: cfg.String("http.security.protocol")}).UsesTLS() {
@@ -186,7 +186,7 @@ func probeHTTP(address string, client *http.Client) probe {
 // probeKafka returns a probe that sends ApiVersions or begins a TLS handshake. A response implies
 // readiness, because the broker serves no connection earlier.
 func probeKafka(cfg *config.Broker) probe {
-	l := cfg.Listeners()[0]
+	l := cfg.FirstListener()
 	address := dialable(l.Address())
 	return func(ctx context.Context) (string, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
@@ -200,7 +200,7 @@ func probeKafka(cfg *config.Broker) probe {
 			client := protocol.NewClient(conn, setup.ProbeID)
 			defer client.Close()
 			_, err = client.Request(ctx, kmsg.NewPtrApiVersionsRequest())
-			if err == nil && cfg.Clustered() && !l.UsesSASL() {
+			if err == nil && cfg.Clustered() && !l.UsesSASL() && !cfg.ControllerOnly() {
 				err = checkUnfenced(ctx, client, cfg.NodeID())
 			}
 		}

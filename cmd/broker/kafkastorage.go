@@ -2,8 +2,11 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
+	"io"
+	"slices"
 
 	"oncelog/cluster"
 	"oncelog/config"
@@ -42,9 +45,11 @@ func setupStorageFormat(p *process, fs *flag.FlagSet) func([]string) int {
 			scram = append(scram, arg)
 			return nil
 		})
-	fs.Bool("standalone", false, "ignored: controller.quorum.voters names the controllers")
-	fs.Bool("no-initial-controllers", false, "ignored")
-	fs.String("initial-controllers", "", "the `LIST` is ignored")
+	var quorum quorumFlags
+	fs.BoolVar(&quorum.standalone, "standalone", false, "be the first voter of a dynamic quorum")
+	fs.BoolVar(&quorum.none, "no-initial-controllers", false, "join a running cluster")
+	fs.StringVar(&quorum.list, "initial-controllers", "",
+		"the `LIST` of the first voters, as id@host:port:directory")
 	fs.String("release-version", "", "ignored: the `VERSION` is always the latest")
 	shorthands := map[string]string{
 		"c": "config",
@@ -74,6 +79,9 @@ func setupStorageFormat(p *process, fs *flag.FlagSet) func([]string) int {
 		}
 		f.set = settings{"cluster.id=" + *id}
 		cfg, _, err := p.loadConfig(f)
+		if err == nil {
+			cfg, err = quorum.apply(cfg, p.stderr)
+		}
 		if err != nil {
 			return p.fail(1, err)
 		}
@@ -82,6 +90,54 @@ func setupStorageFormat(p *process, fs *flag.FlagSet) func([]string) int {
 		}
 		return 0
 	}
+}
+
+// quorumFlags say how a new node comes by its quorum (KIP-853).
+type quorumFlags struct {
+	standalone, none bool
+	list             string
+}
+
+// apply returns cfg with the flags as its quorum state.
+func (f quorumFlags) apply(cfg *config.Broker, stderr io.Writer) (*config.Broker, error) {
+	state := config.QuorumState{Initial: f.list}
+	switch {
+	case f.standalone && f.none, f.list != "" && (f.standalone || f.none):
+		return nil, errors.New(
+			"use only one of --standalone, --initial-controllers and --no-initial-controllers")
+	case f.standalone:
+		state.Initial = config.Standalone
+	case f.none:
+		state.Initial = config.NoInitialControllers
+	case f.list == "":
+		return cfg, nil
+	}
+	next := cfg.WithQuorumState(state)
+	roles := next.List("process.roles")
+	switch {
+	case len(next.Voters()) > 0:
+		if !f.none {
+			fmt.Fprintln(stderr, "The flag for the first voters is ignored, "+
+				"because controller.quorum.voters names them.")
+		}
+		return cfg, nil
+	case f.none && len(next.List("controller.quorum.bootstrap.servers")) == 0:
+		return nil, errors.New("--no-initial-controllers needs controller.quorum.bootstrap.servers")
+	case !f.none && len(roles) > 0 && !slices.Contains(roles, "controller"):
+		return nil, errors.New("only a controller can be a first voter: " +
+			"format a broker with --no-initial-controllers")
+	case f.list != "":
+		all, err := config.ParseInitialControllers(f.list)
+		if err != nil {
+			return nil, fmt.Errorf("--initial-controllers: %w", err)
+		} else if !slices.ContainsFunc(all,
+			func(c config.InitialController) bool { return c.ID == cfg.NodeID() }) {
+			return nil, fmt.Errorf("--initial-controllers lacks this node, %d: "+
+				"add it, or use --no-initial-controllers", cfg.NodeID())
+		}
+	}
+	next, _ = server.Resolve(next).Standalone()
+	return next, nil
 }
 
 // formatStorage formats the log directories and adds the users. Scripts run it before every start,
@@ -104,7 +160,7 @@ func (p *process) formatStorage(cfg *config.Broker, scram []string, ignoreFormat
 	case formatted != "":
 		fmt.Fprintf(p.stdout, "Log directory %s is already formatted.\n", formatted)
 	default:
-		for _, dir := range cfg.LogDirs() {
+		for _, dir := range server.FormattedDirs(cfg) {
 			fmt.Fprintf(p.stdout,
 				"Formatting data directory %s with the metadata.version of Kafka %s.\n",
 				dir, tools.KafkaVersion)

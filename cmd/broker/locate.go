@@ -15,6 +15,7 @@ import (
 
 	"oncelog/config"
 	"oncelog/security/setup"
+	"oncelog/server"
 )
 
 // The files of the systemd service.
@@ -63,6 +64,9 @@ func (s source) load(change *setup.Change) (*setup.Node, error) {
 		return nil, err
 	}
 	var capped []string
+	if n.Policy == nil {
+		n.Config = server.Resolve(n.Config)
+	}
 	if n.Config, capped = n.Config.Standalone(); len(capped) > 0 {
 		n.Report.Warnings = append(n.Report.Warnings,
 			"this node runs alone, with replication factor 1 "+
@@ -100,7 +104,7 @@ func (p *process) locateServing(f configFlags) source {
 		if err != nil || own.Config.IsGiven("listeners") {
 			return false
 		}
-		address := own.Config.Listeners()[0]
+		address := own.Config.FirstListener()
 		if slices.ContainsFunc(n.Config.Listeners(),
 			func(l config.Listener) bool { return l.Port == address.Port }) {
 			return true

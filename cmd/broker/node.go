@@ -53,6 +53,7 @@ type node struct {
 	console  *console.Console // nil unless it is open
 	schemas  *schema.Library  // of the console
 	history  survey.History
+	grow     chan *config.Broker // capacity 1; see server.Options.Restart
 
 	background sync.WaitGroup
 	cancel     context.CancelFunc // cancels the background checks
@@ -65,7 +66,7 @@ func newNode(
 	cfg := secured.Config
 	n := &node{
 		cfg: cfg, secured: secured, sockets: sockets, log: logger,
-		registry: prometheus.NewRegistry(),
+		registry: prometheus.NewRegistry(), grow: make(chan *config.Broker, 1),
 	}
 	n.registry.MustRegister(collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), buildInfo())
@@ -75,6 +76,7 @@ func newNode(
 	o := server.Options{
 		Config: cfg, Logger: logger, Registry: n.registry, Progress: progress,
 		Listen: sockets.Listen, Faults: n.faults, Reports: n.history.Reports(),
+		Restart: n.restartAsMember,
 	}
 	o.Version, _ = buildVersion()
 	if cfg.String("http.listener") != "" {
@@ -88,6 +90,18 @@ func newNode(
 		return nil, err
 	}
 	return n, nil
+}
+
+// restartAsMember implements server.Options.Restart.
+func (n *node) restartAsMember(next *config.Broker) error {
+	if n.secured.Policy != nil {
+		return errors.New(`it has a policy of "secure": see "Secure a cluster" in cluster.md`)
+	}
+	select {
+	case n.grow <- next:
+	default:
+	}
+	return nil
 }
 
 // startConsole opens the console, unless it was opened during the server's start.
@@ -113,7 +127,9 @@ func (n *node) openConsole(ctx context.Context, pending func() error) error {
 	if n.cfg.Clustered() {
 		o.RequestAt = n.server.RequestAt
 	}
-	if n.cfg.Bool("http.console.enable") {
+	if n.cfg.ControllerOnly() {
+		o.Request = nil
+	} else if n.cfg.Bool("http.console.enable") {
 		o.As = func(principal string, source netip.Addr) survey.Cluster {
 			return n.server.As(principal, source)
 		}
@@ -262,6 +278,9 @@ func (n *node) logReady(logger *slog.Logger, took time.Duration) {
 func (n *node) startChecks(context.Context) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	n.cancel = cancel
+	if n.cfg.ControllerOnly() {
+		return nil
+	}
 	n.background.Go(func() {
 		n.history.Run(ctx, survey.Local(n.cfg.NodeID(), n.server.Request, n.server.RequestAt))
 	})

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"oncelog/config"
 	"oncelog/internal/prose"
 	"oncelog/security/setup"
 )
@@ -182,6 +183,16 @@ func (s *service) wait(n *node) error {
 		case err := <-n.server.Failed():
 			s.log.Error("stopping after a fatal error", slog.Any("error", err))
 			return err
+		case cfg := <-n.grow:
+			sockets, err := n.sockets.HandOver(n.server.Addrs(), cfg)
+			if err == nil {
+				s.log.Info("restarting as the first node of a cluster, because another node joins")
+				next := *n.secured
+				next.Config, next.Report = cfg, config.Report{}
+				s.next, s.sockets = &next, sockets
+				return nil
+			}
+			s.log.Warn("cannot restart as a cluster; continuing alone", slog.Any("error", err))
 		case <-s.apply:
 			next, sockets, err := n.successor(s.source)
 			if err == nil {

@@ -402,6 +402,22 @@ func auditUpdateFeatures(
 	}
 }
 
+func auditAddRaftVoter(t trail, req *kmsg.AddRaftVoterRequest, resp *kmsg.AddRaftVoterResponse) {
+	t.add(resp.ErrorCode, "controller", strconv.Itoa(int(req.VoterID)))
+}
+
+func auditRemoveRaftVoter(
+	t trail, req *kmsg.RemoveRaftVoterRequest, resp *kmsg.RemoveRaftVoterResponse,
+) {
+	t.add(resp.ErrorCode, "controller", strconv.Itoa(int(req.VoterID)))
+}
+
+func auditUnregisterController(
+	t trail, req *kmsg.UnregisterControllerRequest, resp *kmsg.UnregisterControllerResponse,
+) {
+	t.add(resp.ErrorCode, "controller", strconv.Itoa(int(req.ControllerID)))
+}
+
 func auditUnregisterBroker(
 	t trail, req *kmsg.UnregisterBrokerRequest, resp *kmsg.UnregisterBrokerResponse,
 ) {

@@ -152,6 +152,9 @@ func denyUpdateFeatures(_ kmsg.Request, why *refusal) kmsg.Response {
 	return &kmsg.UpdateFeaturesResponse{ErrorCode: why.code, ErrorMessage: why.message}
 }
 
-func denyUnregisterBroker(_ kmsg.Request, why *refusal) kmsg.Response {
-	return &kmsg.UnregisterBrokerResponse{ErrorCode: why.code, ErrorMessage: why.message}
+// denyWithMessage is like denyTopLevel, but also sets the message.
+func denyWithMessage(req kmsg.Request, why *refusal) kmsg.Response {
+	resp := denyTopLevel(req, why)
+	reflect.ValueOf(resp).Elem().FieldByName("ErrorMessage").Set(reflect.ValueOf(why.message))
+	return resp
 }

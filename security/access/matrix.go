@@ -73,7 +73,7 @@ var matrix = [...]row{
 	61: {rule: by(describeProducers)},
 	62: {rule: onCluster(opClusterAction, denyTopLevel)}, // BrokerRegistration
 	63: {rule: onCluster(opClusterAction, denyTopLevel)}, // BrokerHeartbeat
-	64: {onCluster(opAlter, denyUnregisterBroker), audited(auditUnregisterBroker)},
+	64: {onCluster(opAlter, denyWithMessage), audited(auditUnregisterBroker)},
 	65: {rule: by(describeTransactions)},
 	66: {rule: listTransactions},
 	67: {rule: onCluster(opClusterAction, denyTopLevel)}, // AllocateProducerIDs
@@ -88,6 +88,8 @@ var matrix = [...]row{
 	77: {rule: by(shareGroupDescribe)},
 	78: {rule: by(shareFetch)},
 	79: {rule: by(shareAcknowledge)},
+	80: {onCluster(opAlter, denyWithMessage), audited(auditAddRaftVoter)},
+	81: {onCluster(opAlter, denyWithMessage), audited(auditRemoveRaftVoter)},
 	83: {rule: onCluster(opClusterAction, denyShareState)}, // InitializeShareGroupState
 	84: {rule: onCluster(opClusterAction, denyShareState)}, // ReadShareGroupState
 	85: {rule: onCluster(opClusterAction, denyShareState)}, // WriteShareGroupState
@@ -99,6 +101,7 @@ var matrix = [...]row{
 	91: {by(alterShareGroupOffsets), audited(auditAlterShareGroupOffsets)},
 	92: {by(deleteShareGroupOffsets), audited(auditDeleteShareGroupOffsets)},
 	93: {rule: by(streamsGroupTopologyDescriptionUpdate)},
+	94: {onCluster(opAlter, denyWithMessage), audited(auditUnregisterController)},
 }
 
 // rowOf returns the row of any key. A missing row is the zero value.

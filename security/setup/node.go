@@ -2,7 +2,6 @@ package setup
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -81,20 +80,23 @@ var errClustered = errors.New(`"broker secure" works only on a single node: ` +
 // checkSingle rejects a policy on a clustered node, because the nodes could not log in to each
 // other.
 func (n *Node) checkSingle(base *config.Broker, change *Change) error {
+	dir, _ := filepath.Abs(filepath.Join(base.MetadataHome(), "raft"))
 	switch {
-	case base.Clustered() && n.saved:
+	case len(base.Voters()) > 1 && n.saved:
 		return fmt.Errorf("%s is the security policy of a single node, but "+
 			"controller.quorum.voters lists several: list only this node, or remove the policy",
 			n.Dir)
+	case (base.Clustered() || base.ControllerOnly()) && n.saved:
+		return fmt.Errorf("%s is the security policy of a single node, but this one belongs to "+
+			"a cluster: remove the policy", n.Dir)
 	case change == nil || n.saved:
 		return nil
-	case base.Clustered():
+	case base.Clustered(), base.SeeksCluster() && !n.exists(filepath.Join(dir, "metadata.db")):
 		return errClustered
 	case n.Running():
 		return nil // its metadata cannot be read
 	}
 	// The caller may have passed only the directory. Startup reports unreadable metadata.
-	dir := filepath.Join(cmp.Or(base.String("metadata.log.dir"), n.logDir), "raft")
 	if im, _ := (Stopped{MetadataDir: dir}).image(); im != nil && len(im.Brokers()) > 1 {
 		return errClustered
 	}
@@ -168,7 +170,7 @@ func (n *Node) Running() bool {
 
 // Save creates or updates the policy directory.
 func (n *Node) Save() error {
-	if err := n.fsys.MkdirAll(n.DataDir(), 0o755); err != nil {
+	if err := vfs.MakeDir(n.fsys, n.DataDir()); err != nil {
 		return err
 	}
 	lock, err := n.fsys.Lock(filepath.Join(n.DataDir(), ".secure.lock"))

@@ -90,7 +90,7 @@ reconcile          -> replication partition logdir cluster config
 membership         -> cluster protocol
 peer               -> security/login cluster config protocol
 cluster            -> cluster/quorum cluster/raftstore security config protocol internal/flex
-                      internal/clock
+                      internal/clock internal/prose
 cluster/quorum     -> config protocol internal/loglimit internal/diskwatch
 cluster/raftstore  -> internal/vfs
 replication        -> partition cluster config protocol

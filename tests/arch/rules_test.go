@@ -150,7 +150,7 @@ func dirsOf(files []file) map[string]bool {
 // that serves requests must not test which it is.
 func TestSingleOrClusterIsChosenOnce(t *testing.T) {
 	allowed := strings.Fields(`
-		server/server.go cluster/controller.go
+		server/server.go server/quorumstate.go cluster/controller.go
 		config cmd/broker doctor/host inspect security/setup server/check.go server/datadirs.go
 		partition`) // the choice; settings and commands; files that only a cluster needs
 	fset, files := tree(t)

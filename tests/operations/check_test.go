@@ -31,14 +31,14 @@ func TestConfigCheckRefusesWhatTheStartRefuses(t *testing.T) {
 	must(t, os.Mkdir(filepath.Join(foreign, "photos"), 0o700))
 	cases := [][2]string{
 		{single.Dir() + " --set node.id=7", "node.id is 7"},
-		{single.Dir() + voters, "cannot become a cluster"},
+		{single.Dir() + voters, "belongs to a single node"},
 		{single.Dir() + "," + other.Dir(), "cluster.id"},
 		{single.Dir() + "," + twin, "same directory.id"},
 		{twin + " --set metadata.log.dir=" + other.Dir(), "belongs to cluster"},
 		{single.Dir() + " --set create.topics=..:1", "'..' is not allowed"},
 		{t.TempDir() + " --set max.partitions=2 --set create.topics=x:5", "max.partitions"},
-		{member, "belongs to a node of a cluster"},
-		{member + voters, "voters of a cluster cannot change"},
+		{member, "belongs to a cluster"},
+		{member + voters, "Change the voters"},
 		{orphan, "holds partitions"},
 		{foreign, "photos"},
 		{filepath.Join(single.Dir(), "meta.properties", "below"), "not a directory"},

@@ -146,7 +146,8 @@ func TestOfflineCommandsLeaveAMemberAlone(t *testing.T) {
 	local.run("user add alice", 1, "--bootstrap-server")
 	local.run("import "+c.Node(1).Dir(), 1, "^broker: import: .*single node.*\n$")
 	local.run("repair", 1, "^broker: repair: .*cluster replace 2.*\n$")
-	// The same without the settings, which are the only sign of a cluster outside the metadata.
+	// The same without the signs of a cluster outside the metadata.
+	must(t, os.Remove(filepath.Join(n.Dir(), "quorum.properties")))
 	bare := &operator{t: t, args: []string{"--set", "node.id=2", "--set", "log.dirs=" + n.Dir()}}
 	bare.run("secure", 1, "Secure a cluster")
 	bare.run("import "+c.Node(1).Dir(), 1, "single.node")

@@ -115,7 +115,7 @@ func TestLoneVoterWaitsUntilItIsStopped(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := placeholders(t)
 			p := start(t, r)
-			line := p.awaitLine("waiting for the other voters")
+			line := p.awaitLine("waiting for the ")
 			for _, voter := range []string{"{voter2}", "{voter3}"} {
 				if !strings.Contains(line, r.Replace(voter)) {
 					t.Errorf("%s is not named in %s", r.Replace(voter), line)

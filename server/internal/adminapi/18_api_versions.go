@@ -57,8 +57,10 @@ func (h *Versions) ApiVersions(r *network.Request, req *kmsg.ApiVersionsRequest)
 	if req.Version < 3 {
 		return network.Respond(resp)
 	}
-	for _, f := range append([]cluster.Feature{{Name: cluster.ELRVersion, Max: 1}},
-		cluster.Features()...) {
+	implicit := []cluster.Feature{
+		{Name: cluster.ELRVersion, Max: 1}, {Name: cluster.KRaftVersion, Max: 1},
+	}
+	for _, f := range append(implicit, cluster.Features()...) {
 		if f.Min > 0 || req.Version >= 4 {
 			resp.SupportedFeatures = append(resp.SupportedFeatures,
 				kmsg.ApiVersionsResponseSupportedFeature{

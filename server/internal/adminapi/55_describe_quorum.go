@@ -16,7 +16,8 @@ import (
 //
 // Behavior
 //   - Describes the metadata quorum as partition 0 of __cluster_metadata: the leader, its epoch,
-//     the high watermark and the voters' progress. Offsets are Raft indexes.
+//     the high watermark and the progress of voters and observers. Offsets are Raft
+//     indexes.
 //   - The active controller answers. Without one, the partition gets NOT_LEADER_OR_FOLLOWER.
 //   - If the request lists anything else, every partition gets UNKNOWN_TOPIC_OR_PARTITION.
 //
@@ -67,17 +68,17 @@ func (h *Handler) quorumResponse(
 	return resp
 }
 
-// ConfiguredVoters implements handler.Node.Voters with controller.quorum.voters.
-func ConfiguredVoters(
-	n *handler.Node, _ *network.Request,
-) (nodes []kmsg.DescribeQuorumResponseNode) {
-	for _, v := range n.Config().Voters() {
-		nodes = append(nodes, kmsg.DescribeQuorumResponseNode{
-			NodeID: v.ID,
-			Listeners: []kmsg.DescribeQuorumResponseNodeListener{
-				{Name: v.Listener.Name, Host: v.Listener.Host, Port: uint16(v.Listener.Port)},
-			},
-		})
+// Controllers implements handler.Node.Voters with the members that have a controller listener.
+func Controllers(n *handler.Node, _ *network.Request) (nodes []kmsg.DescribeQuorumResponseNode) {
+	for _, member := range n.Metadata.Load().Quorum().Nodes {
+		if e, err := n.Peers.Dialer.Controller(member.Address); err == nil {
+			nodes = append(nodes, kmsg.DescribeQuorumResponseNode{
+				NodeID: member.ID,
+				Listeners: []kmsg.DescribeQuorumResponseNodeListener{
+					{Name: e.Name, Host: e.Host, Port: uint16(e.Port)},
+				},
+			})
+		}
 	}
 	return nodes
 }
@@ -92,18 +93,22 @@ func (h *Handler) describeQuorum() kmsg.DescribeQuorumResponseTopicPartition {
 		return p
 	}
 	millis := func(t time.Time) int64 { return max(t.UnixMilli(), -1) }
-	for _, id := range q.Voters {
+	for _, n := range q.Nodes {
 		v := kmsg.NewDescribeQuorumResponseTopicPartitionReplicaState()
-		v.ReplicaID, v.LogEndOffset = id, q.End
+		v.ReplicaID, v.ReplicaDirectoryID, v.LogEndOffset = n.ID, n.DirectoryID, q.End
 		v.LastFetchTimestamp = time.Now().UnixMilli()
 		v.LastCaughtUpTimestamp = v.LastFetchTimestamp
-		if id != h.NodeID {
-			progress := h.Controller.Member().Progress(id)
+		if n.ID != h.NodeID {
+			progress := h.Controller.Member().Progress(n.ID)
 			v.LogEndOffset = int64(progress.LastIndex) + 1
 			v.LastFetchTimestamp = millis(progress.LastContact)
 			v.LastCaughtUpTimestamp = millis(progress.CaughtUp)
 		}
-		p.CurrentVoters = append(p.CurrentVoters, v)
+		if n.Voter {
+			p.CurrentVoters = append(p.CurrentVoters, v)
+		} else {
+			p.Observers = append(p.Observers, v)
+		}
 	}
 	return p
 }

@@ -36,6 +36,17 @@ func (h *Voter) Envelope(r *network.Request, req *kmsg.EnvelopeRequest) network.
 	})
 }
 
+// RelayedEnvelope serves only relayed requests, and only to the other nodes.
+func (h *Voter) RelayedEnvelope(r *network.Request, req *kmsg.EnvelopeRequest) network.Pending {
+	n := h.Relay.Node
+	if !membership.IsRelayed(req) || n.Guard.AdmitVoter(r.Session) != nil ||
+		r.Session.Listener.Name != n.Config().InterBrokerListener() {
+		return network.Respond(
+			&kmsg.EnvelopeResponse{ErrorCode: kerr.ClusterAuthorizationFailed.Code})
+	}
+	return h.Envelope(r, req)
+}
+
 func (h *Voter) openEnvelope(
 	r *network.Request, req *kmsg.EnvelopeRequest,
 ) (inner *network.Request, handle func(*network.Request) network.Pending, err error) {

@@ -62,6 +62,9 @@ func (h *Discovery) DescribeCluster(
 		}
 	} else {
 		resp.Brokers = h.describeBrokers(r, im, req.IncludeFencedBrokers)
+		if im.ControllerID >= 0 && im.Broker(im.ControllerID) == nil && len(resp.Brokers) > 0 {
+			resp.ControllerID = resp.Brokers[0].NodeID // any broker forwards admin requests
+		}
 	}
 	if req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = clusterOperations

@@ -12,7 +12,8 @@ import (
 // ErrorMessage is "" on success.
 //
 // Where we differ: a running broker's ID gets INVALID_REQUEST. Kafka unregisters the broker,
-// which then serves no clients until it restarts.
+// which then serves no clients until it restarts. So does a broker with the only complete copy of
+// a partition, unless the request has the tagged field of protocol.PutForced.
 
 func (h *Handler) UnregisterBroker(
 	r *network.Request, req *kmsg.UnregisterBrokerRequest,

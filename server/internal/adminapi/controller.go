@@ -29,6 +29,9 @@ type ControllerClient struct {
 // awaitApplied blocks until the current image is in effect: created topics accept writes, and
 // deleted ones are gone. If ctx is done first, the reconciler continues in the background.
 func (c *ControllerClient) awaitApplied(ctx context.Context) {
+	if c.Reconciler == nil { // the node has no broker
+		return
+	}
 	if err := c.Reconciler.Await(ctx, c.Image().Index); errors.Is(err, context.DeadlineExceeded) {
 		c.Log.Warn("timed out waiting for a metadata change to take effect",
 			slog.Int64("index", c.Image().Index))

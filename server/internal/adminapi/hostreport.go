@@ -49,12 +49,12 @@ func (h *NodeReports) listeners(r *network.Request, im *cluster.Image) (all []re
 	return all
 }
 
-// checkLinks tries both listeners of every other voter.
+// checkLinks tries the inter-broker and controller listeners of every other node.
 func (h *NodeReports) checkLinks(ctx context.Context, im *cluster.Image) []report.HostLink {
 	ctx, cancel := context.WithTimeout(ctx, linkTimeout)
 	defer cancel()
-	voters := h.Config().Voters()
-	links := make([]report.HostLink, 0, 2*len(voters)) // never reallocated
+	nodes := h.Metadata.Load().Quorum().Nodes
+	links := make([]report.HostLink, 0, 2*len(nodes)) // never reallocated
 	var wg sync.WaitGroup
 	check := func(id int32, e cluster.Endpoint) {
 		links = append(links, report.HostLink{
@@ -71,15 +71,15 @@ func (h *NodeReports) checkLinks(ctx context.Context, im *cluster.Image) []repor
 			}
 		})
 	}
-	for _, v := range voters {
-		if v.ID == h.NodeID {
+	for _, n := range nodes {
+		if n.ID == h.NodeID {
 			continue
 		}
-		if e, err := h.Peers.Dialer.Broker(im, v.ID); err == nil { // else it never registered
-			check(v.ID, e)
+		if e, err := h.Peers.Dialer.Broker(im, n.ID); err == nil {
+			check(n.ID, e)
 		}
-		if e, err := h.Peers.Dialer.Voter(v.ID); err == nil {
-			check(v.ID, e)
+		if e, err := h.Peers.Dialer.Controller(n.Address); err == nil {
+			check(n.ID, e)
 		}
 	}
 	wg.Wait()

@@ -19,11 +19,11 @@ func (n *Node) InternalPartitions(topic string) int32 {
 }
 
 // InternalTopic returns the CreateTopics entry for an internal topic. Unless they are set
-// explicitly, the replication factor and min.insync.replicas are capped at the number of nodes,
-// including those that are away.
+// explicitly, the replication factor and min.insync.replicas are capped at the number of brokers or
+// voters, including those that are away.
 func (n *Node) InternalTopic(topic string) kmsg.CreateTopicsRequestTopic {
 	cfg := n.Config()
-	brokers := len(cfg.Voters())
+	brokers := max(len(n.Image().Brokers()), len(n.Metadata.Load().Quorum().Voters))
 	capped := func(key string, limit int) int {
 		if v := int(cfg.Int(key)); cfg.IsSet(key) || v < limit {
 			return v

@@ -66,22 +66,23 @@ func (ps *Peers) Request(ctx context.Context, id int32, req kmsg.Request) (kmsg.
 func (ps *Peers) RequestVoter(
 	ctx context.Context, id int32, req kmsg.Request,
 ) (kmsg.Response, error) {
-	return ps.requestVoter(ctx, ps.pool, id, req)
-}
-
-// Relay is like RequestVoter, for the request of a console user.
-func (ps *Peers) Relay(ctx context.Context, id int32, req kmsg.Request) (kmsg.Response, error) {
-	return ps.requestVoter(ctx, ps.users, id, req)
-}
-
-func (ps *Peers) requestVoter(
-	ctx context.Context, pool *peer.Pool, id int32, req kmsg.Request,
-) (kmsg.Response, error) {
 	e, err := ps.Dialer.Voter(id)
 	if err != nil {
 		return nil, err
 	}
-	return pool.RequestNode(ctx, id, e, req)
+	return ps.pool.RequestNode(ctx, id, e, req)
+}
+
+// Relay is like RequestVoter, for the request of a console user. It uses the inter-broker listener
+// of a node without a controller listener.
+func (ps *Peers) Relay(ctx context.Context, id int32, req kmsg.Request) (kmsg.Response, error) {
+	e, err := ps.Dialer.Voter(id)
+	if err != nil {
+		if e, err = ps.Dialer.Broker(ps.image(), id); err != nil {
+			return nil, err
+		}
+	}
+	return ps.users.RequestNode(ctx, id, e, req)
 }
 
 // Connect returns a connection to a broker that the caller owns.
@@ -97,10 +98,10 @@ func (ps *Peers) Connect(ctx context.Context, id int32) (net.Conn, time.Duration
 	return conn, lifetime, err
 }
 
-// ConnectVoter returns a connection to the controller listener of a voter that the caller owns.
-// The quorum's handshake checks who has answered.
-func (ps *Peers) ConnectVoter(ctx context.Context, id int32) (net.Conn, error) {
-	e, err := ps.Dialer.Voter(id)
+// ConnectController returns a connection to a controller listener that the caller owns. The
+// quorum's handshake checks who has answered.
+func (ps *Peers) ConnectController(ctx context.Context, address string) (net.Conn, error) {
+	e, err := ps.Dialer.Controller(address)
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"oncelog/cluster"
 )
 
 const (
@@ -14,11 +16,14 @@ const (
 	// own best one and those of another link. So neither distance nor this node's load counts.
 	slowRoundTrip = 100 * time.Millisecond
 	slowdown      = 10
+	// maxProbes keeps the probes of a large cluster from growing with the square of its size.
+	maxProbes = 4
 )
 
 // A probe checks that the inter-broker listener of another node answers.
 type probe struct {
 	node     int32
+	stop     context.CancelFunc
 	answered atomic.Bool   // it has answered since the last Examine, or need not answer
 	redial   atomic.Bool   // see Watchdog.Redial
 	silence  time.Duration // owned by Examine
@@ -47,11 +52,61 @@ func (p *probe) isSlow(all []*probe) bool {
 // Redial makes the next probe of a node use a new connection. An open one outlasts a stale name or
 // a new firewall rule, so callers report here that a connection or request has failed.
 func (w *Watchdog) Redial(node int32) {
-	for _, p := range w.probes {
+	for _, p := range *w.probes.Load() {
 		if p.node == node {
 			p.redial.Store(true)
 		}
 	}
+}
+
+// targets returns the brokers that self probes: the next ones in the ring of ids that are not
+// fenced. So each of those is probed by as many nodes as it probes.
+func targets(brokers []*cluster.Broker, self int32) (ids []int32) {
+	first := max(slices.IndexFunc(brokers, func(b *cluster.Broker) bool { return b.ID > self }), 0)
+	for _, b := range slices.Concat(brokers[first:], brokers[:first]) {
+		if b.ID != self && len(ids) < maxProbes && (!b.Fenced || len(brokers) <= maxProbes+1) {
+			ids = append(ids, b.ID)
+		}
+	}
+	return ids
+}
+
+// followBrokers starts and stops probes as brokers come and go.
+func (w *Watchdog) followBrokers(ctx context.Context) {
+	for {
+		changed, old := w.node.Metadata.Load().Changed(), *w.probes.Load()
+		var next []*probe
+		for _, id := range targets(w.node.Image().Brokers(), w.node.NodeID) {
+			if i := slices.IndexFunc(old, func(p *probe) bool { return p.node == id }); i >= 0 {
+				next = append(next, old[i])
+				continue
+			}
+			ctx, stop := context.WithCancel(ctx)
+			p := &probe{node: id, stop: stop}
+			next = append(next, p)
+			w.running.Go(func() { w.probe(ctx, p) })
+		}
+		for _, p := range old {
+			if !slices.Contains(next, p) {
+				p.stop()
+			}
+		}
+		w.probes.Store(&next)
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// serves reports whether a node should answer. An observer has the pulses of the voters only.
+func (w *Watchdog) serves(id int32) bool {
+	if p := w.node.Metadata.Load().Member().Peer(id); p.Watched {
+		return p.Serving
+	}
+	b := w.node.Image().Broker(id)
+	return b != nil && !b.Fenced && !b.InControlledShutdown
 }
 
 func (w *Watchdog) probe(ctx context.Context, p *probe) {
@@ -85,10 +140,10 @@ func (w *Watchdog) probe(ctx context.Context, p *probe) {
 		}
 		return err
 	}
-	member, tick := w.node.Metadata.Load().Member(), time.NewTicker(probeInterval)
+	tick := time.NewTicker(probeInterval)
 	defer tick.Stop()
 	for {
-		serving := member.Peer(p.node).Serving
+		serving := w.serves(p.node)
 		if p.redial.Swap(false) || !serving || !expires.IsZero() && time.Now().After(expires) {
 			hangUp()
 		}

@@ -30,7 +30,7 @@ type Watchdog struct {
 	dialer  *peer.Dialer
 	timeout time.Duration
 	disks   []*diskwatch.Disk
-	probes  []*probe
+	probes  atomic.Pointer[[]*probe] // immutable
 
 	serving atomic.Bool // between Start and Stop
 	cancel  context.CancelFunc
@@ -42,11 +42,7 @@ func New(n *handler.Node, fsys vfs.FS, dialer *peer.Dialer) *Watchdog {
 	cfg := n.Config()
 	w := &Watchdog{node: n, dialer: dialer, timeout: cluster.SuspicionTimeout(cfg)}
 	w.FS, w.disks = diskwatch.Watch(fsys, cfg.LogDirs())
-	for _, v := range cfg.Voters() {
-		if v.ID != n.NodeID {
-			w.probes = append(w.probes, &probe{node: v.ID})
-		}
-	}
+	w.probes.Store(new([]*probe))
 	return w
 }
 
@@ -58,9 +54,7 @@ func (w *Watchdog) Start(applied func() int64, disconnect func()) {
 		return
 	}
 	w.serving.Store(true)
-	for _, p := range w.probes {
-		w.running.Go(func() { w.probe(ctx, p) })
-	}
+	w.running.Go(func() { w.followBrokers(ctx) })
 	w.running.Go(func() { w.withdraw(ctx, applied, disconnect) })
 }
 
@@ -80,13 +74,14 @@ func (w *Watchdog) Examine(elapsed time.Duration) quorum.Findings {
 			f.Fault = fault
 		}
 	}
-	for _, p := range w.probes {
+	probes := *w.probes.Load()
+	for _, p := range probes {
 		if p.silence += elapsed; p.answered.Swap(false) || !f.Serving {
 			p.silence = 0
 		}
 		if p.silence >= 2*w.timeout {
 			f.Unreachable = append(f.Unreachable, p.node)
-		} else if f.Serving && p.isSlow(w.probes) {
+		} else if f.Serving && p.isSlow(probes) {
 			f.Slow = append(f.Slow, p.node)
 		}
 	}

@@ -1,0 +1,143 @@
+package quorum
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"oncelog/protocol"
+)
+
+// A contact is the node that last answered at a bootstrap address.
+type contact struct {
+	id          int32
+	incarnation protocol.UUID // zero until a node has accepted this one
+	claimed     string        // its own idea of its address
+	err         error         // of the last attempt
+}
+
+func (m *Member) contactList() []contact {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Clone(m.contacts)
+}
+
+// search finds out who answers at one bootstrap address, whenever this node may need to know.
+func (m *Member) search(i int) {
+	dial := func(ctx context.Context) (net.Conn, error) {
+		return m.opts.DialAddress(ctx, m.opts.Bootstrap[i])
+	}
+	for pause := minRedial; m.ctx.Err() == nil; {
+		changed, c := m.Changed(), m.contactList()[i]
+		var retry <-chan time.Time
+		if m.needsContact(c) {
+			conn, s, err := m.open(m.ctx, hello{To: anyNode}, dial)
+			if c.err = err; err == nil {
+				conn.Close()
+				c = contact{id: s.NodeID, incarnation: s.Incarnation, claimed: s.Address}
+			}
+			m.noteContact(i, c)
+			changed, retry, pause = nil, time.After(pause), min(2*pause, maxRedial)
+		} else {
+			pause = minRedial
+		}
+		select {
+		case <-changed:
+		case <-retry:
+		case <-m.ctx.Done():
+		}
+	}
+}
+
+// needsContact reports whether the address of c may lead to a leader or a missing voter.
+func (m *Member) needsContact(c contact) bool {
+	if !c.incarnation.IsZero() && m.Peer(c.id).Incarnation == c.incarnation {
+		return false
+	}
+	voters := m.config().voters
+	return m.isLost() || m.countReachable(voters) < len(voters)
+}
+
+func (m *Member) noteContact(i int, c contact) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	before := m.contacts[i]
+	m.contacts[i] = c
+	if c.incarnation == before.incarnation && (c.err == nil) == (before.err == nil) {
+		if _, refused := c.err.(refusal); !refused {
+			return
+		}
+	}
+	defer m.notifyLocked()
+	if p := m.peers[c.id]; p != nil && c.err == nil {
+		p.redial()
+	}
+	var ids []int32
+	for _, c := range m.contacts {
+		if c.incarnation.IsZero() {
+			return
+		}
+		ids = append(ids, c.id)
+	}
+	if m.opts.FoundWithBootstrap && m.founders == nil && slices.Contains(ids, m.self.NodeID) {
+		slices.Sort(ids)
+		m.founders = slices.Compact(ids)
+	}
+}
+
+// firstVoters returns the nodes with which this one may found a quorum, or nil.
+func (m *Member) firstVoters() []int32 {
+	if m.self.listed() {
+		return m.self.Voters
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.founders
+}
+
+// firstConfiguration returns the configuration of a new quorum, which is the same on each voter. ok
+// is true if all voters are present, agree on who they are, and none has a configuration.
+func (m *Member) firstConfiguration() (c raft.Configuration, origin protocol.UUID, ok bool) {
+	clusterID, voters, static := "", m.firstVoters(), m.self.listed()
+	if len(m.config().nodes) > 0 || len(voters) == 0 {
+		return c, origin, false
+	}
+	for i, id := range voters {
+		s, err := m.watched(id)
+		if id == m.self.NodeID {
+			s, err = m.status(), nil
+		}
+		clusterID = cmp.Or(clusterID, s.ClusterID)
+		if err != nil || len(s.Members) > 0 || s.ClusterID != "" && s.ClusterID != clusterID ||
+			static && !s.listed() || !static && !slices.Equal(s.Founders, voters) {
+			return c, origin, false
+		}
+		if i == 0 {
+			origin = s.Directory
+		}
+		if s.Level < Level {
+			origin = protocol.UUID{}
+		}
+		// The leader fills in the descriptions later, because they may still change.
+		n := Node{ID: id, directory: s.Directory, described: !static}
+		c.Servers = append(c.Servers, raft.Server{ID: serverID(id), Address: n.raftAddress()})
+	}
+	return c, origin, true
+}
+
+// bootstrap writes the first configuration, unless another voter has been faster.
+func (m *Member) bootstrap() {
+	c, origin, ok := m.firstConfiguration()
+	if !ok {
+		return
+	}
+	if err := m.join(origin); err != nil {
+		m.fail(err)
+	} else if m.raft.BootstrapCluster(c).Error() == nil {
+		m.notify()
+	}
+}

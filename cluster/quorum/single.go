@@ -1,0 +1,53 @@
+package quorum
+
+import (
+	"fmt"
+	"net"
+
+	"oncelog/config"
+	"oncelog/protocol"
+)
+
+// A Single is a node that runs without a [Member].
+type Single struct {
+	NodeID    int32
+	ClusterID string
+	Voters    []config.Voter
+	Dynamic   bool
+	// Grow arranges a restart as a Member with Options.Grown, or returns why that is impossible.
+	Grow func() error
+}
+
+// Accept is like [Member.Accept]. A node that could join is told to call again, after Grow. The
+// error is the reason for any other refusal.
+func (s Single) Accept(conn net.Conn, denied error) error {
+	h, err := readHello(conn)
+	if err != nil {
+		return nil
+	}
+	directory := protocol.NewUUID()
+	own := status{
+		identity:  identity{s.NodeID, directory, voterIDs(s.Voters), directory},
+		ClusterID: s.ClusterID, Leader: s.NodeID, Level: Level, Dynamic: s.Dynamic,
+	}
+	own.Refusal, _ = own.refusalOf(&h, Node{}, new(status))
+	switch {
+	case denied != nil:
+		own = denial(denied)
+	case own.Refusal != "":
+	case h.From.listed() && len(h.From.Voters) > 1 || h.From.Level < Level:
+		own.Refusal = fmt.Sprintf("node %d lists the single node %d in its "+
+			`controller.quorum.voters: see "Grow a single node" in cluster.md`,
+			h.From.NodeID, s.NodeID)
+		own.Retry = true // that node may be about to restart with such a list, too
+	default:
+		if err = s.Grow(); err == nil {
+			own.Refusal, own.Retry = fmt.Sprintf("node %d restarts as a cluster", s.NodeID), true
+			conn.Write(appendMessage(nil, own))
+			return nil
+		}
+		own.Refusal = fmt.Sprintf("node %d cannot become a cluster: %v", s.NodeID, err)
+	}
+	conn.Write(appendMessage(nil, own))
+	return refusal(own.Refusal)
+}

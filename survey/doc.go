@@ -15,5 +15,5 @@
 // records of the last hour, history_trend.go judges it, and groups_progress.go applies that to
 // groups. verify*.go compare replicas. moves.go starts and lists reassignments, moves_plan.go and
 // the pure moves_layout.go plan them, and moves_progress.go finds out how far they are and why they
-// wait. The other files are named after their subject.
+// wait. quorum.go describes and changes the voters. The other files are named after their subject.
 package survey

@@ -14,6 +14,7 @@ Commands:
   cluster-id                     print the id of the cluster
   list-endpoints                 print the brokers
   unregister                     remove the registration of a broker
+  unregister-controller          remove the registration of a controller
 
 Options:
   -b, --bootstrap-server LIST    the brokers to connect to, comma-separated
@@ -21,7 +22,7 @@ Options:
   -c, --config, --command-config FILE
                                  client properties
   --include-fenced-brokers       with list-endpoints: also fenced brokers
-  -i, --id N                     with unregister: the broker
+  -i, --id N                     the node to unregister
   -h, --help                     print this help
 `
 
@@ -33,10 +34,11 @@ func runCluster(ctx context.Context, c *command) error {
 		allowed = "include-fenced-brokers"
 	case "unregister":
 		return unregisterBroker(ctx, c)
+	case "unregister-controller":
+		return unregisterController(ctx, c)
 	default:
-		return usagef(
-			"invalid choice: '%s' (choose from 'cluster-id', 'list-endpoints', 'unregister')",
-			action)
+		return usagef("invalid choice: '%s' (choose from 'cluster-id', 'list-endpoints', "+
+			"'unregister', 'unregister-controller')", action)
 	}
 	if err := cmp.Or(c.allowOnly(action, allowed), c.connect(queryTimeout)); err != nil {
 		return err
@@ -71,6 +73,19 @@ func runCluster(ctx context.Context, c *command) error {
 		{"ENDPOINT_TYPE", 15},
 	}, rows)
 	return nil
+}
+
+func unregisterController(ctx context.Context, c *command) error {
+	err := cmp.Or(c.require("id"), c.allowOnly("unregister-controller", "id"),
+		c.connect(changeTimeout))
+	if err != nil {
+		return err
+	}
+	id := int32(c.number("id", 0))
+	if err = c.unregisterController(ctx, id); err == nil {
+		c.printf("Controller %d is no longer registered.\n", id)
+	}
+	return err
 }
 
 func unregisterBroker(ctx context.Context, c *command) error {

@@ -14,7 +14,8 @@
 // deadletters.go and redrive.go implement the command "queue", and produce*.go, consume*.go and
 // bench.go the commands of those names. producer*.go and consumer*.go are Kafka's console tools.
 //
-// reassign*.go are kafka-reassign-partitions, which plans with package survey.
+// reassign*.go are kafka-reassign-partitions, which plans with package survey. quorum*.go are
+// kafka-metadata-quorum.
 //
 // inprocess.go lets the console use an Admin without a socket.
 //

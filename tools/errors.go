@@ -82,7 +82,8 @@ func withException(err error) string {
 		kerr.SaslAuthenticationFailed, kerr.UnsupportedSaslMechanism, kerr.IllegalSaslState,
 		kerr.SecurityDisabled, kerr.DelegationTokenNotFound, kerr.DelegationTokenExpired,
 		kerr.DelegationTokenOwnerMismatch, kerr.PreferredLeaderNotAvailable,
-		kerr.EligibleLeadersNotAvailable, kerr.NotEnoughReplicas:
+		kerr.EligibleLeadersNotAvailable, kerr.NotEnoughReplicas, kerr.DuplicateVoter,
+		kerr.VoterNotFound, kerr.ControllerIDNotRegistered:
 		for word := range strings.SplitSeq(strings.TrimSuffix(e.Message, "_FAILED"), "_") {
 			name += word[:1] + strings.ToLower(word[1:])
 		}

@@ -19,6 +19,7 @@ type properties struct {
 	err    error
 
 	warnings []string
+	ofNode   bool // the file is a node's, so most keys are not meant for a client
 }
 
 // properties reads the file named by one option, then the key=value pairs of another.
@@ -62,7 +63,7 @@ func (c *command) finish(p *properties) error {
 	for _, warning := range p.warnings {
 		c.notef("Warning: %s", warning)
 	}
-	if p.err == nil && len(p.values) > 0 {
+	if p.err == nil && len(p.values) > 0 && !p.ofNode {
 		keys := sortedKeys(p.values)
 		for i, key := range keys {
 			if strings.Trim(p.values[key], "= ") == "" { // may be a password, or a PEM line

@@ -15,12 +15,25 @@ import (
 	"oncelog/protocol"
 )
 
-const quorumHelp = `Usage: kafka-metadata-quorum --bootstrap-server HOST:PORT describe OPTION
+const quorumHelp = `Usage: kafka-metadata-quorum --bootstrap-server HOST:PORT COMMAND [OPTION]...
 
-Options:
+Commands:
+  describe                       print the voters and observers
+  add-controller                 make a controller a voter; --command-config
+                                 is its own properties file
+  remove-controller              make a voter an observer
+
+Options of describe:
   --status                       print a summary of the quorum
   --replication                  print the progress of each node
   --human-readable               with --replication: ages instead of timestamps
+
+Options of add-controller and remove-controller:
+  --dry-run                      print the change, but do not make it
+  -i, --controller-id N          the voter to remove
+  -d, --controller-directory-id ID
+                                 its directory id, as describe prints it
+  --unregister                   also remove its registration as a controller
 ` + commonHelp
 
 type (
@@ -62,14 +75,27 @@ func describeQuorum(
 }
 
 func runQuorum(ctx context.Context, c *command) error {
-	if action := strings.Join(c.args, ""); action != "describe" {
-		return usagef("invalid choice: '%s' (choose from 'describe')", action)
+	switch action := strings.Join(c.args, ""); action {
+	case "describe":
+		return printQuorum(ctx, c)
+	case "add-controller":
+		return addController(ctx, c)
+	case "remove-controller":
+		return removeController(ctx, c)
+	default:
+		return usagef("invalid choice: '%s' (choose from 'describe', 'add-controller', "+
+			"'remove-controller')", action)
 	}
+}
+
+func printQuorum(ctx context.Context, c *command) error {
 	if len(c.among("status replication")) != 1 {
 		return usagef(
 			"One of --status or --replication must be specified with describe sub-command")
 	}
-	if err := cmp.Or(c.exclusive("human-readable status"), c.connect(queryTimeout)); err != nil {
+	err := cmp.Or(c.exclusive("human-readable status"),
+		c.allowOnly("describe", "status replication human-readable"), c.connect(queryTimeout))
+	if err != nil {
 		return err
 	}
 	q, nodes, err := describeQuorum(ctx, c.client)
@@ -114,9 +140,7 @@ func formatReplicas(replicas []replicaState, nodes []kmsg.DescribeQuorumResponse
 		for _, n := range nodes {
 			if n.NodeID == r.ReplicaID && len(n.Listeners) > 0 {
 				endpoints := mapSlice(n.Listeners,
-					func(l kmsg.DescribeQuorumResponseNodeListener) string {
-						return strconv.Quote(l.Name + "://" + hostPort(l.Host, int32(l.Port)))
-					})
+					func(l controllerListener) string { return strconv.Quote(listenerURL(l)) })
 				text += `, "endpoints": [` + strings.Join(endpoints, ", ") + "]"
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/protocol"
+	"oncelog/survey"
 	"oncelog/survey/health"
 )
 
@@ -28,11 +29,14 @@ func (a Admin) Status(ctx context.Context) (*Status, error) {
 
 // Replace removes the registration of a stopped node, so that a node with an empty disk can take
 // its id. It reports whether the node was still registered. Unless forced, it refuses if the node
-// may have the only complete copy of a partition.
+// may have the only complete copy of a partition. In a dynamic quorum the node loses its vote.
 func (a Admin) Replace(ctx context.Context, id int32, o ReplaceOptions) (bool, error) {
 	status, err := a.Status(ctx)
 	if err == nil {
 		err = status.CheckReplace(id, o)
+	}
+	if err == nil {
+		err = a.removeVote(ctx, id)
 	}
 	if err != nil {
 		return false, err
@@ -51,4 +55,15 @@ func (a Admin) Replace(ctx context.Context, id int32, o ReplaceOptions) (bool, e
 		}
 	}
 	return resp.ErrorCode == 0, codeError(resp.ErrorCode, resp.ErrorMessage)
+}
+
+// removeVote does nothing in a static quorum, where UnregisterBroker frees the voter's ID.
+func (a Admin) removeVote(ctx context.Context, id int32) error {
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	defer cancel()
+	q, err := survey.DescribeQuorum(ctx, a.cluster)
+	if err == nil && q.Dynamic() {
+		_, err = survey.RemoveVoter(ctx, a.cluster, id)
+	}
+	return err
 }

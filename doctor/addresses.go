@@ -117,7 +117,7 @@ func isContainerID(name string) bool {
 	return len(name) == 12 && strings.Trim(name, "0123456789abcdef") == ""
 }
 
-const linkFix = "Check its address in advertised.listeners and controller.quorum.voters, the " +
+const linkFix = "Check its address in advertised.listeners and controller.quorum.*, the " +
 	"firewall, and the nodes' certificates and logins."
 
 // judgeSilence reports a silent node together with a failed link to it, as one finding.

@@ -5,6 +5,6 @@
 // clients or data are affected now, and a warning that they may be. What cannot be known, such as
 // the memory of a node on macOS, yields no finding.
 //
-// gather.go and dial.go collect the facts. judge.go runs the checks in addresses.go, machine.go and
-// versions.go. Package host reads a node's own facts.
+// gather.go and dial.go collect the facts. judge.go runs the checks in addresses.go, cluster.go,
+// machine.go and versions.go. Package host reads a node's own facts.
 package doctor

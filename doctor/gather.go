@@ -29,6 +29,10 @@ type Facts struct {
 	Features []Feature
 	Clients  []survey.Client // nil if no node has listed them
 	Fragile  []health.Warning
+
+	Quorum    survey.Quorum // empty without a controller
+	Moves     survey.Moves
+	Throttled []string // topics with a throttle, but without a move
 }
 
 // A Node is a node's report, and how far its clock is ahead of ours.
@@ -66,6 +70,7 @@ func Gather(ctx context.Context, c survey.Cluster, n Network) (f Facts, err erro
 	})
 	wg.Go(func() { f.Suspects = survey.Suspects(ctx, c) })
 	wg.Go(func() { f.Fragile, _ = health.Warnings(ctx, c, len(brokers)) })
+	wg.Go(func() { f.askController(ctx, c) })
 	others := map[int32]survey.Node{}
 	for _, b := range brokers {
 		if b.ID != entry.Node {
@@ -92,6 +97,20 @@ func Gather(ctx context.Context, c survey.Cluster, n Network) (f Facts, err erro
 	wg.Wait()
 	f.Features, err = askFeatures(ctx, c)
 	return f, err
+}
+
+// askController sets the facts about the quorum and moves, as far as it gets answers.
+func (f *Facts) askController(ctx context.Context, c survey.Cluster) {
+	ctx, cancel := context.WithTimeout(ctx, survey.NodeTimeout)
+	defer cancel()
+	f.Quorum, _ = survey.DescribeQuorum(ctx, c)
+	if moves, err := survey.ListMoves(ctx, c); err == nil {
+		var wg sync.WaitGroup
+		wg.Go(func() { f.Moves, _ = survey.DescribeMoves(ctx, c, nil) })
+		throttles, _ := survey.FindThrottles(ctx, c, moves)
+		f.Throttled = throttles.Topics
+		wg.Wait()
+	}
 }
 
 // askNode estimates the skew as NTP does.

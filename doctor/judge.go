@@ -36,8 +36,8 @@ type Finding struct {
 
 // checks are in the order of the output.
 var checks = []string{
-	"nodes", "address", "links", "disk", "budget", "fsync", "clock", "files", "cpu", "memory",
-	"versions", "features", "clients", "topics",
+	"nodes", "quorum", "address", "links", "disk", "budget", "fsync", "clock", "files", "cpu",
+	"memory", "versions", "features", "clients", "topics", "moves",
 }
 
 // A Result has the findings, the worst first.
@@ -91,6 +91,8 @@ func Judge(f Facts) Result {
 		judgeFeatures(r.on("features", AllNodes), f.Features)
 		judgeClients(r.on("clients", AllNodes), f.Clients)
 	}
+	judgeQuorum(r, f)
+	judgeMoves(r.on("moves", AllNodes), f)
 	for _, w := range f.Fragile {
 		r.on("topics", AllNodes).add(Warning, w.Text, w.Remedy)
 	}

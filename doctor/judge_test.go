@@ -114,7 +114,7 @@ var faults = []struct {
 	{"warning memory: page cache", func(s scene) { s.n.AvailableBytes = 1 << 20 }},
 	{"warning memory: swap", func(s scene) { s.n.SwappedBytes = 1 << 30 }},
 	{"", func(s scene) { s.n.MemoryBytes, s.n.AvailableBytes = 0, 0 }},
-	{"warning versions: node 1 runs 0.9", func(s scene) { s.n.Version = "0.9" }},
+	{"warning versions: 0.9 on node 1", func(s scene) { s.n.Version = "0.9" }},
 	{"warning features: --feature share.version=2", func(s scene) { s.Features[0].Level = 0 }},
 	{"warning clients: Fetch v4",
 		func(s scene) { s.Clients[0].APIs = []report.APIUse{{Name: "Fetch", Version: 4}} }},

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -15,13 +16,15 @@ var oldestUsual = map[string]int16{"Produce": 7, "Fetch": 10}
 
 func judgeVersions(v reporter, nodes []Node) {
 	var each []string
-	same := true
+	byRelease := map[string][]string{}
 	for _, n := range nodes {
-		each = append(each, fmt.Sprintf("node %d runs %s", n.Node, n.Version))
-		same = same && n.Version == nodes[0].Version
+		byRelease[n.Version] = append(byRelease[n.Version], fmt.Sprint("node ", n.Node))
 	}
-	if !same {
-		v.add(Warning, "The releases differ: "+strings.Join(each, ", ")+".",
+	for _, release := range slices.Sorted(maps.Keys(byRelease)) {
+		each = append(each, release+" on "+prose.Abridge(byRelease[release]))
+	}
+	if len(each) > 1 {
+		v.add(Warning, "The releases differ: "+strings.Join(each, "; ")+".",
 			"Finish the upgrade, one node at a time. New features wait for the last node.")
 	} else if len(nodes) > 0 {
 		v.ok("The release is " + nodes[0].Version + ".")

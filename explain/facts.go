@@ -53,6 +53,7 @@ type facts struct {
 	own     []*report.Client // those that act for the subject
 	quotas  []survey.Quota
 	disks   map[int32]report.DiskUsage
+	moves   survey.Moves // of its topics
 }
 
 type topicFacts struct {
@@ -68,6 +69,7 @@ type partitionFacts struct {
 
 	leader        int32
 	replicas, isr []int32
+	adding        int // how many of the replicas a move adds
 	// firstRecent is the offset of the first record whose timestamp is within Patience, or End.
 	firstRecent int64
 	moved       time.Time // when the committed offset last changed, on the coordinator's clock

@@ -65,6 +65,7 @@ func gather(
 	if !f.exists {
 		f.suggestion = nearest(name, f.others)
 	}
+	g.findMoves()
 	g.findOffsets()
 	g.findSettings()
 	g.findOpenTransactions()

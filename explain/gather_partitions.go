@@ -34,6 +34,27 @@ func (g gatherer) atLeaders(
 	return g.silence(silent)
 }
 
+// findMoves asks only if a replica is not in sync, as one is in every move. It ignores errors,
+// because a move does not stall clients.
+func (g gatherer) findMoves() {
+	if !slices.ContainsFunc(g.partitions,
+		func(p partitionFacts) bool { return len(p.isr) < len(p.replicas) }) {
+		return
+	}
+	var topics []string
+	moves := survey.KnownMoves(g.ctx, g.cluster)
+	for i, p := range g.partitions {
+		if m, ok := moves[p.TopicPartition]; ok {
+			g.partitions[i].adding, topics = len(m.Adding), append(topics, p.Topic)
+		}
+	}
+	if topics != nil {
+		ctx, cancel := context.WithTimeout(g.ctx, survey.NodeTimeout)
+		defer cancel()
+		g.moves, _ = survey.DescribeMoves(ctx, g.cluster, topics)
+	}
+}
+
 // findOffsets sets firstRecent, and the offsets of the partitions that the group's description
 // lacks.
 func (g gatherer) findOffsets() {

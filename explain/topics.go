@@ -116,12 +116,30 @@ func replicas(f *facts) []Finding {
 			offline.show("%s has no leader. Its replicas are on the nodes %v.", name, p.replicas)
 		case p.End < 0 && p.Error != "":
 			offline.show("Node %d leads %s, but returns no offsets: %s", p.leader, name, p.Error)
-		case len(p.isr) < min(int(needed), len(p.replicas)):
+		case len(p.isr) < min(int(needed), len(p.replicas)-p.adding):
 			thin.show("Of the replicas %v of %s, only %v are in sync. min.insync.replicas is %d.",
 				p.replicas, name, p.isr, needed)
 		}
 	}
 	return withEvidence(offline, thin)
+}
+
+func moves(f *facts) []Finding {
+	if len(f.moves.Partitions) == 0 {
+		return nil
+	}
+	x := Finding{
+		Code: "moving", Severity: Healthy,
+		Cause: "Replicas are moving to other nodes. Clients are served meanwhile.",
+	}
+	x.show("%s.", f.moves.Summary())
+	for _, w := range f.moves.Waits() {
+		if x.show("%s", w); w.Stalled {
+			x.Code, x.Severity, x.Remedy = "move-stalled", Warning, w.Remedy
+			x.Cause = "A move of replicas is stalled. The old replicas still serve the clients."
+		}
+	}
+	return []Finding{x}
 }
 
 func diskBudget(f *facts) []Finding {

@@ -145,11 +145,13 @@ func (w *MoveWatch) Sample(ctx context.Context, c Cluster) (Moves, error) {
 }
 
 // DescribeMoves returns the progress of the moves of some topics, which are sorted, or of all. If
-// there are any, it watches them for a second, or for two if a node copies nothing.
+// any is copying, it watches them for a second, or for two if a node copies nothing.
 func DescribeMoves(ctx context.Context, c Cluster, topics []string) (Moves, error) {
 	w := MoveWatch{Topics: topics}
 	moves, err := w.Sample(ctx, c)
-	for i := 0; err == nil && len(moves.Partitions) > 0 && i < int(stallWindow/minWindow); i++ {
+	copying := slices.ContainsFunc(moves.Partitions,
+		func(m MoveProgress) bool { return !m.Stalled() })
+	for i := 0; copying && i < int(stallWindow/minWindow); i++ {
 		pause(ctx, minWindow)
 		next, err := w.Sample(ctx, c)
 		if err != nil || ctx.Err() != nil {

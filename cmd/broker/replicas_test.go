@@ -1,6 +1,7 @@
 package main
 
 import (
+	"os"
 	"testing"
 
 	"oncelog/survey/surveytest"
@@ -24,10 +25,30 @@ func TestReplicasCommand(t *testing.T) {
 		{"replicas orders --nodes 1", 0, "Moved 2 partitions"},
 	})
 	surveytest.NewWriter(t, c, "").Write(ordersZero, 3)
+	t.Chdir(t.TempDir())
+	const plan = `{"partitions":[{"topic":"orders","partition":0,"replicas":[1,2,3]}]}`
+	if err := os.WriteFile("plan", []byte(plan), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	runSteps(t, env, []step{
 		{"replicas orders 2 --dry-run", 0, "writes with acks=all stop while one replica is down"},
 		{"replicas orders 3 --dry-run --json", 0, `"state": "planned"`},
 		{"topic list orders", 0, "orders 3 1 3"},
+		{"kafka-reassign-partitions --execute --reassignment-json-file plan --throttle 0", 0,
+			"Successfully started"},
+		{"topic list orders", 0, "1 moving"},
+		{"cluster", 0, "to copy Paused by a throttle of 0: orders-0."},
+		{"explain topic orders --json", 0, `"code": "move-stalled"`},
+		{"doctor", 0, "Some moves are stalled. Paused"},
+		{"cluster verify orders", 0, "3 with one replica"},
+		{"replicas orders --no-wait --json", 0, `"waits": "paused"`},
+		{"replicas other --cancel", 0, "!Removed"},
+		{"kafka-reassign-partitions --cancel --reassignment-json-file plan --preserve-throttles", 0,
+			"Successfully cancelled"},
+		{"doctor", 0, "throttle is set without a move"},
+		{"kafka-reassign-partitions --execute --reassignment-json-file plan", 0, "Successfully"},
+		{"replicas orders --cancel", 0, "moves of 1 partition. Removed the throttle."},
+		{"doctor", 0, "!throttle is set"},
 		{"replicas orders 3 --throttle 1GB", 0, "Removed the throttle."},
 		{"topic describe orders --all", 0, "3 partitions with 3 replicas"},
 		{"kafka-configs --describe --broker 2", 0, "!throttled"},

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"strings"
 
 	"oncelog/internal/sorting"
 	"oncelog/survey"
@@ -27,21 +28,29 @@ type Status struct {
 	Warnings   []Warning         `json:"warnings"`
 
 	InternalPartitions int `json:"internalPartitions"` // among Partitions
+
+	Moves *survey.Moves `json:"moves,omitempty"` // nil if there are none
 }
 
-// NodeStatus describes a registered broker or a voter.
+// NodeStatus describes a broker or a controller.
 type NodeStatus struct {
 	ID          int32  `json:"id"`
-	Address     string `json:"address"` // "" if it is not registered
+	Address     string `json:"address"` // a broker's is for clients; "" if unknown
 	Rack        string `json:"rack"`
-	State       string `json:"state"`       // up, fenced, unreachable or unregistered
+	State       string `json:"state"`       // up, fenced, unreachable, unregistered or down
 	MetadataLag int64  `json:"metadataLag"` // entries behind the controller; -1 if unknown
 	Leaders     int    `json:"leaders"`
 	Preferred   int    `json:"preferred"` // partitions whose first replica it is
 	Replicas    int    `json:"replicas"`
 	// Suspicion is why the other nodes have taken over its partitions, or "".
 	Suspicion string `json:"suspicion,omitempty"`
+
+	Roles  string `json:"roles"`  // as in process.roles
+	Quorum string `json:"quorum"` // voter or observer; "" if unknown
 }
+
+// IsBroker reports whether the node is meant to hold replicas and serve clients.
+func (n NodeStatus) IsBroker() bool { return strings.HasPrefix(n.Roles, roleBroker) }
 
 // PartitionStatus describes a partition that lacks a leader or an in-sync replica.
 type PartitionStatus struct {
@@ -72,11 +81,17 @@ const (
 	Fenced       = "fenced"
 	Unreachable  = "unreachable"
 	Unregistered = "unregistered"
+	down         = "down" // only a controller, and the active one does not hear from it
 
 	reasonStorage    = "storage-failed"
 	reasonCatchingUp = "catching-up"
 	reasonNoLeader   = "no-leader"
 	reasonSuspect    = "suspect"
+)
+
+const (
+	roleBroker, roleController = "broker", "controller"
+	voter, observer            = "voter", "observer"
 )
 
 // The states of a degraded partition.
@@ -95,10 +110,10 @@ func (s *responses) diagnose() *Status {
 		InternalPartitions: s.internalPartitions,
 	}
 	if s.quorumErr == nil {
-		status.Controller = s.quorum.LeaderID
+		status.Controller = s.quorum.Leader
 	} else {
 		status.Problems = append(status.Problems,
-			"there is no controller, which takes a majority of the nodes; this view may be old")
+			"there is no controller, which takes a majority of the voters; this view may be old")
 	}
 	nodes := s.nodes()
 	for _, p := range sorting.SortedFunc(maps.Keys(s.partitions), survey.TopicPartition.Compare) {
@@ -113,9 +128,13 @@ func (s *responses) diagnose() *Status {
 				n.Leaders++
 			}
 		}
-		if isDegraded(state) {
+		if state.LeaderID < 0 || len(state.ISR) < s.factor(p) {
 			status.Troubled = append(status.Troubled, s.explain(p, nodes))
 		}
+	}
+	status.Warnings = s.warnings(len(nodes))
+	if s.addQuorum(nodes); len(s.moves.Partitions) > 0 {
+		status.Moves = &s.moves
 	}
 	for _, n := range nodes {
 		status.Nodes = append(status.Nodes, *n)
@@ -124,17 +143,16 @@ func (s *responses) diagnose() *Status {
 	for _, n := range status.Nodes {
 		status.Problems = append(status.Problems, s.problemsOf(n)...)
 	}
-	status.Warnings = s.warnings(len(nodes))
 	status.Healthy = len(status.Problems)+len(status.Troubled) == 0
 	return status
 }
 
 type nodeSet map[int32]*NodeStatus
 
-// get adds a node that only the quorum or a replica list names.
+// get adds a broker that only a replica list names.
 func (nodes nodeSet) get(id int32) *NodeStatus {
 	if nodes[id] == nil {
-		nodes[id] = &NodeStatus{ID: id, State: Unregistered, MetadataLag: -1}
+		nodes[id] = &NodeStatus{ID: id, State: Unregistered, MetadataLag: -1, Roles: roleBroker}
 	}
 	return nodes[id]
 }
@@ -157,13 +175,33 @@ func (s *responses) nodes() nodeSet {
 			n.State = Up
 		}
 	}
-	for _, v := range s.quorum.CurrentVoters {
-		if n := nodes.get(v.ReplicaID); s.quorumErr == nil && v.LogEndOffset >= 0 {
-			leader := s.quorum.CurrentVoters[leaderIndex(s.quorum)]
-			n.MetadataLag = max(leader.LogEndOffset-v.LogEndOffset, 0)
+	return nodes
+}
+
+// addQuorum completes the brokers, and adds the other controllers. A client cannot tell those from
+// brokers that are not registered and have no replica.
+func (s *responses) addQuorum(nodes nodeSet) {
+	for _, m := range s.quorum.Members {
+		n, isController := nodes[m.ID], m.Voter || len(m.Listeners) > 0
+		if n == nil && !isController {
+			continue
+		} else if n == nil {
+			n = &NodeStatus{ID: m.ID, State: Up}
+			if nodes[m.ID] = n; m.Silent {
+				n.State = down
+			}
+			for _, l := range m.Listeners[:min(len(m.Listeners), 1)] {
+				n.Address = net.JoinHostPort(l.Host, fmt.Sprint(l.Port))
+			}
+			n.Suspicion = s.suspects[m.ID]
+		}
+		if n.MetadataLag, n.Quorum = m.Lag, observer; m.Voter {
+			n.Quorum = voter
+		}
+		if isController {
+			n.Roles = strings.TrimPrefix(n.Roles+","+roleController, ",")
 		}
 	}
-	return nodes
 }
 
 func (s *responses) problemsOf(n NodeStatus) (problems []string) {
@@ -178,6 +216,12 @@ func (s *responses) problemsOf(n NodeStatus) (problems []string) {
 		add("is fenced: it is stopped, starting, or cut off from the controller")
 	case n.State == Unregistered:
 		add("is not registered: start it")
+	case n.State == down && n.Quorum == voter:
+		add("is a voter, and the controller does not hear from it: start it")
+	case n.State == down:
+		add(`is a controller, and is down: start it, or run "kafka-cluster unregister-controller `+
+			`--id %d"`, n.ID)
+	case p == nil: // only a controller
 	case errors.Is(p.err, context.DeadlineExceeded):
 		add("does not answer at %s within %v", n.Address, timeout)
 	case p.err != nil:
@@ -196,7 +240,7 @@ func (s *responses) explain(p survey.TopicPartition, nodes nodeSet) PartitionSta
 	status := PartitionStatus{
 		Topic: p.Topic, Partition: p.Partition, State: UnderReplicated, Leader: state.LeaderID,
 		Replicas: list(state.Replicas), ISR: list(state.ISR), Causes: []Cause{},
-		MinISR:   min(s.minISR[p.Topic], len(state.Replicas)),
+		MinISR:   min(s.minISR[p.Topic], s.factor(p)),
 		Eligible: list(state.EligibleLeaderReplicas), LastKnown: list(state.LastKnownELR),
 	}
 	if state.LeaderID < 0 {

@@ -20,8 +20,7 @@ import (
 
 const (
 	// timeout limits the wait for a node, so that a health check fails within its own time limit.
-	timeout         = 3 * time.Second
-	electionBackoff = 100 * time.Millisecond
+	timeout = 3 * time.Second
 	// debuggingReplica is the replica id with which ListOffsets returns the log end of any replica.
 	debuggingReplica = -2
 	latest           = -1
@@ -29,11 +28,7 @@ const (
 
 var errIncomplete = errors.New("the broker's response is incomplete")
 
-type (
-	partitionState = kmsg.DescribeTopicPartitionsResponseTopicPartition
-	quorumState    = kmsg.DescribeQuorumResponseTopicPartition
-	replicaState   = kmsg.DescribeQuorumResponseTopicPartitionReplicaState
-)
+type partitionState = kmsg.DescribeTopicPartitionsResponseTopicPartition
 
 func key(topic string, index int32) survey.TopicPartition {
 	return survey.TopicPartition{Topic: topic, Partition: index}
@@ -45,7 +40,7 @@ func orEmpty(s *string) string { return *cmp.Or(s, new("")) }
 type responses struct {
 	clusterID  string
 	brokers    []kmsg.DescribeClusterResponseBroker // including fenced ones
-	quorum     quorumState
+	quorum     survey.Quorum
 	quorumErr  error
 	topics     int
 	internal   int
@@ -53,6 +48,8 @@ type responses struct {
 	minISR     map[string]int // of the topics that are replicated or degraded
 	probes     map[int32]*probe
 	suspects   map[int32]string
+	moving     map[survey.TopicPartition]survey.Reassignment
+	moves      survey.Moves // a little later than moving
 
 	internalPartitions int
 }
@@ -104,7 +101,12 @@ func Examine(ctx context.Context, cluster survey.Cluster) (*Status, error) {
 			}
 		})
 	}
-	s.quorum, s.quorumErr = describeQuorum(limited, c)
+	probing.Go(func() {
+		if s.readMoves(limited, cluster); len(s.moving) > 0 {
+			s.moves, _ = survey.DescribeMoves(limited, cluster, nil)
+		}
+	})
+	s.quorum, s.quorumErr = survey.DescribeQuorum(limited, cluster)
 	probing.Wait()
 	if errors.Is(s.quorumErr, kerr.ClusterAuthorizationFailed) {
 		return nil, fmt.Errorf("the user needs the right to describe the cluster: %w", s.quorumErr)
@@ -145,6 +147,24 @@ func (s *responses) readPartitions(ctx context.Context, c kmsg.Requestor) error 
 			Topic: next.Topic, Partition: next.Partition,
 		}
 	}
+}
+
+// readMoves asks only if a replica is not in sync, as one is in every move.
+func (s *responses) readMoves(ctx context.Context, c survey.Cluster) {
+	for _, state := range s.partitions {
+		if isDegraded(state) {
+			s.moving = survey.KnownMoves(ctx, c)
+			return
+		}
+	}
+}
+
+// factor leaves out the replicas that a move is adding.
+func (s *responses) factor(p survey.TopicPartition) int {
+	if m, ok := s.moving[p]; ok {
+		return len(m.From())
+	}
+	return len(s.partitions[p].Replicas)
 }
 
 func isDegraded(p partitionState) bool { return p.LeaderID < 0 || len(p.ISR) < len(p.Replicas) }
@@ -237,38 +257,3 @@ func (p *probe) ask(
 
 // storageFailed stands for the log end of a replica that a storage error took offline.
 const storageFailed = -1
-
-func leaderIndex(q quorumState) int {
-	return slices.IndexFunc(q.CurrentVoters, func(r replicaState) bool {
-		return r.ReplicaID == q.LeaderID
-	})
-}
-
-// describeQuorum returns a quorum that has a leader. It waits for an election until ctx is done.
-func describeQuorum(ctx context.Context, c kmsg.Requestor) (q quorumState, err error) {
-	req := kmsg.DescribeQuorumRequest{Version: 1, Topics: []kmsg.DescribeQuorumRequestTopic{{
-		Topic:      "__cluster_metadata",
-		Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{Partition: 0}},
-	}}}
-	for {
-		resp, err := req.RequestWith(ctx, c)
-		if err != nil {
-			return q, err
-		}
-		if len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
-			err = cmp.Or(kerr.ErrorForCode(resp.ErrorCode), errIncomplete)
-		} else if q = resp.Topics[0].Partitions[0]; q.ErrorCode == 0 && leaderIndex(q) < 0 {
-			err = kerr.LeaderNotAvailable
-		} else {
-			err = kerr.ErrorForCode(q.ErrorCode)
-		}
-		if !kerr.IsRetriable(err) {
-			return q, err
-		}
-		select {
-		case <-time.After(electionBackoff):
-		case <-ctx.Done():
-			return q, err
-		}
-	}
-}

@@ -23,7 +23,7 @@ type Warning struct {
 // maxNamedTopics bounds the topics in the text of a Warning.
 const maxNamedTopics = 50
 
-// Warnings returns only the warnings of a cluster with the given number of nodes.
+// Warnings returns only the warnings of a cluster with the given number of brokers.
 func Warnings(ctx context.Context, cluster survey.Cluster, nodes int) ([]Warning, error) {
 	if nodes < 2 {
 		return nil, nil
@@ -32,6 +32,7 @@ func Warnings(ctx context.Context, cluster survey.Cluster, nodes int) ([]Warning
 	if err := s.readPartitions(ctx, c); err != nil {
 		return nil, err
 	}
+	s.readMoves(ctx, cluster)
 	err := s.readMinISR(ctx, c)
 	return s.warnings(nodes), err
 }
@@ -43,8 +44,8 @@ func (s *responses) warnings(nodes int) []Warning {
 		return warnings
 	}
 	single, tight := map[string]bool{}, map[string]bool{}
-	for p, state := range s.partitions {
-		if n := len(state.Replicas); n == 1 {
+	for p := range s.partitions {
+		if n := s.factor(p); n == 1 {
 			single[p.Topic] = true
 		} else if n <= s.minISR[p.Topic] {
 			tight[p.Topic] = true
@@ -64,7 +65,7 @@ func (s *responses) warnings(nodes int) []Warning {
 		warnings = append(warnings, Warning{reason, text, remedy, topics})
 	}
 	add(single, "single-replica", "with only one replica",
-		"Create a topic with three replicas, and copy the records to it.")
+		fmt.Sprintf(`Run "oncelog replicas TOPIC %d", or with --all for every topic.`, min(nodes, 3)))
 	add(tight, "min-isr", "because writes with acks=all need every replica",
 		"Set min.insync.replicas below the number of replicas.")
 	return warnings

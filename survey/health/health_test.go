@@ -15,14 +15,14 @@ import (
 // threeNodes returns a healthy cluster without topics, whose controller is node 1.
 func threeNodes() *responses {
 	s := &responses{
-		clusterID: "c", quorum: quorumState{LeaderID: 1}, topics: 1, probes: map[int32]*probe{},
+		clusterID: "c", quorum: survey.Quorum{Leader: 1}, topics: 1, probes: map[int32]*probe{},
 		partitions: map[survey.TopicPartition]partitionState{}, minISR: map[string]int{"t": 2},
 	}
 	for _, id := range []int32{1, 2, 3} {
 		s.brokers = append(s.brokers,
 			kmsg.DescribeClusterResponseBroker{NodeID: id, Host: "h", Port: 9091 + id})
-		s.quorum.CurrentVoters = append(s.quorum.CurrentVoters,
-			replicaState{ReplicaID: id, LogEndOffset: 101 - int64(id)})
+		s.quorum.Members = append(s.quorum.Members,
+			survey.QuorumMember{ID: id, Voter: true, Lag: int64(id) - 1})
 		s.probes[id] = &probe{ends: map[survey.TopicPartition]int64{}}
 	}
 	return s
@@ -64,10 +64,10 @@ func TestStatusExplainsEachKindOfTrouble(t *testing.T) {
 	s.add(partitionState{LeaderID: -1, Replicas: ids(3, 1), EligibleLeaderReplicas: ids(3)})
 	const want = `Cluster c is not healthy: 3 nodes, 1 topic, 11 partitions.
 
-NODE  ADDRESS  RACK  STATE   METADATA    LEADERS  PREFERRED  REPLICAS
-1     h:9092   -     up      controller  4        6          11
-2     h:9093   -     up      1 behind    6        1          10
-3     h:9094   -     fenced  2 behind    0        4          9
+NODE  ADDRESS  RACK  STATE   METADATA    LEADERS  PREFERRED  REPLICAS  ROLES              QUORUM
+1     h:9092   -     up      controller  4        6          11        broker,controller  voter
+2     h:9093   -     up      1 behind    6        1          10        broker,controller  voter
+3     h:9094   -     fenced  2 behind    0        4          9         broker,controller  voter
 
 Node 2 has a failed log directory: /disk2.
 Node 3 is fenced: it is stopped, starting, or cut off from the controller.
@@ -102,11 +102,16 @@ Warning: 1 topic would not survive the loss of a node, because writes with acks=
 
 func TestOnlyAWholeClusterIsHealthy(t *testing.T) {
 	for want, harm := range map[string]func(*responses){
-		"c is healthy":             func(*responses) {},
-		"Node 2 is fenced":         func(s *responses) { s.fence(2) },
-		"There is no controller":   func(s *responses) { s.quorumErr = errIncomplete },
-		"Node 3 is not registered": func(s *responses) { s.brokers = s.brokers[:2] },
-		"from here: refused":       func(s *responses) { s.probes[2].err = errors.New("refused") },
+		"c is healthy":           func(*responses) {},
+		"Node 2 is fenced":       func(s *responses) { s.fence(2) },
+		"There is no controller": func(s *responses) { s.quorumErr = errIncomplete },
+		"Node 4 is not registered": func(s *responses) {
+			s.add(partitionState{LeaderID: 1, Replicas: ids(1, 4), ISR: ids(1)})
+		},
+		"Node 3 is a voter, and the controller does not hear": func(s *responses) {
+			s.brokers, s.quorum.Members[2].Silent = s.brokers[:2], true
+		},
+		"from here: refused": func(s *responses) { s.probes[2].err = errors.New("refused") },
 		"answer at h:9093": func(s *responses) {
 			s.probes[2].err = context.DeadlineExceeded
 		},
@@ -120,6 +125,42 @@ func TestOnlyAWholeClusterIsHealthy(t *testing.T) {
 		}
 		if data, err := json.Marshal(status); err != nil || strings.Contains(string(data), "null") {
 			t.Errorf("%s, %v", data, err)
+		}
+	}
+}
+
+func TestRolesNeedNotCoincide(t *testing.T) {
+	s := threeNodes()
+	at := []kmsg.DescribeQuorumResponseNodeListener{{Host: "c", Port: 1}}
+	s.quorum = survey.Quorum{Leader: 7, Members: []survey.QuorumMember{
+		{ID: 1}, {ID: 2, Listeners: at}, {ID: 3, Voter: true}, {ID: 4, Silent: true},
+		{ID: 7, Voter: true, Listeners: at}, {ID: 8, Listeners: at},
+	}}
+	got := strings.Join(strings.Fields(printed(s)), " ")
+	for _, want := range []string{
+		"is healthy: 5 nodes", "broker observer 2 ", "broker,controller observer 3 ",
+		"broker,controller voter 7 c:1 - up controller 0 0 0 controller voter 8 c:1 - up 0 behind",
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("no %q in: %s", want, got)
+		}
+	}
+}
+
+func TestAnAddedReplicaIsNotMissing(t *testing.T) {
+	s := threeNodes()
+	p := s.add(partitionState{LeaderID: 1, Replicas: ids(1, 2, 3), ISR: ids(1)})
+	m := survey.NewReassignment(p, ids(1), ids(1, 2, 3))
+	s.moving = map[survey.TopicPartition]survey.Reassignment{p: m}
+	s.moves = survey.Moves{Bytes: 9, SecondsLeft: -1, Partitions: []survey.MoveProgress{
+		{Reassignment: m, Waits: "paused", Reason: "paused"},
+	}}
+	for _, want := range []string{
+		"is healthy", "with only one replica: t",
+		"Moving: 1 partition, 9 B to copy at 0 B/s\n    Paused: t-0.\n    To raise it",
+	} {
+		if got := printed(s); !strings.Contains(got, want) {
+			t.Errorf("no %q in:\n%s", want, got)
 		}
 	}
 }

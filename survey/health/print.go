@@ -22,7 +22,8 @@ func (s *Status) Print(w io.Writer) {
 		prose.Count(len(s.Nodes), "node"), prose.Count(s.Topics, "topic"),
 		prose.Count(s.Partitions, "partition"))
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "NODE\tADDRESS\tRACK\tSTATE\tMETADATA\tLEADERS\tPREFERRED\tREPLICAS")
+	fmt.Fprintln(table,
+		"NODE\tADDRESS\tRACK\tSTATE\tMETADATA\tLEADERS\tPREFERRED\tREPLICAS\tROLES\tQUORUM")
 	for _, n := range s.Nodes {
 		metadata := "-"
 		if n.ID == s.Controller {
@@ -30,9 +31,10 @@ func (s *Status) Print(w io.Writer) {
 		} else if n.MetadataLag >= 0 {
 			metadata = fmt.Sprint(n.MetadataLag, " behind")
 		}
-		fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\t%d\t%d\t%d\n",
+		fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%s\t%s\n",
 			n.ID, prose.Visible(cmp.Or(n.Address, "-")), prose.Visible(cmp.Or(n.Rack, "-")),
-			n.State, metadata, n.Leaders, n.Preferred, n.Replicas)
+			n.State, metadata, n.Leaders, n.Preferred, n.Replicas,
+			n.Roles, cmp.Or(n.Quorum, "-"))
 	}
 	table.Flush()
 	if len(s.Problems) > 0 {
@@ -46,6 +48,14 @@ func (s *Status) Print(w io.Writer) {
 			prose.Abridge(t.Partitions))
 		for _, cause := range t.Causes {
 			fmt.Fprintf(w, "    %s\n", cause)
+		}
+	}
+	if s.Moves != nil {
+		fmt.Fprintf(w, "\nMoving: %s\n", s.Moves.Summary())
+		for _, wait := range s.Moves.Waits() {
+			if fmt.Fprintf(w, "    %s\n", wait); wait.Stalled {
+				fmt.Fprintf(w, "    %s\n", wait.Remedy)
+			}
 		}
 	}
 	for _, warning := range s.Warnings {

@@ -18,7 +18,7 @@ func (s *Status) CheckReplace(id int32, o ReplaceOptions) error {
 	i := slices.IndexFunc(s.Nodes, func(n NodeStatus) bool { return n.ID == id })
 	switch {
 	case s.Controller < 0:
-		return errors.New("the cluster has no controller: start a majority of the nodes first")
+		return errors.New("the cluster has no controller: start a majority of the voters first")
 	case i < 0:
 		return fmt.Errorf("the cluster has no node %d; its nodes are %s", id,
 			joinIDs(mapSlice(s.Nodes, func(n NodeStatus) int32 { return n.ID })))

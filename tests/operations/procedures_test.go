@@ -30,7 +30,7 @@ func TestRestartOneByOne(t *testing.T) {
 	}
 	o.run("kafka-leader-election --election-type preferred --all-topic-partitions", 0,
 		`Successfully completed leader election \(PREFERRED\) for partitions orders-`)
-	o.await("cluster", 0, `(?s)( 1 +1 +3\n.*){3}`)
+	o.await("cluster", 0, `(?s)( 1 +1 +3 +broker,controller +voter\n.*){3}`)
 	o.run("kafka-leader-election --election-type preferred --topic orders --partition 0", 0,
 		"Valid replica already elected for partitions orders-0")
 	o.wantAll()

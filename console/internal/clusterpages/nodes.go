@@ -19,6 +19,7 @@ import (
 type nodes struct {
 	*health.Status
 	Troubled ui.List[health.PartitionStatus] `json:"troubledPartitions"`
+	Moves    *moves                          `json:"moves,omitempty"`
 }
 
 func loadNodes(r *ui.Request) (nodes, error) {
@@ -34,7 +35,7 @@ func loadNodes(r *ui.Request) (nodes, error) {
 			"state": func(a, b health.PartitionStatus) int { return cmp.Compare(a.State, b.State) },
 		},
 		Default: "state",
-	})}, nil
+	}), firstMoves(status.Moves)}, nil
 }
 
 func renderNodes(r *ui.Request, n nodes) ui.View {
@@ -58,6 +59,7 @@ func renderNodes(r *ui.Request, n nodes) ui.View {
 			nodeTable(n.Controller).Of(n.Nodes),
 			h.P(h.Small(g.Text("Preferred is what a node leads in a balanced cluster. " +
 				"Metadata lag counts the entries that it is behind the controller."))),
+			renderMoves(n.Moves),
 			ui.Section("Replicas out of sync",
 				g.Map(n.Troubles(), func(t health.Trouble) g.Node {
 					return ui.Notice(toneOf(t.State),
@@ -90,8 +92,10 @@ func nodeTable(controller int32) ui.Table[health.NodeStatus] {
 		{Title: "Node", Cell: func(n node) g.Node { return g.Textf("%d", n.ID) }},
 		{Title: "State", Cell: func(n node) g.Node {
 			return ui.Row(ui.Badge(toneOf(n.State), n.State),
-				g.If(n.ID == controller, ui.Badge(ui.Info, "controller")))
+				g.If(n.ID == controller, ui.Badge(ui.Info, "active controller")))
 		}},
+		{Title: "Roles", Cell: func(n node) g.Node { return g.Text(n.Roles) }},
+		{Title: "Quorum", Cell: func(n node) g.Node { return g.Text(cmp.Or(n.Quorum, "–")) }},
 		{Title: "Address", Cell: func(n node) g.Node { return ui.Name(cmp.Or(n.Address, "–")) }},
 		{Title: "Rack", Cell: func(n node) g.Node { return ui.Name(cmp.Or(n.Rack, "–")) }},
 		number("Leaders", func(n node) int64 { return int64(n.Leaders) }),

@@ -1,6 +1,7 @@
 package clusterpages
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -25,6 +26,8 @@ const (
 	longOpen = time.Minute
 	// lowDiskPercent is the share of free space below which a disk is reported.
 	lowDiskPercent = 5
+	// maxBootstrap bounds the list of bootstrap servers. A client needs only one that is up.
+	maxBootstrap = 5
 )
 
 // Register adds the pages to s.
@@ -46,6 +49,7 @@ type overview struct {
 	Groups           int       `json:"groups"`
 	OpenTransactions int       `json:"openTransactions"`
 	Disks            []disk    `json:"disks"`
+	Moving           int       `json:"movingPartitions"`
 }
 
 // A concern is a problem in the overview, with the page that shows it.
@@ -80,16 +84,21 @@ func loadOverview(r *ui.Request) (o overview, err error) {
 		Partitions: status.Partitions - status.InternalPartitions,
 		Concerns:   concernsOf(status), Disks: []disk{},
 	}
+	if status.Moves != nil {
+		o.Moving = len(status.Moves.Partitions)
+	}
 	up, addresses := map[int32]survey.Cluster{}, []string{}
 	for _, n := range status.Nodes {
 		if n.State == health.Up {
-			up[n.ID] = r.Cluster
+			if o.NodesUp++; n.IsBroker() {
+				up[n.ID] = r.Cluster
+			}
 		}
-		if n.Address != "" {
+		if n.IsBroker() && n.Address != "" && len(addresses) < maxBootstrap {
 			addresses = append(addresses, n.Address)
 		}
 	}
-	o.NodesUp, o.Bootstrap = len(up), strings.Join(addresses, ",")
+	o.Bootstrap = strings.Join(addresses, ",")
 	counts, silent := survey.Each(r.Context(), up, summarizeNode)
 	old := 0
 	for _, n := range status.Nodes {
@@ -135,6 +144,13 @@ func concernsOf(status *health.Status) []concern {
 				nodesPath,
 			})
 			n = 0
+		}
+	}
+	for _, w := range cmp.Or(status.Moves, new(survey.Moves)).Waits() {
+		if w.Stalled {
+			text := fmt.Sprintf("the moves of %s are stalled: %s",
+				ui.Count(len(w.Partitions), "partition"), w.Reason)
+			concerns = append(concerns, concern{Text: text, Page: nodesPath})
 		}
 	}
 	for _, w := range status.Warnings {
@@ -205,6 +221,7 @@ func renderOverview(r *ui.Request, o overview) ui.View {
 				count("Nodes up", nodesPath, o.NodesUp, ui.Muted(fmt.Sprint(" of ", o.Nodes))),
 				count("Topics", "/ui/topics", o.Topics),
 				count("Partitions", "/ui/topics", o.Partitions),
+				g.If(o.Moving > 0, count("Moving", nodesPath, o.Moving)),
 				count("Groups", "/ui/groups", o.Groups),
 				count("Open transactions", "/ui/transactions", o.OpenTransactions)),
 			ui.Facts(ui.Fact("Bootstrap servers", ui.Command(o.Bootstrap))),

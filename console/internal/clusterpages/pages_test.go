@@ -92,6 +92,34 @@ func TestALostNodeIsShownWithItsPartitions(t *testing.T) {
 	}
 }
 
+func TestAStalledMoveIsShownWithItsReason(t *testing.T) {
+	c := surveytest.StartThree(t)
+	b := uitest.Over(t, c, Register)
+	withOrders(t, c.Addrs[0], 1)
+	survey.AwaitTopic(t.Context(), c, "orders", 3)
+	p := survey.TopicPartition{Topic: "orders"}
+	surveytest.NewWriter(t, c, "").Write(p, 1)
+	from, err := survey.Assignments(t.Context(), c, []string{p.Topic})
+	check(t, err)
+	m := survey.NewReassignment(p, from[p], []int32{1, 2, 3})
+	_, err = survey.ThrottleMoves(t.Context(), c,
+		map[survey.TopicPartition]survey.Reassignment{p: m}, 0)
+	check(t, err)
+	_, err = survey.Reassign(t.Context(), c, map[survey.TopicPartition][]int32{p: m.To()},
+		survey.ReassignOptions{})
+	check(t, err)
+	for _, c := range [][2]string{
+		{ui.Root, "The moves of 1 partition are stalled: paused"},
+		{nodesPath, "Paused by a throttle of 0: orders-0."},
+		{nodesPath, "Every partition has a leader"},
+		{nodesPath, ">broker,controller<"},
+	} {
+		if page := b.Get(c[0]); !strings.Contains(page, c[1]) {
+			t.Errorf("%s lacks %s: %s", c[0], c[1], page)
+		}
+	}
+}
+
 func TestOverviewSaysThatTheBudgetRefusesProducers(t *testing.T) {
 	pages := func(tight bool) string {
 		c := surveytest.Start(t)

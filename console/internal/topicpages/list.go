@@ -159,6 +159,7 @@ func badges(t survey.Topic) g.Node {
 		g.If(t.Offline > 0, badge(ui.Bad, fmt.Sprint(t.Offline, " offline"))),
 		g.If(t.UnderReplicated > 0,
 			badge(ui.Warn, fmt.Sprint(t.UnderReplicated, " under-replicated"))),
+		g.If(t.Moving > 0, badge(ui.Info, fmt.Sprint(t.Moving, " moving"))),
 	}
 }
 

@@ -142,8 +142,10 @@ func partitionState(p partition) g.Node {
 		return ui.Badge(ui.Bad, "offline")
 	case p.Error != "":
 		return g.Group{ui.Badge(ui.Warn, "unknown"), g.Text(" "), ui.Name(p.Error)}
-	case len(p.InSync) < len(p.Replicas):
+	case len(p.InSync) < len(p.Replicas)-len(p.Adding):
 		return ui.Badge(ui.Warn, "under-replicated")
+	case len(p.Adding) > 0:
+		return ui.Badge(ui.Info, "copying to "+joinIDs(p.Adding))
 	case p.LastStable < p.End:
 		return ui.Badge(ui.Info, "open transaction")
 	}

@@ -5,8 +5,9 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"strconv"
+	"slices"
 
+	"oncelog/survey"
 	"oncelog/tools"
 )
 
@@ -14,13 +15,15 @@ func clusterCommand() command {
 	return command{
 		name:    "cluster",
 		usage:   "[flags] [FILE]",
-		summary: "show the nodes, and what is under-replicated and why",
+		summary: "show the nodes, the moves, and what is under-replicated and why",
 		details: `The exit code is 0 only if there is a controller, every node is up and every
-replica is in sync. Pass --bootstrap-server, or on a node its FILE and settings.
+replica is in sync, apart from those that a move adds. Pass --bootstrap-server,
+or on a node its FILE and settings.
 
     LEADERS      the partitions that the node leads
     PREFERRED    those that it would lead in a balanced cluster
     METADATA     how many entries of the metadata log the node lacks
+    QUORUM       whether it votes on the metadata, or only observes it
 
 Examples:
     PROGRAM cluster --bootstrap-server kafka-1:9092,kafka-2:9092
@@ -41,7 +44,8 @@ func setupCluster(p *process, fs *flag.FlagSet) func([]string) int {
 	asJSON := fs.Bool("json", false, "print the result as one JSON object")
 	return func(args []string) int {
 		if !impliesServe(args) {
-			return p.usageError("unexpected %q: use status, replace, verify, or a FILE", args[0])
+			return p.usageError("unexpected %q: use status, replace, verify, add-voter, "+
+				"remove-voter, or a FILE", args[0])
 		}
 		if err := t.takeFile(args); err != nil {
 			return p.usageError("%v", err)
@@ -76,7 +80,8 @@ forgotten its votes and the records that it acknowledged. This command tells the
 cluster that the disk is gone for good. Then start the node with the same
 node.id and empty directories. It copies its partitions from the other nodes.
 
-The node must be stopped, and a majority of the nodes must be running.`,
+The node must be stopped, and a majority of the voters must be running. In a
+dynamic quorum it loses its vote, until "PROGRAM cluster add-voter".`,
 		setup: setupClusterReplace,
 	}
 }
@@ -87,18 +92,18 @@ func setupClusterReplace(p *process, fs *flag.FlagSet) func([]string) int {
 	t.defineDestructive(fs)
 	fs.BoolVar(&o.Force, "force", false, "give up records that only this node has")
 	return func(args []string) int {
-		if len(args) != 1 {
-			return p.usageError("expected the id of one node")
-		}
-		id, err := strconv.ParseUint(args[0], 10, 31)
+		id, err := nodeArgument(args)
 		if err != nil {
-			return p.usageError("%q is not a node id", args[0])
+			return p.usageError("%v", err)
 		}
 		return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
 			if err := t.confirm(p, "Give up the disk of node %d for good?", id); err != nil {
 				return err
 			}
-			registered, err := admin.Replace(ctx, int32(id), o)
+			limited, cancel := context.WithTimeout(ctx, survey.NodeTimeout)
+			defer cancel()
+			before, _ := survey.DescribeQuorum(limited, admin.Cluster()) // Replace reports errors
+			registered, err := admin.Replace(ctx, id, o)
 			if err != nil {
 				return err
 			}
@@ -108,6 +113,10 @@ func setupClusterReplace(p *process, fs *flag.FlagSet) func([]string) int {
 			}
 			fmt.Fprintf(p.stdout,
 				"Node %d %s. Start it with node.id=%[1]d and empty directories.\n", id, state)
+			if before.Dynamic() && slices.Contains(before.Voters(), id) {
+				printLine(p.stdout, `It has lost its vote: then run "%s cluster add-voter %d".`,
+					p.name, id)
+			}
 			return nil
 		}))
 	}

@@ -58,6 +58,8 @@ func commands() []command {
 		clusterStatusCommand(),
 		clusterReplaceCommand(),
 		clusterVerifyCommand(),
+		clusterAddVoterCommand(),
+		clusterRemoveVoterCommand(),
 		replicasCommand(),
 		clientsCommand(),
 		verbOf(clientsCommand(), "list", "[flags]", "list the clients"),

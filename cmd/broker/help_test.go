@@ -58,7 +58,8 @@ func TestOverviewHasEveryCommandOnOneScreen(t *testing.T) {
 
 func TestManPage(t *testing.T) {
 	_, page, _ := execute(t, []string{"SOURCE_DATE_EPOCH=86400"}, "man")
-	for _, want := range append(namesOf(commands()), "1970-01-02", `\-p, \-\-partitions N`) {
+	names := strings.ReplaceAll(strings.Join(namesOf(commands()), ","), "-", `\-`)
+	for _, want := range append(strings.Split(names, ","), "1970-01-02", `\-p, \-\-partitions N`) {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %s", want)
 		}

@@ -266,7 +266,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has no controller"
           description: >-
-            A majority of the nodes is down or cannot reach each other. Leaders cannot change, and
+            A majority of the voters is down or cannot reach each other. Leaders cannot change, and
             writes with acks=all stop wherever a lost node counts as in sync. Start the missing
             nodes with their disks, or restore the network. See "The majority is lost".
           runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelognocontroller
@@ -321,18 +321,43 @@ groups:
           runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelognodesuspect
 
       - alert: OncelogVoterUnreachable
-        expr: >-
-          oncelog_controller_voters_reachable
-          < oncelog_controller_active_brokers + oncelog_controller_fenced_brokers
+        expr: oncelog_controller_voters_reachable < oncelog_controller_voters
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} reaches only {{ $value }} voters"
           description: >-
-            If no node is fenced, this one cannot connect to another's address in
-            controller.quorum.voters. The cluster may work now and fail to elect a controller after
-            the next restart. Check the firewall, the name and the certificate.
+            A voter is down, or this node cannot connect to its controller listener. The cluster
+            may work now and fail to elect a controller after the next restart. Start the voter, or
+            check the firewall, the name and the certificate.
           runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogvoterunreachable
+
+      - alert: OncelogVoterCount
+        expr: >-
+          max by (job) ((oncelog_controller_voters and oncelog_controller_active == 1)
+          and (oncelog_controller_voters % 2 == 0
+          or oncelog_controller_voters == 1 and oncelog_controller_active_brokers > 1))
+        for: 1h
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.job }} has {{ $value }} voters instead of three or five"
+          description: >-
+            One or two voters tolerate no failure, and four no more than three. A change of the
+            voters was probably left unfinished. "oncelog cluster" names the next step.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogvotercount
+
+      - alert: OncelogMoveBlocked
+        expr: >-
+          max by (job, reason) (oncelog_controller_blocked_moves
+          and on (job, instance) oncelog_controller_active == 1) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} moves of {{ $labels.job }} are blocked: {{ $labels.reason }}"
+          description: >-
+            These moves wait for a node or a replica that is offline. The old replicas stay until
+            they end. "oncelog cluster" names the partitions and the node.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogmoveblocked
 
       - alert: OncelogUnderReplicated
         expr: sum by (job) (oncelog_replication_under_replicated_partitions) > 0

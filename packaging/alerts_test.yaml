@@ -249,13 +249,48 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'oncelog_controller_voters_reachable{job="bad"}', values: 2x40}
-      - {series: 'oncelog_controller_active_brokers{job="bad"}', values: 3x40}
-      - {series: 'oncelog_controller_fenced_brokers{job="bad"}', values: 0x40}
+      - {series: 'oncelog_controller_voters{job="bad"}', values: 3x40}
       - {series: 'oncelog_controller_voters_reachable{job="good"}', values: 3x40}
-      - {series: 'oncelog_controller_active_brokers{job="good"}', values: 3x40}
-      - {series: 'oncelog_controller_fenced_brokers{job="good"}', values: 0x40}
+      - {series: 'oncelog_controller_voters{job="good"}', values: 3x40}
+      - {series: 'oncelog_controller_active_brokers{job="good"}', values: 12x40}
     promql_expr_test:
       - expr: count by (job) (ALERTS{alertname="OncelogVoterUnreachable",alertstate="firing"})
+        eval_time: 40m
+        exp_samples: *bad
+  - interval: 1m
+    input_series:
+      - {series: 'oncelog_controller_voters{job="bad"}', values: 1x70}
+      - {series: 'oncelog_controller_active{job="bad"}', values: 1x70}
+      - {series: 'oncelog_controller_active_brokers{job="bad"}', values: 3x70}
+      - {series: 'oncelog_controller_voters{job="good"}', values: 1x70}
+      - {series: 'oncelog_controller_active{job="good"}', values: 1x70}
+      - {series: 'oncelog_controller_active_brokers{job="good"}', values: 1x70}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="OncelogVoterCount",alertstate="firing"})
+        eval_time: 70m
+        exp_samples: *bad
+  - interval: 1m
+    input_series:
+      - {series: 'oncelog_controller_voters{job="bad"}', values: 4x70}
+      - {series: 'oncelog_controller_active{job="bad"}', values: 1x70}
+      - {series: 'oncelog_controller_active_brokers{job="bad"}', values: 1x70}
+      - {series: 'oncelog_controller_voters{job="good"}', values: 3x70}
+      - {series: 'oncelog_controller_active{job="good"}', values: 1x70}
+      - {series: 'oncelog_controller_active_brokers{job="good"}', values: 4x70}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="OncelogVoterCount",alertstate="firing"})
+        eval_time: 70m
+        exp_samples: *bad
+  - interval: 1m
+    input_series:
+      - {series: 'oncelog_controller_blocked_moves{job="bad",reason="broker_down"}', values: 2x40}
+      - {series: 'oncelog_controller_active{job="bad"}', values: 1x40}
+      - {series: 'oncelog_controller_blocked_moves{job="good",reason="broker_down"}', values: 0x40}
+      - {series: 'oncelog_controller_active{job="good"}', values: 1x40}
+      - {series: 'oncelog_controller_blocked_moves{job="good",instance="stale",reason="broker_down"}', values: 2x40}
+      - {series: 'oncelog_controller_active{job="good",instance="stale"}', values: 0x40}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="OncelogMoveBlocked",alertstate="firing"})
         eval_time: 40m
         exp_samples: *bad
   - interval: 1m

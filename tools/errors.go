@@ -83,7 +83,8 @@ func withException(err error) string {
 		kerr.SecurityDisabled, kerr.DelegationTokenNotFound, kerr.DelegationTokenExpired,
 		kerr.DelegationTokenOwnerMismatch, kerr.PreferredLeaderNotAvailable,
 		kerr.EligibleLeadersNotAvailable, kerr.NotEnoughReplicas, kerr.DuplicateVoter,
-		kerr.VoterNotFound, kerr.ControllerIDNotRegistered:
+		kerr.VoterNotFound, kerr.ControllerIDNotRegistered, kerr.BrokerIDNotRegistered,
+		kerr.UnsupportedVersion:
 		for word := range strings.SplitSeq(strings.TrimSuffix(e.Message, "_FAILED"), "_") {
 			name += word[:1] + strings.ToLower(word[1:])
 		}

@@ -118,6 +118,9 @@ func (g *authenticator) mayUsePages(r *http.Request) bool {
 
 func (c *Console) pages(w http.ResponseWriter, r *http.Request) {
 	switch {
+	case c.request == nil && c.site == nil:
+		http.Error(w, "this node is only a controller; the console is on the brokers",
+			http.StatusNotFound)
 	case c.site == nil:
 		http.Error(w, "the console is off; see http.console.enable", http.StatusNotFound)
 	case c.authenticator.mayUsePages(r):

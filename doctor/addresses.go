@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"oncelog/internal/prose"
 	"oncelog/protocol/report"
 	"oncelog/survey"
 )
@@ -123,14 +124,18 @@ const linkFix = "Check its address in advertised.listeners and controller.quorum
 // judgeSilence reports a silent node together with a failed link to it, as one finding.
 func judgeSilence(v reporter, s survey.Silence, nodes []Node) {
 	evidence := "The node does not respond: " + strings.TrimSuffix(s.Reason, ".") + "."
-	failed := func(l report.HostLink) bool { return l.Node == s.Node && l.Error != "" }
+	v.add(Failure, evidence+firstFailedLink(nodes, s.Node), "Start it if it is stopped. "+linkFix)
+}
+
+// firstFailedLink returns a space and a sentence about a failed link to a node, or "".
+func firstFailedLink(nodes []Node, to int32) string {
+	failed := func(l report.HostLink) bool { return l.Node == to && l.Error != "" }
 	for _, n := range nodes {
 		if i := slices.IndexFunc(n.Links, failed); i >= 0 {
-			evidence += " " + describeLink(n, n.Links[i])
-			break
+			return " " + describeLink(n, n.Links[i])
 		}
 	}
-	v.add(Failure, evidence, "Start it if it is stopped. "+linkFix)
+	return ""
 }
 
 func describeLink(from Node, l report.HostLink) string {
@@ -138,17 +143,42 @@ func describeLink(from Node, l report.HostLink) string {
 		from.Node, l.Listener, l.Node, l.Address, l.Error)
 }
 
-func judgeLinks(v reporter, n Node, silent []survey.Silence) {
-	reached := 0
-	for _, l := range n.Links {
-		if l.Error == "" {
-			reached++
-		} else if !slices.ContainsFunc(silent,
-			func(s survey.Silence) bool { return s.Node == l.Node }) {
-			v.add(Failure, describeLink(n, l), linkFix)
+// judgeLinks reports each listener once, at the first node that cannot use it.
+func judgeLinks(r *Result, f Facts) {
+	failing := map[report.HostLink][]Node{} // the keys have no Error
+	var order []report.HostLink
+	for _, n := range f.Nodes {
+		reached := 0
+		for _, l := range n.Links {
+			if l.Error == "" {
+				reached++
+			} else if !f.isDown(l.Node) {
+				if failing[listenerOf(l)] == nil {
+					order = append(order, l)
+				}
+				failing[listenerOf(l)] = append(failing[listenerOf(l)], n)
+			}
+		}
+		if reached > 0 && reached == len(n.Links) {
+			r.on("links", n.Node).ok(
+				"It reaches the broker and controller listeners of the other nodes.")
 		}
 	}
-	if reached > 0 && reached == len(n.Links) {
-		v.ok("It reaches the broker and controller listeners of the other nodes.")
+	for _, l := range order {
+		from := failing[listenerOf(l)]
+		evidence := describeLink(from[0], l)
+		var others []string
+		for _, n := range from[1:] {
+			others = append(others, fmt.Sprint("node ", n.Node))
+		}
+		if others != nil {
+			evidence += " Neither can " + prose.Abridge(others) + "."
+		}
+		r.on("links", from[0].Node).add(Failure, evidence, linkFix)
 	}
+}
+
+func listenerOf(l report.HostLink) report.HostLink {
+	l.Error = ""
+	return l
 }

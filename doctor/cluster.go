@@ -8,35 +8,50 @@ import (
 	"oncelog/survey"
 )
 
-// judgeQuorum has no finding for a single node, or without a controller.
+// judgeQuorum has no finding for a single node.
 func judgeQuorum(r *Result, f Facts) {
+	all := r.on("quorum", AllNodes)
+	if f.NoController {
+		all.add(Failure, "There is no controller, so leaders, topics and settings cannot change.",
+			"Start a majority of the voters, or restore the network between them.")
+	}
 	if len(f.Quorum.Members) < 2 {
 		return
 	}
+	voters, whole := f.Quorum.Voters(), true
 	for _, m := range f.Quorum.Members {
-		reported := slices.ContainsFunc(f.Silent,
-			func(s survey.Silence) bool { return s.Node == m.ID })
+		whole = whole && !(m.Voter && m.Silent)
 		switch v := r.on("quorum", m.ID); {
-		case !m.Silent || reported:
+		case !m.Silent || f.isSilentBroker(m.ID):
 		case m.Voter:
-			v.add(Failure, "The node is a voter, and the controller does not hear from it.",
+			v.add(Failure, "The node is a voter, and the controller does not hear from it."+
+				firstFailedLink(f.Nodes, m.ID),
 				fmt.Sprintf("Start it, or run oncelog cluster remove-voter %d", m.ID))
 		case len(m.Listeners) > 0:
-			v.add(Warning, "The node is a controller without a vote, and does not respond.",
+			v.add(Warning, "The node is a controller without a vote, and does not respond."+
+				firstFailedLink(f.Nodes, m.ID),
 				fmt.Sprintf("Start it, or run oncelog kafka-cluster unregister-controller --id %d",
 					m.ID))
 		}
 	}
-	voters := f.Quorum.Voters()
 	evidence := fmt.Sprintf("The quorum has %s %v and %s. %s",
 		prose.Count(len(voters), "voter"), voters,
 		prose.Count(len(f.Quorum.Members)-len(voters), "observer"), survey.Tolerance(len(voters)))
-	if v := r.on("quorum", AllNodes); len(voters) < 3 || len(voters)%2 == 0 {
-		v.add(Warning, evidence, "Have three or five voters. Run oncelog cluster add-voter ID "+
-			"for a node with the role controller.")
-	} else {
-		v.ok(evidence)
+	if advice := f.Quorum.Advice(len(f.Nodes) + len(f.Silent)); advice != "" {
+		all.add(Warning, evidence, advice)
+	} else if whole {
+		all.ok(evidence)
 	}
+}
+
+func (f Facts) isSilentBroker(id int32) bool {
+	return slices.ContainsFunc(f.Silent, func(s survey.Silence) bool { return s.Node == id })
+}
+
+// isDown reports whether a node has a finding because it does not respond.
+func (f Facts) isDown(id int32) bool {
+	m := f.Quorum.Member(id)
+	return f.isSilentBroker(id) || m != nil && m.Silent && (m.Voter || len(m.Listeners) > 0)
 }
 
 func judgeMoves(v reporter, f Facts) {
@@ -50,10 +65,5 @@ func judgeMoves(v reporter, f Facts) {
 	}
 	if len(f.Moves.Partitions) > 0 {
 		v.ok(evidence)
-	}
-	if f.Throttled != nil {
-		v.add(Warning, "A replication throttle is set without a move, so it slows replicas that "+
-			"catch up after a restart: "+prose.Abridge(f.Throttled)+".",
-			"Run oncelog replicas TOPIC --throttle off, or with --all for every topic.")
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/protocol/report"
@@ -30,9 +31,11 @@ type Facts struct {
 	Clients  []survey.Client // nil if no node has listed them
 	Fragile  []health.Warning
 
-	Quorum    survey.Quorum // empty without a controller
-	Moves     survey.Moves
-	Throttled []string // topics with a throttle, but without a move
+	Quorum       survey.Quorum // empty if it is unknown
+	NoController bool
+	Moves        survey.Moves
+	// ControllerOnly goes with Stopped. Such a node may be running, but it serves no client.
+	ControllerOnly bool
 }
 
 // A Node is a node's report, and how far its clock is ahead of ours.
@@ -103,14 +106,11 @@ func Gather(ctx context.Context, c survey.Cluster, n Network) (f Facts, err erro
 func (f *Facts) askController(ctx context.Context, c survey.Cluster) {
 	ctx, cancel := context.WithTimeout(ctx, survey.NodeTimeout)
 	defer cancel()
-	f.Quorum, _ = survey.DescribeQuorum(ctx, c)
-	if moves, err := survey.ListMoves(ctx, c); err == nil {
-		var wg sync.WaitGroup
-		wg.Go(func() { f.Moves, _ = survey.DescribeMoves(ctx, c, nil) })
-		throttles, _ := survey.FindThrottles(ctx, c, moves)
-		f.Throttled = throttles.Topics
-		wg.Wait()
+	var err error
+	if f.Quorum, err = survey.DescribeQuorum(ctx, c); err == nil {
+		f.Moves, _ = survey.DescribeMoves(ctx, c, nil)
 	}
+	f.NoController = err != nil && (ctx.Err() != nil || kerr.IsRetriable(err))
 }
 
 // askNode estimates the skew as NTP does.

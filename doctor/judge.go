@@ -10,6 +10,7 @@ import (
 
 	"oncelog/internal/prose"
 	"oncelog/internal/sorting"
+	"oncelog/survey/health"
 )
 
 // A Status is the result of a check.
@@ -74,8 +75,8 @@ func Judge(f Facts) Result {
 				"it then returns by itself.")
 	}
 	judgeAddresses(r, f)
+	judgeLinks(r, f)
 	for _, n := range f.Nodes {
-		judgeLinks(r.on("links", n.Node), n, f.Silent)
 		for _, d := range n.Dirs {
 			judgeDisk(r.on("disk", n.Node), d)
 			judgeSyncs(r.on("fsync", n.Node), d)
@@ -94,13 +95,17 @@ func Judge(f Facts) Result {
 	judgeQuorum(r, f)
 	judgeMoves(r.on("moves", AllNodes), f)
 	for _, w := range f.Fragile {
-		r.on("topics", AllNodes).add(Warning, w.Text, w.Remedy)
+		check := "topics"
+		if w.Reason == health.LeftoverThrottle {
+			check = "moves"
+		}
+		r.on(check, AllNodes).add(Warning, w.Text, w.Remedy)
 	}
-	r.summarize(f.Stopped)
+	r.summarize(f)
 	return *r
 }
 
-func (r *Result) summarize(stopped bool) {
+func (r *Result) summarize(facts Facts) {
 	order := []Status{Failure, Warning, OK}
 	sorting.SortStableFunc(r.Findings, func(a, b Finding) int {
 		return cmp.Or(slices.Index(order, a.Status)-slices.Index(order, b.Status),
@@ -114,7 +119,10 @@ func (r *Result) summarize(stopped bool) {
 	}
 	r.Summary = fmt.Sprintf("%s, %s, %d ok.", prose.Count(counts[Failure], "failure"),
 		prose.Count(counts[Warning], "warning"), counts[OK])
-	if stopped {
+	if facts.ControllerOnly {
+		r.Summary += " The node is only a controller, so only its settings and this machine, " +
+			"with this shell's limits, are checked. For the cluster, name a broker with -b."
+	} else if facts.Stopped {
 		r.Summary += " The broker is not running, so only its settings and this machine, " +
 			"with this shell's limits, are checked."
 	}

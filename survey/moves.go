@@ -55,6 +55,8 @@ func ListMoves(ctx context.Context, c Cluster) (map[TopicPartition]Reassignment,
 	resp, err := req.RequestWith(ctx, At(c, AnyNode))
 	if err != nil {
 		return nil, err
+	} else if err := CodeError(resp.ErrorCode, resp.ErrorMessage); err != nil {
+		return nil, err
 	}
 	moves := map[TopicPartition]Reassignment{}
 	for _, t := range resp.Topics {
@@ -64,10 +66,11 @@ func ListMoves(ctx context.Context, c Cluster) (map[TopicPartition]Reassignment,
 			moves[p] = Reassignment{p, row.Replicas, adding, removing}
 		}
 	}
-	return moves, CodeError(resp.ErrorCode, resp.ErrorMessage)
+	return moves, nil
 }
 
-// KnownMoves is like [ListMoves] for a caller that can do without them. It gives up quickly.
+// KnownMoves is like [ListMoves] for a caller that can do without them. It soon gives up, and
+// then returns nil.
 func KnownMoves(ctx context.Context, c Cluster) map[TopicPartition]Reassignment {
 	ctx, cancel := context.WithTimeout(ctx, addingTimeout)
 	defer cancel()

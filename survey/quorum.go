@@ -57,10 +57,11 @@ func (q Quorum) Voters() []int32 {
 	return ids
 }
 
-// Dynamic reports whether the voters can change (KIP-853).
+// Dynamic reports whether the voters can change (KIP-853). A voter that has been down since the
+// quorum was static still has no directory ID.
 func (q Quorum) Dynamic() bool {
-	return !slices.ContainsFunc(q.Members,
-		func(m QuorumMember) bool { return m.Voter && m.Directory == [16]byte{} })
+	return slices.ContainsFunc(q.Members,
+		func(m QuorumMember) bool { return m.Voter && m.Directory != [16]byte{} })
 }
 
 // DescribeQuorum returns a quorum that has a leader. It waits for an election until ctx is done.
@@ -247,4 +248,23 @@ func Tolerance(voters int) string {
 		text += " An odd number is better."
 	}
 	return text
+}
+
+// Advice returns a sentence on how to get a better number of voters, or "" if it is odd and above
+// one. A single voter is also right for a single broker.
+func (q Quorum) Advice(brokers int) string {
+	voters := len(q.Voters())
+	if voters == 0 || voters%2 == 1 && (voters > 1 || brokers < 2) {
+		return ""
+	}
+	for _, m := range q.Members {
+		if !m.Voter && q.CheckAddVoter(m.ID) == nil {
+			return fmt.Sprintf(`Have three or five voters: run "oncelog cluster add-voter %d".`, m.ID)
+		}
+	}
+	if voters > 3 {
+		return `Have three or five voters: run "oncelog cluster remove-voter ID".`
+	}
+	return `Have three voters: start a node with the role controller, and run ` +
+		`"oncelog cluster add-voter ID".`
 }

@@ -80,3 +80,13 @@ func TestAddVoterRetriesOnlyWhatMayPass(t *testing.T) {
 		})
 	}
 }
+
+func TestAQuorumIsDynamicDespiteADeadStaticVoter(t *testing.T) {
+	q := Quorum{Members: []QuorumMember{{Voter: true}, {Voter: true}, {Directory: [16]byte{3}}}}
+	if q.Dynamic() {
+		t.Error("an observer's directory ID has made the quorum dynamic")
+	}
+	if q.Members[0].Directory[0] = 1; !q.Dynamic() {
+		t.Error("a voter without a directory ID keeps the quorum static")
+	}
+}

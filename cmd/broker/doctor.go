@@ -70,7 +70,9 @@ func (t *target) gatherFacts(p *process) (facts doctor.Facts, err error) {
 			prober := host.Prober{FS: vfs.OS}
 			h := prober.Describe(context.Background(), cfg, host.Listeners(cfg))
 			h.OpenFiles, h.ResidentBytes, h.SwappedBytes = 0, 0, 0 // these describe this process
-			return doctor.Facts{Stopped: true, Nodes: []doctor.Node{{Host: h}}}, nil
+			facts.Stopped, facts.ControllerOnly = true, cfg.ControllerOnly()
+			facts.Nodes = []doctor.Node{{Host: h}}
+			return facts, nil
 		}
 	}
 	err = t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {

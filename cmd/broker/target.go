@@ -218,7 +218,10 @@ func openAddress(cfg *config.Broker) (string, error) {
 	i := slices.IndexFunc(cfg.Listeners(), func(l config.Listener) bool {
 		return l.Protocol == "PLAINTEXT" && l.Port != 0
 	})
-	if i < 0 {
+	if cfg.ControllerOnly() {
+		return "", errors.New("this node is only a controller, and serves no clients: " +
+			"name a broker with --bootstrap-server")
+	} else if i < 0 {
 		return "", errors.New("the settings have no plaintext listener with a fixed port: pass " +
 			"--bootstrap-server and, for a login, --command-config")
 	}

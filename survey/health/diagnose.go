@@ -132,7 +132,7 @@ func (s *responses) diagnose() *Status {
 			status.Troubled = append(status.Troubled, s.explain(p, nodes))
 		}
 	}
-	status.Warnings = s.warnings(len(nodes))
+	status.Warnings = append(s.warnings(len(nodes)), s.voterWarnings()...)
 	if s.addQuorum(nodes); len(s.moves.Partitions) > 0 {
 		status.Moves = &s.moves
 	}
@@ -212,6 +212,9 @@ func (s *responses) problemsOf(n NodeStatus) (problems []string) {
 		add("is suspect: %s", n.Suspicion)
 	}
 	switch p := s.probes[n.ID]; {
+	case n.State == Fenced && n.Replicas == 0 && n.Quorum == observer:
+		add(`is fenced, and has no replicas: start it, or run "oncelog kafka-cluster unregister `+
+			`--id %d"`, n.ID)
 	case n.State == Fenced:
 		add("is fenced: it is stopped, starting, or cut off from the controller")
 	case n.State == Unregistered:
@@ -219,8 +222,8 @@ func (s *responses) problemsOf(n NodeStatus) (problems []string) {
 	case n.State == down && n.Quorum == voter:
 		add("is a voter, and the controller does not hear from it: start it")
 	case n.State == down:
-		add(`is a controller, and is down: start it, or run "kafka-cluster unregister-controller `+
-			`--id %d"`, n.ID)
+		add(`is a controller, and is down: start it, or run "oncelog kafka-cluster `+
+			`unregister-controller --id %d"`, n.ID)
 	case p == nil: // only a controller
 	case errors.Is(p.err, context.DeadlineExceeded):
 		add("does not answer at %s within %v", n.Address, timeout)

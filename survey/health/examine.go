@@ -45,11 +45,12 @@ type responses struct {
 	topics     int
 	internal   int
 	partitions map[survey.TopicPartition]partitionState
-	minISR     map[string]int // of the topics that are replicated or degraded
+	minISR     map[string]int  // of a single node only for the degraded topics
+	throttled  map[string]bool // topics that list replicas to throttle
 	probes     map[int32]*probe
 	suspects   map[int32]string
-	moving     map[survey.TopicPartition]survey.Reassignment
-	moves      survey.Moves // a little later than moving
+	moving     map[survey.TopicPartition]survey.Reassignment // nil if unknown
+	moves      survey.Moves                                  // a little later than moving
 
 	internalPartitions int
 }
@@ -81,7 +82,7 @@ func Examine(ctx context.Context, cluster survey.Cluster) (*Status, error) {
 	if err := s.readPartitions(ctx, c); err != nil {
 		return nil, err
 	}
-	if err := s.readMinISR(ctx, c); err != nil {
+	if err := s.readConfigs(ctx, c, len(s.brokers)); err != nil {
 		return nil, err
 	}
 	// All at once, so that unresponsive nodes share one timeout.
@@ -157,6 +158,7 @@ func (s *responses) readMoves(ctx context.Context, c survey.Cluster) {
 			return
 		}
 	}
+	s.moving = map[survey.TopicPartition]survey.Reassignment{}
 }
 
 // factor leaves out the replicas that a move is adding.
@@ -169,12 +171,16 @@ func (s *responses) factor(p survey.TopicPartition) int {
 
 func isDegraded(p partitionState) bool { return p.LeaderID < 0 || len(p.ISR) < len(p.Replicas) }
 
-// readMinISR leaves out the topics whose configs the user may not read.
-func (s *responses) readMinISR(ctx context.Context, c kmsg.Requestor) error {
-	s.minISR = map[string]int{}
+// readConfigs leaves out the topics whose configs the user may not read.
+func (s *responses) readConfigs(ctx context.Context, c kmsg.Requestor, brokers int) error {
+	const minISR = "min.insync.replicas"
+	keys := []string{
+		minISR, "leader.replication.throttled.replicas", "follower.replication.throttled.replicas",
+	}
+	s.minISR, s.throttled = map[string]int{}, map[string]bool{}
 	topics := map[string]bool{}
 	for p, state := range s.partitions {
-		if isDegraded(state) || len(state.Replicas) > 1 {
+		if isDegraded(state) || brokers > 1 {
 			topics[p.Topic] = true
 		}
 	}
@@ -182,8 +188,7 @@ func (s *responses) readMinISR(ctx context.Context, c kmsg.Requestor) error {
 		req := kmsg.DescribeConfigsRequest{Version: 4}
 		for _, name := range names {
 			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{
-				ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name,
-				ConfigNames: []string{"min.insync.replicas"},
+				ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name, ConfigNames: keys,
 			})
 		}
 		resp, err := req.RequestWith(ctx, c)
@@ -191,8 +196,16 @@ func (s *responses) readMinISR(ctx context.Context, c kmsg.Requestor) error {
 			return err
 		}
 		for _, r := range resp.Resources {
+			var lists []string
 			for _, entry := range r.Configs {
-				s.minISR[r.ResourceName], _ = strconv.Atoi(orEmpty(entry.Value))
+				if value := orEmpty(entry.Value); entry.Name == minISR {
+					s.minISR[r.ResourceName], _ = strconv.Atoi(value)
+				} else if value != "" {
+					lists = append(lists, value)
+				}
+			}
+			if lists != nil && !slices.Contains(lists, "*") { // that one is meant to stay
+				s.throttled[r.ResourceName] = true
 			}
 		}
 	}

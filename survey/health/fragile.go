@@ -11,19 +11,22 @@ import (
 	"oncelog/survey"
 )
 
-// A Warning names the topics that would not survive the loss of a node for one reason. It does not
-// make the cluster unhealthy.
+// A Warning names one reason why the loss of a node would do harm, and the topics that it affects.
+// It does not make the cluster unhealthy.
 type Warning struct {
-	Reason string   `json:"reason"` // single-replica or min-isr
+	Reason string   `json:"reason"` // single-replica, min-isr, throttle or voters
 	Text   string   `json:"text"`
 	Remedy string   `json:"remedy"`
 	Topics []string `json:"topics"`
 }
 
+// LeftoverThrottle is the reason of the Warning about a throttle without a move.
+const LeftoverThrottle = "throttle"
+
 // maxNamedTopics bounds the topics in the text of a Warning.
 const maxNamedTopics = 50
 
-// Warnings returns only the warnings of a cluster with the given number of brokers.
+// Warnings returns only the warnings about topics, for a cluster with the given number of brokers.
 func Warnings(ctx context.Context, cluster survey.Cluster, nodes int) ([]Warning, error) {
 	if nodes < 2 {
 		return nil, nil
@@ -33,7 +36,7 @@ func Warnings(ctx context.Context, cluster survey.Cluster, nodes int) ([]Warning
 		return nil, err
 	}
 	s.readMoves(ctx, cluster)
-	err := s.readMinISR(ctx, c)
+	err := s.readConfigs(ctx, c, nodes)
 	return s.warnings(nodes), err
 }
 
@@ -51,7 +54,7 @@ func (s *responses) warnings(nodes int) []Warning {
 			tight[p.Topic] = true
 		}
 	}
-	add := func(set map[string]bool, reason, why, remedy string) {
+	add := func(set map[string]bool, reason, format, remedy string) {
 		if len(set) == 0 {
 			return
 		}
@@ -60,13 +63,36 @@ func (s *responses) warnings(nodes int) []Warning {
 		if len(topics) > maxNamedTopics {
 			names += fmt.Sprintf(" and %d more", len(topics)-maxNamedTopics)
 		}
-		text := fmt.Sprintf("%s would not survive the loss of a node, %s: %s",
-			prose.Count(len(topics), "topic"), why, names)
+		text := fmt.Sprintf(format, prose.Count(len(topics), "topic")) + ": " + names
 		warnings = append(warnings, Warning{reason, text, remedy, topics})
 	}
-	add(single, "single-replica", "with only one replica",
+	const fragile = "%s would not survive the loss of a node, "
+	add(single, "single-replica", fragile+"with only one replica",
 		fmt.Sprintf(`Run "oncelog replicas TOPIC %d", or with --all for every topic.`, min(nodes, 3)))
-	add(tight, "min-isr", "because writes with acks=all need every replica",
+	add(tight, "min-isr", fragile+"because writes with acks=all need every replica",
 		"Set min.insync.replicas below the number of replicas.")
+	if s.moving != nil {
+		idle := maps.Clone(s.throttled)
+		for p := range s.moving {
+			delete(idle, p.Topic)
+		}
+		add(idle, LeftoverThrottle,
+			"%s would catch up slowly after a restart, because a throttle is set without a move",
+			`Run "oncelog replicas TOPIC --throttle off", or with --all for every topic.`)
+	}
 	return warnings
+}
+
+func (s *responses) voterWarnings() []Warning {
+	advice := s.quorum.Advice(len(s.brokers))
+	if advice == "" {
+		return nil
+	}
+	voters := len(s.quorum.Voters())
+	text := fmt.Sprintf("%d voters tolerate no more failures than %d", voters, voters-1)
+	if voters < 3 {
+		text = "the cluster would not survive the loss of a voter, because it has only " +
+			fmt.Sprint(voters)
+	}
+	return []Warning{{"voters", text, advice, []string{}}}
 }

@@ -102,8 +102,12 @@ Warning: 1 topic would not survive the loss of a node, because writes with acks=
 
 func TestOnlyAWholeClusterIsHealthy(t *testing.T) {
 	for want, harm := range map[string]func(*responses){
-		"c is healthy":           func(*responses) {},
-		"Node 2 is fenced":       func(s *responses) { s.fence(2) },
+		"c is healthy":     func(*responses) {},
+		"Node 2 is fenced": func(s *responses) { s.fence(2) },
+		"kafka-cluster unregister --id 3": func(s *responses) {
+			s.fence(3)
+			s.quorum.Members[2].Voter = false
+		},
 		"There is no controller": func(s *responses) { s.quorumErr = errIncomplete },
 		"Node 4 is not registered": func(s *responses) {
 			s.add(partitionState{LeaderID: 1, Replicas: ids(1, 4), ISR: ids(1)})
@@ -143,6 +147,27 @@ func TestRolesNeedNotCoincide(t *testing.T) {
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("no %q in: %s", want, got)
+		}
+	}
+}
+
+func TestTooFewOrEvenVotersAreAWarning(t *testing.T) {
+	at := []kmsg.DescribeQuorumResponseNodeListener{{Host: "c", Port: 1}}
+	for want, change := range map[string]func(q *survey.Quorum){
+		`run "oncelog cluster add-voter 3"`: func(q *survey.Quorum) {
+			q.Members[1].Voter, q.Members[2].Voter, q.Members[2].Listeners = false, false, at
+		},
+		"it has only 2\n    Have three voters: start a node": func(q *survey.Quorum) {
+			q.Members[2].Voter = false
+		},
+		"4 voters tolerate no more failures than 3": func(q *survey.Quorum) {
+			q.Members = append(q.Members, survey.QuorumMember{ID: 4, Voter: true})
+		},
+	} {
+		s := threeNodes()
+		change(&s.quorum)
+		if got := printed(s); !strings.Contains(got, want) || !s.diagnose().Healthy {
+			t.Errorf("no %q in:\n%s", want, got)
 		}
 	}
 }

@@ -1,0 +1,41 @@
+package main
+
+import (
+	"testing"
+
+	"oncelog/survey/surveytest"
+)
+
+func TestVoterCommands(t *testing.T) {
+	c := surveytest.StartThree(t)
+	runSteps(t, []string{"ONCELOG_BOOTSTRAP_SERVER=" + c.Addrs[0]}, []step{
+		{"cluster add-voter", 2, "expected the id of one node"},
+		{"cluster remove-voter two", 2, "not a node id"},
+		{"cluster add-voter 7", 1, "has no node 7"},
+		{"cluster remove-voter 7", 1, "the voters are 1,2,3"},
+		{"cluster add-voter 2", 0, "Node 2 is a voter already."},
+		{"cluster remove-voter 2", 0, "Voters: 1,3."},
+		{"cluster remove-voter 2 --json", 0, `"changed": false`},
+		{"cluster", 0, `run "oncelog cluster add-voter 2"`},
+		{"cluster remove-voter 1", 0, "Voters: 3."},
+		{"cluster remove-voter 3", 1, "the only voter"},
+		{"doctor", 0, "warning quorum all The quorum has 1 voter [3] and 2 observers."},
+		{"cluster add-voter 1", 0, "Node 1 is now a voter."},
+		{"cluster add-voter 2", 0, "Voters: 1,2,3. The metadata survives the loss of 1 voter."},
+		{"cluster", 0, "!Warning"},
+	})
+}
+
+func TestCommandsWithTheFileOfAController(t *testing.T) {
+	t.Chdir(t.TempDir())
+	writeFiles(t, map[string]string{"node.properties": `node.id=1
+		process.roles=controller
+		listeners=CONTROLLER://127.0.0.1:9093
+		controller.listener.names=CONTROLLER
+		controller.quorum.bootstrap.servers=127.0.0.1:9093
+		log.dirs=data`})
+	runSteps(t, nil, []step{
+		{"cluster node.properties", 1, "only a controller, and serves no clients"},
+		{"doctor node.properties", 0, "For the cluster, name a broker with -b."},
+	})
+}

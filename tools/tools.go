@@ -18,6 +18,9 @@ import (
 // KafkaVersion is the Kafka release that the tools imitate. Scripts use it to choose options.
 const KafkaVersion = "4.4.0"
 
+// MetadataVersion is the name of that release's highest metadata.version.
+const MetadataVersion = "4.4-IV2"
+
 type tool struct {
 	name    string
 	help    string

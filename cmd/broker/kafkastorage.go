@@ -160,11 +160,7 @@ func (p *process) formatStorage(cfg *config.Broker, scram []string, ignoreFormat
 	case formatted != "":
 		fmt.Fprintf(p.stdout, "Log directory %s is already formatted.\n", formatted)
 	default:
-		for _, dir := range server.FormattedDirs(cfg) {
-			fmt.Fprintf(p.stdout,
-				"Formatting data directory %s with the metadata.version of Kafka %s.\n",
-				dir, tools.KafkaVersion)
-		}
+		printFormatted(p.stdout, cfg)
 	}
 	if access.Empty() {
 		return nil
@@ -176,4 +172,19 @@ func (p *process) formatStorage(cfg *config.Broker, scram []string, ignoreFormat
 		err = server.Provision(context.Background(), cfg, access)
 	}
 	return err
+}
+
+// printFormatted lists the directories in the words of Kafka's tool.
+func printFormatted(w io.Writer, cfg *config.Broker) {
+	const line = "Formatting %s directory %s with metadata.version " + tools.MetadataVersion + ".\n"
+	kind, home := "metadata", cfg.MetadataHome()
+	if first := cfg.QuorumState().Initial; first != "" && first != config.NoInitialControllers {
+		kind = "dynamic metadata voter"
+	}
+	fmt.Fprintf(w, line, kind, home)
+	for _, dir := range server.FormattedDirs(cfg) {
+		if dir != home {
+			fmt.Fprintf(w, line, "data", dir)
+		}
+	}
 }

@@ -39,3 +39,24 @@ func TestCommandsWithTheFileOfAController(t *testing.T) {
 		{"doctor node.properties", 0, "For the cluster, name a broker with -b."},
 	})
 }
+
+// The lines are those of Kafka 4.4's tool.
+func TestFormatNamesTheKindOfEachDirectory(t *testing.T) {
+	for flags, kind := range map[string]string{
+		"--standalone": "dynamic metadata voter", "--no-initial-controllers": "metadata",
+		"-I 1@a:9093:MvDxzVmcRsaTz33bUuRU6A": "dynamic metadata voter",
+	} {
+		dir := t.TempDir()
+		writeFiles(t, map[string]string{dir + "/file": `node.id=1
+			process.roles=broker,controller
+			listeners=PLAINTEXT://:9092,CONTROLLER://:9093
+			controller.listener.names=CONTROLLER
+			controller.quorum.bootstrap.servers=a:9093
+			log.dirs=` + dir + "/a," + dir + "/b"})
+		runSteps(t, nil, []step{{
+			"kafka-storage format -t 7Hq2vXkTQ1eYb0sLr3mWdg -c DIR/file " + flags, 0,
+			"Formatting " + kind + " directory DIR/a with metadata.version 4.4-IV2. " +
+				"Formatting data directory DIR/b with metadata.version 4.4-IV2.",
+		}}, "DIR", dir)
+	}
+}

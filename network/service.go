@@ -37,7 +37,7 @@ type Options struct {
 
 	// Stream, if not nil, serves a connection to a controller listener that begins with
 	// protocol.StreamMagic instead of a request. The connection closes when it returns. Reads fail
-	// once the service drains.
+	// and the context is canceled once the service drains.
 	Stream func(context.Context, *Session, net.Conn)
 
 	// Watch, if not nil, returns the watcher of a new connection.

@@ -1,7 +1,9 @@
 package network
 
 import (
+	"context"
 	"net"
+	"sync"
 	"time"
 
 	"oncelog/protocol"
@@ -23,7 +25,19 @@ func (c *conn) serveStream() bool {
 	if c.tls != nil {
 		s.Conn = c.tls
 	}
-	c.stream(c.ctx, &c.session, s)
+	// Nobody may be reading, so the deadline of Drain does not end every stream.
+	ctx, cancel := context.WithCancel(c.ctx)
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	defer cancel()
+	watcher.Go(func() {
+		select {
+		case <-c.draining:
+			cancel()
+		case <-ctx.Done():
+		}
+	})
+	c.stream(ctx, &c.session, s)
 	return true
 }
 

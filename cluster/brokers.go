@@ -191,8 +191,31 @@ func (d *decider) unregister(brokerID int32) ([]record, error) {
 func (im *Image) checkLastCopies(brokerID int32) error {
 	if b := im.Broker(brokerID); b == nil || !b.Fenced {
 		return nil
+	} else if names := im.lastCopies(brokerID); len(names) > 0 {
+		return reject(kerr.InvalidRequest, "Broker ID %d has the only complete copy of %s. "+
+			"Start it and move its replicas, or give them up with "+
+			`"oncelog cluster replace %[1]d --force".`, brokerID, prose.Abridge(names))
 	}
-	var names []string
+	return nil
+}
+
+// CheckLogDirs returns an error if a broker is about to register without any of its former log
+// directories, which have the only complete copy of a partition. It would lead that with an empty
+// log, although the cause may be a missing mount.
+func (im *Image) CheckLogDirs(brokerID int32, dirs [][16]byte) error {
+	_, kept := im.compareDirectories(&Broker{ID: brokerID, LogDirs: dirs})
+	if kept || im.Broker(brokerID) == nil {
+		return nil
+	} else if names := im.lastCopies(brokerID); len(names) > 0 {
+		return fmt.Errorf("node %d has lost the disk with the only complete copy of %s: bring "+
+			`that back, or give up the records with "broker cluster replace %[1]d --force"`,
+			brokerID, prose.Abridge(names))
+	}
+	return nil
+}
+
+// lastCopies returns the partitions of which no other broker is known to have a complete copy.
+func (im *Image) lastCopies(brokerID int32) (names []string) {
 	for t := range im.Topics() {
 		for i, p := range t.Partitions {
 			// The eligible replicas have every committed record. The last known ones may, and
@@ -201,19 +224,13 @@ func (im *Image) checkLastCopies(brokerID int32) error {
 			if len(holders) == 0 {
 				holders = p.LastKnownELR
 			}
-			if p.Leader == noLeader && slices.Contains(p.Replicas, brokerID) &&
-				len(without(holders, brokerID)) == 0 {
+			if slices.Contains(p.Replicas, brokerID) && len(without(holders, brokerID)) == 0 {
 				names = append(names, fmt.Sprintf("%s-%d", t.Name, i))
 			}
 		}
 	}
-	if len(names) == 0 {
-		return nil
-	}
 	slices.Sort(names)
-	return reject(kerr.InvalidRequest, "Broker ID %d has the only complete copy of %s. Start it "+
-		`and move its replicas, or give them up with "oncelog cluster replace %[1]d --force".`,
-		brokerID, prose.Abridge(names))
+	return names
 }
 
 func errRunning(brokerID int32) error {

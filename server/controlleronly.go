@@ -33,7 +33,7 @@ func (s *Server) controllerSteps(m *member) []step {
 			m.refusal.Store(nil)
 			s.serveAll()
 		}), nil},
-		{"controlled shutdown", nil, always(func() { m.quorum().Resign() })},
+		{"controlled shutdown", nil, m.handOver},
 	}
 }
 

@@ -185,6 +185,14 @@ func (m *member) register(
 	for i := range r.Endpoints {
 		m.setDefaultAddress(&r.Endpoints[i])
 	}
+	// The quorum refuses a static voter with another disk, but admits an observer.
+	if q := m.quorum(); q.Dynamic() || !slices.Contains(q.Voters(), m.NodeID) {
+		if err := m.link.Barrier(ctx); err != nil {
+			return err
+		} else if err := m.Image().CheckLogDirs(m.NodeID, r.LogDirs); err != nil {
+			return err
+		}
+	}
 	found := replicas.Integrity()
 	m.reconciler, r.PreviousEpoch = reconciler, found.Epoch
 	if found.Lost {
@@ -328,8 +336,8 @@ func (m *member) handOver(ctx context.Context) error {
 	if ctx.Err() != nil || m.failure.Err() != nil {
 		return nil
 	}
-	if m.Config().Bool("controlled.shutdown.enable") {
-		if err := m.lifecycle.Load().Shutdown(ctx); err != nil {
+	if lc := m.lifecycle.Load(); lc != nil && m.Config().Bool("controlled.shutdown.enable") {
+		if err := lc.Shutdown(ctx); err != nil {
 			m.Log.Warn("stopping without a controlled shutdown", slog.Any("reason", err))
 		}
 	}

@@ -41,6 +41,11 @@ func (c *Controller) RemoveVoter(
 	ctx context.Context, req *kmsg.RemoveRaftVoterRequest,
 ) *kmsg.RemoveRaftVoterResponse {
 	key := voterKey{req.VoterID, req.VoterDirectoryID}
+	// A voter that has not run since the quorum became dynamic has no directory id.
+	if key.directory.IsZero() && c.Image().dynamic() && slices.ContainsFunc(c.voting.nodes(),
+		func(n quorum.Node) bool { return n.ID == key.id && n.DirectoryID.IsZero() }) {
+		key.directory = protocol.NewUUID()
+	}
 	err := c.checkVoterRequest("Remove", req.ClusterID, key)
 	if err == nil {
 		err = c.explainRefusal("removing", key, c.voting.removeVoter(ctx, key))

@@ -145,6 +145,8 @@ func AddVoter(ctx context.Context, c Cluster, id int32) (Quorum, error) {
 		func(q Quorum) error {
 			if err := q.CheckAddVoter(id); err != nil {
 				return err
+			} else if q.Member(id).Directory == [16]byte{} { // it has only just started
+				return fmt.Errorf("node %d has no directory id yet: %w", id, kerr.RequestTimedOut)
 			}
 			return RequestAddVoter(ctx, At(c, AnyNode), *q.Member(id))
 		})

@@ -17,7 +17,8 @@ import (
 //   - An unknown voter, another directory ID and the last voter get VOTER_NOT_FOUND, and a static
 //     quorum answers UNSUPPORTED_VERSION.
 //
-// Where we differ: a removal that leaves no running majority gets INVALID_REQUEST.
+// Where we differ: a removal that leaves no running majority gets INVALID_REQUEST. A voter that
+// has been down since the quorum became dynamic is named by the zero directory ID.
 
 // successorInterval separates the attempts to reach the successor of the active controller.
 const successorInterval = 20 * time.Millisecond

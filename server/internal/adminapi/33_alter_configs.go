@@ -1,6 +1,8 @@
 package adminapi
 
 import (
+	"strconv"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/network"
@@ -20,7 +22,8 @@ import (
 func (h *Handler) AlterConfigs(r *network.Request, req *kmsg.AlterConfigsRequest) network.Pending {
 	changed := func(*kmsg.AlterConfigsResponse) bool { return !req.ValidateOnly }
 	req = new(*req)
-	merge := checkHere(h, r, req, &req.Resources, func(
+	name := func(rr kmsg.AlterConfigsRequestResource) string { return rr.ResourceName }
+	merge := checkHere(h, r, req, &req.Resources, name, func(
 		in kmsg.AlterConfigsRequestResource, err error,
 	) kmsg.AlterConfigsResponseResource {
 		return kmsg.AlterConfigsResponseResource{
@@ -35,18 +38,23 @@ func (h *Handler) AlterConfigs(r *network.Request, req *kmsg.AlterConfigsRequest
 }
 
 // checkHere removes the resources from req that this node rejects for its own settings. It
-// returns a function that puts their results back among the controller's.
+// returns a function that puts their results back among the controller's. As in Kafka, the
+// controller listener of a cluster takes the settings of any node.
 func checkHere[In, Out any](
 	h *Handler, r *network.Request, req kmsg.Request, resources *[]In,
-	reject func(In, error) Out,
+	name func(In) string, reject func(In, error) Out,
 ) func([]Out) []Out {
 	if r.Session.IsForwarded() {
 		return func(results []Out) []Out { return results }
 	}
 	all, errs := *resources, h.Controller.CheckBrokerConfigs(req)
 	*resources = nil
-	for i, err := range errs {
-		if err == nil {
+	for i := range errs {
+		id, err := strconv.Atoi(name(all[i]))
+		if r.Session.Listener.Controller && err == nil && id != int(h.NodeID) {
+			errs[i] = nil
+		}
+		if errs[i] == nil {
 			*resources = append(*resources, all[i])
 		}
 	}

@@ -67,7 +67,8 @@ func (h *Handler) alterStoredConfigs(
 		return nil
 	}
 	changed := func(*kmsg.IncrementalAlterConfigsResponse) bool { return !req.ValidateOnly }
-	merge := checkHere(h, r, req, &req.Resources, incrementalResult)
+	name := func(rr kmsg.IncrementalAlterConfigsRequestResource) string { return rr.ResourceName }
+	merge := checkHere(h, r, req, &req.Resources, name, incrementalResult)
 	op := h.Controller.IncrementalAlterConfigs
 	return merge(changeMetadata(h.Controller, r, h.RequestTimeout(), op, req, changed).Resources)
 }

@@ -29,7 +29,7 @@ const (
 // ParseQuorumState parses the content of Broker.QuorumFile.
 func ParseQuorumState(data []byte) QuorumState {
 	values, _ := parseProperties(DecodeText(data))
-	return QuorumState{values["member"] == "true", values["initial.controllers"]}
+	return QuorumState{strings.TrimSpace(values["member"]) == "true", values["initial.controllers"]}
 }
 
 // Encode reverses ParseQuorumState.
@@ -115,7 +115,7 @@ func (b *Broker) AdvertisedController() (l Listener, ok bool) {
 		l.Host, l.Port = advertised[i].Host, advertised[i].Port
 	}
 	hosts := []string{l.Host, bound.Host}
-	for _, a := range b.listeners.advertised {
+	for _, a := range slices.Concat(b.listeners.advertised, b.Listeners()) {
 		if a.Name == b.InterBrokerListener() {
 			hosts = append(hosts, a.Host)
 		}

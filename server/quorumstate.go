@@ -80,9 +80,13 @@ func Format(cfg *config.Broker) (formatted string, err error) {
 		return dir, err
 	}
 	own := logdir.Properties{ClusterID: cfg.String("cluster.id"), NodeID: int32(cfg.Int("node.id"))}
+	taken := []protocol.UUID{{}}
 	for _, c := range initialControllers(cfg) {
 		id, err := protocol.ParseUUID(c.DirectoryID)
-		if err != nil {
+		if err == nil && slices.Contains(taken, id) {
+			err = errors.New(`each needs its own, from "broker kafka-storage random-uuid"`)
+		}
+		if taken = append(taken, id); err != nil {
 			return "", fmt.Errorf("directory id of controller %d: %w", c.ID, err)
 		} else if c.ID == own.NodeID {
 			own.DirectoryID = id

@@ -48,8 +48,13 @@ func setupStorageFormat(p *process, fs *flag.FlagSet) func([]string) int {
 	var quorum quorumFlags
 	fs.BoolVar(&quorum.standalone, "standalone", false, "be the first voter of a dynamic quorum")
 	fs.BoolVar(&quorum.none, "no-initial-controllers", false, "join a running cluster")
-	fs.StringVar(&quorum.list, "initial-controllers", "",
-		"the `LIST` of the first voters, as id@host:port:directory")
+	fs.Func("initial-controllers", "the `LIST` of the first voters, as id@host:port:directory",
+		func(list string) error {
+			if quorum.list = list; list == "" { // such as a variable that is not set
+				return errors.New("the list is empty")
+			}
+			return nil
+		})
 	fs.String("release-version", "", "ignored: the `VERSION` is always the latest")
 	shorthands := map[string]string{
 		"c": "config",

@@ -72,11 +72,30 @@ func (s source) load(change *setup.Change) (*setup.Node, error) {
 			"this node runs alone, with replication factor 1 "+
 				"and as its own controller; capped: "+strings.Join(capped, " "))
 	}
+	if address := foreignBootstrap(n.Config); address != "" {
+		n.Report.Warnings = append(n.Report.Warnings, "this node runs alone, because it takes its "+
+			"only bootstrap server for itself; to join "+address+", format empty directories with "+
+			"--no-initial-controllers")
+	}
 	if !n.Config.IsSet("log.dirs") && !n.Config.IsSet("log.dir") {
 		n.Report.Warnings = append(n.Report.Warnings, "log.dirs is not set: data is stored in "+
 			n.Config.String("log.dir")+", which the system may clear")
 	}
 	return n, nil
+}
+
+// foreignBootstrap returns the bootstrap server of a single node if it may be another machine.
+func foreignBootstrap(cfg *config.Broker) string {
+	own, ok := cfg.AdvertisedController()
+	servers := cfg.List("controller.quorum.bootstrap.servers")
+	if !ok || len(servers) != 1 || cfg.Clustered() || cfg.QuorumState().Initial != "" {
+		return ""
+	}
+	host, _, _ := net.SplitHostPort(servers[0])
+	if strings.EqualFold(host, own.Host) || host == "localhost" || net.ParseIP(host).IsLoopback() {
+		return ""
+	}
+	return servers[0]
 }
 
 // locate finds the broker that a command means: the one that the flags, the environment or ./data

@@ -26,7 +26,7 @@ func securedCluster(t *testing.T) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	hosts := []string{"127.0.0.1", "127.0.0.2", "127.0.0.3"}
+	hosts := []string{"127.0.0.1", "127.0.0.2", "127.0.0.3", "127.0.0.4"}
 	leaf, err := ca.Issue(pkix.Name{CommonName: "node"}, hosts, time.Hour)
 	if err != nil {
 		t.Fatal(err)

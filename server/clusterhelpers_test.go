@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -19,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
+	"oncelog/config"
 	"oncelog/internal/testenv"
 	"oncelog/internal/testenv/memraft"
 	"oncelog/internal/vfs"
@@ -52,6 +54,8 @@ type testNode struct {
 	inject   func(vfs.Op) error // if not nil, fails operations on fs
 	stores   cluster.Stores
 	log      testenv.LogBuffer
+	// restart has the configuration of Options.Restart, until the next launch takes it.
+	restart atomic.Pointer[config.Broker]
 }
 
 // newCluster prepares the nodes 1 to n. It stops them at the end of the test.
@@ -130,11 +134,16 @@ func (c *testCluster) launch(id int32) <-chan error {
 	if n.inject != nil {
 		disk = vfs.Inject(disk, n.inject)
 	}
+	cfg := testConfig(c.t, "/data", append(settings, n.settings...)...)
 	s, err := New(Options{
-		Config: testConfig(c.t, "/data", append(settings, n.settings...)...), FS: disk,
+		Config: cmp.Or(n.restart.Swap(nil), cfg), FS: disk,
 		RaftStores: func(string, *slog.Logger) (cluster.Stores, error) { return n.stores, nil },
 		Logger:     slog.New(slog.NewTextHandler(&n.log, nil)),
 		Listen:     c.listen, Dial: c.dialer(id),
+		Restart: func(next *config.Broker) error {
+			n.restart.Store(next)
+			return nil
+		},
 	})
 	if err != nil {
 		c.t.Fatal(err)
@@ -226,7 +235,12 @@ func (c *testCluster) heal(id int32) {
 // client connects to a node.
 func (c *testCluster) client(id int32) *client {
 	c.t.Helper()
-	conn, err := c.dialer(0)(c.t.Context(), "tcp", fmt.Sprintf("127.0.0.%d:9092", id))
+	return c.clientAt(fmt.Sprintf("127.0.0.%d:9092", id))
+}
+
+func (c *testCluster) clientAt(address string) *client {
+	c.t.Helper()
+	conn, err := c.dialer(0)(c.t.Context(), "tcp", address)
 	if err != nil {
 		c.t.Fatal(err)
 	}

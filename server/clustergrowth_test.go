@@ -1,0 +1,407 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/cluster"
+	"oncelog/internal/testenv"
+	"oncelog/protocol"
+)
+
+// dynamicQuorum makes the nodes 1 to 3 found a dynamic quorum.
+var dynamicQuorum = []string{
+	"controller.quorum.voters=",
+	"controller.quorum.bootstrap.servers=127.0.0.1:9093,127.0.0.2:9093,127.0.0.3:9093",
+}
+
+// add prepares a node with empty disks and the given process.roles.
+func (c *testCluster) add(id int32, roles string, settings ...string) {
+	var listeners []string
+	if strings.Contains(roles, "broker") {
+		listeners = append(listeners, fmt.Sprintf("PLAINTEXT://127.0.0.%d:9092", id))
+	}
+	if strings.Contains(roles, "controller") {
+		listeners = append(listeners, fmt.Sprintf("CONTROLLER://127.0.0.%d:9093", id))
+	}
+	c.nodes[id] = &testNode{id: id, settings: append([]string{
+		"process.roles=" + roles, "listeners=" + strings.Join(listeners, ","),
+	}, settings...)}
+	c.wipe(id)
+}
+
+// startApart returns a cluster of the controllers 1 to 3 and the brokers 4 to 6.
+func startApart(t *testing.T, settings ...string) *testCluster {
+	c := newCluster(t, 3, settings...)
+	for id := int32(1); id <= 3; id++ {
+		c.add(id, "controller")
+		c.add(id+3, "broker")
+	}
+	c.start(1, 2, 3, 4, 5, 6)
+	return c
+}
+
+// forQuorums runs test in a bubble with the settings of a static and of a dynamic quorum.
+func forQuorums(t *testing.T, test func(t *testing.T, settings []string)) {
+	for name, settings := range map[string][]string{"static": nil, "dynamic": dynamicQuorum} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { test(t, settings) })
+		})
+	}
+}
+
+// voterKey returns the id and the directory id of a node, which may be down.
+func (c *testCluster) voterKey(id int32) (int32, [16]byte) {
+	for _, n := range c.nodes[c.controller()].controller.Member().Nodes() {
+		if n.ID == id {
+			return id, n.DirectoryID
+		}
+	}
+	return id, protocol.NewUUID()
+}
+
+func (c *testCluster) addVoterRequest(id int32) *kmsg.AddRaftVoterRequest {
+	req := kmsg.NewPtrAddRaftVoterRequest()
+	req.TimeoutMillis = 5000
+	req.Listeners = []kmsg.AddRaftVoterRequestListener{{Name: "CONTROLLER"}}
+	req.VoterID, req.VoterDirectoryID = c.voterKey(id)
+	return req
+}
+
+func (c *testCluster) addVoter(through, id int32) string {
+	resp := do(c.client(through), c.addVoterRequest(id))
+	return fmt.Sprint(codeName(resp.ErrorCode))
+}
+
+func (c *testCluster) removeVoter(through, id int32) string {
+	req := kmsg.NewPtrRemoveRaftVoterRequest()
+	req.VoterID, req.VoterDirectoryID = c.voterKey(id)
+	resp := do(c.client(through), req)
+	return fmt.Sprint(codeName(resp.ErrorCode), " ", orNull(resp.ErrorMessage))
+}
+
+func (c *testCluster) awaitVoters(ids ...int32) {
+	c.t.Helper()
+	c.await(fmt.Sprint("the voters ", ids), func() bool {
+		return slices.Equal(c.nodes[c.controller()].controller.Member().Voters(), ids)
+	})
+}
+
+// settle lets the controller learn the directory ids.
+func settle() { time.Sleep(time.Second) }
+
+func TestControllersAndBrokersRunApart(t *testing.T) {
+	forQuorums(t, func(t *testing.T, settings []string) {
+		c := routingClient{testCluster: startApart(t, settings...)}
+		c.bootstrap = c.nodes[4].Server
+		c.client(4).createTopic("t", 3)
+		c.client(5).findCoordinator()
+		p := c.init()
+		for round := range int32(3) {
+			id := c.controller()
+			c.kill(id)
+			c.commit(&p, round, true)
+			c.client(6).createTopic(fmt.Sprint("u", round), 1)
+			c.start(id)
+		}
+		equal(t, "offset", fmt.Sprint(c.stableOffset()), "2")
+		for topic := range c.image().Topics() {
+			for _, p := range topic.Partitions {
+				if slices.Min(p.Replicas) < 4 ||
+					topic.Name == offsetsTopic && len(p.Replicas) != 3 {
+					t.Errorf("%s is on %v", topic.Name, p.Replicas)
+				}
+			}
+		}
+		equal(t, "on a controller", fmt.Sprint(c.copies(1)), "[]")
+
+		// The brokers outlast all controllers, and start before them.
+		for id := range int32(4) {
+			c.kill(id + 1)
+		}
+		waiting := c.launch(4)
+		time.Sleep(20 * time.Second)
+		c.start(2, 3)
+		wantError(t, "start", <-waiting, nil)
+		c.bootstrap = c.nodes[4].Server
+		c.commit(&p, 3, true)
+	})
+}
+
+// A node without a broker lacks the parts that most handlers use.
+func TestControllerOnlyNodeAnswersEveryRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startApart(t, dynamicQuorum...)
+		c.client(4).createTopic("t", 1)
+		active := c.clientAt(fmt.Sprintf("127.0.0.%d:9093", c.controller()))
+		for _, id := range []int32{c.controller(), others(c.controller())[0]} {
+			connect := func() *client { return c.clientAt(fmt.Sprintf("127.0.0.%d:9093", id)) }
+			for _, api := range do(connect(), &kmsg.ApiVersionsRequest{}).ApiKeys {
+				req := kmsg.RequestForKey(api.ApiKey)
+				req.SetVersion(api.MaxVersion)
+				// An empty request may be invalid, but a handler that fails is logged.
+				protocol.Lockstep(connect().conn, "test").Request(t.Context(), req)
+			}
+			equal(t, "alter", active.alter(kmsg.ConfigResourceTypeBroker, fmt.Sprint(id),
+				"max.connections=99"), "0 null")
+			c.await("the setting", func() bool {
+				return c.nodes[id].node.Config().Int("max.connections") == 99
+			})
+			if log := c.nodes[id].log.Take("level=ERROR"); len(log) > 0 {
+				t.Error(log)
+			}
+		}
+	})
+}
+
+// Raft keeps idle streams that the brokers have offered, and nobody reads from those.
+func TestControllerWithBrokersStopsAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startApart(t)
+		c.client(4).createTopic("t", 1)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		n := c.nodes[c.controller()]
+		wantError(t, "stop", errors.Join(n.Stop(ctx), ctx.Err()), nil)
+		n.Server = nil
+	})
+}
+
+func TestKilledObserverIsFencedAtOnce(t *testing.T) {
+	for _, roles := range []string{"broker", "broker,controller"} {
+		for _, withController := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				c := startCluster(t)
+				c.add(4, roles, dynamicQuorum...)
+				c.start(4)
+				controller := c.controller()
+				heir := c.nodes[others(controller)[0]].node
+				c.createTopic("t", [][]int32{{4, heir.NodeID}})
+				settle()
+				began, elected := time.Now(), make(chan time.Time, 1)
+				go func() { // kill takes time itself
+					testenv.Poll(time.Minute, func() bool {
+						return heir.Image().Topic("t").Partitions[0].Leader == heir.NodeID
+					})
+					elected <- time.Now()
+				}()
+				if c.kill(4); withController {
+					c.kill(controller)
+				}
+				if took := (<-elected).Sub(began); took > 300*time.Millisecond {
+					t.Errorf("%s, with the controller %t: after %v", roles, withController, took)
+				}
+				c.start(4)
+				c.awaitFullISR("t")
+			})
+		}
+	}
+}
+
+// Only a node with the right login makes a single node restart, and only a super user adds a voter.
+func TestSecuredNodeGrows(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, append(securedCluster(t), "controller.quorum.voters=",
+			"controller.quorum.bootstrap.servers=127.0.0.1:9093", "create.topics=t:1:1")...)
+		c.start(1)
+		asAlice := strings.NewReplacer("plaintext", "controller", "username=bob", "username=alice")
+		c.add(4, "broker", asAlice.Replace(plainUsers("secret")))
+		expectRefusal(t, c.launch(4), "User:alice may not talk to a voter")
+		if c.nodes[1].restart.Load() != nil {
+			t.Fatal("a refused node has caused a restart")
+		}
+
+		c.add(4, "broker")
+		joined := c.launch(4)
+		c.await("the restart", func() bool { return c.nodes[1].restart.Load() != nil })
+		c.stop(1)
+		c.start(1)
+		wantError(t, "join", <-joined, nil)
+		c.add(2, "broker,controller", dynamicQuorum...)
+		c.add(3, "controller", dynamicQuorum...)
+		c.start(2, 3)
+		settle()
+		addVoter := func(user string, id int32) string {
+			resp := c.requestAs(user, 4, 9092, c.addVoterRequest(id))
+			return codeNames(resp.(*kmsg.AddRaftVoterResponse).ErrorCode)
+		}
+		equal(t, "alice", addVoter("alice", 2), "CLUSTER_AUTHORIZATION_FAILED")
+		equal(t, "bob", addVoter("bob", 2)+addVoter("bob", 3), "00")
+		c.requestAs("bob", 4, 9092, &kmsg.AlterPartitionAssignmentsRequest{
+			TimeoutMillis: 5000, Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{{
+				Topic: "t", Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{
+					{Replicas: []int32{1, 4, 2}},
+				},
+			}},
+		})
+		c.awaitFullISR("t")
+		time.Sleep(95 * time.Second) // the sessions and the unused streams end several times
+		c.kill(1)
+		if took := c.await("a new leader", func() bool {
+			return c.partition("t", 0).Leader == 4
+		}); took > 300*time.Millisecond {
+			t.Errorf("a new leader after %v", took)
+		}
+		// Its only bootstrap server is gone, so it needs the addresses that it has stored.
+		c.kill(4)
+		c.start(4)
+	})
+}
+
+func TestRemovalKeepsARunningMajority(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, dynamicQuorum...)
+		c.add(4, "broker")
+		c.start(4)
+		settle()
+		equal(t, "a broker", c.addVoter(4, 4), "REQUEST_TIMED_OUT")
+		leader := c.controller()
+		dead, live := others(leader)[0], others(leader)[1]
+		c.kill(dead)
+		for _, id := range []int32{leader, live} {
+			if got := c.removeVoter(4, id); !strings.HasPrefix(got, "INVALID_REQUEST") ||
+				!strings.Contains(got, fmt.Sprintf("voters [%d] are stopped", dead)) {
+				t.Errorf("removing %d: %s", id, got)
+			}
+		}
+		equal(t, "the dead one", c.removeVoter(4, dead), "0 null")
+		equal(t, "the leader", c.removeVoter(4, leader), "0 null")
+		if got := c.removeVoter(4, live); !strings.HasPrefix(got, "VOTER_NOT_FOUND") {
+			t.Errorf("removing the last voter: %s", got)
+		}
+		c.awaitVoters(live)
+		c.kill(leader)
+		c.client(4).createTopic("t", 1)
+		c.start(dead) // it has missed its removal
+		equal(t, "again", c.addVoter(4, dead), "0")
+	})
+}
+
+// A voter that was down when the quorum became dynamic has no directory id that tools could name.
+func TestDeadStaticVoterCanBeRemoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t)
+		c.kill(3)
+		do(c.client(1), &kmsg.UpdateFeaturesRequest{
+			Version: 1, TimeoutMillis: 5000,
+			FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{
+				{Feature: cluster.KRaftVersion, MaxVersionLevel: 1, UpgradeType: 1},
+			},
+		})
+		settle()
+		unnamed := do(c.client(1), &kmsg.RemoveRaftVoterRequest{VoterID: 2})
+		equal(t, "a known voter", codeNames(unnamed.ErrorCode), "INVALID_REQUEST")
+		equal(t, "removal", c.removeVoter(1, 3), "0 null")
+		c.start(3)
+		c.awaitVoters(1, 2)
+	})
+}
+
+func TestUnregisteringALastCopyNeedsForce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t)
+		c.add(4, "broker")
+		c.start(4)
+		c.createTopic("lone", [][]int32{{4}})
+		c.createTopic("copied", [][]int32{{4, 1}})
+		req := &kmsg.UnregisterBrokerRequest{BrokerID: 4}
+		unregister := func() string { return orNull(do(c.client(2), req).ErrorMessage) }
+		equal(t, "running", unregister(), "Broker ID 4 is running")
+		c.stop(4)
+		if got := unregister(); !strings.Contains(got, "the only complete copy of lone-0. ") {
+			t.Errorf("without force: %s", got)
+		}
+		protocol.PutForced(req)
+		equal(t, "with force", unregister(), "")
+		equal(t, "nodes", fmt.Sprint(len(c.nodes[c.controller()].controller.Member().Nodes()),
+			len(c.image().Brokers())), "3 3")
+		req.UnknownTags = kmsg.Tags{}
+		equal(t, "again", codeNames(do(c.client(2), req).ErrorCode),
+			codeNames(kerr.BrokerIDNotRegistered.Code))
+	})
+}
+
+func TestAutoJoin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, append(dynamicQuorum, "controller.quorum.auto.join.enable=true")...)
+		c.add(4, "controller")
+		c.add(5, "broker")
+		c.start(4, 5)
+		c.awaitVoters(1, 2, 3, 4)
+		settle()
+		equal(t, "removal", c.removeVoter(5, 4), "0 null")
+		time.Sleep(time.Minute)
+		c.awaitVoters(1, 2, 3)
+		c.stop(4)
+		c.start(4)
+		c.awaitVoters(1, 2, 3, 4)
+
+		_, old := c.voterKey(3)
+		c.kill(3)
+		c.wipe(3)
+		c.start(3)
+		c.awaitVoters(1, 2, 3, 4)
+		settle()
+		if _, id := c.voterKey(3); id == old {
+			t.Error("voter 3 has its old disk")
+		}
+		c.kill(1) // the new disk votes
+		c.client(5).createTopic("t", 1)
+	})
+}
+
+// An empty disk may be a missing mount. Its node must not lead a partition with an empty log.
+func TestEmptiedObserverDoesNotReplaceALastCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t)
+		c.add(4, "broker")
+		c.start(4)
+		c.createTopic("lone", [][]int32{{4}})
+		c.createTopic("copied", [][]int32{{4, 1}})
+		wantError(t, "write", c.write("lone", 0), nil)
+		wantError(t, "write", c.write("copied", 0), nil)
+		c.stop(4)
+		n := c.nodes[4]
+		disk, stores := n.fs, n.stores
+		c.wipe(4)
+		for range 2 {
+			expectRefusal(t, c.launch(4), "the only complete copy of lone-0: bring that back")
+		}
+		n.fs, n.stores = disk, stores
+		c.start(4)
+		equal(t, "records", fmt.Sprint(n.replicas.Get("lone", 0).Offsets().End), "1")
+
+		// With a copy of everything elsewhere, it needs no confirmation.
+		wantError(t, "move", c.reassign("lone", 4, 2), nil)
+		c.awaitFullISR("lone")
+		c.awaitFullISR("copied")
+		c.kill(4)
+		c.wipe(4)
+		c.start(4)
+		c.awaitFullISR("lone")
+		equal(t, "copied records", fmt.Sprint(n.replicas.Get("lone", 0).Offsets().End), "1")
+	})
+}
+
+func TestSecondObserverWithOneIDIsRefused(t *testing.T) {
+	for _, roles := range []string{"broker", "broker,controller"} {
+		synctest.Test(t, func(t *testing.T) {
+			c := startCluster(t, dynamicQuorum...)
+			c.add(4, roles)
+			c.add(5, roles, "node.id=4")
+			c.start(4)
+			c.createTopic("t", [][]int32{{4}})
+			expectRefusal(t, c.launch(5), "node id 4 is used by a running node")
+			wantError(t, "write", c.write("t", 0), nil)
+		})
+	}
+}

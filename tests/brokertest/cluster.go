@@ -9,11 +9,13 @@ import (
 	"testing"
 )
 
-// Cluster controls the processes of a cluster whose nodes are all brokers and voters.
+// Cluster controls the processes of a cluster. Its first nodes are brokers and static voters.
 type Cluster struct {
 	t testing.TB
 	// Nodes[i] has the node id i+1.
-	Nodes []*Node
+	Nodes    []*Node
+	founders int // the number of first nodes
+	settings []string
 }
 
 // StartCluster starts n nodes with the same settings and blocks until all are ready. Each setting
@@ -30,19 +32,34 @@ func StartCluster(t testing.TB, n int, settings ...string) *Cluster {
 // and the test fails if one of them has logged an error.
 func NewCluster(t testing.TB, n int, settings ...string) *Cluster {
 	t.Helper()
-	c := &Cluster{t: t}
-	for i := range n {
-		node := &Node{
-			Broker:  Broker{t: t, binary: Binary(t), dir: t.TempDir(), addr: FreeAddr(t)},
-			cluster: c, id: int32(i + 1), controller: FreeAddr(t), httpAddr: FreeAddr(t),
-		}
-		node.http = "http://" + node.httpAddr
-		node.Advertise(node.addr, node.controller)
-		node.Set(settings...)
-		c.Nodes = append(c.Nodes, node)
+	c := &Cluster{t: t, founders: n, settings: settings}
+	for range n {
+		c.Add("broker,controller")
 	}
 	t.Cleanup(c.cleanup)
 	return c
+}
+
+// Add prepares one more node with the given process.roles. It joins as an observer.
+func (c *Cluster) Add(roles string) *Node {
+	t := c.t
+	t.Helper()
+	n := &Node{
+		Broker:  Broker{t: t, binary: Binary(t), dir: t.TempDir(), addr: FreeAddr(t)},
+		cluster: c, id: int32(len(c.Nodes) + 1), roles: roles,
+		controller: FreeAddr(t), httpAddr: FreeAddr(t),
+	}
+	n.http = "http://" + n.httpAddr
+	n.Advertise(n.addr, n.controller)
+	if len(c.Nodes) >= c.founders {
+		n.Bootstrap(c.Nodes[:c.founders]...)
+	}
+	n.Set(c.settings...)
+	c.Nodes = append(c.Nodes, n)
+	if len(c.Nodes) > c.founders {
+		t.Cleanup(c.Kill) // before its directory is removed
+	}
+	return n
 }
 
 // Node returns the node with the given id.
@@ -51,7 +68,9 @@ func (c *Cluster) Node(id int32) *Node { return c.Nodes[id-1] }
 // Addrs returns the advertised addresses for Kafka clients.
 func (c *Cluster) Addrs() (addrs []string) {
 	for _, n := range c.Nodes {
-		addrs = append(addrs, n.advertised.client)
+		if n.roles != "controller" {
+			addrs = append(addrs, n.advertised.client)
+		}
 	}
 	return addrs
 }
@@ -99,7 +118,7 @@ func (c *Cluster) signal(s syscall.Signal) (running []*Node) {
 
 func (c *Cluster) voters() string {
 	var list []string
-	for _, n := range c.Nodes {
+	for _, n := range c.Nodes[:c.founders] {
 		list = append(list, fmt.Sprintf("%d@%s", n.id, n.advertised.controller))
 	}
 	return strings.Join(list, ",")

@@ -17,6 +17,7 @@ type Node struct {
 	Broker
 	cluster    *Cluster
 	id         int32
+	roles      string
 	controller string // address of the CONTROLLER listener
 	httpAddr   string
 	advertised struct{ client, controller string }
@@ -34,6 +35,17 @@ func (n *Node) ControllerAddr() string { return n.controller }
 // last line for a key wins, so they also override listeners, voters and the node id.
 func (n *Node) Set(settings ...string) { n.settings = append(n.settings, settings...) }
 
+// Bootstrap replaces the node's list of voters by the addresses of controllers, from its next
+// start.
+func (n *Node) Bootstrap(controllers ...*Node) {
+	var addrs []string
+	for _, c := range controllers {
+		addrs = append(addrs, c.advertised.controller)
+	}
+	n.Set("controller.quorum.voters=",
+		"controller.quorum.bootstrap.servers="+strings.Join(addrs, ","))
+}
+
 // SetBinary makes the node run another binary, such as an earlier release, from its next start.
 func (n *Node) SetBinary(file string) { n.binary = file }
 
@@ -50,12 +62,27 @@ func (n *Node) Launch() {
 	if n.Running() {
 		n.t.Fatalf("node %d is already running", n.id)
 	}
+	n.launch([]string{"--config", n.WriteConfig()})
+	n.runs = append(n.runs, n.process)
+}
+
+// WriteConfig writes the node's server.properties, as Launch does, and returns its name.
+func (n *Node) WriteConfig() string {
+	n.t.Helper()
+	client, controller := "PLAINTEXT://"+n.addr, "CONTROLLER://"+n.controller
+	listeners, advertised := client+","+controller, "PLAINTEXT://"+n.advertised.client
+	switch n.roles {
+	case "broker":
+		listeners = client
+	case "controller":
+		listeners, advertised = controller, "CONTROLLER://"+n.advertised.controller
+	}
 	lines := append([]string{
-		"process.roles=broker,controller",
+		"process.roles=" + n.roles,
 		fmt.Sprint("node.id=", n.id),
 		"controller.quorum.voters=" + n.cluster.voters(),
-		"listeners=PLAINTEXT://" + n.addr + ",CONTROLLER://" + n.controller,
-		"advertised.listeners=PLAINTEXT://" + n.advertised.client,
+		"listeners=" + listeners,
+		"advertised.listeners=" + advertised,
 		"controller.listener.names=CONTROLLER",
 		"log.dirs=" + n.Dir(),
 		"http.listener=" + n.httpAddr,
@@ -64,8 +91,7 @@ func (n *Node) Launch() {
 	if err := os.WriteFile(file, []byte(strings.Join(lines, "\n")+"\n"), 0o600); err != nil {
 		n.t.Fatal(err)
 	}
-	n.launch([]string{"--config", file})
-	n.runs = append(n.runs, n.process)
+	return file
 }
 
 // WaitReady blocks until the launched process serves clients.

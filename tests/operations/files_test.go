@@ -69,11 +69,11 @@ func TestComposeFileFormsACluster(t *testing.T) {
 	(&operator{t: t}).await(addresses.Replace("health localhost:9344"), 0)
 }
 
-// documented returns the lines of the properties blocks in a section of the manual.
-func documented(t *testing.T, heading string) (blocks [][]string) {
+// documented returns the lines of the blocks of one language in a section of the manual.
+func documented(t *testing.T, heading, language string) (blocks [][]string) {
 	_, section, _ := strings.Cut(readFile(t, "../../docs/cluster.md"), "\n## "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")
-	for _, m := range regexp.MustCompile("(?s)```properties\n(.*?)\n```").
+	for _, m := range regexp.MustCompile("(?s)```"+language+"\n(.*?)\n *```").
 		FindAllStringSubmatch(section, -1) {
 		blocks = append(blocks, strings.Split(m[1], "\n"))
 	}
@@ -83,7 +83,8 @@ func documented(t *testing.T, heading string) (blocks [][]string) {
 // The nodes run with the manual's own settings, on this machine's addresses.
 func TestSecuredClusterOfTheManual(t *testing.T) {
 	takeTurn(t)
-	base, secure := documented(t, "Form a cluster")[0], documented(t, "Secure a cluster")
+	base := documented(t, "Form a cluster", "properties")[0]
+	secure := documented(t, "Secure a cluster", "properties")
 	for name, lines := range map[string][]string{
 		"certificates": slices.Concat(base, secure[0]),
 		"passwords":    slices.Concat(base, secure[0], secure[1]),

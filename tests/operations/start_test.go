@@ -58,6 +58,13 @@ func (p *process) awaitLine(text string) (found string) {
 	return found
 }
 
+// stop ends the process with SIGTERM.
+func (p *process) stop() {
+	p.t.Helper()
+	must(p.t, p.Process.Signal(syscall.SIGTERM))
+	must(p.t, p.Wait())
+}
+
 // loopback returns a replacer that gives each group of addresses one free address on this machine.
 func loopback(t *testing.T, groups ...[]string) *strings.Replacer {
 	var pairs []string
@@ -181,8 +188,7 @@ func TestOneVoterMakesASingleNode(t *testing.T) {
 	env := append(strings.Fields(r.Replace(firstOfThree)), "KAFKA_LOG_DIRS="+t.TempDir())
 	waiting := launch(t, env)
 	waiting.awaitLine("waiting for the other voters")
-	must(t, waiting.Process.Signal(syscall.SIGTERM))
-	must(t, waiting.Wait())
+	waiting.stop()
 
 	launch(t, append(env, r.Replace("KAFKA_CONTROLLER_QUORUM_VOTERS=1@{voter1}"))).
 		awaitLine("msg=ready")
@@ -199,7 +205,6 @@ func TestSingleNodeWithoutAnIDRestarts(t *testing.T) {
 	for range 2 {
 		p := launch(t, env, "--config", os.DevNull)
 		p.awaitLine("node=0")
-		must(t, p.Process.Signal(syscall.SIGTERM))
-		must(t, p.Wait())
+		p.stop()
 	}
 }

@@ -71,6 +71,7 @@ type Load struct {
 	seen         map[string]map[position]string // values the reader saw, by topic
 	steps        map[string]int                 // by client; for the reader by partition
 	faults       []string
+	longestPause time.Duration
 }
 
 // position identifies a record in a topic.
@@ -161,6 +162,24 @@ func (l *Load) Progress() (stalled func() []string) {
 	}
 }
 
+// LongestPause returns the longest time that a writer has needed to end a transaction, including
+// failed ones before it, or the idempotent producer for a batch. Each call starts a new period.
+func (l *Load) LongestPause() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	longest := l.longestPause
+	l.longestPause = 0
+	return longest
+}
+
+// pause notes how long a client has worked since began, and lets it rest.
+func (l *Load) pause(began time.Time) {
+	l.mu.Lock()
+	l.longestPause = max(l.longestPause, time.Since(began))
+	l.mu.Unlock()
+	Wait(l.writing, l.Pause)
+}
+
 func (l *Load) step(client string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -199,16 +218,19 @@ func (l *Load) Summary() string {
 // write runs transactions over several partitions and aborts about a third of them.
 func (l *Load) write(id string, random *rand.Rand) {
 	var cl *kgo.Client
-	number := 0
+	number, began := 0, time.Now()
 	for l.writing.Err() == nil {
 		if cl == nil {
 			cl = l.Brokers.NewClient(kgo.TransactionalID(id), kgo.TransactionTimeout(l.Timeout))
 		}
 		number++
-		if !l.writeOne(cl, id, number, random) {
-			cl.Close()
-			cl = nil
+		if l.writeOne(cl, id, number, random) {
+			l.pause(began)
+			began = time.Now()
+			continue
 		}
+		cl.Close()
+		cl = nil
 		Wait(l.writing, l.Pause)
 	}
 	if cl != nil {
@@ -269,6 +291,7 @@ func (l *Load) producePlain() {
 	cl := l.Brokers.NewClient()
 	defer cl.Close()
 	for n := 0; l.writing.Err() == nil; {
+		began := time.Now()
 		for range 20 {
 			v := fmt.Sprintf("plain %d", n)
 			n++
@@ -288,7 +311,7 @@ func (l *Load) producePlain() {
 			return
 		}
 		l.step("plain")
-		Wait(l.writing, l.Pause)
+		l.pause(began)
 	}
 }
 

@@ -40,12 +40,48 @@ func TestRecord(t *testing.T) {
 		noError(t, os.WriteFile(filepath.Join(dir, "settings.txt"),
 			[]byte(describeSettings(t, cl)), 0o644))
 		end(b)
-		f, err := os.OpenFile(fmt.Sprintf("testdata/%s-%s.zip", *record, name),
-			os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
-		noError(t, err)
-		w := zip.NewWriter(f)
-		noError(t, errors.Join(w.AddFS(os.DirFS(dir)), w.Close(), f.Close()))
+		pack(t, dir, fmt.Sprintf("testdata/%s-%s.zip", filepath.Base(*record), name))
 	}
+}
+
+func pack(t *testing.T, dir, fixture string) {
+	f, err := os.OpenFile(fixture, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	noError(t, err)
+	w := zip.NewWriter(f)
+	noError(t, errors.Join(w.AddFS(os.DirFS(dir)), w.Close(), f.Close()))
+}
+
+// TestRecordCluster writes the directories of three static voters. The last one is stopped, and
+// misses a record. The others are killed.
+func TestRecordCluster(t *testing.T) {
+	if *record == "" {
+		t.Skip("needs -record")
+	}
+	release, c := buildRelease(t, *record), brokertest.NewCluster(t, 3, settings...)
+	for _, n := range c.Nodes {
+		n.SetBinary(release)
+	}
+	c.Start()
+	cl := client(t, &c.Node(1).Broker, kgo.TransactionalID("writer"))
+	_, err := kadm.NewClient(cl).CreateTopic(t.Context(), 3, 3,
+		map[string]*string{"retention.ms": new("-1")}, "orders")
+	noError(t, err)
+	for i, value := range []string{"committed", "aborted", "late"} {
+		if value == "late" {
+			c.Node(3).Stop()
+		}
+		noError(t, cl.BeginTransaction())
+		for p := range int32(3) {
+			produce(t, cl, "orders", p, value)
+		}
+		noError(t, cl.EndTransaction(t.Context(), i != 1))
+	}
+	c.Kill()
+	dir := t.TempDir()
+	for _, n := range c.Nodes {
+		noError(t, os.Rename(n.Dir(), filepath.Join(dir, fmt.Sprint(n.ID()))))
+	}
+	pack(t, dir, fmt.Sprintf("testdata/cluster/%s.zip", filepath.Base(*record)))
 }
 
 func populate(t *testing.T, b *brokertest.Broker) {

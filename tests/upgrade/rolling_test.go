@@ -25,8 +25,12 @@ import (
 
 var rollFrom = flag.String("roll-from", "", "the release that TestRollingUpgrade starts from")
 
-// buildRelease builds the broker of a version in the file releases, or else of a git revision.
+// buildRelease builds the broker of a version in the file releases, or else of a git revision. An
+// absolute path names a binary.
 func buildRelease(t *testing.T, version string) string {
+	if filepath.IsAbs(version) {
+		return version
+	}
 	releases, err := os.ReadFile("releases")
 	noError(t, err)
 	commit := version
@@ -50,7 +54,8 @@ func buildRelease(t *testing.T, version string) string {
 }
 
 // TestRollingUpgrade restarts three nodes one by one, while transactions and a classic group run.
-// The new features must wait for the last node. Groups of all types then run beside the first load.
+// The new features and all changes of the cluster must wait for the last node. Until then, a node
+// can go back. Groups of all types then run beside the first load, while the cluster is extended.
 func TestRollingUpgrade(t *testing.T) {
 	if *rollFrom == "" {
 		t.Skip("needs -roll-from")
@@ -65,21 +70,38 @@ func TestRollingUpgrade(t *testing.T) {
 			order[place], order[active] = order[active], order[place]
 			first := func() kmsg.Requestor { return client(t, &order[0].Broker).SeedBrokers()[0] }
 			before := featureLevels(t, first())
-			for _, n := range order {
-				if now := featureLevels(t, first()); len(now) == 0 || !maps.Equal(now, before) {
-					t.Fatalf("features %v before the upgrade of node %d", now, n.ID())
-				}
+			restart := func(n *brokertest.Node, binary string) {
 				n.Stop()
-				n.SetBinary(brokertest.Binary(t))
+				n.SetBinary(binary)
 				n.Restart()
 				r.await(r.healthy)
 				r.awaitProgress(old)
 			}
-			for _, n := range r.Nodes {
+			for i, n := range order {
+				if now := featureLevels(t, first()); len(now) == 0 || !maps.Equal(now, before) {
+					t.Fatalf("features %v before the upgrade of node %d", now, n.ID())
+				}
+				if i == 2 {
+					r.expectNoChanges(n)
+					restart(order[0], earlier)
+					restart(order[0], brokertest.Binary(t))
+				}
+				restart(n, brokertest.Binary(t))
+			}
+			for _, n := range order {
 				cl := client(t, &n.Broker)
 				r.await(func() error { return checkFeatures(t, cl.SeedBrokers()[0]) })
 			}
 			fresh := r.startLoad("new-", 3)
+			extend(t, r.Cluster)
+			r.awaitProgress(old)
+			r.awaitProgress(fresh)
+			order[0].Stop()
+			order[0].SetBinary(earlier)
+			order[0].Launch()
+			order[0].WaitRefused()
+			order[0].SetBinary(brokertest.Binary(t))
+			order[0].Restart()
 			for _, l := range []*workload.Load{old, fresh} {
 				l.Finish(t)
 				t.Log(l.Prefix, l.Summary())
@@ -145,14 +167,33 @@ func (r *roll) awaitProgress(l *workload.Load) {
 	})
 }
 
+// expectNoChanges checks that each change of the cluster is refused, and names the outdated node.
+func (r *roll) expectNoChanges(outdated *brokertest.Node) {
+	r.t.Helper()
+	move := fmt.Sprintf("Upgrade node %d.", outdated.ID())
+	vote := move
+	if r.controller() == outdated.ID() { // it answers in its own words
+		move = "Replicas cannot be moved"
+		vote = fmt.Sprintf("controller %d does not support this feature", outdated.ID())
+	}
+	for line, want := range map[string]string{
+		"replicas old-in 2": move, "cluster remove-voter 1": vote,
+		"kafka-features upgrade --feature kraft.version=1": vote,
+	} {
+		if out, err := operate(r.t, r.Cluster, line); err == nil || !strings.Contains(out, want) {
+			r.t.Fatalf("%s: %s", line, out)
+		}
+	}
+	n := r.Add("broker")
+	n.Launch()
+	n.WaitLog(fmt.Sprintf("node %d runs an earlier release", outdated.ID()))
+	n.Stop()
+}
+
 // healthy runs the command with which the manual waits between two restarts.
 func (r *roll) healthy() error {
-	out, err := exec.CommandContext(r.ctx, brokertest.Binary(r.t),
-		"cluster", "--bootstrap-server", strings.Join(r.Addrs(), ",")).CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("%w\n%s", err, out)
-	}
-	return nil
+	_, err := operate(r.t, r.Cluster, "cluster")
+	return err
 }
 
 // controller returns the id of the active controller.

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -34,8 +35,8 @@ type cluster struct {
 	load  *workload.Load
 }
 
-// newCluster prepares n nodes, which the caller may configure before startLoad. Internal topics get
-// one replica, as on a single node.
+// newCluster prepares n nodes, which the caller may configure before they start. Internal topics
+// get one replica, as on a single node.
 func newCluster(t *testing.T, n int) *cluster {
 	if os.Getenv("KAFKA_JARS") == "" {
 		t.Skip("KAFKA_JARS is not set")
@@ -52,10 +53,10 @@ func newCluster(t *testing.T, n int) *cluster {
 	return &cluster{Cluster: brokertest.NewCluster(t, n, settings...), t: t, ctx: ctx}
 }
 
-// startLoad starts the nodes, and a workload on topics with one replica.
+// startLoad starts a workload on topics with one replica. Its clients know all nodes, including
+// those that start later.
 func (c *cluster) startLoad() {
 	c.step("start", func() {
-		c.Start()
 		c.admin = kadm.NewClient(workload.Brokers(c.Addrs()).NewClient())
 		c.t.Cleanup(c.admin.Close)
 		c.load = workload.New(c.ctx, workload.Options{
@@ -82,8 +83,9 @@ func (c *cluster) step(name string, change func()) {
 		}
 		return nil
 	})
-	c.t.Logf("    took %.1f s, and the clients %.1f s more",
-		changed.Sub(began).Seconds(), time.Since(changed).Seconds())
+	c.t.Logf("    took %.1f s, and the clients %.1f s more; the longest pause was %.2f s",
+		changed.Sub(began).Seconds(), time.Since(changed).Seconds(),
+		c.load.LongestPause().Seconds())
 }
 
 // finish ends the workload, checks its history and compares the replicas.
@@ -91,6 +93,11 @@ func (c *cluster) finish() {
 	c.t.Helper()
 	c.load.Finish(c.t)
 	c.t.Log(c.load.Summary())
+	c.compareReplicas()
+}
+
+func (c *cluster) compareReplicas() {
+	c.t.Helper()
 	out, err := c.exec(brokertest.Binary(c.t), "cluster", "verify", c.bootstrap())
 	c.must(err)
 	c.wantLines(out, `Read .* Partitions: [1-9]\d* equal, 0 different, 0 not compared in full`)
@@ -117,11 +124,11 @@ func (c *cluster) exec(program string, args ...string) (string, error) {
 	return string(out), err
 }
 
-// bootstrap returns the option that names the running nodes.
+// bootstrap returns the option that names the running brokers.
 func (c *cluster) bootstrap() string {
 	var addrs []string
 	for _, n := range c.Nodes {
-		if n.Running() {
+		if n.Running() && slices.Contains(c.Addrs(), n.Addr()) {
 			addrs = append(addrs, n.Addr())
 		}
 	}

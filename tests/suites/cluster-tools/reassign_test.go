@@ -20,6 +20,7 @@ const slowRate = 20_000
 
 func TestReassignPartitions(t *testing.T) {
 	c := newCluster(t, 3)
+	c.Start()
 	c.startLoad()
 	c.step("empty node 1 with a generated plan", func() {
 		p := c.generate("2,3")

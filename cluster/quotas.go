@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/flex"
+	"oncelog/internal/sorting"
 )
 
 // Quota entity types.
@@ -238,7 +239,8 @@ func quotaEntity(parts []kmsg.AlterClientQuotasRequestEntryEntity) []QuotaPart {
 		entity = append(entity, QuotaPart{p.Type, p.Name})
 	}
 	rank := func(p QuotaPart) uint { return uint(slices.Index(quotaOrder, p.Type)) }
-	slices.SortStableFunc(entity, func(a, b QuotaPart) int { return cmp.Compare(rank(a), rank(b)) })
+	sorting.SortStableFunc(entity,
+		func(a, b QuotaPart) int { return cmp.Compare(rank(a), rank(b)) })
 	return entity
 }
 

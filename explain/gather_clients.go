@@ -26,7 +26,8 @@ type clientAt struct {
 // that use the subject or its topics.
 func (g gatherer) findClients() {
 	filters := []string{"", string(g.subject) + ":" + g.name}
-	byLag := slices.SortedStableFunc(slices.Values(g.partitions), func(a, b partitionFacts) int {
+	byLag := slices.Clone(g.partitions)
+	sorting.SortStableFunc(byLag, func(a, b partitionFacts) int {
 		return cmp.Compare(b.End-b.Offset, a.End-a.Offset)
 	})
 	for _, p := range byLag {

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"oncelog/survey"
 	"oncelog/tools"
 )
@@ -93,7 +95,10 @@ func (v voterChange) run(
 	limited, cancel := context.WithTimeout(ctx, 2*survey.NodeTimeout)
 	defer cancel()
 	q, err := survey.DescribeQuorum(limited, c)
-	if err != nil {
+	if errors.Is(err, context.DeadlineExceeded) || kerr.IsRetriable(err) {
+		return nil, false, fmt.Errorf("no controller answers, which takes a majority of the "+
+			"voters: %w", err)
+	} else if err != nil {
 		return nil, false, fmt.Errorf("asking the controller for the voters: %w", err)
 	}
 	change := survey.AddVoter

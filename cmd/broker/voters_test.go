@@ -26,6 +26,15 @@ func TestVoterCommands(t *testing.T) {
 	})
 }
 
+// The dead voter has never reported a directory ID.
+func TestRemoveADeadVoterOfAStaticQuorum(t *testing.T) {
+	c := surveytest.StartThree(t)
+	c.Stop(3)
+	runSteps(t, []string{"ONCELOG_BOOTSTRAP_SERVER=" + c.Addrs[0]}, []step{
+		{"cluster remove-voter 3", 0, "Voters: 1,2."},
+	})
+}
+
 func TestCommandsWithTheFileOfAController(t *testing.T) {
 	t.Chdir(t.TempDir())
 	writeFiles(t, map[string]string{"node.properties": `node.id=1

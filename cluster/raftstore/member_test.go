@@ -41,16 +41,24 @@ func TestMemberKeepsItsTermWithoutEntries(t *testing.T) {
 }
 
 func TestSnapshotFromTheLeaderRestartsTheLog(t *testing.T) {
+	for name, servers := range map[string][]raft.Server{
+		"voters":   {{ID: "1", Address: "1/first"}, {ID: "2", Address: "2/second"}},
+		"observer": {{ID: "1", Address: "1/a"}, {Suffrage: raft.Nonvoter, ID: "2", Address: "2/b"}},
+		"grown":    {{ID: "1", Address: "1"}},
+	} {
+		t.Run(name, func(t *testing.T) { receiveSnapshot(t, raft.Configuration{Servers: servers}) })
+	}
+}
+
+func receiveSnapshot(t *testing.T, members raft.Configuration) {
 	dir := t.TempDir()
 	s, err := openMember(dir)
 	noError(t, err)
+	noError(t, s.Set([]byte(keyMember), []byte("{}")))
 	noError(t, s.SetUint64([]byte(keyTerm), 5))
 	noError(t, s.StoreLogs(entries(1, 3)))
-	voters := raft.Configuration{Servers: []raft.Server{
-		{ID: "1", Address: "1/first"}, {ID: "2", Address: "2/second"},
-	}}
 	_, transport := raft.NewInmemTransport("")
-	sink, err := s.Snapshots().Create(raft.SnapshotVersionMax, 50, 3, voters, 7, transport)
+	sink, err := s.Snapshots().Create(raft.SnapshotVersionMax, 50, 3, members, 1, transport)
 	noError(t, err)
 	noError(t, sink.Close())
 
@@ -63,7 +71,8 @@ func TestSnapshotFromTheLeaderRestartsTheLog(t *testing.T) {
 	noError(t, s.Close())
 
 	meta := filepath.Join(dir, snapshotsDir, sink.ID(), snapshotMetaFile)
-	damaged := bytes.Replace(fileContent(t, meta), []byte("second"), []byte("secone"), 1)
+	first := members.Servers[0].Address
+	damaged := bytes.Replace(fileContent(t, meta), []byte(first+`"}`), []byte(first+`x"}`), 1)
 	noError(t, os.WriteFile(meta, damaged, 0o644))
 	if _, err := openMember(dir); !errors.As(err, new(*DamageError)) {
 		t.Errorf("a snapshot with a damaged voter: %v", err)

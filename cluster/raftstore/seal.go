@@ -12,8 +12,9 @@ import (
 
 // Keys in the stable bucket.
 const (
-	keySeal = "Bounds"
-	keyTerm = "CurrentTerm" // defined by raft
+	keySeal   = "Bounds"
+	keyTerm   = "CurrentTerm" // defined by raft
+	keyMember = "voter"       // package quorum stores it before any contact with other nodes
 )
 
 // seal records the log's bounds in every transaction. Free pages hold older versions of the tree,

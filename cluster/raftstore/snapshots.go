@@ -35,7 +35,6 @@ type storedSnapshot struct {
 	dir         string
 	term, index uint64       // from the name of dir
 	damage      *DamageError // nil if it is intact
-	ofQuorum    bool         // it is intact and from a cluster, so a leader may have sent it
 }
 
 // snapshotSet lists snapshots, the newest first.
@@ -99,7 +98,7 @@ func (s *storedSnapshot) verify() error {
 	if err != nil {
 		return err
 	}
-	err = s.read(snapshotStateFile, func(f *os.File) error {
+	return s.read(snapshotStateFile, func(f *os.File) error {
 		sum := crc64.New(crc64.MakeTable(crc64.ECMA))
 		n, err := io.Copy(sum, f)
 		if err == nil && (n != m.Size || !bytes.Equal(sum.Sum(nil), m.CRC)) {
@@ -107,8 +106,6 @@ func (s *storedSnapshot) verify() error {
 		}
 		return err
 	})
-	s.ofQuorum = err == nil && isQuorum(&m.SnapshotMeta)
-	return err
 }
 
 func (s storedSnapshot) read(file string, do func(*os.File) error) error {
@@ -132,13 +129,13 @@ func isSingleVoter(c raft.Configuration) bool {
 	return s.Suffrage == raft.Voter && s.ID != "" && string(s.ID) == string(s.Address)
 }
 
-// isQuorum reports whether the voters of a snapshot are those of a cluster. Each address begins
-// with the voter's id, and raft repeats it in Peers.
+// isQuorum reports whether the members of a snapshot are those of a cluster. Each address begins
+// with the node's id, and raft repeats those of the voters in Peers.
 func isQuorum(m *raft.SnapshotMeta) bool {
 	invalid := func(s raft.Server) bool {
-		return s.Suffrage != raft.Voter ||
+		return s.Suffrage != raft.Voter && s.Suffrage != raft.Nonvoter ||
 			!strings.HasPrefix(string(s.Address), string(s.ID)+"/") ||
-			!bytes.Contains(m.Peers, []byte(s.Address))
+			bytes.Contains(m.Peers, []byte(s.Address)) != (s.Suffrage == raft.Voter)
 	}
 	servers := m.Configuration.Servers
 	return len(servers) > 0 && !slices.ContainsFunc(servers, invalid) &&

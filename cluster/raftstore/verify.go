@@ -130,8 +130,10 @@ func (s storeSummary) checkComplete(dir string, snapshots snapshotSet) error {
 	name := filepath.Join(dir, storeFile)
 	base := snapshots.intact(0).index
 	term := indexOf(s.stable[keyTerm])
+	// A leader may have sent the snapshot, even one that it took as a single node.
+	received := len(snapshots) > 0 && snapshots[0].damage == nil && s.stable[keyMember] != nil
 	switch {
-	case len(snapshots) > 0 && s.last < snapshots[0].index && !snapshots[0].ofQuorum:
+	case len(snapshots) > 0 && s.last < snapshots[0].index && !received:
 		return wrapDamage(name,
 			corruptf("the log ends at entry %d, before the snapshot of entry %d",
 				s.last, snapshots[0].index))

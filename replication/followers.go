@@ -42,7 +42,7 @@ type Followers struct {
 
 	mu struct {
 		sync.Mutex
-		assigned map[*partition.Partition]*assignment
+		assigned map[partitionKey]*assignment
 		fetchers map[fetcherKey]*fetcher
 	}
 }
@@ -75,7 +75,7 @@ func NewFollowers(o FollowerOptions) *Followers {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	f := &Followers{options: o, throttle: newFollowerThrottle(o.Config())}
 	f.ctx, f.cancel = context.WithCancel(context.Background())
-	f.mu.assigned, f.mu.fetchers = map[*partition.Partition]*assignment{}, map[fetcherKey]*fetcher{}
+	f.mu.assigned, f.mu.fetchers = map[partitionKey]*assignment{}, map[fetcherKey]*fetcher{}
 	f.metrics.register(f)
 	return f
 }
@@ -116,15 +116,16 @@ func (f *Followers) Reconfigure() {
 func (f *Followers) assign(p *partition.Partition, leader, epoch int32, kind fetcherKind) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if old := f.mu.assigned[p]; old != nil {
-		if old.leader == leader && old.epoch == epoch {
+	// After a move between directories, p takes the place of another Partition.
+	if old := f.mu.assigned[keyOf(p)]; old != nil {
+		if old.p == p && old.leader == leader && old.epoch == epoch || old.p != p && leader < 0 {
 			return
 		}
 		f.endLocked(old)
 	}
 	if leader >= 0 && f.ctx.Err() == nil {
 		a := &assignment{p: p, leader: leader, epoch: epoch}
-		f.mu.assigned[p] = a
+		f.mu.assigned[keyOf(p)] = a
 		f.placeLocked(a, fetcherKey{leader, kind})
 	}
 }
@@ -142,7 +143,7 @@ func (f *Followers) Close() {
 }
 
 func (f *Followers) endLocked(a *assignment) {
-	delete(f.mu.assigned, a.p)
+	delete(f.mu.assigned, keyOf(a.p))
 	a.fetcher.notifyLocked(a)
 	a.fetcher = nil
 }

@@ -458,3 +458,21 @@ func TestStoppedReplicaIsLeftAlone(t *testing.T) {
 		}
 	})
 }
+
+// A move between directories replaces a Partition, and nobody stops the old one first.
+func TestReplacedPartitionEndsItsAssignment(t *testing.T) {
+	withPair(t, func(t *testing.T, c *pair) {
+		leader, old := c.lead(0, 0), c.follow(0, 0)
+		c.wantEqualAfter(0, 0)
+		c.check(c.dir.Delete("t", 0))
+		c.follow(0, 0)
+		c.mu.Lock()
+		if n := len(c.mu.assigned); n != 1 {
+			t.Errorf("%d assignments", n)
+		}
+		c.mu.Unlock()
+		c.Stop(old)
+		c.produce(leader, 1)
+		c.wantEqualAfter(time.Second, 0)
+	})
+}

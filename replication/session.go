@@ -41,6 +41,8 @@ type partitionKey struct {
 	index int32
 }
 
+func keyOf(p *partition.Partition) partitionKey { return partitionKey{p.TopicID(), p.Index()} }
+
 // A slot is a partition in a fetcher.
 type slot struct {
 	key        partitionKey
@@ -74,7 +76,7 @@ func (s *session) markDirty(x *slot) {
 
 // add adds a partition, or replaces its assignment.
 func (s *session) add(a *assignment) {
-	key := partitionKey{a.p.TopicID(), a.p.Index()}
+	key := keyOf(a.p)
 	x := s.slots[key]
 	if x == nil {
 		x = &slot{key: key}
@@ -90,7 +92,7 @@ func (s *session) add(a *assignment) {
 
 // remove removes a partition if it still has this assignment.
 func (s *session) remove(a *assignment) {
-	if x := s.slots[partitionKey{a.p.TopicID(), a.p.Index()}]; x != nil && x.assignment == a {
+	if x := s.slots[keyOf(a.p)]; x != nil && x.assignment == a {
 		s.assigned--
 		x.assignment, x.follower, x.retryAt = nil, nil, time.Time{}
 		s.markDirty(x)

@@ -136,6 +136,7 @@ type Controller struct {
 	// Owned by the controller's goroutine.
 	tokenLimitLogged time.Time
 	sessions         sessions
+	fullAt           time.Time // when a write last found no room
 }
 
 // voting is the part of a controller that differs between a single node and a member of a cluster.
@@ -319,8 +320,10 @@ func (c *Controller) commitBatch(term uint64, ps []*proposal) error {
 	}
 	stepDown := false
 	if checkSpace := c.stores.Room; err == nil && len(all) > 0 && checkSpace != nil {
-		err = checkSpace()
-		stepDown = err != nil && len(c.voting.voters()) > 1 // another voter can take over
+		if err = checkSpace(); err != nil {
+			c.fullAt = start
+			stepDown = len(c.voting.voters()) > 1 // another voter can take over
+		}
 	}
 	if err == nil && len(all) > 0 {
 		f := c.raft.Apply(encodeEntry(term, all), 0)

@@ -92,6 +92,10 @@ func (du *duties) decide(d *decider) []record {
 	c, now := du.c, time.Now()
 	timeout := c.interval("broker.session.timeout.ms", 1)
 	next := min(timeout, du.nextBalance.Sub(now), du.nextUnclean.Sub(now))
+	if wait := c.fullAt.Add(checkInterval).Sub(now); wait > 0 {
+		du.timer.Reset(wait) // the only voter leads on while its disk is full
+		return nil
+	}
 	du.timer.Reset(0) // another duty may be due
 	for _, b := range d.im.Brokers() {
 		if b.Fenced {

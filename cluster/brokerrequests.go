@@ -80,7 +80,7 @@ func (c *Controller) checkRegistration(im *Image, req *kmsg.BrokerRegistrationRe
 		return kerr.InconsistentClusterID
 	case running.IsZero() && !slices.ContainsFunc(c.member.Nodes(),
 		func(n quorum.Node) bool { return n.ID == req.BrokerID }):
-		return kerr.InvalidRegistration
+		return kerr.BrokerIDNotRegistered
 	case !running.IsZero() && running != req.IncarnationID:
 		return kerr.DuplicateBrokerRegistration
 	}

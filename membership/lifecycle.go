@@ -94,8 +94,9 @@ func (lc *Lifecycle) register(ctx context.Context) error {
 	r.LogDirs = lc.opts.LogDirs()
 	resp, err := call(ctx, l, r.Request(), l.Controller.RegisterBroker,
 		func(resp *kmsg.BrokerRegistrationResponse) int16 {
-			if resp.ErrorCode == kerr.DuplicateBrokerRegistration.Code {
-				// The controller has not noticed the restart yet. The quorum refuses a duplicate.
+			if resp.ErrorCode == kerr.DuplicateBrokerRegistration.Code ||
+				resp.ErrorCode == kerr.BrokerIDNotRegistered.Code {
+				// The controller has not noticed this process yet. The quorum refuses a duplicate.
 				return kerr.RequestTimedOut.Code
 			}
 			return resp.ErrorCode

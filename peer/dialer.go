@@ -30,6 +30,8 @@ type Dialer struct {
 	Address func(id int32) string
 	// WrongNode, if not nil, is called when another node has answered at the endpoint of id.
 	WrongNode func(id int32, e cluster.Endpoint)
+	// Failed, if not nil, is called when node id was not reached at an address, for any reason.
+	Failed func(id int32, address string)
 }
 
 // errWrongNode means that an address leads elsewhere, for example because a name is stale.
@@ -39,15 +41,17 @@ var errWrongNode = errors.New("another node or cluster answers there")
 func (d *Dialer) ConnectNode(
 	ctx context.Context, id int32, e cluster.Endpoint,
 ) (conn net.Conn, lifetime time.Duration, err error) {
-	if conn, lifetime, err = d.Connect(ctx, e); err != nil {
-		return nil, 0, err
+	if conn, lifetime, err = d.Connect(ctx, e); err == nil {
+		if err = d.Greet(ctx, conn, id); err == nil {
+			return conn, lifetime, nil
+		}
+		conn.Close()
 	}
-	if err = d.Greet(ctx, conn, id); err == nil {
-		return conn, lifetime, nil
-	}
-	conn.Close()
 	if errors.Is(err, errWrongNode) && d.WrongNode != nil {
 		d.WrongNode(id, e)
+	}
+	if d.Failed != nil {
+		d.Failed(id, net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))))
 	}
 	return nil, 0, err
 }

@@ -51,6 +51,7 @@ func (s *Server) memberRole() role {
 	n.Peers.Failed = m.watchdog.Redial
 	n.Peers.Dialer.ClusterID = func() string { return m.quorum().ClusterID() }
 	n.Peers.Dialer.Address = func(id int32) string { return m.quorum().Address(id) }
+	n.Peers.Dialer.Failed = func(id int32, address string) { m.quorum().DialFailed(id, address) }
 	r := role{
 		steps: []step{
 			{"listeners", s.openListeners, s.closeListeners},

@@ -277,7 +277,9 @@ func (m *Member) RemoveVoter(ctx context.Context, id int32, directoryID protocol
 			return nil, err
 		}
 		if id == m.self.NodeID {
-			m.Resign()
+			if m.resign() {
+				m.startElection()
+			}
 			return nil, raft.ErrNotLeader
 		}
 		n.Voter = false

@@ -273,3 +273,23 @@ func TestTwoQuorumsWithOneClusterIDDoNotMix(t *testing.T) {
 		c.want(1, []int32{1}, nil)
 	})
 }
+
+func TestBootstrapAddressYieldsToTheAdvertisedOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const balancer = "balancer:1"
+		c := newTestCluster(t)
+		first := c.start(1, founder)
+		c.mu.Lock()
+		c.running[balancer] = first
+		c.mu.Unlock()
+		m := c.start(2, func(ms *Membership) { ms.Bootstrap = []string{balancer} })
+		for _, want := range []string{balancer, hostOf(1), balancer} {
+			if got := m.Address(1); got != want {
+				t.Errorf("node 1 is at %s, want %s", got, want)
+			}
+			m.DialFailed(1, want)
+			m.DialFailed(1, want)
+			m.DialFailed(1, "its-broker:1")
+		}
+	})
+}

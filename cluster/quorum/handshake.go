@@ -268,6 +268,9 @@ func (m *Member) answer(h *hello, denied error) status {
 	}
 	own := m.status()
 	own.Refusal, own.Retry = own.refusalOf(h, known, &running)
+	if own.Refusal != "" && !running.Directory.IsZero() && running.Directory != h.From.Directory {
+		own.Retry = own.Retry || !m.outlives(&h.From)
+	}
 	if own.Refusal != "" || h.Directory.IsZero() || m.joined.Load() && own.joined() {
 		return own
 	}
@@ -277,4 +280,19 @@ func (m *Member) answer(h *hello, denied error) status {
 		own.Refusal = "it has joined another quorum"
 	}
 	return own
+}
+
+// outlives reports whether the watched process with the id of rival has shown that it runs since
+// rival first called. The watch of a node without power takes seconds to fail.
+func (m *Member) outlives(rival *status) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	p := m.peers[rival.NodeID]
+	if p == nil || rival.NodeID == m.self.NodeID {
+		return true
+	}
+	if p.rival != rival.Incarnation {
+		p.rival, p.rivalSince = rival.Incarnation, p.received
+	}
+	return p.received > p.rivalSince+1 // one status may have been on its way
 }

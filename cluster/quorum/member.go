@@ -376,16 +376,23 @@ func (m *Member) ClusterID() string {
 //
 // It tries each voter once a term. A second transfer to a stalled voter can block inside raft for
 // ever, and raft then rejects all writes whenever this node leads.
-func (m *Member) Resign() {
+func (m *Member) Resign() { m.resign() }
+
+// resign reports whether only a new term would allow another attempt.
+func (m *Member) resign() (exhausted bool) {
 	term := m.raft.CurrentTerm()
 	for _, n := range m.config().nodes {
 		p := m.peer(n.ID)
-		if s, _ := m.watched(n.ID); p != nil && n.Voter && n.ID != m.self.NodeID && !s.offers() &&
-			m.Peer(n.ID).Reachable && !m.IsSuspect(n.ID) && p.successor.Swap(term) != term {
+		if s, _ := m.watched(n.ID); p == nil || !n.Voter || n.ID == m.self.NodeID || s.offers() ||
+			!m.Peer(n.ID).Reachable || m.IsSuspect(n.ID) {
+			continue
+		}
+		if exhausted = p.successor.Swap(term) == term; !exhausted {
 			m.raft.LeadershipTransferToServer(serverID(n.ID), n.raftAddress()).Error()
-			return
+			break
 		}
 	}
+	return exhausted
 }
 
 func (m *Member) status() status {

@@ -8,6 +8,8 @@ import (
 	"net"
 	"slices"
 	"sync/atomic"
+
+	"oncelog/protocol"
 )
 
 // A peer is a node that this one watches or is watched by.
@@ -25,6 +27,8 @@ type peer struct {
 	calls        []*stream          // its watches of this node
 	claimed      string             // its address, as it or a voter last reported it
 	offering     bool               // see status.offers
+	rival        protocol.UUID      // the latest process that was refused its id
+	rivalSince   uint64             // the value of received at its first call
 	progress     Progress
 	acknowledged commit // it has this leader's whole log, and knows that all of it is committed
 }
@@ -206,13 +210,26 @@ func (m *Member) Address(id int32) string {
 	defer m.mu.Unlock()
 	claimed := m.claimedAddressLocked(id)
 	for i, c := range m.contacts {
-		// An address that has worked beats the node's own idea of it, until that changes.
+		// An address that has worked beats the node's own idea of it, until either changes.
 		if c.id == id && id != m.self.NodeID && !c.incarnation.IsZero() &&
-			(claimed == "" || claimed == c.claimed) {
+			(claimed == "" || claimed == c.claimed && !c.doubted) {
 			return m.opts.Bootstrap[i]
 		}
 	}
 	return claimed
+}
+
+// DialFailed makes Address prefer another address of a node, if it knows one. A bootstrap address
+// may have led there by accident, as a stale name or that of a load balancer does.
+func (m *Member) DialFailed(id int32, address string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for i, c := range m.contacts {
+		if c.id == id {
+			m.contacts[i].doubted = address == m.opts.Bootstrap[i] ||
+				c.doubted && address != c.claimed
+		}
+	}
 }
 
 func (m *Member) claimedAddressLocked(id int32) string {
@@ -232,8 +249,8 @@ func (m *Member) call(ctx context.Context, h hello) (net.Conn, status, error) {
 	p := m.peers[h.To]
 	offering := p != nil && p.offering
 	m.mu.Unlock()
-	return m.open(ctx, h, func(ctx context.Context) (net.Conn, error) {
-		address := m.Address(h.To)
+	address := m.Address(h.To)
+	conn, s, err := m.open(ctx, h, func(ctx context.Context) (net.Conn, error) {
 		switch {
 		case offering:
 			return m.takeOffer(ctx, p)
@@ -244,4 +261,8 @@ func (m *Member) call(ctx context.Context, h hello) (net.Conn, status, error) {
 		}
 		return m.opts.DialAddress(ctx, address)
 	})
+	if err != nil {
+		m.DialFailed(h.To, address)
+	}
+	return conn, s, err
 }

@@ -93,8 +93,11 @@ func evidenceOf(id int32, among, voters []int32, pulses map[int32]*pulse) nodeEv
 			c.missedBy++
 		}
 		if in != "" && len(c.evidence) < maxEvidence {
-			c.evidence = append(c.evidence,
-				fmt.Sprintf("node %d gets %s", other, describe(in, "its")))
+			complaint := describe(in, "its")
+			if c.observer && in == silentController { // it may have no such port
+				complaint = "no health report from it"
+			}
+			c.evidence = append(c.evidence, fmt.Sprintf("node %d gets %s", other, complaint))
 		}
 		if out != "" && len(c.evidence) < maxEvidence {
 			c.evidence = append(c.evidence,

@@ -140,7 +140,7 @@ var outside = map[string]string{
 	"tests/assignors": "groupcoordinator/assignor",
 	"tests/faults":    "testbroker",
 	"tests/sim": "server network cluster cluster/raftstore faults tests/workload " +
-		"survey protocol/report logdir",
+		"cluster/quorum survey protocol/report logdir",
 }
 
 // sortingImport stands in for the standard library, so any package may import it.

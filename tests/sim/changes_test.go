@@ -38,13 +38,32 @@ func changes() []change {
 		name: "cordon", oneIn: 4, most: 3 * time.Second,
 		critical: []kmsg.Key{kmsg.IncrementalAlterConfigs},
 		do:       admin.cordon, check: (*sim).checkCordoned,
+	}, {
+		name: "voters", oneIn: 4, most: 1500 * time.Millisecond,
+		critical: []kmsg.Key{kmsg.AddRaftVoter, kmsg.RemoveRaftVoter, kmsg.Envelope},
+		do:       admin.changeVoter, check: (*sim).checkMembers,
+	}, {
+		name: "nodes", oneIn: 4, most: 800 * time.Millisecond,
+		critical: []kmsg.Key{kmsg.UnregisterBroker, kmsg.BrokerRegistration},
+		do:       admin.changeNodes, undo: admin.continueRemoval,
 	}}
 }
 
 // combineChanges enables the options that the changes need, and disables those that they exclude.
 func (s *sim) combineChanges() {
+	grows := s.on["nodes"]
+	if grows { // these need nodes that stay, and a majority that survives one fault
+		s.on["lasting"], s.on["replace"], s.on["cordon"] = false, false, false
+		for _, a := range faultScripts() {
+			s.on[a.name] = false
+		}
+		s.on["reassign"], s.on["voters"] = true, true
+		s.on["single-copies"] = s.on["single-copies"] || s.size == 1
+	}
+	s.on["observers"] = s.on["observers"] && s.size > firstVoters
+	s.on["voters"] = s.on["voters"] && (s.size > 1 || grows)
 	for _, name := range []string{"throttle", "cordon", "single-copies", "reassign"} {
-		s.on[name] = s.on[name] && s.size > 1
+		s.on[name] = s.on[name] && (s.size > 1 || grows)
 		s.on["reassign"] = s.on["reassign"] || s.on[name]
 	}
 	s.on["moves"] = s.on["moves"] || s.on["cordon"] && s.size <= s.replicas()
@@ -75,7 +94,7 @@ func (w *workloads) startChanges() {
 				if step == nil {
 					continue
 				}
-				if err := step(a, w.anyBroker(a.rng)); err != nil {
+				if err := step(a, w.anyBroker(a.rng)); err != nil && err != errNobodyLeaves {
 					w.trace.notef("%s: %v", c.name, err)
 				}
 			}

@@ -28,6 +28,10 @@
 // replicas, except with "single-copies", which has no fault that destroys synced data. The operator
 // rests while a fault waits for full ISRs.
 //
+// It also adds and removes voters, whether they run or not (members_test.go). With "nodes", it adds
+// nodes of every role, removes others as the manual says, and brings some back. A third of those
+// seeds begin with a single node, which may crash at any write of its restart in place.
+//
 // # Faults
 //
 //   - Network: partitions in one or both directions, ports that drop traffic, delays, names that
@@ -64,6 +68,8 @@
 //     aborted transactions. Unless their start has moved, they have the same producers.
 //   - In every image (images_test.go), a reassignment stops no writes, a new replica avoids
 //     cordons, and an added one joins the ISR only with its history on disk.
+//   - A term has one leader, which is a voter and is confirmed only by voters. No change leaves the
+//     voters without a running majority (quorum_test.go).
 //   - No node removes a copy that the newest image counts as complete. In the end, each has exactly
 //     its replicas, and each acknowledged reassignment has reached its target.
 //   - Each consumer has read exactly the records that its isolation level shows, in order.

@@ -1,13 +1,17 @@
 package sim
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/cluster"
 )
 
 // A nemesis injects faults. It is owned by the simulation's main goroutine.
@@ -220,22 +224,37 @@ func (m *nemesis) replace(n *node) {
 		return
 	}
 	m.trace.notef("fault: node %d is replaced", n.id)
+	defer m.rest()()
 	m.lossy = true
-	unregistered := make(chan struct{})
-	defer close(unregistered)
+	released := make(chan struct{})
+	release := sync.OnceFunc(func() { close(released) })
+	defer release()
 	n.process.Load().end(ending{
-		powerLoss: oneIn(m.rng, 2), wipe: true, downtime: func() { <-unregistered },
+		powerLoss: oneIn(m.rng, 2), wipe: true, downtime: func() { <-released },
 	})
+	if !n.has("controller") && oneIn(m.rng, 2) {
+		return // an observer needs no confirmation
+	}
 	m.unregister(n)
+	if m.image().Features()[cluster.KRaftVersion] > 0 {
+		m.setVote(n, false)
+		release()
+		m.setVote(n, n.id <= firstVoters)
+	}
+}
+
+func (m *nemesis) setVote(n *node, votes bool) {
+	m.eventually(fmt.Sprintf("node %d votes: %t", n.id, votes), func() error {
+		q, err := m.describeQuorum(m.next(n).id)
+		if err == nil && q.votes(n) != votes {
+			err = cmp.Or(m.toggleVote(m.next(n).id, q, n), errors.New("not yet confirmed"))
+		}
+		return err
+	})
 }
 
 func (m *nemesis) unregister(n *node) {
 	m.eventually("the dead node is unregistered", func() error {
-		req := &kmsg.UnregisterBrokerRequest{BrokerID: int32(n.id)}
-		err := failure(ask[*kmsg.UnregisterBrokerResponse](m.sim, m.next(n).id, req))
-		if errors.Is(err, kerr.BrokerIDNotRegistered) {
-			return nil // an earlier attempt has succeeded
-		}
-		return err
+		return m.unregisterNode(m.next(n).id, n)
 	})
 }

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"fmt"
 	"path"
 	"reflect"
@@ -34,16 +35,15 @@ func partitionOf(im *cluster.Image, tp topicPartition) *cluster.Partition {
 	return nil
 }
 
-// watchImages notes the images of a process until it ends.
-func (p *process) watchImages() {
+// watchImages notes the images of a server until ctx is done.
+func (p *process) watchImages(ctx context.Context, c *cluster.Controller) {
 	pauseWith(nil)
-	for !p.ended.Load() {
-		c := p.controller()
+	for ctx.Err() == nil && !p.ended.Load() {
 		changed := c.Changed()
 		p.node.sim.noteImage(c.Image())
 		select {
 		case <-changed:
-		case <-p.ctx.Done():
+		case <-ctx.Done():
 		}
 	}
 }
@@ -64,7 +64,9 @@ func (s *sim) noteImage(im *cluster.Image) {
 			if before != nil && i < len(before.Partitions) {
 				step.was = &before.Partitions[i]
 			}
-			if step.is.PartitionEpoch != step.was.PartitionEpoch {
+			if step.is.PartitionEpoch < step.was.PartitionEpoch {
+				s.failf("a committed change of %v is lost: %v", step.tp, step)
+			} else if step.is.PartitionEpoch > step.was.PartitionEpoch {
 				step.checkWritable()
 				step.checkCordons()
 				step.checkSuccessors()

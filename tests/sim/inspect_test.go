@@ -16,7 +16,7 @@ func (a admin) inspect(node int) (err error) {
 	switch p := a.node(int32(node)).process.Load(); a.rng.IntN(5) {
 	case 0:
 		if p.serving.Load() {
-			if _, err := p.metrics.Gather(); err != nil {
+			if _, err := p.metrics.Load().Gather(); err != nil {
 				a.failf("the metrics of node %d: %v", node, err)
 			}
 		}

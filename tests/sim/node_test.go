@@ -28,11 +28,13 @@ const (
 type node struct {
 	sim     *sim
 	id      int
-	config  *config.Broker
+	config  atomic.Pointer[config.Broker]
 	process atomic.Pointer[process] // the latest
 	disk    diskFaults
 	skew    time.Duration // by which its clock is ahead
-	removed atomic.Bool   // it has left the cluster, so faults and checks ignore it
+	leaving atomic.Bool   // the operator is removing it
+	removed atomic.Bool   // it stays down, and faults and checks ignore it
+	grace   period        // after which the operator gives up its removal
 
 	diesRegistering atomic.Bool // once, before it records the controller's answer
 }
@@ -56,16 +58,16 @@ type ending struct {
 
 // A process is one run of a server.
 type process struct {
-	node    *node
-	disk    *vfs.Mem
-	raft    *raftDisk
-	stack   *stack
-	metrics *prometheus.Registry
-	faults  *faults.Injector // supplies the clock; nil if that never moves
+	node   *node
+	disk   *vfs.Mem
+	raft   *raftDisk
+	stack  *stack
+	faults *faults.Injector // supplies the clock; nil if that never moves
 
 	ctx        context.Context // done once the process has ended
 	cancel     context.CancelFunc
 	server     atomic.Pointer[server.Server]
+	metrics    atomic.Pointer[prometheus.Registry]
 	serving    atomic.Bool
 	sigterm    chan ending // capacity 1; a second signal is dropped
 	paused     period
@@ -76,6 +78,7 @@ type process struct {
 	opsUntilCrash atomic.Int64
 
 	ended   atomic.Bool
+	endedAt atomic.Pointer[time.Time]
 	remains chan remains // capacity 1; receives once
 }
 
@@ -94,9 +97,7 @@ func (s *sim) nodes() []*node {
 
 // brokers returns those of nodes that serve clients.
 func (s *sim) brokers() []*node {
-	return slices.DeleteFunc(s.nodes(), func(n *node) bool {
-		return !slices.Contains(n.config.List("process.roles"), "broker")
-	})
+	return slices.DeleteFunc(s.nodes(), func(n *node) bool { return !n.has("broker") })
 }
 
 func (s *sim) node(id int32) *node { return (*s.started.Load())[id-1] }
@@ -111,43 +112,38 @@ func (s *sim) next(n *node) *node {
 	return brokers[max(0, slices.IndexFunc(brokers, func(b *node) bool { return b.id > n.id }))]
 }
 
-// addNode starts a node with the next id and an empty disk. The overrides replace the settings of
-// a node of the first start. Only one goroutine at a time may add nodes.
-func (s *sim) addNode(overrides ...string) *node {
+// addNode starts a node with the next id and an empty disk. Only one goroutine at a time may add
+// nodes.
+func (s *sim) addNode() {
 	started := *s.started.Load()
 	id := len(started) + 1
-	settings := append([]string{
-		fmt.Sprint("node.id=", id),
-		fmt.Sprint("broker.rack=rack", id),
-		"log.dirs=" + strings.Join(s.logDirs(), ","),
-		"process.roles=broker,controller",
-		"controller.listener.names=CONTROLLER",
-		fmt.Sprintf("listeners=PLAINTEXT://%s,CONTROLLER://%s",
-			hostAddr(id, brokerPort), hostAddr(id, controllerPort)),
-		fmt.Sprintf("advertised.listeners=PLAINTEXT://%s", hostAddr(id, brokerPort)),
-	}, s.settings...)
-	var voters []string
-	for id := 1; id <= s.size; id++ {
-		voters = append(voters, fmt.Sprintf("%d@%s", id, hostAddr(id, controllerPort)))
-	}
-	settings = append(settings, "controller.quorum.voters="+strings.Join(voters, ","))
-	cfg, _, err := config.Load(config.LoadOptions{Set: append(settings, overrides...)})
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	n := &node{sim: s, id: id, config: cfg}
+	n := &node{sim: s, id: id}
+	n.configure()
 	if rng := s.namedStream(fmt.Sprint("clock ", id)); s.on["skew"] {
 		n.skew = upTo(rng, pick(rng, time.Second, 10*time.Second, time.Hour))
 	}
 	n.boot(remains{disk: vfs.NewMem(), raftDir: s.newRaftDir()})
 	s.started.Store(new(append(slices.Clip(started), n)))
 	s.machines.Go(n.supervise)
-	return n
+}
+
+// configure sets the configuration of the node's next processes.
+func (n *node) configure(more ...string) {
+	s := n.sim
+	cfg, _, err := config.Load(config.LoadOptions{Set: slices.Concat([]string{
+		fmt.Sprint("node.id=", n.id),
+		fmt.Sprint("broker.rack=rack", n.id),
+		"log.dirs=" + strings.Join(s.logDirs(), ","),
+	}, s.settings, s.quorumSettings(n.id), more)})
+	if err != nil {
+		panic(err)
+	}
+	n.config.Store(cfg)
 }
 
 func (n *node) boot(r remains) {
 	p := &process{
-		node: n, disk: r.disk, stack: n.sim.net.boot(n.id), metrics: prometheus.NewRegistry(),
+		node: n, disk: r.disk, stack: n.sim.net.boot(n.id),
 		sigterm: make(chan ending, 1), remains: make(chan remains, 1),
 	}
 	p.raft = &raftDisk{process: p, dir: r.raftDir}
@@ -165,7 +161,10 @@ func (n *node) boot(r remains) {
 func (n *node) supervise() {
 	for {
 		r := <-n.process.Load().remains
-		if r.downtime(); n.sim.over.Load() {
+		for r.downtime(); n.removed.Load() && !n.sim.over.Load(); {
+			sleep(context.Background(), 100*time.Millisecond)
+		}
+		if n.sim.over.Load() {
 			return
 		}
 		n.sim.trace.notef("node %d starts", n.id)
@@ -173,15 +172,37 @@ func (n *node) supervise() {
 	}
 }
 
+// run runs a server, and another if that one restarts in place.
 func (p *process) run() {
 	pauseWith(p.paused.remaining)
-	n, s := p.node, p.node.sim
-	crashLoop := ending{downtime: func() { sleep(context.Background(), time.Second) }}
+	how, next := p.serve(p.node.config.Load())
+	if next != nil && !p.ended.Load() {
+		p.node.sim.trace.notef("node %d restarts in place", p.node.id)
+		how, _ = p.serve(next)
+	}
+	p.end(how)
+}
+
+// serve blocks until the server has stopped. next is not nil if it asks to be restarted.
+func (p *process) serve(cfg *config.Broker) (how ending, next *config.Broker) {
+	s, restart := p.node.sim, make(chan *config.Broker, 1)
+	how.downtime = func() { sleep(context.Background(), time.Second) }
+	state, _ := vfs.ReadFile(p.disk, cfg.QuorumFile(), 1<<10)
+	p.raft.single = s.size == 1 && p.node.id == 1 && !cfg.Clustered() &&
+		!config.ParseQuorumState(state).Member
+	p.metrics.Store(prometheus.NewRegistry())
 	srv, err := server.New(server.Options{
-		Config: n.config, FS: vfs.Inject(p.disk, p.beforeDiskOp), RaftStores: p.raft.open,
+		Config: cfg, FS: vfs.Inject(p.disk, p.beforeDiskOp), RaftStores: p.raft.open,
 		Listen: p.stack.listen, Dial: p.stack.dial, Logger: s.trace.logger(p), Faults: p.faults,
-		Registry: p.metrics,
+		Registry: p.metrics.Load(),
 		Observe:  func(r *network.Request) { s.observe(p, r) },
+		Restart: func(next *config.Broker) error {
+			select {
+			case restart <- next:
+			default:
+			}
+			return nil
+		},
 	})
 	if err == nil {
 		p.server.Store(srv)
@@ -189,19 +210,28 @@ func (p *process) run() {
 	}
 	if err != nil {
 		p.report("does not start", err)
-		p.end(crashLoop)
-		return
+		return how, nil
 	}
-	s.noteImage(p.controller().Image())
+	c := p.controller()
+	s.noteImage(c.Image())
 	p.serving.Store(true)
-	s.machines.Go(p.watchImages)
-	if s.on["snapshots"] {
+	watching, stopWatching := context.WithCancel(p.ctx)
+	defer stopWatching()
+	s.machines.Go(func() { p.watchImages(watching, c) })
+	if m := c.Member(); m != nil && s.on["snapshots"] {
 		s.machines.Go(p.takeSnapshots)
 	}
-	how := crashLoop
+	if m := c.Member(); m != nil && (s.on["observers"] || s.on["voters"]) {
+		s.machines.Go(func() { p.watchLeadership(watching, m) })
+	}
 	select {
 	case <-p.ctx.Done():
 	case how = <-p.sigterm:
+	case next = <-restart:
+		if rng := s.stream(uint64(time.Now().UnixNano())); oneIn(rng, 2) {
+			p.opsUntilCrash.Store(rng.Int64N(100))
+			p.armed.Store(&ending{powerLoss: oneIn(rng, 2), downtime: s.downFor(0)})
+		}
 	case err := <-srv.Failed():
 		p.report("has failed", err)
 	}
@@ -210,8 +240,9 @@ func (p *process) run() {
 	defer cancel()
 	if err := srv.Stop(ctx); err != nil {
 		p.report("does not stop cleanly", err)
+		return how, nil
 	}
-	p.end(how)
+	return how, next
 }
 
 // report records an error of the whole server. Only a disk fault excuses it.
@@ -231,6 +262,7 @@ func (p *process) end(how ending) {
 	if p.ended.Swap(true) {
 		return
 	}
+	p.endedAt.Store(new(time.Now()))
 	p.paused.end.Store(0)
 	p.serving.Store(false)
 	s := p.node.sim

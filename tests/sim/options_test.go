@@ -43,6 +43,9 @@ func options() []option {
 		{"days", 4, nil},           // days pass during a long fault
 		{"lasting", 3, nil},        // progress is checked while one of lastingFaults lasts
 		{"single-copies", 8, nil},  // reassignments also leave one replica
+		{"observers", 2, nil},      // only firstVoters of the first nodes vote
+		{"dynamic", 4, nil},        // the first nodes know each other as bootstrap servers
+		{"auto-join", 4, nil},      // of some controllers
 
 		{"isolate", 2, (*nemesis).isolate}, {"partition", 2, (*nemesis).partition},
 		{"delay", 3, (*nemesis).delay}, {"lose", 3, (*nemesis).lose},
@@ -85,11 +88,14 @@ func (s *sim) chooseOptions() {
 			s.t.Fatalf("there is no feature or fault %q", name)
 		}
 	}
+	if s.on["nodes"] && *nodesFlag == 0 && oneIn(s.namedStream("grows"), 3) {
+		s.size = 1
+	}
 	// The checks of the groups rely on the lengths of sessions and locks, and the budget slows
 	// producers.
 	s.on["groups"] = s.on["groups"] && !s.on["skew"] && !s.on["days"]
 	s.on["lasting"] = s.on["lasting"] && !s.on["budget"] && s.size > 1
-	s.on["snapshots"] = s.on["snapshots"] && s.size > 1
+	s.on["snapshots"] = s.on["snapshots"] && (s.size > 1 || s.on["nodes"])
 	// A slow disk delays only the acknowledgements that wait for it.
 	slow := s.on["lasting"] && s.lastingFault(lastingFaults).name == "disk-slow"
 	s.on["flush"] = s.on["flush"] || s.size == 1 || slow

@@ -25,13 +25,14 @@ type raftDisk struct {
 	raft.StableStore
 	process *process
 	dir     string
+	single  bool // the node runs alone; set before each open
 
 	mu sync.Mutex // held while the store is opened, written or copied
 }
 
 func (d *raftDisk) open(_ string, logger *slog.Logger) (cluster.Stores, error) {
 	open := raftstore.OpenMember
-	if d.process.node.sim.size == 1 {
+	if d.single {
 		open = raftstore.Open
 	}
 	var s *raftstore.Store
@@ -65,6 +66,11 @@ func (d *raftDisk) StoreLogs(logs []*raft.Log) error {
 	if err := d.process.raftRoom(); err != nil {
 		return err
 	}
+	for _, l := range logs {
+		if !d.process.ended.Load() {
+			d.process.checkEntry(l)
+		}
+	}
 	return d.write(func() error { return d.LogStore.StoreLogs(logs) })
 }
 
@@ -82,7 +88,7 @@ func (d *raftDisk) SetUint64(key []byte, value uint64) error {
 
 // set changes a stable value. A single voter's store writes it only with the next entry.
 func (d *raftDisk) set(change func() error) error {
-	if d.process.node.sim.size == 1 {
+	if d.single {
 		return change()
 	}
 	return d.write(change)

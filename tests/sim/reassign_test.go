@@ -31,7 +31,9 @@ func (s *sim) movable() (topics []*cluster.Topic) {
 func (s *sim) shuffledBrokers(rng *rand.Rand) (ids []int32) {
 	brokers := s.brokers()
 	for _, i := range rng.Perm(len(brokers)) {
-		ids = append(ids, int32(brokers[i].id))
+		if !brokers[i].leaving.Load() {
+			ids = append(ids, int32(brokers[i].id))
+		}
 	}
 	return ids
 }

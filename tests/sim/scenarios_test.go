@@ -173,16 +173,8 @@ func catchUpBySnapshot(m *nemesis, _ *probe) {
 func (s *sim) controller() (id int) {
 	id = 1
 	s.eventually("a controller is active", func() error {
-		req := &kmsg.DescribeQuorumRequest{
-			Topics: []kmsg.DescribeQuorumRequestTopic{{
-				Topic:      "__cluster_metadata",
-				Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}},
-			}},
-		}
-		resp, err := ask[*kmsg.DescribeQuorumResponse](s, s.firstBroker(), req)
-		if err = failure(resp, err); err == nil {
-			id = int(resp.Topics[0].Partitions[0].LeaderID)
-		}
+		q, err := s.describeQuorum(s.firstBroker())
+		id = max(1, q.leader)
 		return err
 	})
 	return id

@@ -73,6 +73,7 @@ type sim struct {
 	newest      atomic.Pointer[cluster.Image] // see watchImages
 	resting     atomic.Int32                  // while positive, the operator changes nothing
 	history     history
+	raft        raftHistory
 	raftDirs    atomic.Int32
 	aged        atomic.Int64 // see now
 }
@@ -85,6 +86,7 @@ func simulate(t *testing.T, seed uint64, body func(*sim)) {
 		inDoubt: map[topicPartition]bool{},
 	}}
 	s.started.Store(new([]*node))
+	s.raft.entries = map[[2]uint64]time.Time{}
 	// With more processors, the nodes would tune the scheduler by sleeping in real time.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	if patched {

@@ -16,22 +16,23 @@ import (
 // The node that remains is not the first one.
 func TestOneNodeBecomesThreeAndOneAgain(t *testing.T) {
 	c := newCluster(t, 1)
-	first, second, last := c.Node(1), c.Add("broker,controller"), c.Add("broker,controller")
+	first, heir := c.Node(1), c.Add("broker,controller")
 	first.Bootstrap(first)
 	c.format(first, "--standalone")
 	first.Restart()
 	c.startLoad()
+	third := c.Add("broker,controller") // a new client gives up after two stopped nodes
 	c.step("start two more nodes", func() {
-		c.format(second, "--no-initial-controllers")
-		c.format(last, "--no-initial-controllers")
+		c.format(heir, "--no-initial-controllers")
+		c.format(third, "--no-initial-controllers")
 		c.Start()
 		c.wantLines(c.kafka("metadata-quorum", "describe", "--replication"),
 			`1\s.*Leader`, `2\s.*Observer`, `3\s.*Observer`)
 	})
 	c.step("add their votes", func() {
-		c.addController(second)
-		c.addController(last)
-		c.wantVoters(first, second, last)
+		c.addController(heir)
+		c.addController(third)
+		c.wantVoters(first, heir, third)
 	})
 	c.step("raise every factor to 3", func() {
 		p := c.plan(onAllNodes)
@@ -39,16 +40,16 @@ func TestOneNodeBecomesThreeAndOneAgain(t *testing.T) {
 		c.verify(p)
 		c.compareReplicas()
 	})
-	c.step("move everything to node 3", func() {
-		c.move(c.plan(func([]int32) []int32 { return []int32{3} }))
+	c.step("move everything to node 2", func() {
+		c.move(c.plan(func([]int32) []int32 { return []int32{2} }))
 	})
 	c.step("remove the votes, first that of the controller", func() {
 		c.removeController(first)
-		c.removeController(second)
-		c.wantVoters(last)
+		c.removeController(third)
+		c.wantVoters(heir)
 	})
 	c.step("stop and unregister the nodes", func() {
-		for _, n := range []*brokertest.Node{first, second} {
+		for _, n := range []*brokertest.Node{first, third} {
 			n.Stop()
 			out, err := c.exec("../kafka/tool", "cluster", "unregister", c.bootstrap(),
 				"--id", fmt.Sprint(n.ID()))
@@ -58,8 +59,8 @@ func TestOneNodeBecomesThreeAndOneAgain(t *testing.T) {
 		c.wantLines(c.kafka("metadata-quorum", "describe", "--status"), `CurrentObservers: +\[\]`)
 	})
 	c.step("restart the last node", func() {
-		last.Stop()
-		last.Restart()
+		heir.Stop()
+		heir.Restart()
 	})
 	c.load.Finish(t)
 	t.Log(c.load.Summary())

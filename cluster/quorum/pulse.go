@@ -87,6 +87,8 @@ type silence struct {
 	incarnation  protocol.UUID
 	length       time.Duration
 	lenientUntil time.Duration
+	// Until newUntil, the other voters may still complain about its previous process.
+	newUntil time.Duration
 }
 
 func (m *Member) monitor() {
@@ -180,6 +182,7 @@ func (mo *monitor) silent(id int32, w *watch, elapsed time.Duration) bool {
 	switch {
 	case w.last.Incarnation != s.incarnation:
 		*s = silence{received: w.received, incarnation: w.last.Incarnation}
+		s.newUntil = mo.now + mo.timeout
 		mo.verdict.release(id)
 	case w.received != s.received:
 		if s.length >= mo.timeout && s.length < 2*mo.timeout {
@@ -201,7 +204,9 @@ func (mo *monitor) judge(pulses map[int32]*pulse, leaders []int32) *assessment {
 	if m.votes() { // an observer hears too few nodes
 		found = findSuspects(voters, mo.observers, pulses, leader)
 	}
-	mo.verdict.update(found, mo.now, mo.timeout)
+	mo.verdict.update(slices.DeleteFunc(slices.Clone(found), func(f finding) bool {
+		return mo.peers[f.Node] != nil && mo.now < mo.peers[f.Node].newUntil
+	}), mo.now, mo.timeout)
 	if leader == self {
 		o.pulse.Term, o.pulse.Suspects = m.raft.CurrentTerm(), mo.verdict.suspects
 	}

@@ -145,6 +145,11 @@ func (m *Member) noteStatus(ctx context.Context, p *peer, s status, conn net.Con
 		p.received++
 		p.noteAddress(&s)
 	}
+	// A leader cannot call a node without a controller listener, whose watch may be in its backoff.
+	if l := m.peers[s.Leader]; err == nil && s.Leader != before.last.Leader && l != nil &&
+		l.err != nil {
+		l.redial()
+	}
 	gone := errors.Is(err, syscall.ECONNREFUSED)
 	restarted := !before.last.Incarnation.IsZero() && p.last.Incarnation != before.last.Incarnation
 	if restarted {

@@ -177,7 +177,7 @@ func (d *decider) unregister(brokerID int32) ([]record, error) {
 	case b == nil:
 		return nil, reject(kerr.BrokerIDNotRegistered, "Broker ID %d is not currently registered",
 			brokerID)
-	case brokerID == d.nodeID, d.clustered && !b.Fenced:
+	case !d.clustered && brokerID == d.nodeID, d.clustered && !b.Fenced:
 		return nil, errRunning(brokerID)
 	case d.clustered:
 		lost = lostAll

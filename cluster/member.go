@@ -123,9 +123,12 @@ func (c memberVoter) forget(ctx context.Context, id int32) (wasVoter bool, err e
 	if err := c.confirm(ctx); err != nil {
 		return false, err
 	}
-	if b := c.Image().Broker(id); b != nil && !b.Fenced {
+	b, p := c.Image().Broker(id), c.member.Peer(id)
+	if b != nil && (!b.Fenced || p.Reachable && !p.ControllerOnly) {
 		// Reject it now. If it were fenced before unregister runs, its voter would be left behind.
 		return false, errRunning(id)
+	} else if b != nil && p.Reachable {
+		return false, nil // it has given up its broker, and stays in the quorum
 	}
 	wasVoter, err = c.member.Forget(id)
 	if errors.Is(err, quorum.ErrNotRemovable) {

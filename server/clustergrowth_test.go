@@ -330,6 +330,70 @@ func TestUnregisteringALastCopyNeedsForce(t *testing.T) {
 	})
 }
 
+func TestVotersGiveUpTheirBrokers(t *testing.T) {
+	forQuorums(t, func(t *testing.T, settings []string) {
+		c := startCluster(t, settings...)
+		c.add(4, "broker")
+		c.start(4)
+		for id := int32(1); id <= 3; id++ {
+			c.stop(id)
+			c.nodes[id].settings = []string{"process.roles=controller",
+				fmt.Sprintf("listeners=CONTROLLER://127.0.0.%d:9093", id)}
+			c.start(id)
+		}
+		for id := int32(1); id <= 3; id++ {
+			resp := do(c.client(4), &kmsg.UnregisterBrokerRequest{BrokerID: id})
+			equal(t, "unregistering", orNull(resp.ErrorMessage), "")
+		}
+		equal(t, "brokers", fmt.Sprint(len(c.image().Brokers())), "1")
+		c.kill(c.controller()) // the other two still vote
+		c.client(4).createTopic("t", 1)
+	})
+}
+
+// The voters that hear of the new process last still miss the old one.
+func TestRestartedObserverIsNotSuspect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t)
+		c.add(4, "broker")
+		c.start(4)
+		c.kill(4)
+		time.Sleep(5 * time.Second)
+		leader := c.controller()
+		c.reroute(func(from int32, address string) string {
+			if from == 4 && !strings.HasPrefix(address, fmt.Sprintf("127.0.0.%d:", leader)) {
+				return ""
+			}
+			return address
+		})
+		c.start(4)
+		time.Sleep(300 * time.Millisecond)
+		c.reroute(nil)
+		time.Sleep(5 * time.Second)
+		if lines := c.nodes[leader].log.Take("is suspect"); len(lines) > 0 {
+			t.Error(lines)
+		}
+	})
+}
+
+// The broker's watch of the voter is in its longest backoff when that returns and is elected.
+func TestBrokerFollowsAVoterThatHasJustReturned(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startApart(t)
+		leader := c.controller()
+		next := others(leader)[0]
+		c.kill(next)
+		time.Sleep(2300 * time.Millisecond)
+		c.start(next)
+		began := time.Now()
+		c.stop(leader)
+		c.client(4).createTopic("t", 1)
+		if took := time.Since(began); c.controller() != next || took > 300*time.Millisecond {
+			t.Errorf("node %d has created a topic after %v", c.controller(), took)
+		}
+	})
+}
+
 func TestAutoJoin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, append(dynamicQuorum, "controller.quorum.auto.join.enable=true")...)

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
+	"oncelog/config"
 	"oncelog/internal/testenv"
 	"oncelog/protocol"
 )
@@ -420,6 +421,40 @@ func TestAutoJoin(t *testing.T) {
 		}
 		c.kill(1) // the new disk votes
 		c.client(5).createTopic("t", 1)
+	})
+}
+
+// A start script formats the first node as standalone whenever its disk is empty.
+func TestEmptiedFounderFoundsNoSecondCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3,
+			append(dynamicQuorum, "controller.quorum.auto.join.enable=true")...)
+		for range 2 {
+			c.nodes[1].restart.Store(c.config(1).WithQuorumState(
+				config.QuorumState{Initial: config.Standalone}))
+			c.start(1)
+			if c.nodes[2].Server == nil {
+				c.start(2, 3)
+				c.createTopic("t", allReplicas)
+			}
+			c.awaitVoters(1, 2, 3)
+			if c.nodes[1].node.Image().Topic("t") == nil {
+				t.Fatal("node 1 has founded another cluster")
+			}
+			c.awaitFullISR("t")
+			c.kill(1)
+			c.wipe(1)
+		}
+	})
+}
+
+func TestNodeSaysThatItsBootstrapServerIsNoController(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t)
+		c.add(4, "broker", "controller.quorum.voters=",
+			"controller.quorum.bootstrap.servers=127.0.0.1:9092")
+		expectRefusal(t, c.launch(4), "deadline exceeded")
+		c.expectLog(4, "127.0.0.1:9092: it hangs up: is it a controller listener")
 	})
 }
 

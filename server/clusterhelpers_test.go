@@ -54,7 +54,7 @@ type testNode struct {
 	inject   func(vfs.Op) error // if not nil, fails operations on fs
 	stores   cluster.Stores
 	log      testenv.LogBuffer
-	// restart has the configuration of Options.Restart, until the next launch takes it.
+	// restart replaces the settings in the next launch. Options.Restart sets it.
 	restart atomic.Pointer[config.Broker]
 }
 
@@ -123,20 +123,23 @@ func (c *testCluster) start(ids ...int32) {
 	}
 }
 
-// launch begins to start a node, and returns the result of a start that may take a minute.
-func (c *testCluster) launch(id int32) <-chan error {
-	n, result := c.nodes[id], make(chan error, 1)
+func (c *testCluster) config(id int32) *config.Broker {
 	settings := append([]string{
 		fmt.Sprint("node.id=", id),
 		fmt.Sprintf("listeners=PLAINTEXT://127.0.0.%d:9092,CONTROLLER://127.0.0.%[1]d:9093", id),
 	}, c.settings...)
+	return testConfig(c.t, "/data", append(settings, c.nodes[id].settings...)...)
+}
+
+// launch begins to start a node, and returns the result of a start that may take a minute.
+func (c *testCluster) launch(id int32) <-chan error {
+	n, result := c.nodes[id], make(chan error, 1)
 	var disk vfs.FS = n.fs
 	if n.inject != nil {
 		disk = vfs.Inject(disk, n.inject)
 	}
-	cfg := testConfig(c.t, "/data", append(settings, n.settings...)...)
 	s, err := New(Options{
-		Config: cmp.Or(n.restart.Swap(nil), cfg), FS: disk,
+		Config: cmp.Or(n.restart.Swap(nil), c.config(id)), FS: disk,
 		RaftStores: func(string, *slog.Logger) (cluster.Stores, error) { return n.stores, nil },
 		Logger:     slog.New(slog.NewTextHandler(&n.log, nil)),
 		Listen:     c.listen, Dial: c.dialer(id),

@@ -18,6 +18,7 @@ type contact struct {
 	incarnation protocol.UUID // zero until a node has accepted this one
 	claimed     string        // its own idea of its address
 	err         error         // of the last attempt
+	joined      bool          // it had a configuration
 	doubted     bool          // the address has since failed to lead to that node
 }
 
@@ -40,6 +41,7 @@ func (m *Member) search(i int) {
 			if c.err = err; err == nil {
 				conn.Close()
 				c = contact{id: s.NodeID, incarnation: s.Incarnation, claimed: s.Address}
+				c.joined = len(s.Members) > 0
 			}
 			m.noteContact(i, c)
 			changed, retry, pause = nil, time.After(pause), min(2*pause, maxRedial)
@@ -97,6 +99,11 @@ func (m *Member) firstVoters() []int32 {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	// A sole founder may have lost its disk and been formatted again by a start script.
+	if len(m.founders) == 1 && slices.ContainsFunc(m.contacts,
+		func(c contact) bool { return c.joined || c.err == nil && c.incarnation.IsZero() }) {
+		return nil
+	}
 	return m.founders
 }
 

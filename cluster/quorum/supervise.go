@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -196,6 +198,11 @@ func (m *Member) reportWaiting(joined bool) time.Duration {
 	if isNew && !m.self.listed() {
 		for i, c := range m.contactList() {
 			if address := m.opts.Bootstrap[i]; c.err != nil {
+				if errors.Is(c.err, io.EOF) || errors.Is(c.err, io.ErrUnexpectedEOF) ||
+					errors.Is(c.err, syscall.ECONNRESET) {
+					c.err = errors.New("it hangs up: is it a controller listener, with this " +
+						"node's security protocol?")
+				}
 				missing = append(missing, address)
 				reasons = append(reasons, fmt.Sprintf("%s: %v", address, c.err))
 			}

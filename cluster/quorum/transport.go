@@ -195,6 +195,9 @@ func (t *transport) AppendEntries(
 		err := redialing(t.NetworkTransport.AppendEntries, id, to, req, resp)
 		if err == nil {
 			m.noteProgress(n.ID, req, resp)
+			if now, _ := m.config().node(n.ID); now.raftAddress() != to {
+				t.awaitMainLoop()
+			}
 			return nil
 		}
 		if now, _ := m.config().node(n.ID); !m.Leads(req.Term) || now.directory != n.directory {
@@ -207,4 +210,10 @@ func (t *transport) AppendEntries(
 			return err
 		}
 	}
+}
+
+// awaitMainLoop blocks until raft has finished its current step. Raft 1.8 reads a follower's entry
+// without its lock after AppendEntries, while that step may be changing the address.
+func (t *transport) awaitMainLoop() {
+	t.deliver(t.m.ctx, raft.RPC{RespChan: make(chan raft.RPCResponse, 1)}) // raft rejects it
 }

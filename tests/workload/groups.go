@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -53,6 +54,7 @@ type GroupOptions struct {
 // protocols directly, and join, leave and vanish at random.
 type Groups struct {
 	GroupOptions
+	hurry    atomic.Bool // a fetch reads one segment, so paced members hardly outrun the writers
 	ctx      context.Context
 	stop     context.CancelFunc
 	running  sync.WaitGroup
@@ -179,7 +181,13 @@ func (c *client) live(m member) {
 	}
 }
 
-func (c *client) pause() { Wait(c.ctx, time.Duration(c.random.Int64N(int64(c.Pause)))) }
+func (c *client) pause() {
+	d := time.Duration(c.random.Int64N(int64(c.Pause)))
+	if c.hurry.Load() {
+		d /= 4
+	}
+	Wait(c.ctx, d)
+}
 
 // isEvicted reports whether err means that the sender is not, or no longer, the member it names.
 func isEvicted(err error) bool {

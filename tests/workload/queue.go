@@ -33,8 +33,9 @@ type delivery struct {
 }
 
 // CheckQueue returns an error unless the share group has processed exactly the committed records,
-// which are given as offsets by partition.
+// which are given as offsets by partition. From the first call on, the members work faster.
 func (g *Groups) CheckQueue(committed map[int32][]int64) error {
+	g.hurry.Store(true)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	others := maps.Clone(g.queue)

@@ -39,7 +39,7 @@ func changes() []change {
 		critical: []kmsg.Key{kmsg.IncrementalAlterConfigs},
 		do:       admin.cordon, check: (*sim).checkCordoned,
 	}, {
-		name: "voters", oneIn: 4, most: 1500 * time.Millisecond,
+		name: "voters", oneIn: 4, most: time.Second,
 		critical: []kmsg.Key{kmsg.AddRaftVoter, kmsg.RemoveRaftVoter, kmsg.Envelope},
 		do:       admin.changeVoter, check: (*sim).checkMembers,
 	}, {

@@ -67,7 +67,8 @@
 //     the same last stable offset. If nothing was removed from their logs, they also have the same
 //     aborted transactions. Unless their start has moved, they have the same producers.
 //   - In every image (images_test.go), a reassignment stops no writes, a new replica avoids
-//     cordons, and an added one joins the ISR only with its history on disk.
+//     cordons, an added one joins the ISR only with its history on disk, and the holder of a last
+//     copy stays registered.
 //   - A term has one leader, which is a voter and is confirmed only by voters. No change leaves the
 //     voters without a running majority (quorum_test.go).
 //   - No node removes a copy that the newest image counts as complete. In the end, each has exactly

@@ -64,6 +64,7 @@ func (s *sim) noteImage(im *cluster.Image) {
 			if before != nil && i < len(before.Partitions) {
 				step.was = &before.Partitions[i]
 			}
+			step.checkUnregistered()
 			if step.is.PartitionEpoch < step.was.PartitionEpoch {
 				s.failf("a committed change of %v is lost: %v", step.tp, step)
 			} else if step.is.PartitionEpoch > step.was.PartitionEpoch {
@@ -118,6 +119,14 @@ func (c imageStep) checkWritable() {
 	case len(is.ISR)+len(is.ELR) < min(needs, len(was.ISR)+len(was.ELR)) && !is.Recovering,
 		gained && len(is.ISR) < len(is.Replicas) && len(is.ISR) < len(was.ISR):
 		c.failf("a reassignment costs %v a complete replica: %v", c.tp, c)
+	}
+}
+
+// checkUnregistered checks that the broker with the only complete copy stays registered.
+func (c imageStep) checkUnregistered() {
+	if holders := slices.Concat(c.was.ISR, c.was.ELR); c.im.Index == c.old.Index+1 &&
+		len(holders) == 1 && c.old.Broker(holders[0]) != nil && c.im.Broker(holders[0]) == nil {
+		c.failf("node %d is unregistered with the last copy of %v", holders[0], c.tp)
 	}
 }
 

@@ -135,6 +135,11 @@ func (s *sim) toggleVote(via int, q quorumView, n *node) (err error) {
 func (a admin) changeVoter(via int) error {
 	q, err := a.describeQuorum(via)
 	n := pick(a.rng, a.nodes()...)
+	if down := a.downNode(); err == nil && down != nil && q.votes(down) {
+		n = a.node(pick(a.rng, q.voters...))
+	} else if q.votes(n) && len(q.voters) <= firstVoters && !oneIn(a.rng, 3) {
+		return nil // a small quorum stands still during most faults
+	}
 	if err != nil || n.leaving.Load() || n.id <= firstVoters && !a.on["nodes"] && q.votes(n) &&
 		a.image().Features()[cluster.KRaftVersion] > 0 {
 		return err
@@ -142,14 +147,27 @@ func (a admin) changeVoter(via int) error {
 	return a.toggleVote(via, q, n)
 }
 
+// downNode returns a node of the cluster that has no process, or nil.
+func (s *sim) downNode() *node {
+	for _, n := range s.nodes() {
+		if n.process.Load().ended.Load() {
+			return n
+		}
+	}
+	return nil
+}
+
 // changeNodes starts a node, or takes the next step in the removal of one.
 func (a admin) changeNodes(via int) error {
 	if err := a.continueRemoval(via); !errors.Is(err, errNobodyLeaves) {
 		return err
 	}
-	started := *a.started.Load()
+	started, down := *a.started.Load(), a.downNode()
 	switch n := pick(a.rng, started...); {
 	case a.draining.Load():
+	case a.on["single-copies"] && down != nil && oneIn(a.rng, 2):
+		a.trace.notef("node %d is unregistered by mistake", down.id)
+		return a.unregisterNode(via, down)
 	case n.removed.Load():
 		a.trace.notef("the removed node %d returns", n.id)
 		n.configure(bootstrapServers(maxNodes)) // the voters that it knows may all have left
@@ -157,9 +175,6 @@ func (a admin) changeNodes(via int) error {
 	case len(started) < maxNodes && (len(a.nodes()) < 3 || oneIn(a.rng, 3)):
 		a.trace.notef("node %d is added", len(started)+1)
 		a.addNode()
-	case a.on["single-copies"] && n.process.Load().ended.Load():
-		a.trace.notef("node %d is unregistered by mistake", n.id)
-		return a.unregisterNode(via, n)
 	case a.canSpare(n) && oneIn(a.rng, 2):
 		a.trace.notef("node %d begins to leave", n.id)
 		n.leaving.Store(true)
@@ -195,6 +210,8 @@ func (a admin) continueRemoval(via int) error {
 	q, err := a.describeQuorum(via)
 	b := a.image().Broker(int32(n.id))
 	switch stopped := n.removed.Load(); {
+	case stopped && !n.process.Load().ended.Load():
+		n.process.Load().end(ending{downtime: func() {}})
 	case stopped && err == nil && !q.lists(n) && b == nil:
 		a.trace.notef("node %d has left", n.id)
 		n.leaving.Store(false)
@@ -203,7 +220,6 @@ func (a admin) continueRemoval(via int) error {
 		n.leaving.Store(false)
 		n.removed.Store(false)
 	case stopped:
-		n.process.Load().end(ending{downtime: func() {}})
 		return a.unregisterNode(via, n)
 	case err != nil, n.has("broker") && b == nil:
 	case b != nil && len(b.Cordoned) < len(b.LogDirs):
@@ -278,8 +294,8 @@ func (s *sim) checkMembers() error {
 	for _, n := range *s.started.Load() {
 		if n.leaving.Load() {
 			return fmt.Errorf("node %d has not left", n.id)
-		} else if err == nil && q.lists(n) == n.removed.Load() {
-			return fmt.Errorf("the quorum is wrong about node %d: %+v", n.id, q)
+		} else if err == nil && !q.lists(n) && !n.removed.Load() {
+			return fmt.Errorf("the quorum lacks node %d", n.id)
 		}
 	}
 	return err

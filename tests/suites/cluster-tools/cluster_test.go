@@ -53,12 +53,16 @@ func newCluster(t *testing.T, n int) *cluster {
 	return &cluster{Cluster: brokertest.NewCluster(t, n, settings...), t: t, ctx: ctx}
 }
 
+func (c *cluster) connect() {
+	c.admin = kadm.NewClient(workload.Brokers(c.Addrs()).NewClient())
+	c.t.Cleanup(c.admin.Close)
+}
+
 // startLoad starts a workload on topics with one replica. Its clients know all nodes, including
 // those that start later.
 func (c *cluster) startLoad() {
 	c.step("start", func() {
-		c.admin = kadm.NewClient(workload.Brokers(c.Addrs()).NewClient())
-		c.t.Cleanup(c.admin.Close)
+		c.connect()
 		c.load = workload.New(c.ctx, workload.Options{
 			Brokers: c.Addrs(), Strict: true, Replicas: 1, Timeout: 2 * stepTimeout,
 			SessionTimeout: 6 * time.Second, Pause: 50 * time.Millisecond,

@@ -22,7 +22,8 @@ import (
 var size = flag.Int("nodes", 30, "the size of the cluster in TestLargeClusterFailsOver")
 
 // Three voters and many observers each lead four partitions of one topic. The test logs what idle
-// nodes cost, and how long a killed node's partitions have no other leader.
+// nodes cost, and how long a killed node's partitions have no other leader. The kills are
+// then repeated under the workload.
 func TestLargeClusterFailsOver(t *testing.T) {
 	c := newCluster(t, 3)
 	for len(c.Nodes) < *size {
@@ -31,36 +32,32 @@ func TestLargeClusterFailsOver(t *testing.T) {
 	began := time.Now()
 	c.Start()
 	t.Logf("%d nodes are ready after %.1f s", *size, time.Since(began).Seconds())
-	admin := kadm.NewClient(workload.Brokers(c.Addrs()).NewClient())
-	_, err := admin.CreateTopic(c.ctx, int32(4**size), 3, nil, "wide")
+	c.connect()
+	_, err := c.admin.CreateTopic(c.ctx, int32(4**size), 3, nil, "wide")
 	c.must(err)
-	admin.Close()
 	c.awaitHealthy()
-	c.logIdleCost(20*time.Second, map[string]*brokertest.Node{
-		"the controller": c.leader(), "another voter": c.follower(), "an observer": c.Node(4),
-	})
+	kinds := map[string]func() *brokertest.Node{
+		"the controller": c.leader, "another voter": c.follower,
+		"an observer": func() *brokertest.Node { return c.Node(4) },
+	}
+	c.logIdleCost(10*time.Second, kinds)
+	for kind, victim := range kinds {
+		var times []time.Duration
+		for range 5 {
+			times = append(times, c.failOver(victim()).Round(time.Millisecond))
+		}
+		load, _ := os.ReadFile("/proc/loadavg")
+		t.Logf("without %s, new leaders after %v; load average %.5s", kind, times, load)
+	}
 
 	c.startLoad()
 	c.step("raise every factor to 3", func() {
 		_, err := c.exec(brokertest.Binary(t), "replicas", "--all", "3", c.bootstrap())
 		c.must(err)
 	})
-	times := map[string][]time.Duration{}
-	for round := range int32(5) {
-		for name, victim := range map[string]func() *brokertest.Node{
-			"the controller": c.leader, "another voter": c.follower,
-			"an observer": func() *brokertest.Node { return c.Node(4 + round) },
-		} {
-			c.step("kill "+name, func() {
-				n := victim()
-				times[name] = append(times[name], c.failOver(n).Round(time.Millisecond))
-				n.Restart()
-				c.awaitHealthy()
-			})
-		}
+	for kind, victim := range kinds {
+		c.step("kill "+kind, func() { c.failOver(victim()) })
 	}
-	load, _ := os.ReadFile("/proc/loadavg")
-	t.Logf("new leaders after %v, at a load average of %s", times, load)
 	c.finish()
 }
 
@@ -68,7 +65,7 @@ func TestLargeClusterFailsOver(t *testing.T) {
 func (c *cluster) follower() *brokertest.Node { return c.Node(c.leader().ID()%3 + 1) }
 
 // failOver kills a node, and returns the time until the last node names other leaders for all its
-// partitions.
+// partitions. It then starts the node again.
 func (c *cluster) failOver(n *brokertest.Node) time.Duration {
 	c.t.Helper()
 	witness := workload.Brokers{c.Nodes[len(c.Nodes)-1].Addr()}.NewClient()
@@ -95,10 +92,13 @@ func (c *cluster) failOver(n *brokertest.Node) time.Duration {
 	for slices.ContainsFunc(leaders(), func(id int32) bool { return id == n.ID() || id < 0 }) {
 		workload.Wait(c.ctx, 5*time.Millisecond)
 	}
-	return time.Since(began)
+	took := time.Since(began)
+	n.Restart()
+	c.awaitHealthy()
+	return took
 }
 
-func (c *cluster) logIdleCost(period time.Duration, nodes map[string]*brokertest.Node) {
+func (c *cluster) logIdleCost(period time.Duration, kinds map[string]func() *brokertest.Node) {
 	cpu := func(n *brokertest.Node) (total time.Duration) {
 		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", n.PID()))
 		for _, name := range threads {
@@ -109,15 +109,18 @@ func (c *cluster) logIdleCost(period time.Duration, nodes map[string]*brokertest
 		}
 		return total
 	}
-	before := map[string]time.Duration{}
-	for name, n := range nodes {
-		before[name] = cpu(n)
+	nodes, before := map[string]*brokertest.Node{}, map[string]time.Duration{}
+	for kind, node := range kinds {
+		nodes[kind] = node()
+	}
+	for kind, n := range nodes {
+		before[kind] = cpu(n)
 	}
 	workload.Wait(c.ctx, period)
-	for name, n := range nodes {
+	for kind, n := range nodes {
 		status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID()))
-		c.t.Logf("idle, %s uses %.2f%% of a core and %s", name,
-			100*(cpu(n)-before[name]).Seconds()/period.Seconds(),
+		c.t.Logf("idle, %s uses %.2f%% of a core and %s", kind,
+			100*(cpu(n)-before[kind]).Seconds()/period.Seconds(),
 			regexp.MustCompile(`VmRSS:.*`).Find(status))
 	}
 }

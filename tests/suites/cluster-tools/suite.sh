@@ -1,4 +1,4 @@
-# Kafka 4.4's tools change a cluster of Oncelog nodes under transactions and groups (3 min)
+# Kafka 4.4's tools change a cluster of Oncelog nodes under transactions and groups (6 min)
 # Each Go test in this directory is a step, and starts its own nodes.
 [ -z "$GIVEN" ] || die "it starts its own nodes, and cannot use --broker"
 need go

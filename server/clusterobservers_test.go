@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -233,4 +234,31 @@ func TestSecondObserverWithOneIDIsRefused(t *testing.T) {
 			wantError(t, "write", c.write("t", 0), nil)
 		})
 	}
+}
+
+// The full size is the supported one. Real processes would need more processors than a test has.
+func TestManyObserversFollowANewController(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, size := newCluster(t, 3, dynamicQuorum...), testenv.Size[int32](10, 100)
+		for id := int32(4); id <= size; id++ {
+			c.add(id, "broker")
+		}
+		c.start(slices.Sorted(maps.Keys(c.nodes))...)
+		c.client(size).createTopic("t", size)
+		settle()
+		for _, id := range []int32{size, c.controller()} {
+			c.kill(id)
+			took := c.await("every image", func() bool {
+				for _, n := range c.nodes {
+					if n.Server != nil && !n.node.Image().Broker(id).Fenced {
+						return false
+					}
+				}
+				return true
+			})
+			if took > 300*time.Millisecond {
+				t.Errorf("node %d is fenced everywhere after %v", id, took)
+			}
+		}
+	})
 }

@@ -170,6 +170,9 @@ func TestBrokerFollowsAVoterThatHasJustReturned(t *testing.T) {
 		c.kill(next)
 		time.Sleep(2300 * time.Millisecond)
 		c.start(next)
+		c.await("the leader's watch", func() bool {
+			return c.nodes[leader].controller.Member().Peer(next).Reachable
+		})
 		began := time.Now()
 		c.stop(leader)
 		c.client(4).createTopic("t", 1)

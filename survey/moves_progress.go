@@ -332,6 +332,10 @@ func (s *moveSample) progress(old *moveSample) Moves {
 		copied, written = copied+f.copied, written+f.written
 	}
 	all.BytesPerSecond = j.perSecond(copied)
+	throttled := func(m MoveProgress) bool { return m.Waits == waitThrottled }
+	if copied == 0 && slices.ContainsFunc(all.Partitions, throttled) {
+		all.BytesPerSecond = -1 // a low throttle leaves more than the window between two fetches
+	}
 	gain := j.perSecond(copied - written)
 	if gain > 0 && !slices.ContainsFunc(all.Partitions, MoveProgress.Stalled) {
 		all.SecondsLeft = min((all.Bytes-all.Copied)/gain+1, 1<<31)

@@ -213,3 +213,11 @@ func TestAMoveSaysWhyItWaits(t *testing.T) {
 		}
 	}
 }
+
+func TestThrottledMoveHasNoRateBetweenFetches(t *testing.T) {
+	s := sampleOf(2, 1000, 100)
+	s.nodes[1].rates[leaderRate] = "200"
+	if got := s.progress(sampleOf(0, 1000, 100)).Summary(); got != "1 partition, 900 B to copy" {
+		t.Error(got)
+	}
+}

@@ -1,3 +1,5 @@
+//lint:file-ignore ST1005 Clients see these messages, which match Kafka's.
+
 package config
 
 import (

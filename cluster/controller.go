@@ -268,6 +268,7 @@ func (c *Controller) lead(ctx context.Context, term uint64, duties *duties) erro
 			}
 			p = newProposal(duties.decide)
 		case <-duties.imageChanged:
+			duties.imageChanged = nil // it stays closed, and decide may return before renewing it
 			p = newProposal(duties.decide)
 		case <-duties.due:
 			p = newProposal(duties.decide)

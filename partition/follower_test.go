@@ -179,6 +179,15 @@ func TestFollowerKeepsGapsAcrossACrash(t *testing.T) {
 	}
 }
 
+// A new replica of an emptied log is in sync without a record, and may soon be the only one.
+func TestFirstOffsetOfANewReplicaSurvivesACrash(t *testing.T) {
+	r := openReplica(t, vfs.NewMem(), smallSegments(t))
+	must(t, follow(t, r.Partition, 1).Restart(102, start))
+	if r = r.crash(t, nil); r.Offsets().End != 102 {
+		t.Errorf("%+v\n%s", r.Offsets(), r.node.logs)
+	}
+}
+
 // Neither retention, compaction nor a restart passes the high watermark that the leader has told.
 func TestFollowerStaysBelowTheHighWatermark(t *testing.T) {
 	cfg := compactedTopic(t, 300, "cleanup.policy", "compact,delete", "retention.bytes", "0")

@@ -147,6 +147,10 @@ func (f *Follower) truncateLocked(offset int64, now time.Time) error {
 
 func (f *Follower) restartLocked(offset int64, now time.Time) error {
 	p := f.p
+	// The first offset must be durable even if no record follows: the replica is then in sync.
+	if err := p.syncNewFilesLocked(); err != nil {
+		return err
+	}
 	start := p.log.Start()
 	if p.log.Size() > 0 || offset < start {
 		if err := f.lowerCheckpointsLocked(min(offset, p.log.First())); err != nil {

@@ -110,13 +110,15 @@ func (d *decider) electLongestLogs(s *session) []record {
 }
 
 // longestLog returns the online replica of p with the longest log, or noLeader while a report is
-// missing. A broker of an earlier release never reports, and its log counts as empty.
+// missing. A broker of an earlier release never reports, and its log counts as empty. A replica
+// that is being added may have any part of the log, so it needs an original one to compare with.
 func (d *decider) longestLog(id partitionID, p *Partition) int32 {
 	var replicas []int32
 	var ends []LogEnd
+	var awaited, compared bool // an original replica is registered, and one is online
 	for _, replica := range p.Replicas {
-		b := d.im.Broker(replica)
-		if b == nil || d.im.Offline(p, replica) {
+		b, original := d.im.Broker(replica), !slices.Contains(p.Adding, replica)
+		if awaited = awaited || original && b != nil; b == nil || d.im.Offline(p, replica) {
 			continue
 		}
 		s := d.sessions.of(b)
@@ -128,8 +130,9 @@ func (d *decider) longestLog(id partitionID, p *Partition) int32 {
 			return noLeader
 		}
 		replicas, ends = append(replicas, replica), append(ends, report.end)
+		compared = compared || original && report.end.Offset >= 0
 	}
-	if i := longest(ends); i >= 0 {
+	if i := longest(ends); i >= 0 && (compared || !awaited) {
 		return replicas[i]
 	}
 	return noLeader

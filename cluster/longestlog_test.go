@@ -29,3 +29,29 @@ func TestLongestLogWinsInAnyOrder(t *testing.T) {
 		t.Errorf("an offline log has the index %d", i)
 	}
 }
+
+// Broker 1 has the original replica, and broker 2 one that is being added.
+func TestAddedReplicaWinsOnlyBesideAnOriginal(t *testing.T) {
+	for _, tt := range []struct {
+		original   LogEnd
+		registered bool
+		want       int32
+	}{
+		{LogEnd{3, 20}, true, 1},
+		{LogEnd{3, 5}, true, 2},
+		{LogEnd{-1, -1}, true, noLeader},
+		{LogEnd{-1, -1}, false, 2},
+	} {
+		d := decider{im: new(Image), sessions: &sessions{byBroker: map[int32]*session{}}}
+		for id, end := range map[int32]LogEnd{1: tt.original, 2: {3, 10}} {
+			if b := (&Broker{ID: id}); id == 2 || tt.registered {
+				d.im.brokers = withBroker(d.im.brokers, id, b)
+				d.sessions.of(b).logEnds = map[partitionID]logReport{{}: {end: end}}
+			}
+		}
+		p := &Partition{Replicas: []int32{1, 2}, Adding: []int32{2}, Leader: noLeader}
+		if got := d.longestLog(partitionID{}, p); got != tt.want {
+			t.Errorf("%+v: elected %d", tt, got)
+		}
+	}
+}

@@ -139,6 +139,10 @@ func (w *worker) newClient(opts ...kgo.Opt) *kgo.Client {
 	for _, id := range w.shuffledBrokers(w.rng) {
 		seeds = append(seeds, hostAddr(int(id), brokerPort).String())
 	}
+	// A client that is told of no live broker returns to its seeds, and the first may have left.
+	for id := 1; w.on["nodes"] && id <= maxNodes; id++ {
+		seeds = append(seeds, hostAddr(id, brokerPort).String())
+	}
 	cl, err := kgo.NewClient(append([]kgo.Opt{
 		kgo.SeedBrokers(seeds...), kgo.ClientID(w.name), kgo.WithContext(w.ctx),
 		kgo.Dialer(w.dial), kgo.DisableClientMetrics(), kgo.AlwaysRetryEOF(),

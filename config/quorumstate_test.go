@@ -123,3 +123,10 @@ func FuzzQuorumState(f *testing.F) {
 		}
 	})
 }
+
+func TestBootstrapServersHaveNoNodeID(t *testing.T) {
+	err := loadNode(t, bootstrapKey+"=1@a:9093,2@b:9093").Supported()
+	if err == nil || !strings.Contains(err.Error(), "no node id") {
+		t.Error(err)
+	}
+}

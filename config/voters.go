@@ -56,6 +56,10 @@ func (b *Broker) checkMember() error {
 		return b.reject(controllerMechanismKey, "voters log in before they have metadata",
 			"PLAIN or OAUTHBEARER")
 	}
+	hasID := func(address string) bool { return strings.Contains(address, "@") }
+	if slices.ContainsFunc(b.List(bootstrapKey), hasID) {
+		return b.reject(bootstrapKey, "its entries have no node id", "host:port,host:port")
+	}
 	listed := false
 	for i, v := range voters {
 		if reason := v.invalidReason(voters[:i]); reason != "" {

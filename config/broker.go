@@ -233,7 +233,8 @@ func (b *Broker) ListenerValue(listener, key string) (string, bool) {
 	return s, ok
 }
 
-// NodeID returns node.id, falling back to broker.id and then to 1.
+// NodeID returns node.id, falling back to broker.id and then to 1. A single node whose file has
+// neither accepts 1 in controller.quorum.voters, but runs as node 0, as Int("node.id") reports.
 func (b *Broker) NodeID() int32 {
 	switch {
 	case !b.get("node.id").null:

@@ -105,6 +105,9 @@ func (n *node) restartAsMember(next *config.Broker) error {
 }
 
 // startConsole opens the console, unless it was opened during the server's start.
+// id returns the id with which the server runs; see [config.Broker.NodeID].
+func (n *node) id() int32 { return int32(n.cfg.Int("node.id")) }
+
 func (n *node) startConsole(ctx context.Context) error {
 	if n.console != nil {
 		return nil
@@ -119,7 +122,7 @@ func (n *node) openConsole(ctx context.Context, pending func() error) error {
 		Request:      n.server.Request,
 		Gatherer:     n.registry,
 		Logger:       n.log,
-		NodeID:       n.cfg.NodeID(),
+		NodeID:       n.id(),
 		Pending:      pending,
 		AnyPort:      !n.cfg.IsGiven("http.listener"),
 		FailureDelay: time.Duration(delayMillis) * time.Millisecond,
@@ -282,7 +285,7 @@ func (n *node) startChecks(context.Context) error {
 		return nil
 	}
 	n.background.Go(func() {
-		n.history.Run(ctx, survey.Local(n.cfg.NodeID(), n.server.Request, n.server.RequestAt))
+		n.history.Run(ctx, survey.Local(n.id(), n.server.Request, n.server.RequestAt))
 	})
 	if n.cfg.IsSet("advertised.listeners") {
 		n.background.Go(func() { n.checkAdvertised(ctx) })

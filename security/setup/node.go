@@ -46,6 +46,7 @@ type Node struct {
 
 	fsys      vfs.FS
 	logDir    string   // absolute path of the first
+	store     string   // the file of the metadata
 	saved     bool     // Dir exists
 	started   *run     // set in the broker's own process
 	listeners []string // the client listeners that have the policy's certificate and mechanisms
@@ -91,7 +92,7 @@ func (n *Node) checkSingle(base *config.Broker, change *Change) error {
 			"a cluster: remove the policy", n.Dir)
 	case change == nil || n.saved:
 		return nil
-	case base.Clustered(), base.SeeksCluster() && !n.exists(filepath.Join(dir, "metadata.db")):
+	case base.Clustered(), base.SeeksCluster() && !(n.Used() && n.exists(n.store)):
 		return errClustered
 	case n.Running():
 		return nil // its metadata cannot be read
@@ -106,6 +107,7 @@ func (n *Node) checkSingle(base *config.Broker, change *Change) error {
 // find looks for the policy in every data directory, so that their order does not matter.
 func (n *Node) find(base *config.Broker) (err error) {
 	dirs := base.LogDirs()
+	n.store = filepath.Join(base.MetadataHome(), "raft", "metadata.db")
 	if n.logDir, err = filepath.Abs(dirs[0]); err != nil {
 		return err
 	}
@@ -155,9 +157,13 @@ func (n *Node) Is(other *Node) bool {
 // Used reports whether the data directory has been formatted.
 func (n *Node) Used() bool { return n.exists(filepath.Join(n.logDir, logdir.PropertiesFile)) }
 
-// Running reports whether another process uses the data directory.
+// Running reports whether another process uses the data directory. A node that waits for its
+// cluster has opened only its metadata.
 func (n *Node) Running() bool {
-	name := filepath.Join(n.logDir, logdir.LockFile)
+	return n.locked(filepath.Join(n.logDir, logdir.LockFile)) || n.locked(n.store)
+}
+
+func (n *Node) locked(name string) bool {
 	if !n.exists(name) {
 		return false
 	}

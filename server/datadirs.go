@@ -62,10 +62,9 @@ func (d dataDirs) check(context.Context) error {
 				return fmt.Errorf("%s holds the metadata of Apache Kafka and none of Oncelog: "+
 					"take its topics over with \"broker import %s\"", dir, prose.Word(dir))
 			}
-			_, _, suffix, ok := logdir.ParseDirName(e.Name())
-			if ok && suffix == "" && e.IsDir() && orphaned == nil {
+			if isPartition(e) && orphaned == nil {
 				orphaned = fmt.Errorf("%s holds partitions, but %s is missing or empty: check "+
-					"log.dirs and metadata.log.dir; if the file is lost, %s",
+					"log.dirs and metadata.log.dir; if the file is lost%s",
 					dir, filepath.Join(MetadataDir(d.cfg), "metadata.db"),
 					lostMetadataAdvice(d.cfg))
 			}
@@ -74,12 +73,17 @@ func (d dataDirs) check(context.Context) error {
 	return orphaned
 }
 
+func isPartition(e fs.DirEntry) bool {
+	_, _, suffix, ok := logdir.ParseDirName(e.Name())
+	return ok && suffix == "" && e.IsDir()
+}
+
 func lostMetadataAdvice(cfg *config.Broker) string {
 	if cfg.Clustered() {
-		return fmt.Sprintf("empty the directories and run \"broker cluster replace %d\"",
-			cfg.NodeID())
+		return fmt.Sprintf(" and other nodes have its replicas, empty the directories and run "+
+			"\"broker cluster replace %d\"", cfg.NodeID())
 	}
-	return cluster.RepairAdvice
+	return ", " + cluster.RepairAdvice
 }
 
 // storedClusterID returns the cluster ID of the directories, or "" if none is formatted. It

@@ -25,7 +25,10 @@ func resolve(fsys vfs.FS, cfg *config.Broker) *config.Broker {
 	if cfg.Clustered() || !cfg.SeeksCluster() {
 		return cfg
 	}
-	if used, err := cluster.HasMetadata(MetadataDir(cfg)); used || err != nil {
+	// A member stores its state before its first partition.
+	home, _ := fsys.ReadDir(cfg.MetadataHome())
+	if used, err := cluster.HasMetadata(MetadataDir(cfg)); used || err != nil ||
+		slices.ContainsFunc(home, isPartition) {
 		return cfg
 	}
 	return asMember(cfg)

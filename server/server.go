@@ -131,7 +131,8 @@ func New(o Options) (*Server, error) {
 	}
 	if o.Config = resolve(o.FS, o.Config); o.Config.ControllerOnly() && !o.Config.Clustered() {
 		return nil, fmt.Errorf("%s holds the data of a single node, which needs its broker: "+
-			"set process.roles=broker,controller", o.Config.MetadataHome())
+			"set process.roles=broker,controller, or restore %s if a cluster's node has lost it",
+			o.Config.MetadataHome(), o.Config.QuorumFile())
 	}
 	e := newEnv(o)
 	n, cfg, reg := e.node, o.Config, e.opts.Registry

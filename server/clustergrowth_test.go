@@ -1,6 +1,9 @@
 package server
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
+	"oncelog/cluster/quorum"
 	"oncelog/config"
 	"oncelog/protocol"
 )
@@ -281,4 +285,61 @@ func TestEmptiedFounderFoundsNoSecondCluster(t *testing.T) {
 			c.wipe(1)
 		}
 	})
+}
+
+func TestEmptiedBootstrapServersFoundNoSecondCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, dynamicQuorum...)
+		c.start(1, 2, 3)
+		settle()
+		for _, id := range []int32{1, 2} {
+			c.kill(id)
+			c.add(id, "broker,controller",
+				"controller.quorum.bootstrap.servers=127.0.0.1:9093,127.0.0.2:9093")
+		}
+		time.Sleep(10 * time.Second) // node 3 dials at its slowest
+		first, second := c.launch(1), c.launch(2)
+		if err := cmp.Or(<-first, <-second); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("the start has ended with %v", err)
+		}
+		if log := c.nodes[1].log.String(); !strings.Contains(log, "node 3 belongs to a cluster") {
+			t.Error(log)
+		}
+	})
+}
+
+func TestBackupFromBeforeTheGrowthStops(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, "cluster.id="+protocol.NewUUID().String(),
+			"controller.quorum.voters=", "controller.quorum.bootstrap.servers=127.0.0.1:9093")
+		c.start(1)
+		c.add(2, "broker,controller", dynamicQuorum...)
+		joined := c.launch(2)
+		c.await("the restart", func() bool { return c.nodes[1].restart.Load() != nil })
+		c.stop(1)
+		c.start(1)
+		wantError(t, "join", <-joined, nil)
+		c.kill(1)
+		c.wipe(1) // it is again a single node with the cluster's id
+		c.start(1)
+		select {
+		case err := <-c.nodes[1].Failed():
+			wantError(t, "failure", err, quorum.ErrOutgrown)
+		case <-time.After(2 * time.Second):
+			t.Error("it runs on")
+		}
+	})
+}
+
+// A member would be advised to empty its directories, and could not be repaired.
+func TestSingleNodeWithoutItsMetadataStaysSingle(t *testing.T) {
+	c := newCluster(t, 1, dynamicQuorum...)
+	cfg, disk := c.config(1), c.nodes[1].fs
+	if !resolve(disk, cfg).Clustered() {
+		t.Error("a new node runs alone")
+	}
+	wantError(t, "mkdir", disk.MkdirAll(cfg.LogDirs()[0]+"/t-0", 0o755), nil)
+	if resolve(disk, cfg).Clustered() {
+		t.Error("a node with partitions has become a member")
+	}
 }

@@ -102,7 +102,9 @@ func (s *Server) acceptJoiner(ctx context.Context, from *network.Session, conn n
 			return s.opts.Restart(next)
 		},
 	}
-	if err := single.Accept(conn, n.Guard.AdmitVoter(from)); err != nil {
+	if err := single.Accept(conn, n.Guard.AdmitVoter(from)); errors.Is(err, quorum.ErrOutgrown) {
+		s.fail(err)
+	} else if err != nil {
 		n.Log.Log(ctx, n.Warnings.Level(from.IP.String()), "refused a node",
 			slog.String("from", conn.RemoteAddr().String()), slog.String("reason", err.Error()))
 	}

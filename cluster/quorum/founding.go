@@ -107,11 +107,34 @@ func (m *Member) firstVoters() []int32 {
 	return m.founders
 }
 
+// survivor returns a caller from a quorum in which this node's earlier disk votes, or -1.
+func (m *Member) survivor() int32 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	id := int32(-1)
+	for _, p := range m.peers {
+		if p.remembers && len(p.calls) > 0 {
+			id = max(id, p.id)
+		}
+	}
+	return id
+}
+
+// foundingDelay returns the time until this node's turn to write the first configuration. Whoever
+// writes it campaigns at once. The bootstrap servers may omit a voter, which needs time to call.
+func (m *Member) foundingDelay() time.Duration {
+	delay := time.Duration(slices.Index(m.firstVoters(), m.self.NodeID)) * campaignStep
+	if !m.self.listed() {
+		delay += max(0, maxRedial+campaignStep-time.Since(m.opened))
+	}
+	return delay
+}
+
 // firstConfiguration returns the configuration of a new quorum, which is the same on each voter. ok
 // is true if all voters are present, agree on who they are, and none has a configuration.
 func (m *Member) firstConfiguration() (c raft.Configuration, origin protocol.UUID, ok bool) {
 	clusterID, voters, static := "", m.firstVoters(), m.self.listed()
-	if len(m.config().nodes) > 0 || len(voters) == 0 {
+	if len(m.config().nodes) > 0 || len(voters) == 0 || m.survivor() >= 0 {
 		return c, origin, false
 	}
 	for i, id := range voters {

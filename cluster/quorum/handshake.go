@@ -102,12 +102,14 @@ func readMessage(r io.Reader, message any) error {
 // watches under the caller's id. Both are zero if there is none.
 func (s *status) refusalOf(h *hello, known Node, running *status) (reason string, retry bool) {
 	from := &h.From
-	if reason = s.mismatch(h, known); reason != "" || !h.Directory.IsZero() {
-		return reason, false // for raft, the caller's configuration may be newer than that of s
+	if reason = s.mismatch(h, known); reason != "" {
+		return reason, false
 	}
 	const used = "node id %d is used by a running node: give each node its own node.id"
 	other := !running.Incarnation.IsZero() && running.Incarnation != from.Incarnation
-	replaced := !known.directory.IsZero() && known.directory != from.Directory
+	// For raft, the caller's configuration may be newer than that of s.
+	replaced := h.Directory.IsZero() && !known.directory.IsZero() &&
+		known.directory != from.Directory
 	switch {
 	case from.NodeID == s.NodeID && from.Incarnation != s.Incarnation,
 		replaced && running.Directory == known.directory:

@@ -37,6 +37,9 @@ func TestJudge(t *testing.T) {
 		{func(h *hello) { h.From.NodeID, h.From.Voters = 4, nil }, false, ""},
 		{func(h *hello) { h.From.Address = "h\n:1" }, false, "malformed"},
 		{func(h *hello) { h.From.Incarnation[0], h.From.Address = 9, "x:1" }, true, "id 2 is used"},
+		{func(h *hello) { // a clone's vote
+			h.From.Incarnation[0], h.From.Address, h.Directory = 9, "x:1", protocol.UUID{1}
+		}, true, "id 2 is used"},
 		{func(h *hello) {
 			h.From = status{identity: identity{4, protocol.UUID{4}, nil, protocol.UUID{4}}}
 		}, false, "unrelated metadata"},

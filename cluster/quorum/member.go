@@ -4,9 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -86,6 +89,7 @@ type Member struct {
 	opts        Options
 	self        identity // with the voters of the settings, and without the origin
 	incarnation protocol.UUID
+	opened      time.Time
 	raft        *raft.Raft
 	transport   *transport
 	streams     *streams
@@ -157,7 +161,7 @@ func Open(o Options) (*Member, error) {
 		return nil, err
 	}
 	m := &Member{
-		opts: o, incarnation: protocol.NewUUID(), started: make(chan struct{}),
+		opts: o, incarnation: protocol.NewUUID(), opened: time.Now(), started: make(chan struct{}),
 		self:      identity{NodeID: o.NodeID, Directory: stored.Directory, Voters: voters},
 		outranked: make(chan uint64, 1), changing: make(chan struct{}, 1),
 		warnings: loglimit.Limiter{Window: time.Minute}, changed: make(chan struct{}),
@@ -175,6 +179,11 @@ func Open(o Options) (*Member, error) {
 	}
 	if err := m.checkStored(stored); err != nil {
 		return nil, errors.Join(err, m.Close())
+	}
+	if m.votes() && !m.mayLead() {
+		o.Logger.Warn(fmt.Sprintf("this node is a voter, but cannot lead without a controller "+
+			`listener: give it the role controller, or run "broker cluster remove-voter %d"`,
+			o.NodeID))
 	}
 	m.updatePeers()
 	m.spawn(func() { m.transport.pump(m.ctx) })
@@ -309,8 +318,9 @@ func (m *Member) Directory() protocol.UUID { return m.self.Directory }
 // Leader returns the node id of raft's leader, or -1 if none is known.
 func (m *Member) Leader() int32 {
 	a, _ := m.raft.LeaderWithID()
-	if n, ok := parseAddress(a); ok {
-		return n.ID
+	text, _, ok := strings.Cut(string(a), "/") // a single node's address is only its id
+	if id, err := strconv.ParseInt(text, 10, 32); ok && err == nil {
+		return int32(id)
 	}
 	return -1
 }

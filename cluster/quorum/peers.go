@@ -27,6 +27,7 @@ type peer struct {
 	calls        []*stream          // its watches of this node
 	claimed      string             // its address, as it or a voter last reported it
 	offering     bool               // see status.offers
+	remembers    bool               // when it last called, it knew this node with another disk
 	rival        protocol.UUID      // the latest process that was refused its id
 	rivalSince   uint64             // the value of received at its first call
 	progress     Progress
@@ -174,6 +175,8 @@ func (m *Member) noteCaller(from *status, conn *stream) (hangUp func(), ok bool)
 	p := m.addPeerLocked(from.NodeID)
 	p.calls = append(p.calls, conn)
 	p.noteAddress(from)
+	directory, named := from.Members[m.self.NodeID]
+	p.remembers = named && directory != m.self.Directory
 	w := p.watch
 	m.notifyLocked()
 	m.mu.Unlock()

@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"errors"
 	"fmt"
 	"net"
 
@@ -18,8 +19,11 @@ type Single struct {
 	Grow func() error
 }
 
+// ErrOutgrown is the error of a single node that a running cluster calls as one of its members.
+var ErrOutgrown = errors.New("this directory is a backup from before the node became a cluster")
+
 // Accept is like [Member.Accept]. A node that could join is told to call again, after Grow. The
-// error is the reason for any other refusal.
+// error is the reason for any other refusal. After ErrOutgrown, the node must stop.
 func (s Single) Accept(conn net.Conn, denied error) error {
 	h, err := readHello(conn)
 	if err != nil {
@@ -34,6 +38,13 @@ func (s Single) Accept(conn net.Conn, denied error) error {
 	switch {
 	case denied != nil:
 		own = denial(denied)
+	case h.To == s.NodeID && h.From.NodeID != s.NodeID && h.From.ClusterID == s.ClusterID &&
+		len(h.From.Members) > 0:
+		err = fmt.Errorf("%w, whose node %d is running: replace node %d with empty directories, "+
+			"or stop all other nodes to go back to the backup", ErrOutgrown, h.From.NodeID, h.To)
+		own.Refusal, own.Retry = fmt.Sprintf("node %d runs on a single node's backup", h.To), true
+		conn.Write(appendMessage(nil, own))
+		return err
 	case own.Refusal != "":
 	case h.From.listed() && len(h.From.Voters) > 1 || h.From.Level < Level:
 		own.Refusal = fmt.Sprintf("node %d lists the single node %d in its "+

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -44,12 +43,10 @@ func (m *Member) supervise() {
 			m.fail(err)
 			return
 		}
-		// Whoever writes the first configuration campaigns at once, so the voters take turns.
 		if _, _, ok := m.firstConfiguration(); !ok {
 			form = nil
 		} else if form == nil {
-			turn := slices.Index(m.firstVoters(), m.self.NodeID)
-			form = time.After(time.Duration(turn) * campaignStep)
+			form = time.After(m.foundingDelay())
 		}
 		m.forgetStaleLeader()
 		lost := m.takeLostTerm()
@@ -215,6 +212,15 @@ func (m *Member) reportWaiting(joined bool) time.Duration {
 	case m.isSuperseded():
 		m.opts.Logger.Warn(fmt.Sprintf("waiting, because voter %d has another disk: bring that "+
 			`back, or run "broker cluster replace %[1]d"`, m.self.NodeID))
+		return reportInterval
+	case isNew && m.survivor() >= 0 && m.leaderStatus().Members == nil:
+		m.opts.Logger.Warn(fmt.Sprintf("waiting, because node %d belongs to a cluster in which "+
+			"this node had another disk: bring that back, or empty the directories of all nodes "+
+			"to begin a new cluster", m.survivor()))
+		return reportInterval
+	case isNew && len(missing) == 0 && time.Since(m.opened) > handshakeTimeout:
+		m.opts.Logger.Warn("waiting to be admitted, which needs an active controller and " +
+			"v0.5.0 or later on every node")
 		return reportInterval
 	case isNew && (len(m.firstVoters()) > 0 || m.opts.FoundWithBootstrap):
 		needs = "all voters, to form the cluster"

@@ -20,12 +20,21 @@ import (
 // clusterSize is the number of nodes and the replication factor of every topic.
 const clusterSize = 3
 
+// Offsets from a node's client port.
+const (
+	controllerPort = 1 + iota
+	httpPort
+	singlePort // the client port of [oneNode]
+)
+
 // clusterSpec describes how to start a cluster. In its commands, {dir} is a node's directory, which
 // holds server.properties. port is the client port of the first node.
 type clusterSpec struct {
 	brokerSpec
-	format  string        // runs once for each node before it first starts; may be empty
-	backoff time.Duration // between a client's retries, and between its metadata requests
+	format   string        // runs once for each node before it first starts; may be empty
+	backoff  time.Duration // between a client's retries, and between its metadata requests
+	single   string        // if set, the command of [oneNode]
+	password string        // if set, the nodes serve profiles to this login
 }
 
 // cluster is a set of running nodes. Index i is the node with id i+1.
@@ -39,6 +48,10 @@ type cluster struct {
 func (c *cluster) node(i int) brokerSpec {
 	name := fmt.Sprint(c.name, " node ", i+1)
 	return brokerSpec{name: name, command: c.command, port: c.port + i*portsPerBroker}
+}
+
+func (c *cluster) nodeAddress(i, offset int) string {
+	return fmt.Sprint("127.0.0.1:", c.node(i).port+offset)
 }
 
 func (c *cluster) nodeDir(i int) string { return filepath.Join(c.dir, fmt.Sprint("node", i+1)) }
@@ -77,7 +90,7 @@ func eachNode(f func(i int) error) error {
 
 // prepare writes the settings of node i, which are the same for both brokers, and formats it.
 func (c *cluster) prepare(ctx context.Context, i int) error {
-	controller := func(i int) string { return fmt.Sprint("127.0.0.1:", c.node(i).port+1) }
+	controller := func(i int) string { return c.nodeAddress(i, controllerPort) }
 	var voters []string
 	for v := range clusterSize {
 		voters = append(voters, fmt.Sprint(v+1, "@", controller(v)))
@@ -88,13 +101,16 @@ func (c *cluster) prepare(ctx context.Context, i int) error {
 		"controller.quorum.voters=" + strings.Join(voters, ","),
 		"listeners=" + client + ",CONTROLLER://" + controller(i), "advertised.listeners=" + client,
 		"controller.listener.names=CONTROLLER", "log.dirs=" + filepath.Join(dir, "data"),
-		"http.listener=", shortDeleteDelay, "",
+		"http.listener=", shortDeleteDelay,
+	}
+	if c.password != "" {
+		settings = append(settings, c.profileSettings(i)...)
 	}
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return err
 	}
 	file := filepath.Join(dir, "server.properties")
-	err := os.WriteFile(file, []byte(strings.Join(settings, "\n")), 0o644)
+	err := os.WriteFile(file, []byte(strings.Join(settings, "\n")+"\n"), 0o644)
 	if err != nil || c.format == "" {
 		return err
 	}
@@ -277,17 +293,21 @@ func (c *cluster) assignedProducer(
 	if err != nil {
 		return "", nil, fmt.Errorf("create a topic: %w", err)
 	}
+	return t.Topic, append(c.clientOptions(), kgo.DefaultProduceTopic(t.Topic),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
+		kgo.ProducerBatchCompression(kgo.NoCompression()),
+	), c.awaitInSync(ctx, t.Topic)
+}
+
+func (c *cluster) clientOptions() []kgo.Opt {
 	var seeds []string
 	for i := range clusterSize {
 		seeds = append(seeds, c.node(i).address())
 	}
-	return t.Topic, []kgo.Opt{
-		kgo.SeedBrokers(seeds...), kgo.DefaultProduceTopic(t.Topic),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
-		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.UnknownTopicRetries(-1),
+	return []kgo.Opt{
+		kgo.SeedBrokers(seeds...), kgo.UnknownTopicRetries(-1), kgo.MetadataMinAge(c.backoff),
 		kgo.RetryBackoffFn(func(int) time.Duration { return c.backoff }),
-		kgo.MetadataMinAge(c.backoff),
-	}, c.awaitInSync(ctx, t.Topic)
+	}
 }
 
 // awaitInSync blocks until all partitions have their preferred leader and a full ISR.

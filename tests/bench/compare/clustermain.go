@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"flag"
 	"fmt"
@@ -27,6 +29,7 @@ type clusterOptions struct {
 	minutes    float64
 	size       int
 	backoff    time.Duration
+	profile    string
 }
 
 // clusterLoad is a load on three nodes.
@@ -34,6 +37,7 @@ type clusterLoad struct {
 	load
 	rounds int
 	alone  bool // runs on a new cluster, while no other is running
+	single bool // also runs on [oneNode]
 }
 
 func clusterMain(ctx context.Context, args []string) (err error) {
@@ -41,8 +45,8 @@ func clusterMain(ctx context.Context, args []string) (err error) {
 	flags := flag.NewFlagSet("compare cluster", flag.ExitOnError)
 	flags.StringVar(&o.loads, "load", "", "run only the loads that match `pattern`")
 	flags.BoolVar(&o.list, "list", false, "list the loads")
-	flags.StringVar(&o.brokers, "brokers", "", "kafka, oncelog, or both with a comma")
-	flags.IntVar(&o.rounds, "rounds", 3, "number of measured pairs of the produce and move loads")
+	flags.StringVar(&o.brokers, "brokers", "", "oncelog, and kafka or baseline, with a comma")
+	flags.IntVar(&o.rounds, "rounds", 3, "number of measured pairs of most loads")
 	flags.Float64Var(&o.scale, "scale", 1, "scale factor for the length of those loads")
 	flags.IntVar(&o.faults, "faults", 1, "number of measured pairs of the stop and kill loads")
 	flags.IntVar(&o.partitions, "partitions", 3000, "number of partitions of the failover load")
@@ -52,6 +56,7 @@ func clusterMain(ctx context.Context, args []string) (err error) {
 	flags.IntVar(&o.port, "port", 22200, "first listen port; each node gets a range of ten")
 	flags.StringVar(&o.dir, "dir", "", "`directory` for broker data (default $TMPDIR)")
 	flags.StringVar(&o.out, "out", "", "`directory` for results.json and table.md")
+	flags.StringVar(&o.profile, "profile", "", "`directory` for CPU profiles of Oncelog's nodes")
 	flags.Parse(args)
 	pattern, err := regexp.Compile(o.loads)
 	if err != nil {
@@ -77,9 +82,12 @@ func clusterMain(ctx context.Context, args []string) (err error) {
 	if err != nil {
 		return err
 	}
+	if o.peer = peerKafka; strings.Contains(o.brokers, peerBaseline) {
+		o.peer = peerBaseline
+	}
 	before := loadAverage()
 	all, err := o.runLoads(ctx, specs, loads)
-	r := newReport(all, peerKafka, before+" to "+loadAverage(), o.scale)
+	r := newReport(all, o.peer, before+" to "+loadAverage(), o.scale)
 	fmt.Print(r.clusterTable())
 	if o.out == "" {
 		return err
@@ -100,6 +108,9 @@ func (o clusterOptions) allLoads() []clusterLoad {
 		},
 	}
 	loads := []clusterLoad{{load: form, rounds: 1}}
+	for _, l := range replicatedTxnLoads() {
+		loads = append(loads, clusterLoad{load: l, rounds: o.rounds, single: true})
+	}
 	for _, l := range replicatedLoads() {
 		loads = append(loads, clusterLoad{load: l, rounds: o.rounds})
 	}
@@ -135,16 +146,25 @@ func (o clusterOptions) clusterSpecs(ctx context.Context) (specs []clusterSpec, 
 				"kafka.tools.StorageTool format -t Y29tcGFyZS1jbHVzdGVyMQ -c" + file
 		case name == peerKafka:
 			return nil, errors.New("set BENCH_KAFKA_LIBS to the directory of Kafka's jars")
-		case name == "oncelog":
+		case name == "oncelog", name == peerBaseline:
 			binary := os.Getenv("BENCH_BINARY")
+			if name == peerBaseline {
+				binary = cmp.Or(os.Getenv("BENCH_BASELINE_BINARY"), binary)
+			}
 			if binary == "" {
 				if binary, err = build(ctx, "cmd/broker", o.dir); err != nil {
 					return nil, err
 				}
 			}
 			s.command = binary + " --config" + file
+			if name != peerBaseline {
+				s.single = binary + oncelogArgs
+			}
+			if o.profile != "" {
+				s.password = rand.Text()
+			}
 		default:
-			return nil, fmt.Errorf("unknown broker %q, want kafka or oncelog", name)
+			return nil, fmt.Errorf("unknown broker %q, want kafka, oncelog or baseline", name)
 		}
 		specs = append(specs, s)
 	}
@@ -188,7 +208,7 @@ func (o clusterOptions) runTogether(
 			if failed {
 				err = errors.Join(err, b.cluster.logs())
 			}
-			err = errors.Join(err, b.cluster.close())
+			err = errors.Join(err, b.close())
 		}
 	}()
 	for _, s := range specs {
@@ -200,8 +220,7 @@ func (o clusterOptions) runTogether(
 		beds = append(beds, b)
 	}
 	for _, l := range loads {
-		r := runner{rounds: l.rounds, log: os.Stderr}
-		got, err := r.alternate(ctx, l.load, beds)
+		got, err := o.runLoad(ctx, l, beds)
 		if err != nil {
 			return all, fmt.Errorf("%s: %w", l.name, err)
 		}
@@ -210,11 +229,39 @@ func (o clusterOptions) runTogether(
 	return all, nil
 }
 
+// runLoad alternates between the clusters, and then profiles those that allow it.
+func (o clusterOptions) runLoad(
+	ctx context.Context, l clusterLoad, clusters []*testbed,
+) (got outcome, err error) {
+	beds := slices.Clone(clusters)
+	for _, b := range clusters {
+		if c := b.cluster; l.single && c.single != "" {
+			spec := brokerSpec{name: oneNode, command: c.single, port: c.port + singlePort}
+			one, e := spec.startTestbed(ctx, o.dir, nil)
+			if e != nil {
+				return got, e
+			}
+			defer func() { err = errors.Join(err, one.close()) }()
+			one.scale = o.scale
+			beds = append(beds, one)
+		}
+	}
+	r := runner{rounds: l.rounds, log: os.Stderr}
+	got, err = r.alternate(ctx, l.load, beds)
+	got.addOverOneNode()
+	for _, b := range clusters {
+		if err == nil && b.cluster.password != "" && !l.cold {
+			err = b.profile(ctx, l.load, o.profile)
+		}
+	}
+	return got, err
+}
+
 // clusterTable returns the results as a Markdown table.
 func (r *report) clusterTable() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Measured on %s.\n\n", r.Machine)
-	b.WriteString("| load | figure | Kafka | Oncelog | ratio | goal |\n")
+	b.WriteString("| " + strings.Join(slices.Delete(r.headings(), 5, 7), " | ") + " |\n")
 	b.WriteString("|---|---|---|---|---|---|\n")
 	last := ""
 	for _, w := range r.rows {

@@ -33,10 +33,11 @@
 // {settings} to the load's settings as "--set key=value" arguments. A command may run the broker in
 // the foreground or daemonize it: compare measures the process that listens on the port.
 //
-// compare cluster writes a server.properties for each node and uses two other variables:
+// compare cluster writes a server.properties for each node and uses other variables:
 //
-//	BENCH_BINARY      Oncelog's binary; the default is a build of this module
-//	BENCH_KAFKA_LIBS  the directory of Kafka's jars; if unset, only Oncelog is measured
+//	BENCH_BINARY           Oncelog's binary; the default is a build of this module
+//	BENCH_BASELINE_BINARY  the binary of -brokers baseline; the default is the same as the first
+//	BENCH_KAFKA_LIBS       the directory of Kafka's jars; if unset, only Oncelog is measured
 //
 // The table goes to standard output. -out also writes results.json, table.txt and chart.svg. -page
 // updates the full table in a Markdown page, and -keep retains the page's results for loads that

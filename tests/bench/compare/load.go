@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // load is a workload that runs against each broker.
@@ -31,6 +33,14 @@ type testbed struct {
 	scale   float64
 	before  sample
 	after   sample
+}
+
+// clientOptions returns the options that connect a client to the broker or the cluster.
+func (b *testbed) clientOptions() []kgo.Opt {
+	if b.cluster != nil {
+		return b.cluster.clientOptions()
+	}
+	return []kgo.Opt{kgo.SeedBrokers(b.address)}
 }
 
 // scaled applies the -scale factor to a count. The result is at least 1.

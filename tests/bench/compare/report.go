@@ -83,9 +83,9 @@ func (o outcome) reportedFigures() (list []string) {
 	}
 	first, ok := o.Rounds[0]["oncelog"]
 	if !ok {
-		first = o.Rounds[0][peerKafka]
+		first = o.Rounds[0][sortedKeys(o.Rounds[0])[0]]
 	}
-	order := []string{cpuCost, rate, p50, p99, p999}
+	order := []string{cpuCost, overOneNode, rate, p50, p99, p999}
 	if _, ok := first[cpuCost]; !ok {
 		return sortedKeys(first)
 	}

@@ -78,19 +78,16 @@ func (r *runner) runShared(ctx context.Context, loads []load) (all []outcome, er
 	var beds []*testbed
 	defer func() {
 		for _, b := range beds {
-			err = errors.Join(err, b.broker.stop(syscall.SIGTERM), os.RemoveAll(b.broker.dir))
+			err = errors.Join(err, b.close())
 		}
 	}()
 	for _, c := range r.brokers {
-		dir, err := os.MkdirTemp(r.dir, c.name+"-")
+		b, err := c.startTestbed(ctx, r.dir, loads[0].settings)
 		if err != nil {
 			return nil, err
 		}
-		b, err := c.start(ctx, dir, append([]string{shortDeleteDelay}, loads[0].settings...))
-		if err != nil {
-			return nil, err
-		}
-		beds = append(beds, &testbed{broker: b, address: c.address(), tool: r.tool, scale: r.scale})
+		b.tool, b.scale = r.tool, r.scale
+		beds = append(beds, b)
 		if err := c.createACLs(ctx); err != nil {
 			return nil, err
 		}
@@ -111,6 +108,26 @@ func (r *runner) runShared(ctx context.Context, loads []load) (all []outcome, er
 	}
 	after, err := r.memoryAfter(beds)
 	return append(all, after), err
+}
+
+// startTestbed starts the broker in a new directory under parent.
+func (c brokerSpec) startTestbed(
+	ctx context.Context, parent string, settings []string,
+) (*testbed, error) {
+	dir, err := os.MkdirTemp(parent, "broker-")
+	if err != nil {
+		return nil, err
+	}
+	b, err := c.start(ctx, dir, append([]string{shortDeleteDelay}, settings...))
+	return &testbed{broker: b, address: c.address()}, err
+}
+
+// close stops the broker or the cluster and removes its data.
+func (b *testbed) close() error {
+	if b.cluster != nil {
+		return b.cluster.close()
+	}
+	return errors.Join(b.broker.stop(syscall.SIGTERM), os.RemoveAll(b.broker.dir))
 }
 
 // alternate runs the rounds of one load, visiting every broker in each round.

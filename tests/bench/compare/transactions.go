@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
@@ -22,15 +21,19 @@ type txnLoad struct {
 }
 
 func (l txnLoad) run(ctx context.Context, b *testbed) (result, error) {
-	topic, err := b.createTopic(ctx, l.partitions)
+	topic, err := l.createTopic(ctx, b)
 	if err != nil {
 		return result{}, err
 	}
 	clients := make([]*kgo.Client, l.producers)
 	for i := range clients {
-		clients[i], err = kgo.NewClient(kgo.SeedBrokers(b.address), kgo.DefaultProduceTopic(topic),
-			kgo.TransactionalID(fmt.Sprint(topic, i)),
-			kgo.ProducerLinger(0), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		id, err := b.transactionalID(ctx, topic, i)
+		if err != nil {
+			return result{}, err
+		}
+		clients[i], err = kgo.NewClient(append(b.clientOptions(), kgo.DefaultProduceTopic(topic),
+			kgo.TransactionalID(id),
+			kgo.ProducerLinger(0), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 		if err != nil {
 			return result{}, err
 		}
@@ -65,6 +68,14 @@ func (l txnLoad) run(ctx context.Context, b *testbed) (result, error) {
 	}
 	r.work = float64(len(r.latencies))
 	return r, b.deleteTopic(ctx, topic)
+}
+
+func (l txnLoad) createTopic(ctx context.Context, b *testbed) (string, error) {
+	if b.cluster == nil {
+		return b.createTopic(ctx, l.partitions)
+	}
+	topic, _, err := b.cluster.producer(ctx, l.partitions)
+	return topic, err
 }
 
 // transact commits one transaction as producer i.

@@ -170,7 +170,13 @@ func (s *sim) checkView(tp topicPartition, v view, visible []bool) error {
 		}
 	}
 	for _, r := range v.records {
-		if string(r.Key) != fillerKey {
+		// A copy that began at the log start rejects the retry of a batch that is already removed.
+		// The client then sends all unacknowledged ones again in a new epoch.
+		resent := func(later *kgo.Record) bool {
+			return v.start > 0 && later.ProducerID == r.ProducerID &&
+				later.ProducerEpoch > r.ProducerEpoch && writeOf(later) == writeOf(r)
+		}
+		if string(r.Key) != fillerKey && !slices.ContainsFunc(v.records, resent) {
 			got = append(got, entry{r.Offset, writeOf(r), true})
 		}
 	}

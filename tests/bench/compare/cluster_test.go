@@ -45,7 +45,7 @@ func TestAbsoluteGoalIgnoresTheRatio(t *testing.T) {
 		Name: "form", goals: []goal{{figure: "s", max: 3, versus: absolute}},
 		Rounds: []map[string]figures{{"oncelog": {"s": 4}, peerKafka: {"s": 8}}},
 	}}, peerKafka, "", 1)
-	const want = "| s | 8 | 4 | 0.5 | <= 3 missed (absolute) |"
+	const want = "| s | 8 | 4 | 0.5 |  |  | <= 3 missed (absolute) |"
 	if got := r.clusterTable(); !strings.Contains(got, want) {
 		t.Errorf("the table lacks %q:\n%s", want, got)
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -48,6 +49,7 @@ func clusterMain(ctx context.Context, args []string) (err error) {
 	flags.StringVar(&o.brokers, "brokers", "", "oncelog, and kafka or baseline, with a comma")
 	flags.IntVar(&o.rounds, "rounds", 3, "number of measured pairs of most loads")
 	flags.Float64Var(&o.scale, "scale", 1, "scale factor for the length of those loads")
+	flags.DurationVar(&o.warmup, "warmup", 10*time.Minute, warmupUsage)
 	flags.IntVar(&o.faults, "faults", 1, "number of measured pairs of the stop and kill loads")
 	flags.IntVar(&o.partitions, "partitions", 3000, "number of partitions of the failover load")
 	flags.Float64Var(&o.minutes, "minutes", 10, "length of the steady load on each broker")
@@ -84,6 +86,9 @@ func clusterMain(ctx context.Context, args []string) (err error) {
 	}
 	if o.peer = peerKafka; strings.Contains(o.brokers, peerBaseline) {
 		o.peer = peerBaseline
+	}
+	if !slices.ContainsFunc(specs, func(s clusterSpec) bool { return s.name == peerKafka }) {
+		o.warmup = 0
 	}
 	before := loadAverage()
 	all, err := o.runLoads(ctx, specs, loads)
@@ -183,12 +188,13 @@ func (o clusterOptions) runLoads(
 		if !l.alone {
 			continue
 		}
-		pair := outcome{Name: l.name, About: l.about, goals: l.goals}
+		pair := outcome{Name: l.name, About: l.about, goals: l.goals, Warmups: map[string]warmup{}}
 		got := map[string]figures{}
 		for _, s := range specs {
 			one, e := o.runTogether(ctx, []clusterSpec{s}, []clusterLoad{l})
 			if err = errors.Join(err, e); len(one) > 0 {
 				got[s.name] = one[0].Rounds[0][s.name]
+				maps.Copy(pair.Warmups, one[0].Warmups)
 				pair.Unit, pair.Rounds = one[0].Unit, []map[string]figures{got}
 			}
 		}
@@ -246,7 +252,7 @@ func (o clusterOptions) runLoad(
 			beds = append(beds, one)
 		}
 	}
-	r := runner{rounds: l.rounds, log: os.Stderr}
+	r := runner{rounds: l.rounds, warmup: o.warmup, log: os.Stderr}
 	got, err = r.alternate(ctx, l.load, beds)
 	got.addOverOneNode()
 	for _, b := range clusters {
@@ -258,18 +264,4 @@ func (o clusterOptions) runLoad(
 }
 
 // clusterTable returns the results as a Markdown table.
-func (r *report) clusterTable() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "Measured on %s.\n\n", r.Machine)
-	b.WriteString("| " + strings.Join(slices.Delete(r.headings(), 5, 7), " | ") + " |\n")
-	b.WriteString("|---|---|---|---|---|---|\n")
-	last := ""
-	for _, w := range r.rows {
-		cells := slices.Delete(w.cells(r.peer), 5, 7) // there is no limit
-		if cells[0] = ""; w.load != last {
-			last, cells[0] = w.load, "**"+w.load+"** "+w.about
-		}
-		b.WriteString("| " + strings.Join(cells, " | ") + " |\n")
-	}
-	return b.String()
-}
+func (r *report) clusterTable() string { return r.preamble() + r.table() }

@@ -10,6 +10,9 @@
 // ratios, which cancels slow drift in the machine's speed. Clients and broker share the CPUs, so
 // the broker's CPU time per unit of work is more reliable than the rate.
 //
+// Beside Kafka, each broker first repeats the load until that CPU time stops falling, for at most
+// -warmup; see warmup.go. Without Kafka, each discards one round.
+//
 // With Kafka as the peer, bulk and single-record loads also run against a limit: a process that
 // does only the socket and file I/O of the load. Its cost is a lower bound for any broker on that
 // machine. The single-record limit uses raw system calls and requires Linux.

@@ -134,6 +134,7 @@ func (r *runner) curve(ctx context.Context, d dimension, c brokerSpec) (got curv
 
 // measure returns the median cost of a probe, excluding the warm-up rounds.
 func (b *testbed) measure(ctx context.Context, g fixture) (point, error) {
+	const warmups = 1 // rounds to discard
 	var cpu, latency []float64
 	for round := range probeRounds + warmups {
 		took := make([]float64, 0, probes)

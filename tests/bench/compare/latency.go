@@ -106,7 +106,7 @@ func (l latencyLoad) pace(ctx context.Context, n int, send func(due int) error) 
 }
 
 func latencyLoads() (loads []load) {
-	for _, perSecond := range []int{100, 1000, 20000} {
+	for _, perSecond := range []int{20000, 1000, 100} { // the busiest warms up a JVM soonest
 		records := latencyLoad{perSecond: perSecond, seconds: 10}
 		l := load{
 			name:  fmt.Sprint("latency/", perSecond),

@@ -20,7 +20,7 @@ type load struct {
 	standalone func(ctx context.Context, r *runner, c brokerSpec, dir string) (figures, error)
 	// limit, if set, measures a lower bound on the load's cost.
 	limit *limit
-	cold  bool // no warm-up round precedes the measured ones
+	cold  bool // no warm-up precedes the measured rounds
 	goals []goal
 }
 
@@ -31,6 +31,7 @@ type testbed struct {
 	address string
 	tool    string // command that runs one of Kafka's tool classes
 	scale   float64
+	warming bool // the round is part of a warm-up
 	before  sample
 	after   sample
 }

@@ -11,6 +11,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"syscall"
+	"time"
 )
 
 // clientGC is the default GOGC of this process, which runs the clients. Their live heap is small,
@@ -43,6 +44,7 @@ func main() {
 	flag.BoolVar(&o.list, "list", false, "list the loads")
 	flag.IntVar(&o.rounds, "rounds", 5, "number of measured pairs")
 	flag.Float64Var(&o.scale, "scale", 1, "scale factor for the length of each load")
+	flag.DurationVar(&o.warmup, "warmup", 3*time.Minute, warmupUsage)
 	flag.IntVar(&o.port, "port", 22200, "first listen port; each broker gets a range of ten")
 	flag.StringVar(&o.dir, "dir", "", "`directory` for broker data (default $TMPDIR)")
 	flag.StringVar(&o.out, "out", "", "`directory` for results.json, table.txt and chart.svg")
@@ -67,6 +69,7 @@ type options struct {
 	list      bool
 	rounds    int
 	scale     float64
+	warmup    time.Duration
 	port      int
 	dir       string
 	out, page string
@@ -102,6 +105,9 @@ func (o options) run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, os.RemoveAll(r.dir)) }()
 	if r.brokers, err = o.brokerSpecs(ctx, r.dir); err != nil {
 		return err
+	}
+	if r.brokers[0].name == peerKafka {
+		r.warmup = o.warmup
 	}
 	before := loadAverage()
 	all, err := r.run(ctx, loads)

@@ -91,15 +91,29 @@ func replaceBetween(name, begin, end, text string) error {
 }
 
 func (r *report) markdown(chart string) string {
+	image := fmt.Sprintf("![Ratios, Oncelog to Kafka](%s)\n\n", filepath.Base(chart))
+	return r.preamble() + image + r.table()
+}
+
+func (r *report) preamble() string {
+	return fmt.Sprintf("Measured on %s. n is the number of pairs.\n\n", r.Machine)
+}
+
+// table returns all rows as Markdown.
+func (r *report) table() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "Measured on %s. n is the number of pairs.\n\n", r.Machine)
-	fmt.Fprintf(&b, "![Ratios, Oncelog to Kafka](%s)\n\n", filepath.Base(chart))
 	headings := r.headings()
 	b.WriteString("| " + strings.Join(headings, " | ") + " |\n|" +
 		strings.Repeat("---|", len(headings)) + "\n")
-	pairs := map[string]int{}
+	method := map[string]string{}
 	for _, o := range r.Outcomes {
-		pairs[o.Name] = len(o.Rounds)
+		method[o.Name] = fmt.Sprint("n=", len(o.Rounds))
+		if theirs, ok := o.Warmups[r.peer]; ok {
+			method[o.Name] += fmt.Sprint("; warm-up of Kafka ", theirs)
+		}
+		if ours, ok := o.Warmups["oncelog"]; ok {
+			method[o.Name] += fmt.Sprint(", of Oncelog ", ours)
+		}
 	}
 	last := ""
 	for _, w := range r.rows {
@@ -108,7 +122,7 @@ func (r *report) markdown(chart string) string {
 			cells[0] = ""
 		} else {
 			last = w.load
-			cells[0] = fmt.Sprintf("**%s** %s (n=%d)", w.load, w.about, pairs[w.load])
+			cells[0] = fmt.Sprintf("**%s** %s (%s)", w.load, w.about, method[w.load])
 		}
 		b.WriteString("| " + strings.Join(cells, " | ") + " |\n")
 	}

@@ -25,8 +25,8 @@ type replicatedLoad struct {
 	stop      *atomic.Bool // if not nil, ends send early
 }
 
-// run sends warm records and then measures n more.
-func (l replicatedLoad) run(ctx context.Context, b *testbed, warm, n int) (result, error) {
+// run measures n records.
+func (l replicatedLoad) run(ctx context.Context, b *testbed, n int) (result, error) {
 	topic, opts, err := b.cluster.producer(ctx, replicatedPartitions)
 	if err != nil {
 		return result{}, err
@@ -38,9 +38,6 @@ func (l replicatedLoad) run(ctx context.Context, b *testbed, warm, n int) (resul
 	}
 	defer cl.Close()
 	if err := produceToAll(ctx, cl, replicatedPartitions); err != nil {
-		return result{}, err
-	}
-	if _, err := l.send(ctx, cl, warm); err != nil {
 		return result{}, err
 	}
 	if err := b.begin(); err != nil {
@@ -149,27 +146,30 @@ func replicatedLoads() []load {
 		{
 			name: "produce/bulk", about: "512 MiB of 1 KiB records, unthrottled, linger 5 ms",
 			goals: goals, run: func(ctx context.Context, b *testbed) (result, error) {
-				return bulk.run(ctx, b, 0, b.scaled(512<<10))
+				return bulk.run(ctx, b, b.scaled(512<<10))
 			},
 		}, {
 			name: "produce/paced", about: "1 KiB records, 10,000/s for 4 s, no linger",
 			goals: goals, run: func(ctx context.Context, b *testbed) (result, error) {
-				return paced.run(ctx, b, 0, b.scaled(4*paced.perSecond))
+				return paced.run(ctx, b, b.scaled(4*paced.perSecond))
 			},
 		},
 	}
 }
 
-// steadyLoad runs long enough to meet the file system's write-back and journal commits. A twentieth
-// of its length precedes it as a warm-up.
+// steadyLoad runs long enough to meet the file system's write-back and journal commits. The rounds
+// of its warm-up are short.
 func steadyLoad(length time.Duration, size int) load {
 	l := replicatedLoad{size: size, perSecond: 50_000, buffered: 500_000}
 	n := max(int(length.Seconds()*float64(l.perSecond)), 1)
 	return load{
 		name: "steady", about: fmt.Sprintf("%d B records, 50,000/s for %v", size, length),
-		cold: true, goals: []goal{{figure: p99, max: .2}},
+		goals: []goal{{figure: p99, max: .2}},
 		run: func(ctx context.Context, b *testbed) (result, error) {
-			return l.run(ctx, b, n/20, n)
+			if b.warming {
+				return l.run(ctx, b, min(n, 5*l.perSecond))
+			}
+			return l.run(ctx, b, n)
 		},
 	}
 }

@@ -19,7 +19,8 @@ type runner struct {
 	dir     string // parent of the brokers' directories
 	rounds  int
 	scale   float64
-	limits  bool // also measure each load's limit
+	warmup  time.Duration // the longest warm-up; 0 discards one round
+	limits  bool          // also measure each load's limit
 	log     io.Writer
 }
 
@@ -29,6 +30,7 @@ type outcome struct {
 	Unit        string
 	When        string               // date, load average and scale
 	Rounds      []map[string]figures // keyed by broker name or "limit"
+	Warmups     map[string]warmup    `json:",omitempty"` // keyed by broker name
 	goals       []goal
 }
 
@@ -39,9 +41,6 @@ const shortDeleteDelay = "log.segment.delete.delay.ms=50"
 const memoryLoad = "memory"
 
 func memoryGoals() []goal { return []goal{{figure: "memory MiB", max: .15}} }
-
-// warmups is the number of initial rounds to discard. They let the JVM compile its hot paths.
-const warmups = 1
 
 // run executes the loads. Consecutive loads with equal settings share broker processes.
 func (r *runner) run(ctx context.Context, loads []load) (all []outcome, err error) {
@@ -130,13 +129,26 @@ func (b *testbed) close() error {
 	return errors.Join(b.broker.stop(syscall.SIGTERM), os.RemoveAll(b.broker.dir))
 }
 
-// alternate runs the rounds of one load, visiting every broker in each round.
+// alternate warms up each broker on a load, and then visits every broker in each round.
 func (r *runner) alternate(ctx context.Context, l load, beds []*testbed) (outcome, error) {
-	o := outcome{Name: l.name, About: l.about, goals: l.goals}
-	for round := range r.rounds + warmups {
-		if l.cold && round < warmups {
-			continue
+	o := outcome{Name: l.name, About: l.about, goals: l.goals, Warmups: map[string]warmup{}}
+	for _, b := range beds {
+		if l.cold {
+			break
 		}
+		if r.warmup > 0 {
+			r.logLine(l.name, b.broker.name, fmt.Sprint("  warming up for at most ", r.warmup))
+		}
+		w, err := warmUp(r.warmup, func() (float64, error) { return b.warmRound(ctx, l) })
+		if err != nil {
+			return o, fmt.Errorf("%s: %w", b.broker.name, err)
+		}
+		if r.warmup > 0 {
+			o.Warmups[b.broker.name] = w
+			r.logLine(l.name, b.broker.name, fmt.Sprintf("  warm-up %v, cpu %.3g", w, w.Costs))
+		}
+	}
+	for range r.rounds {
 		got := map[string]figures{}
 		for _, b := range beds {
 			res, err := l.run(ctx, b)
@@ -153,10 +165,8 @@ func (r *runner) alternate(ctx context.Context, l load, beds []*testbed) (outcom
 			}
 			got["limit"] = f
 		}
-		if round >= warmups {
-			o.Rounds = append(o.Rounds, got)
-		}
-		r.logRound(l.name, round, got)
+		o.Rounds = append(o.Rounds, got)
+		r.logRound(l.name, got)
 	}
 	return o, nil
 }
@@ -175,14 +185,13 @@ func (r *runner) memoryAfter(beds []*testbed) (outcome, error) {
 		got[b.broker.name] = figures{"memory MiB": now, "peak MiB": peak}
 	}
 	o.Rounds = append(o.Rounds, got)
-	r.logRound(o.Name, 0, got)
 	return o, nil
 }
 
 // runStandalone runs a load that starts its own brokers.
 func (r *runner) runStandalone(ctx context.Context, l load) (outcome, error) {
 	o := outcome{Name: l.name, About: l.about, goals: l.goals}
-	for round := range r.rounds {
+	for range r.rounds {
 		got := map[string]figures{}
 		for _, c := range r.brokers {
 			f, err := r.withTempDir(c.name, func(dir string) (figures, error) {
@@ -194,7 +203,7 @@ func (r *runner) runStandalone(ctx context.Context, l load) (outcome, error) {
 			got[c.name] = f
 		}
 		o.Rounds = append(o.Rounds, got)
-		r.logRound(l.name, round+warmups, got)
+		r.logRound(l.name, got)
 	}
 	return o, nil
 }
@@ -208,18 +217,17 @@ func (r *runner) withTempDir(name string, f func(dir string) (figures, error)) (
 	return got, errors.Join(err, os.RemoveAll(dir))
 }
 
-// logRound prints the figures of a round, unless it is a warm-up.
-func (r *runner) logRound(name string, round int, got map[string]figures) {
-	if round < warmups {
-		return
-	}
+func (r *runner) logRound(name string, got map[string]figures) {
 	for _, broker := range sortedKeys(got) {
 		f := got[broker]
 		var line strings.Builder
 		for _, k := range sortedKeys(f) {
 			fmt.Fprintf(&line, "  %s %s", k, formatNumber(f[k]))
 		}
-		fmt.Fprintf(r.log, "%s %-20s %-9s%s\n",
-			time.Now().Format(time.TimeOnly), name, broker, line.String())
+		r.logLine(name, broker, line.String())
 	}
+}
+
+func (r *runner) logLine(load, broker, text string) {
+	fmt.Fprintf(r.log, "%s %-20s %-9s%s\n", time.Now().Format(time.TimeOnly), load, broker, text)
 }

@@ -180,8 +180,15 @@ func (l pipeLoad) transact(ctx context.Context, s *kgo.GroupTransactSession) err
 	return err
 }
 
+// txnLoads starts with a busy load, which warms up a JVM soonest.
 func txnLoads() []load {
 	return []load{
+		{
+			name:  "transactions/32",
+			about: "32 producers on 32 partitions, 1 record each",
+			run:   txnLoad{producers: 32, partitions: 32, records: 1}.run,
+			goals: []goal{{figure: rate, min: 3}, {figure: cpuCost, max: .3}},
+		},
 		{
 			name:  "transactions/1",
 			about: "1 producer, 1 record each",
@@ -193,12 +200,6 @@ func txnLoads() []load {
 			about: "1 producer, 10 records on 10 partitions each",
 			run:   txnLoad{producers: 1, partitions: 10, records: 10, spread: true}.run,
 			goals: []goal{{figure: rate, min: 15}},
-		},
-		{
-			name:  "transactions/32",
-			about: "32 producers on 32 partitions, 1 record each",
-			run:   txnLoad{producers: 32, partitions: 32, records: 1}.run,
-			goals: []goal{{figure: rate, min: 3}, {figure: cpuCost, max: .3}},
 		},
 		{
 			name:  "transactions/50",

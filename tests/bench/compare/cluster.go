@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -23,6 +25,7 @@ const clusterSize = 3
 // Offsets from a node's client port.
 const (
 	controllerPort = 1 + iota
+	internalPort   // behind the proxy of a distant node
 	httpPort
 	singlePort // the client port of [oneNode]
 )
@@ -33,6 +36,7 @@ type clusterSpec struct {
 	brokerSpec
 	format   string        // runs once for each node before it first starts; may be empty
 	backoff  time.Duration // between a client's retries, and between its metadata requests
+	rtt      time.Duration // if positive, the nodes reach each other through delaying proxies
 	single   string        // if set, the command of [oneNode]
 	password string        // if set, the nodes serve profiles to this login
 }
@@ -40,9 +44,11 @@ type clusterSpec struct {
 // cluster is a set of running nodes. Index i is the node with id i+1.
 type cluster struct {
 	clusterSpec
-	dir    string
-	nodes  [clusterSize]*broker // nil while a node is down
-	formed time.Duration        // from the start until every node listed all brokers
+	dir     string
+	nodes   [clusterSize]*broker // nil while a node is down
+	formed  time.Duration        // from the start until every node listed all brokers
+	proxies [clusterSize]net.Listener
+	delay   atomic.Int64 // the proxies' current round trip, in nanoseconds
 }
 
 func (c *cluster) node(i int) brokerSpec {
@@ -103,6 +109,13 @@ func (c *cluster) prepare(ctx context.Context, i int) error {
 		"controller.listener.names=CONTROLLER", "log.dirs=" + filepath.Join(dir, "data"),
 		"http.listener=", shortDeleteDelay,
 	}
+	if c.rtt > 0 {
+		distant, err := c.startProxy(i)
+		if err != nil {
+			return err
+		}
+		settings = append(settings, distant...) // the last value of a key applies
+	}
 	if c.password != "" {
 		settings = append(settings, c.profileSettings(i)...)
 	}
@@ -152,6 +165,11 @@ func (c *cluster) stop(i int, s syscall.Signal) error {
 // close kills all nodes and removes their data.
 func (c *cluster) close() error {
 	err := eachNode(func(i int) error { return c.stop(i, syscall.SIGKILL) })
+	for _, l := range c.proxies {
+		if l != nil {
+			l.Close()
+		}
+	}
 	return errors.Join(err, os.RemoveAll(c.dir))
 }
 

@@ -1,10 +1,14 @@
 package main
 
 import (
+	"io"
 	"maps"
+	"net"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -49,4 +53,32 @@ func TestAbsoluteGoalIgnoresTheRatio(t *testing.T) {
 	if got := r.clusterTable(); !strings.Contains(got, want) {
 		t.Errorf("the table lacks %q:\n%s", want, got)
 	}
+}
+
+// Three bytes are written a millisecond apart. Each arrives half a round trip later.
+func TestDelaysOverlap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sender, src := net.Pipe()
+		dst, receiver := net.Pipe()
+		var rtt atomic.Int64
+		rtt.Store(int64(60 * time.Millisecond))
+		go copyDelayed(dst, src, &rtt)
+		start := time.Now()
+		for i := range byte(3) {
+			sender.Write([]byte{i})
+			time.Sleep(time.Millisecond)
+		}
+		sender.Close()
+		b := make([]byte, 1)
+		for i := range byte(3) {
+			_, err := receiver.Read(b)
+			want := time.Duration(30+i) * time.Millisecond
+			if got := time.Since(start); err != nil || b[0] != i || got != want {
+				t.Errorf("read %d after %v: %v, want %d after %v", b[0], got, err, i, want)
+			}
+		}
+		if _, err := receiver.Read(b); err != io.EOF {
+			t.Errorf("after the sender closed: %v, want EOF", err)
+		}
+	})
 }

@@ -30,15 +30,17 @@ type clusterOptions struct {
 	minutes    float64
 	size       int
 	backoff    time.Duration
+	rtt        time.Duration
 	profile    string
 }
 
 // clusterLoad is a load on three nodes.
 type clusterLoad struct {
 	load
-	rounds int
-	alone  bool // runs on a new cluster, while no other is running
-	single bool // also runs on [oneNode]
+	rounds  int
+	alone   bool // runs on a new cluster, while no other is running
+	distant bool // runs on clusters whose nodes are -rtt apart
+	single  bool // also runs on [oneNode]
 }
 
 func clusterMain(ctx context.Context, args []string) (err error) {
@@ -55,11 +57,15 @@ func clusterMain(ctx context.Context, args []string) (err error) {
 	flags.Float64Var(&o.minutes, "minutes", 10, "length of the steady load on each broker")
 	flags.IntVar(&o.size, "size", 100, "record size of the steady load in `bytes`")
 	flags.DurationVar(&o.backoff, "backoff", 20*time.Millisecond, "retry and metadata backoff")
+	flags.DurationVar(&o.rtt, "rtt", 60*time.Millisecond, "round trip of the distance loads")
 	flags.IntVar(&o.port, "port", 22200, "first listen port; each node gets a range of ten")
 	flags.StringVar(&o.dir, "dir", "", "`directory` for broker data (default $TMPDIR)")
 	flags.StringVar(&o.out, "out", "", "`directory` for results.json and table.md")
 	flags.StringVar(&o.profile, "profile", "", "`directory` for CPU profiles of Oncelog's nodes")
 	flags.Parse(args)
+	if o.rtt <= 0 {
+		return errors.New("-rtt must be positive")
+	}
 	pattern, err := regexp.Compile(o.loads)
 	if err != nil {
 		return err
@@ -72,7 +78,7 @@ func clusterMain(ctx context.Context, args []string) (err error) {
 	}
 	if o.list {
 		for _, l := range loads {
-			fmt.Printf("%-16s %s\n", l.name, l.about)
+			fmt.Printf("%-20s %s\n", l.name, l.about)
 		}
 		return nil
 	}
@@ -125,10 +131,12 @@ func (o clusterOptions) allLoads() []clusterLoad {
 	for _, l := range faultLoads() {
 		loads = append(loads, clusterLoad{load: l, rounds: o.faults})
 	}
+	loads = append(loads, clusterLoad{load: failoverLoad(o.partitions), rounds: 1})
+	for _, l := range distanceLoads(o.rtt) {
+		loads = append(loads, clusterLoad{load: l, rounds: o.rounds, distant: true})
+	}
 	length := time.Duration(o.minutes * float64(time.Minute))
-	return append(loads,
-		clusterLoad{load: failoverLoad(o.partitions), rounds: 1},
-		clusterLoad{load: steadyLoad(length, o.size), rounds: 1, alone: true})
+	return append(loads, clusterLoad{load: steadyLoad(length, o.size), rounds: 1, alone: true})
 }
 
 // clusterSpecs returns the selected brokers, building Oncelog if needed.
@@ -180,10 +188,14 @@ func (o clusterOptions) clusterSpecs(ctx context.Context) (specs []clusterSpec, 
 func (o clusterOptions) runLoads(
 	ctx context.Context, specs []clusterSpec, loads []clusterLoad,
 ) (all []outcome, err error) {
-	shared := slices.DeleteFunc(slices.Clone(loads), func(l clusterLoad) bool { return l.alone })
-	if len(shared) > 0 {
-		all, err = o.runTogether(ctx, specs, shared)
+	shared := func(distant bool) []clusterLoad {
+		return slices.DeleteFunc(slices.Clone(loads), func(l clusterLoad) bool {
+			return l.alone || l.distant != distant
+		})
 	}
+	all, err = o.runTogether(ctx, specs, shared(false))
+	far, e := o.runTogether(ctx, specs, shared(true))
+	all, err = append(all, far...), errors.Join(err, e)
 	for _, l := range loads {
 		if !l.alone {
 			continue
@@ -207,6 +219,9 @@ func (o clusterOptions) runLoads(
 func (o clusterOptions) runTogether(
 	ctx context.Context, specs []clusterSpec, loads []clusterLoad,
 ) (all []outcome, err error) {
+	if len(loads) == 0 {
+		return nil, nil
+	}
 	var beds []*testbed
 	defer func() {
 		failed := err != nil
@@ -218,6 +233,9 @@ func (o clusterOptions) runTogether(
 		}
 	}()
 	for _, s := range specs {
+		if loads[0].distant {
+			s.rtt = o.rtt
+		}
 		b, err := s.startCluster(ctx, o.dir)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", s.name, err)
@@ -253,10 +271,13 @@ func (o clusterOptions) runLoad(
 		}
 	}
 	r := runner{rounds: l.rounds, warmup: o.warmup, log: os.Stderr}
+	if l.distant {
+		r.warmup /= 10 // processor time is a small part of these figures
+	}
 	got, err = r.alternate(ctx, l.load, beds)
 	got.addOverOneNode()
 	for _, b := range clusters {
-		if err == nil && b.cluster.password != "" && !l.cold {
+		if err == nil && b.cluster.password != "" && !l.cold && !l.distant && !l.alone {
 			err = b.profile(ctx, l.load, o.profile)
 		}
 	}

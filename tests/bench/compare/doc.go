@@ -3,7 +3,7 @@
 //	compare [-peer NAME] [-load PATTERN] [-rounds 5] [-out DIR]
 //		[-page FILE [-keep] [-summary FILE]]
 //	compare growth [-load PATTERN] [-page FILE]   cost per request as broker state grows
-//	compare cluster [-load PATTERN] [-out DIR]    three nodes: replication, moves and failover
+//	compare cluster [-load PATTERN] [-out DIR]    three nodes: commits, distance and faults
 //	compare limit receive|send|answer|flush ...   internal: runs a limit process
 //
 // Each load alternates between the brokers (A B A B). The result is the median of the per-pair

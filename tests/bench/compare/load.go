@@ -68,7 +68,7 @@ func (b *testbed) sample() (sample, error) {
 // result holds the client-side measurements of one run.
 type result struct {
 	work      float64 // amount completed, in units
-	unit      string  // such as "GB" or "ack"; empty if only extra is set
+	unit      string  // such as "GB" or "ack"; empty if only extra is reported
 	latencies []time.Duration
 	extra     figures
 }

@@ -72,8 +72,9 @@ func (c brokerSpec) createACLs(ctx context.Context) error {
 // checkACLs rejects the uses of -acls whose results would mislead.
 func (o options) checkACLs(loads []load) error {
 	standalone := slices.ContainsFunc(loads, func(l load) bool { return l.standalone != nil })
-	if o.acls > 0 && (standalone || o.page != "") {
-		return errors.New("-acls excludes -page and loads that start their own brokers; use -load")
+	if o.acls > 0 && (standalone || o.page != "" || slices.ContainsFunc(loads, usesTLS)) {
+		return errors.New(
+			"-acls excludes -page, TLS and loads that start their own brokers; use -load")
 	}
 	return nil
 }

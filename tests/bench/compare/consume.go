@@ -34,10 +34,8 @@ func (l consumeLoad) run(ctx context.Context, b *testbed) (result, error) {
 	}
 	clients := make([]*kgo.Client, max(l.consumers, 1))
 	for i := range clients {
-		opts := []kgo.Opt{
-			kgo.SeedBrokers(b.address), kgo.ConsumeTopics(topic),
-			kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
-		}
+		opts := append(b.clientOptions(), kgo.ConsumeTopics(topic),
+			kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 		if l.committed {
 			opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 		}
@@ -85,7 +83,7 @@ func (l consumeLoad) fill(ctx context.Context, b *testbed, topic string) (visibl
 		size: consumeSize, acks: kgo.AllISRAcks(), codec: kgo.NoCompression(),
 		linger: 5 * time.Millisecond,
 	}
-	cl, err := kgo.NewClient(p.options(b.address, topic)...)
+	cl, err := kgo.NewClient(p.options(b, topic)...)
 	if err != nil {
 		return 0, err
 	}
@@ -130,7 +128,7 @@ func (l consumeLoad) runTransactions(
 	ctx context.Context, b *testbed, topic string, i, txns int,
 ) error {
 	p := produceLoad{size: consumeSize, acks: kgo.AllISRAcks(), codec: kgo.NoCompression()}
-	cl, err := kgo.NewClient(append(p.options(b.address, topic),
+	cl, err := kgo.NewClient(append(p.options(b, topic),
 		kgo.TransactionalID(fmt.Sprint(topic, i)))...)
 	if err != nil {
 		return err

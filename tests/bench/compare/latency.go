@@ -23,7 +23,7 @@ func (l latencyLoad) run(ctx context.Context, b *testbed) (result, error) {
 		return result{}, err
 	}
 	p := produceLoad{size: 100, acks: kgo.AllISRAcks(), codec: kgo.NoCompression()}
-	producer, err := kgo.NewClient(p.options(b.address, topic)...)
+	producer, err := kgo.NewClient(p.options(b, topic)...)
 	if err != nil {
 		return result{}, err
 	}

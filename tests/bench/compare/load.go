@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"slices"
 	"time"
 
@@ -29,7 +30,8 @@ type testbed struct {
 	broker  *broker
 	cluster *cluster // if set, broker only names it and the parent of its nodes' directories
 	address string
-	tool    string // command that runs one of Kafka's tool classes
+	tls     *tls.Config // of clients; nil for plaintext
+	tool    string      // command that runs one of Kafka's tool classes
 	scale   float64
 	warming bool // the round is part of a warm-up
 	before  sample
@@ -41,7 +43,19 @@ func (b *testbed) clientOptions() []kgo.Opt {
 	if b.cluster != nil {
 		return b.cluster.clientOptions()
 	}
+	if b.tls != nil {
+		return []kgo.Opt{kgo.SeedBrokers(b.address), kgo.DialTLSConfig(b.tls)}
+	}
 	return []kgo.Opt{kgo.SeedBrokers(b.address)}
+}
+
+// dial opens a raw connection to the broker.
+func (b *testbed) dial(ctx context.Context) (*client, error) {
+	cl, err := dial(ctx, b.address)
+	if err == nil && b.tls != nil {
+		cl.conn = tls.Client(cl.conn, b.tls)
+	}
+	return cl, err
 }
 
 // scaled applies the -scale factor to a count. The result is at least 1.

@@ -131,8 +131,8 @@ func (o options) run(ctx context.Context) (err error) {
 // allLoads returns every load, in report order.
 func allLoads() []load {
 	return slices.Concat(produceLoads(), consumeLoads(), singleLoads(), latencyLoads(), txnLoads(),
-		offsetLoads(), javaLoads(), flushLoads(), groupLoads(), consumerGroupLoads(), shareLoads(),
-		startLoads())
+		offsetLoads(), javaLoads(), flushLoads(), tlsLoads(), groupLoads(), consumerGroupLoads(),
+		shareLoads(), startLoads())
 }
 
 // selectLoads returns the loads whose names match -load.

@@ -24,14 +24,13 @@ type produceLoad struct {
 	linger        time.Duration
 }
 
-func (l produceLoad) options(address, topic string) []kgo.Opt {
-	opts := []kgo.Opt{
-		kgo.SeedBrokers(address), kgo.DefaultProduceTopic(topic), kgo.RequiredAcks(l.acks),
+func (l produceLoad) options(b *testbed, topic string) []kgo.Opt {
+	opts := append(b.clientOptions(), kgo.DefaultProduceTopic(topic), kgo.RequiredAcks(l.acks),
 		kgo.ProducerLinger(l.linger),
 		kgo.ProducerBatchCompression(l.codec), kgo.MaxBufferedRecords(min(10000, 64<<20/l.size)),
 		kgo.RecordPartitioner(kgo.RoundRobinPartitioner()),
-		kgo.ProducerBatchMaxBytes(1_000_000 + int32(l.size)),
-	}
+		kgo.ProducerBatchMaxBytes(1_000_000+int32(l.size)),
+	)
 	if l.noIdempotence {
 		opts = append(opts, kgo.DisableIdempotentWrite())
 	}
@@ -60,7 +59,7 @@ func (l produceLoad) run(ctx context.Context, b *testbed) (result, error) {
 	clients := max(l.connections, 1)
 	all := make([]*kgo.Client, clients)
 	for i := range all {
-		cl, err := kgo.NewClient(l.options(b.address, topic)...)
+		cl, err := kgo.NewClient(l.options(b, topic)...)
 		if err != nil {
 			return result{}, err
 		}

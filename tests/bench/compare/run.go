@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -80,12 +81,19 @@ func (r *runner) runShared(ctx context.Context, loads []load) (all []outcome, er
 			err = errors.Join(err, b.close())
 		}
 	}()
+	var settings []string
+	var client *tls.Config
+	if usesTLS(loads[0]) {
+		if settings, client, err = newCertificate(r.dir); err != nil {
+			return nil, err
+		}
+	}
 	for _, c := range r.brokers {
-		b, err := c.startTestbed(ctx, r.dir, loads[0].settings)
+		b, err := c.startTestbed(ctx, r.dir, slices.Concat(loads[0].settings, settings))
 		if err != nil {
 			return nil, err
 		}
-		b.tool, b.scale = r.tool, r.scale
+		b.tool, b.scale, b.tls = r.tool, r.scale, client
 		beds = append(beds, b)
 		if err := c.createACLs(ctx); err != nil {
 			return nil, err

@@ -21,7 +21,7 @@ func (b *testbed) createTopic(
 	ctx context.Context, partitions int, configs ...string,
 ) (name string, err error) {
 	name = fmt.Sprint(topicPrefix, time.Now().UnixNano())
-	cl, err := dial(ctx, b.address)
+	cl, err := b.dial(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -80,7 +80,7 @@ func (b *testbed) awaitTopic(ctx context.Context, cl *client, name string, parti
 // deleteTopic deletes a topic and blocks until its files are gone, so that the cleanup does not
 // disturb the next load.
 func (b *testbed) deleteTopic(ctx context.Context, name string) error {
-	cl, err := dial(ctx, b.address)
+	cl, err := b.dial(ctx)
 	if err != nil {
 		return err
 	}

@@ -115,7 +115,7 @@ func (l pipeLoad) run(ctx context.Context, b *testbed) (result, error) {
 		return result{}, err
 	}
 	p := produceLoad{size: 100, acks: kgo.AllISRAcks(), codec: kgo.NoCompression()}
-	feed, err := kgo.NewClient(p.options(b.address, in)...)
+	feed, err := kgo.NewClient(p.options(b, in)...)
 	if err != nil {
 		return result{}, err
 	}

@@ -270,7 +270,10 @@ func (o clusterOptions) runLoad(
 			beds = append(beds, one)
 		}
 	}
-	r := runner{rounds: l.rounds, warmup: o.warmup, log: os.Stderr}
+	r := runner{
+		dir: o.dir, rounds: l.rounds, scale: o.scale, warmup: o.warmup,
+		limits: o.peer == peerKafka, log: os.Stderr,
+	}
 	if l.distant {
 		r.warmup /= 10 // processor time is a small part of these figures
 	}

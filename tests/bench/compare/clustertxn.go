@@ -18,15 +18,15 @@ const (
 // replicatedTxnLoads returns the single-node loads of the same names. The busier one is first,
 // because it warms up a JVM sooner.
 func replicatedTxnLoads() []load {
-	many := txnLoad{producers: 32, partitions: 32, records: 1}
-	one := txnLoad{producers: 1, partitions: 1, records: 1}
 	return []load{
 		{
 			name: "transactions/32", about: "32 producers on 32 partitions, 1 record each",
-			run: many.run, goals: []goal{{figure: overOneNode, max: 3.5, versus: absolute}},
+			run: txnsOf32.run, limit: txnsOf32.limit("replicate"),
+			goals: []goal{{figure: overOneNode, max: 3.5, versus: absolute}},
 		}, {
 			name: "transactions/1", about: "1 producer, 1 record each",
-			run: one.run, goals: []goal{{figure: overOneNode, max: 6, versus: absolute}},
+			run: txnsOf1.run, limit: txnsOf1.limit("replicate"),
+			goals: []goal{{figure: overOneNode, max: 6, versus: absolute}},
 		},
 	}
 }

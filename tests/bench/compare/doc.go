@@ -4,7 +4,7 @@
 //		[-page FILE [-keep] [-summary FILE]]
 //	compare growth [-load PATTERN] [-page FILE]   cost per request as broker state grows
 //	compare cluster [-load PATTERN] [-out DIR]    three nodes: commits, distance and faults
-//	compare limit receive|send|answer|flush ...   internal: runs a limit process
+//	compare limit MODE ...                        internal: runs a limit process
 //
 // Each load alternates between the brokers (A B A B). The result is the median of the per-pair
 // ratios, which cancels slow drift in the machine's speed. Clients and broker share the CPUs, so
@@ -13,7 +13,7 @@
 // Beside Kafka, each broker first repeats the load until that CPU time stops falling, for at most
 // -warmup; see warmup.go. Without Kafka, each discards one round.
 //
-// With Kafka as the peer, bulk and single-record loads also run against a limit: a process that
+// With Kafka as the peer, the main loads also run against a limit: a process that
 // does only the socket and file I/O of the load. Its cost is a lower bound for any broker on that
 // machine. The single-record limit uses raw system calls and requires Linux.
 //

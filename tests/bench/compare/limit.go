@@ -19,17 +19,22 @@ import (
 // limit measures a lower bound on the cost of a load, using a process that does only its I/O. The
 // modes are:
 //
-//	receive   read a socket in 64 KiB chunks, compute CRC-32C and write to new 64 MiB files
-//	send      send files from the page cache with sendfile
-//	answer    serve single-record requests; see limitrecords.go
-//	flush     like answer, with an fsync before each response
+//	receive    read a socket in 64 KiB chunks, compute CRC-32C and write to new 64 MiB files
+//	send       send files from the page cache with sendfile
+//	answer     serve single-record requests; see limitrecords.go
+//	flush      like answer, with an fsync before each response
+//	commit     like answer, with a second write for the transaction's state
+//	replicate  like commit, and two followers write the batch before the response
 type limit struct {
 	mode        string
 	bytes       int // receive and send: total at full scale
-	connections int // answer and flush
+	connections int // the other modes
 	// drive runs the client side.
 	drive func(ctx context.Context, b *testbed) (result, error)
 }
+
+// relayOptions selects the work of limitRelay for each Produce request.
+type relayOptions struct{ writes, followers int }
 
 const (
 	limitReadBytes = 64 << 10
@@ -114,8 +119,8 @@ func moveBytes(b *testbed, mode string, n int) (result, error) {
 // bytes or connections. It prints its listen address.
 func limitMain(args []string) error {
 	if len(args) != 3 {
-		return errors.New(
-			"usage: limit receive|send DIR BYTES, or limit answer|flush DIR CONNECTIONS")
+		return errors.New("usage: limit receive|send DIR BYTES, " +
+			"or limit answer|flush|commit|replicate DIR CONNECTIONS")
 	}
 	n, err := strconv.ParseInt(args[2], 10, 64)
 	if err != nil {
@@ -135,7 +140,11 @@ func limitMain(args []string) error {
 	fmt.Println(l.Addr())
 	switch args[0] {
 	case "answer":
-		return limitRelay(l, args[1], int(n))
+		return limitRelay(l, args[1], int(n), relayOptions{writes: 1})
+	case "commit":
+		return limitRelay(l, args[1], int(n), relayOptions{writes: 2})
+	case "replicate":
+		return limitRelay(l, args[1], int(n), relayOptions{writes: 2, followers: clusterSize - 1})
 	case "flush":
 		return limitFlush(l, args[1], int(n))
 	}

@@ -80,6 +80,28 @@ func fetchFrame() []byte {
 	return frame(req)
 }
 
+// limit returns a limit in which a commit is two requests. The second stands for EndTxn.
+func (l txnLoad) limit(mode string) *limit {
+	drive := func(ctx context.Context, b *testbed) (result, error) {
+		request, err := produceFrame(limitTopic, 0, -1, txnValue, l.records)
+		if err != nil {
+			return result{}, err
+		}
+		clients := make([]*client, l.producers)
+		for i := range clients {
+			if clients[i], err = dial(ctx, b.address); err != nil {
+				return result{}, err
+			}
+			defer clients[i].close()
+		}
+		return l.measure(b, func(i int) error {
+			_, err := produceSerially(clients[i], request, nil, 2)
+			return err
+		})
+	}
+	return &limit{mode: mode, connections: l.producers, drive: drive}
+}
+
 // limit returns a limit that relays records from the producer to the consumer.
 func (l latencyLoad) limit() *limit {
 	return &limit{mode: "answer", connections: 2, drive: l.drive}

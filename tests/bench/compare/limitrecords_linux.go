@@ -33,19 +33,24 @@ func acceptRaw(l net.Listener, n int) (list []*rawConn, err error) {
 		if err != nil {
 			return nil, err
 		}
-		raw, err := conn.(*net.TCPConn).SyscallConn()
+		c, err := detach(conn)
 		if err != nil {
-			return nil, err
-		}
-		c := &rawConn{in: make([]byte, 16<<10)}
-		var dupErr error
-		err = raw.Control(func(fd uintptr) { c.fd, dupErr = unix.Dup(int(fd)) })
-		if err := errors.Join(err, dupErr, conn.Close()); err != nil {
 			return nil, err
 		}
 		list = append(list, c)
 	}
 	return list, nil
+}
+
+func detach(conn net.Conn) (*rawConn, error) {
+	raw, err := conn.(*net.TCPConn).SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	c := &rawConn{in: make([]byte, 16<<10)}
+	var dupErr error
+	err = raw.Control(func(fd uintptr) { c.fd, dupErr = unix.Dup(int(fd)) })
+	return c, errors.Join(err, dupErr, conn.Close())
 }
 
 // rawSyscall calls trap(fd, b, len(b), offset) and retries on EINTR.
@@ -110,12 +115,15 @@ func (f *rawFile) append(b []byte) error {
 }
 
 // limitRelay serves all connections from one thread with epoll.
-func limitRelay(l net.Listener, dir string, connections int) error {
+func limitRelay(l net.Listener, dir string, connections int, o relayOptions) error {
+	r := relay{cannedFrames: newCannedFrames(), writes: o.writes}
+	if err := r.startFollowers(dir, o.followers); err != nil {
+		return err
+	}
 	conns, err := acceptRaw(l, connections)
 	if err != nil {
 		return err
 	}
-	r := relay{cannedFrames: newCannedFrames()}
 	if r.file, err = newRawFile(dir); err != nil {
 		return err
 	}
@@ -144,6 +152,9 @@ func limitRelay(l net.Listener, dir string, connections int) error {
 				return err
 			}
 		}
+		if err := r.replicate(); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -164,10 +175,65 @@ func epollWait(poll int, events []unix.EpollEvent) (int, syscall.Errno) {
 // relay acknowledges Produce requests and forwards their batches to the fetching connection.
 type relay struct {
 	cannedFrames
-	file     *rawFile
-	consumer *rawConn // nil until the first Fetch
-	waiting  bool     // a Fetch is pending
-	response []byte   // next Fetch response, with the batches collected so far
+	file      *rawFile
+	consumer  *rawConn // nil until the first Fetch
+	waiting   bool     // a Fetch is pending
+	response  []byte   // next Fetch response, with the batches collected so far
+	writes    int      // for each batch
+	followers []*rawConn
+	unacked   []*rawConn // producers whose requests the followers lack
+	forward   []byte     // those requests
+}
+
+// startFollowers runs n more relays and connects to them. They are threads of this process, so its
+// CPU time includes theirs.
+func (r *relay) startFollowers(dir string, n int) error {
+	if n > 0 {
+		runtime.GOMAXPROCS(n + 2) // each thread holds a P
+		debug.SetGCPercent(-1)    // a collection would hang on a thread blocked in read
+	}
+	for range n {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			return err
+		}
+		go func() { exitOn(limitRelay(l, dir, 1, relayOptions{writes: 1})) }()
+		conn, err := net.Dial("tcp", l.Addr().String())
+		if err != nil {
+			return err
+		}
+		c, err := detach(conn)
+		if err != nil {
+			return err
+		}
+		r.followers = append(r.followers, c)
+		if err := unix.SetNonblock(c.fd, false); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// replicate sends the requests that arrived together to each follower as one request. It
+// acknowledges them when all followers have responded.
+func (r *relay) replicate() (err error) {
+	if len(r.unacked) == 0 {
+		return nil
+	}
+	binary.BigEndian.PutUint32(r.forward, uint32(len(r.forward)-4))
+	for _, f := range r.followers {
+		err = errors.Join(err, f.send(r.forward))
+	}
+	for _, f := range r.followers {
+		for response := []byte(nil); response == nil && err == nil; {
+			response, err = f.readRequest()
+		}
+	}
+	for _, c := range r.unacked {
+		err = errors.Join(err, c.send(r.produce))
+	}
+	r.unacked, r.forward = r.unacked[:0], r.forward[:0]
+	return err
 }
 
 func (r *relay) serve(c *rawConn) error {
@@ -185,8 +251,14 @@ func (r *relay) serve(c *rawConn) error {
 		return r.completeFetch()
 	}
 	batch := request[r.batchAt : len(request)-r.tail]
-	if err := r.file.append(batch); err != nil {
-		return err
+	for range r.writes {
+		if err := r.file.append(batch); err != nil {
+			return err
+		}
+	}
+	if len(r.followers) > 0 {
+		r.unacked, r.forward = append(r.unacked, c), append(r.forward, request...)
+		return nil
 	}
 	if r.consumer != nil {
 		r.response = append(r.response, batch...)

@@ -9,6 +9,6 @@ import (
 
 var errLimitOnLinux = errors.New("the single-record limit requires Linux")
 
-func limitRelay(net.Listener, string, int) error { return errLimitOnLinux }
+func limitRelay(net.Listener, string, int, relayOptions) error { return errLimitOnLinux }
 
 func limitFlush(net.Listener, string, int) error { return errLimitOnLinux }

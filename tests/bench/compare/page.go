@@ -153,7 +153,8 @@ var headlines = []struct {
 func (r *report) writeSummary(name string) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Measured on %s.\n\n", r.Machine)
-	b.WriteString("| Load | Figure | Kafka | Oncelog | Ratio |\n|---|---|---|---|---|\n")
+	b.WriteString("| Load | Figure | Kafka | Oncelog | Ratio | Limit |\n")
+	b.WriteString("|---|---|---|---|---|---|\n")
 	for _, h := range headlines {
 		load := fmt.Sprintf("`%s`: %s", h.load, h.about)
 		for _, figure := range h.figures {
@@ -164,7 +165,7 @@ func (r *report) writeSummary(name string) error {
 				return fmt.Errorf("%s needs %s of %s: run that load, or pass -keep",
 					name, figure, h.load)
 			}
-			cells := r.rows[i].cells(r.peer)[1:5]
+			cells := r.rows[i].cells(r.peer)[1:6]
 			fmt.Fprintf(&b, "| %s | %s |\n", load, strings.Join(cells, " | "))
 			load = ""
 		}

@@ -179,7 +179,19 @@ func acceptAll(
 	return acks, err
 }
 
+// limit returns a limit that only sends the records' bytes.
+func (l shareLoad) limit() *limit {
+	bound := bulkLimit("send", l.records*l.size)
+	send := bound.drive
+	bound.drive = func(ctx context.Context, b *testbed) (result, error) {
+		_, err := send(ctx, b)
+		return result{work: float64(b.scaled(l.records)), unit: "record"}, err
+	}
+	return bound
+}
+
 func shareLoads() []load {
+	large := shareLoad{1_000_000, 1 << 10, 4, 4, 500}
 	goals := []goal{{figure: rate, min: 1}, {figure: cpuCost, max: 0.4}}
 	return []load{
 		{
@@ -191,7 +203,8 @@ func shareLoads() []load {
 		{
 			name:  "share/1KiB",
 			about: "the same with 1 KiB records",
-			run:   shareLoad{1_000_000, 1 << 10, 4, 4, 500}.run,
+			run:   large.run,
+			limit: large.limit(),
 			goals: goals,
 		},
 		{

@@ -20,6 +20,12 @@ type txnLoad struct {
 	spread     bool
 }
 
+// These loads run on one node and on three.
+var (
+	txnsOf1  = txnLoad{producers: 1, partitions: 1, records: 1}
+	txnsOf32 = txnLoad{producers: 32, partitions: 32, records: 1}
+)
+
 func (l txnLoad) run(ctx context.Context, b *testbed) (result, error) {
 	topic, err := l.createTopic(ctx, b)
 	if err != nil {
@@ -42,16 +48,25 @@ func (l txnLoad) run(ctx context.Context, b *testbed) (result, error) {
 			return result{}, err
 		}
 	}
+	r, err := l.measure(b, func(i int) error { return l.transact(ctx, clients[i], i) })
+	if err != nil {
+		return result{}, err
+	}
+	return r, b.deleteTopic(ctx, topic)
+}
+
+// measure repeats commit(i) for each producer i concurrently.
+func (l txnLoad) measure(b *testbed, commit func(i int) error) (result, error) {
 	if err := b.begin(); err != nil {
 		return result{}, err
 	}
 	until := time.Now().Add(time.Duration(float64(txnDuration) * b.scale))
 	latencies, errs := make([][]time.Duration, l.producers), make([]error, l.producers)
 	var group sync.WaitGroup
-	for i, cl := range clients {
+	for i := range l.producers {
 		group.Go(func() {
 			for now := time.Now(); now.Before(until) && errs[i] == nil; {
-				errs[i] = l.transact(ctx, cl, i)
+				errs[i] = commit(i)
 				done := time.Now()
 				latencies[i] = append(latencies[i], done.Sub(now))
 				now = done
@@ -67,7 +82,7 @@ func (l txnLoad) run(ctx context.Context, b *testbed) (result, error) {
 		r.latencies = append(r.latencies, list...)
 	}
 	r.work = float64(len(r.latencies))
-	return r, b.deleteTopic(ctx, topic)
+	return r, nil
 }
 
 func (l txnLoad) createTopic(ctx context.Context, b *testbed) (string, error) {
@@ -186,13 +201,15 @@ func txnLoads() []load {
 		{
 			name:  "transactions/32",
 			about: "32 producers on 32 partitions, 1 record each",
-			run:   txnLoad{producers: 32, partitions: 32, records: 1}.run,
+			run:   txnsOf32.run,
+			limit: txnsOf32.limit("commit"),
 			goals: []goal{{figure: rate, min: 3}, {figure: cpuCost, max: .3}},
 		},
 		{
 			name:  "transactions/1",
 			about: "1 producer, 1 record each",
-			run:   txnLoad{producers: 1, partitions: 1, records: 1}.run,
+			run:   txnsOf1.run,
+			limit: txnsOf1.limit("commit"),
 			goals: []goal{{figure: rate, min: 20}},
 		},
 		{

@@ -1,9 +1,12 @@
 package main
 
 import (
+	"errors"
 	"io"
 	"maps"
 	"net"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -81,4 +84,34 @@ func TestDelaysOverlap(t *testing.T) {
 			t.Errorf("after the sender closed: %v, want EOF", err)
 		}
 	})
+}
+
+// A second run with -keep adds to the first. Each load goes to its section of the page.
+func TestClusterPageKeepsEarlierRuns(t *testing.T) {
+	var o clusterOptions
+	o.page = filepath.Join(t.TempDir(), "results.md")
+	page, err := os.ReadFile(resultsPage)
+	if err := errors.Join(err, os.WriteFile(o.page, page, 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"distance/commit", "move/large", "form"} {
+		if err := o.save(newReport([]outcome{{
+			Name: name, Rounds: []map[string]figures{{"oncelog": {p50Trips: 6}}},
+			Warmups: map[string]warmup{peerKafka: {Seconds: 60, Capped: true}, "oncelog": {}},
+		}}, peerKafka, "", 1)); err != nil {
+			t.Fatal(err)
+		}
+		o.keep = true
+	}
+	page, _ = os.ReadFile(o.page)
+	for section, want := range map[string]string{
+		"distance": "<= 5 missed", "move": "**move/large**",
+		"cluster": "**form**  (n=1; warm-up of Kafka 60 s (capped), of Oncelog 0 s)",
+	} {
+		_, text, _ := strings.Cut(string(page), "<!-- "+section+": begin")
+		text, _, _ = strings.Cut(text, "<!--")
+		if !strings.Contains(text, want) || strings.Count(text, "**") != 2 {
+			t.Errorf("section %s is not one load with %q:%s", section, want, text)
+		}
+	}
 }

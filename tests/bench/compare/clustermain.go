@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -43,8 +42,7 @@ type clusterLoad struct {
 	single  bool // also runs on [oneNode]
 }
 
-func clusterMain(ctx context.Context, args []string) (err error) {
-	var o clusterOptions
+func parseClusterOptions(args []string) (o clusterOptions, err error) {
 	flags := flag.NewFlagSet("compare cluster", flag.ExitOnError)
 	flags.StringVar(&o.loads, "load", "", "run only the loads that match `pattern`")
 	flags.BoolVar(&o.list, "list", false, "list the loads")
@@ -62,10 +60,26 @@ func clusterMain(ctx context.Context, args []string) (err error) {
 	flags.StringVar(&o.dir, "dir", "", "`directory` for broker data (default $TMPDIR)")
 	flags.StringVar(&o.out, "out", "", "`directory` for results.json and table.md")
 	flags.StringVar(&o.profile, "profile", "", "`directory` for CPU profiles of Oncelog's nodes")
+	o.pageFlags(flags)
 	flags.Parse(args)
-	if o.rtt <= 0 {
-		return errors.New("-rtt must be positive")
+	if o.peer = peerKafka; strings.Contains(o.brokers, peerBaseline) {
+		o.peer = peerBaseline
 	}
+	if o.rtt <= 0 {
+		return o, errors.New("-rtt must be positive")
+	}
+	return o, o.checkPage()
+}
+
+func clusterMain(ctx context.Context, args []string) error {
+	o, err := parseClusterOptions(args)
+	if err != nil {
+		return err
+	}
+	return o.run(ctx)
+}
+
+func (o clusterOptions) run(ctx context.Context) (err error) {
 	pattern, err := regexp.Compile(o.loads)
 	if err != nil {
 		return err
@@ -90,9 +104,6 @@ func clusterMain(ctx context.Context, args []string) (err error) {
 	if err != nil {
 		return err
 	}
-	if o.peer = peerKafka; strings.Contains(o.brokers, peerBaseline) {
-		o.peer = peerBaseline
-	}
 	if !slices.ContainsFunc(specs, func(s clusterSpec) bool { return s.name == peerKafka }) {
 		o.warmup = 0
 	}
@@ -100,13 +111,7 @@ func clusterMain(ctx context.Context, args []string) (err error) {
 	all, err := o.runLoads(ctx, specs, loads)
 	r := newReport(all, o.peer, before+" to "+loadAverage(), o.scale)
 	fmt.Print(r.clusterTable())
-	if o.out == "" {
-		return err
-	}
-	data, e := r.json()
-	return errors.Join(err, e, os.MkdirAll(o.out, 0o755),
-		os.WriteFile(filepath.Join(o.out, "results.json"), data, 0o644),
-		os.WriteFile(filepath.Join(o.out, "table.md"), []byte(r.clusterTable()), 0o644))
+	return errors.Join(err, o.save(r))
 }
 
 // allLoads returns every load, in the order of execution.
@@ -275,7 +280,7 @@ func (o clusterOptions) runLoad(
 		limits: o.peer == peerKafka, log: os.Stderr,
 	}
 	if l.distant {
-		r.warmup /= 10 // processor time is a small part of these figures
+		r.warmup /= 5 // processor time is a small part of these figures
 	}
 	got, err = r.alternate(ctx, l.load, beds)
 	got.addOverOneNode()
@@ -286,6 +291,3 @@ func (o clusterOptions) runLoad(
 	}
 	return got, err
 }
-
-// clusterTable returns the results as a Markdown table.
-func (r *report) clusterTable() string { return r.preamble() + r.table() }

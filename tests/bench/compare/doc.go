@@ -3,7 +3,7 @@
 //	compare [-peer NAME] [-load PATTERN] [-rounds 5] [-out DIR]
 //		[-page FILE [-keep] [-summary FILE]]
 //	compare growth [-load PATTERN] [-page FILE]   cost per request as broker state grows
-//	compare cluster [-load PATTERN] [-out DIR]    three nodes: commits, distance and faults
+//	compare cluster [-load PATTERN] [-page FILE]  three nodes: commits, distance and faults
 //	compare limit MODE ...                        internal: runs a limit process
 //
 // Each load alternates between the brokers (A B A B). The result is the median of the per-pair
@@ -44,5 +44,6 @@
 //
 // The table goes to standard output. -out also writes results.json, table.txt and chart.svg. -page
 // updates the full table in a Markdown page, and -keep retains the page's results for loads that
-// were not run. -summary updates the main figures in a second page.
+// were not run. -summary updates the main figures in a second page. compare cluster has the same
+// flags, and its own sections in both pages; its -out writes results.json and table.md.
 package main

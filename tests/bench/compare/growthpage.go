@@ -11,11 +11,6 @@ import (
 	"text/tabwriter"
 )
 
-const (
-	growthBegin = "<!-- growth: begin -->"
-	growthEnd   = "<!-- growth: end -->"
-)
-
 // growthReport is the result of "compare growth".
 type growthReport struct {
 	Date, Machine string
@@ -58,7 +53,7 @@ func (g growthReport) writePage(name string) error {
 	if err := os.WriteFile(base+".svg", []byte(g.chart()), 0o644); err != nil {
 		return err
 	}
-	return replaceBetween(name, growthBegin, growthEnd, g.markdown(base+".svg"))
+	return replaceSection(name, "growth", g.markdown(base+".svg"))
 }
 
 func (g growthReport) markdown(chart string) string {

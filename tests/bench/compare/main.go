@@ -48,9 +48,7 @@ func main() {
 	flag.IntVar(&o.port, "port", 22200, "first listen port; each broker gets a range of ten")
 	flag.StringVar(&o.dir, "dir", "", "`directory` for broker data (default $TMPDIR)")
 	flag.StringVar(&o.out, "out", "", "`directory` for results.json, table.txt and chart.svg")
-	flag.StringVar(&o.page, "page", "", "Markdown `file` to update with the results")
-	flag.StringVar(&o.summary, "summary", "", "with -page, Markdown `file` for the main figures")
-	flag.BoolVar(&o.keep, "keep", false, "keep the page's results for loads that are not run")
+	o.pageFlags(flag.CommandLine)
 	flag.Parse()
 	exitOn(o.run(ctx))
 }
@@ -88,11 +86,8 @@ func (o options) run(ctx context.Context) (err error) {
 		}
 		return nil
 	}
-	if o.page != "" && o.peer != peerKafka {
-		return errors.New("-page requires -peer kafka; use -out for other peers")
-	}
-	if o.summary != "" && o.page == "" {
-		return errors.New("-summary requires -page")
+	if err := o.checkPage(); err != nil {
+		return err
 	}
 	if err := o.checkACLs(loads); err != nil {
 		return err
@@ -120,12 +115,29 @@ func (o options) run(ctx context.Context) (err error) {
 		return err
 	}
 	if o.keep {
-		err = errors.Join(err, report.mergePrevious(o.page, allLoads()))
+		err = errors.Join(err, report.mergePrevious(trimExt(o.page)+".json", allLoads()))
 	}
 	if o.summary != "" {
 		err = errors.Join(err, report.writeSummary(o.summary))
 	}
 	return errors.Join(err, report.writePage(o.page))
+}
+
+func (o options) checkPage() error {
+	if o.page != "" && o.peer != peerKafka {
+		return errors.New("-page requires Kafka as the peer; use -out for other peers")
+	}
+	if o.summary != "" && o.page == "" {
+		return errors.New("-summary requires -page")
+	}
+	return nil
+}
+
+// pageFlags defines the flags that update the results page.
+func (o *options) pageFlags(flags *flag.FlagSet) {
+	flags.StringVar(&o.page, "page", "", "Markdown `file` to update with the results")
+	flags.StringVar(&o.summary, "summary", "", "with -page, Markdown `file` for the main figures")
+	flags.BoolVar(&o.keep, "keep", false, "keep the page's results for loads that are not run")
 }
 
 // allLoads returns every load, in report order.

@@ -10,32 +10,22 @@ import (
 	"strings"
 )
 
-// These markers enclose the generated section of a page.
-const (
-	pageBegin = "<!-- measured: begin -->"
-	pageEnd   = "<!-- measured: end -->"
-)
-
 // writePage updates the generated section of a page and writes the chart and JSON files next to it.
 func (r *report) writePage(name string) error {
-	data, err := r.json()
-	if err != nil {
-		return err
-	}
 	base := trimExt(name)
-	if err := os.WriteFile(base+".json", data, 0o644); err != nil {
+	if err := r.writeJSON(base + ".json"); err != nil {
 		return err
 	}
 	if err := os.WriteFile(base+".svg", []byte(r.chart()), 0o644); err != nil {
 		return err
 	}
-	return replaceBetween(name, pageBegin, pageEnd, r.markdown(base+".svg"))
+	return replaceSection(name, "measured", r.markdown(base+".svg"))
 }
 
-// mergePrevious adds the page's stored results for loads that r lacks, sorted in the order of all.
+// mergePrevious adds the results in a JSON file for loads that r lacks, sorted in the order of all.
 // It prefers the stored memory result, which was measured after a full run.
 func (r *report) mergePrevious(name string, all []load) error {
-	data, err := os.ReadFile(trimExt(name) + ".json")
+	data, err := os.ReadFile(name)
 	if err != nil {
 		return err
 	}
@@ -76,8 +66,9 @@ func (r *report) mergePrevious(name string, all []load) error {
 
 func trimExt(page string) string { return strings.TrimSuffix(page, filepath.Ext(page)) }
 
-// replaceBetween replaces the text between two markers in the named file.
-func replaceBetween(name, begin, end, text string) error {
+// replaceSection replaces the text between the markers of a generated section in the named file.
+func replaceSection(name, section, text string) error {
+	begin, end := "<!-- "+section+": begin -->", "<!-- "+section+": end -->"
 	old, err := os.ReadFile(name)
 	if err != nil {
 		return err
@@ -130,11 +121,13 @@ func (r *report) table() string {
 	return b.String()
 }
 
-// headlines selects the rows of the summary.
-var headlines = []struct {
+// headline selects rows for a summary.
+type headline struct {
 	load, about string
 	figures     []string
-}{
+}
+
+var headlines = []headline{
 	{"transactions/1", "one producer, one record each", []string{"commits/s", "CPU µs/commit"}},
 	{"transactions/32", "32 such producers", []string{"commits/s"}},
 	{"produce/1KiB", "bulk produce of 1 KiB records", []string{"MB/s", "CPU s/GB"}},
@@ -148,14 +141,18 @@ var headlines = []struct {
 	{"partitions/5000", "one topic of 5,000 partitions", []string{"memory MiB"}},
 }
 
-// writeSummary updates the generated section of a page with the main figures. It fails if r lacks
-// one, so that a partial run cannot shorten the table.
+// writeSummary updates the generated section of a page with the main figures.
 func (r *report) writeSummary(name string) error {
+	return r.writeHeadlines(name, "measured", headlines)
+}
+
+// writeHeadlines fails if r lacks a figure, so that a partial run cannot shorten the table.
+func (r *report) writeHeadlines(name, section string, list []headline) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Measured on %s.\n\n", r.Machine)
 	b.WriteString("| Load | Figure | Kafka | Oncelog | Ratio | Limit |\n")
 	b.WriteString("|---|---|---|---|---|---|\n")
-	for _, h := range headlines {
+	for _, h := range list {
 		load := fmt.Sprintf("`%s`: %s", h.load, h.about)
 		for _, figure := range h.figures {
 			i := slices.IndexFunc(r.rows, func(w row) bool {
@@ -170,5 +167,5 @@ func (r *report) writeSummary(name string) error {
 			load = ""
 		}
 	}
-	return replaceBetween(name, pageBegin, pageEnd, b.String()+"\n")
+	return replaceSection(name, section, b.String()+"\n")
 }

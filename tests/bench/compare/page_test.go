@@ -31,12 +31,22 @@ func TestPagesShowTheStoredResults(t *testing.T) {
 	r := &report{peer: peerKafka}
 	must(json.Unmarshal(read("../results.json"), r))
 	r.Outcomes = nil // mergePrevious restores them with their goals
-	must(r.mergePrevious(resultsPage, allLoads()))
-
-	for _, c := range []struct {
+	must(r.mergePrevious("../results.json", allLoads()))
+	three := &report{Machine: r.Machine, peer: peerKafka}
+	type writer struct {
 		page  string
 		write func(name string) error
-	}{{resultsPage, r.writePage}, {resultsPage, growth.writePage}, {summaryPage, r.writeSummary}} {
+	}
+	writers := []writer{
+		{resultsPage, r.writePage}, {resultsPage, growth.writePage}, {summaryPage, r.writeSummary},
+		{resultsPage, three.writeClusterPage},
+	}
+	if err := new(clusterOptions).mergePrevious(three, resultsPage); !os.IsNotExist(err) {
+		must(err)
+		writers = append(writers, writer{summaryPage, three.writeClusterSummary})
+	}
+
+	for _, c := range writers {
 		scratch := filepath.Join(t.TempDir(), filepath.Base(c.page))
 		must(os.WriteFile(scratch, read(c.page), 0o644))
 		must(c.write(scratch))

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -254,21 +255,15 @@ func (r *report) write(dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	data, err := r.json()
+	return errors.Join(r.writeJSON(filepath.Join(dir, "results.json")),
+		os.WriteFile(filepath.Join(dir, "table.txt"), []byte(r.text()), 0o644),
+		os.WriteFile(filepath.Join(dir, "chart.svg"), []byte(r.chart()), 0o644))
+}
+
+func (r *report) writeJSON(name string) error {
+	data, err := json.MarshalIndent(r, "", " ")
 	if err != nil {
 		return err
 	}
-	for name, text := range map[string]string{
-		"results.json": string(data), "table.txt": r.text(), "chart.svg": r.chart(),
-	} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (r *report) json() ([]byte, error) {
-	data, err := json.MarshalIndent(r, "", " ")
-	return append(data, '\n'), err
+	return os.WriteFile(name, append(data, '\n'), 0o644)
 }

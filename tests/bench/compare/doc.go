@@ -13,9 +13,9 @@
 // Beside Kafka, each broker first repeats the load until that CPU time stops falling, for at most
 // -warmup; see warmup.go. Without Kafka, each discards one round.
 //
-// With Kafka as the peer, the main loads also run against a limit: a process that
-// does only the socket and file I/O of the load. Its cost is a lower bound for any broker on that
-// machine. The single-record limit uses raw system calls and requires Linux.
+// With Kafka as the peer, the main loads also run against a limit: a process that does only the
+// socket and file I/O of the load. Its cost is a lower bound for any broker on that machine. The
+// limits for single records and transactions use raw system calls and require Linux.
 //
 // -peer selects Apache Kafka (kafka, the default), franz-go's in-memory broker (kfake), or a second
 // Oncelog (baseline). kfake keeps all records in memory, so choose its loads with -load.

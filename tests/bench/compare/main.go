@@ -44,7 +44,7 @@ func main() {
 	flag.BoolVar(&o.list, "list", false, "list the loads")
 	flag.IntVar(&o.rounds, "rounds", 5, "number of measured pairs")
 	flag.Float64Var(&o.scale, "scale", 1, "scale factor for the length of each load")
-	flag.DurationVar(&o.warmup, "warmup", 3*time.Minute, warmupUsage)
+	flag.DurationVar(&o.warmup, "warmup", 5*time.Minute, warmupUsage)
 	flag.IntVar(&o.port, "port", 22200, "first listen port; each broker gets a range of ten")
 	flag.StringVar(&o.dir, "dir", "", "`directory` for broker data (default $TMPDIR)")
 	flag.StringVar(&o.out, "out", "", "`directory` for results.json, table.txt and chart.svg")

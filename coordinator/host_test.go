@@ -69,6 +69,7 @@ func TestReadWaitsForLoadedRecords(t *testing.T) {
 		h := newHarness(t)
 		h.log.Hold()
 		h.shard().Do(put("a", "1"))
+		synctest.Wait() // the loading goroutine may still run the shard
 		h.load(2)
 		read := h.shard().Do(get("a"))
 		synctest.Wait()

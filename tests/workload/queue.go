@@ -134,6 +134,9 @@ func (m *shareMember) consume(leader string, partition int32) {
 			Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: partition}},
 		}},
 	}
+	if m.hurry.Load() {
+		req.MaxRecords = 500
+	}
 	resp, err := send[*kmsg.ShareFetchResponse](m.router, leader, req)
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)

@@ -16,6 +16,9 @@ import (
 type Slice struct {
 	Pos int64 // of the first byte in the file
 	Len int   // in bytes; an empty slice has no file
+	// Next is the offset after the last batch. It is 0 if a size limit has ended the slice, until
+	// TrimPartialBatch finds it.
+	Next int64
 
 	segment *segment
 	handle  *handle
@@ -104,13 +107,13 @@ func (s *Slice) TrimPartialBatch() {
 		e.position > s.Pos && e.position < s.Pos+int64(s.Len) {
 		rest.Pos, rest.Len = e.position, s.Len-int(e.position-s.Pos)
 	}
-	end := rest.Pos
+	end, next := rest.Pos, int64(0)
 	err := rest.Headers(func(h protocol.BatchHeader, _ int) bool {
-		end += int64(h.Size)
+		end, next = end+int64(h.Size), h.LastOffset()+1
 		return true
 	})
 	if err == nil && end > s.Pos {
-		s.Len = int(end - s.Pos)
+		s.Len, s.Next = int(end-s.Pos), next
 	}
 }
 
@@ -231,7 +234,9 @@ func (s *segment) read(
 		h.release()
 		return Slice{}, true, nil
 	}
-	slice.Pos, slice.Len = pos, int(n)
+	if slice.Pos, slice.Len = pos, int(n); n == end-pos {
+		slice.Next = min(upTo, e.next)
+	}
 	return slice, true, nil
 }
 

@@ -219,6 +219,9 @@ func (c *conn) serve(fr frame) error {
 	} else {
 		c.handle(&x)
 	}
+	if x.pending.duplex != nil {
+		return c.serveDuplex(x)
+	}
 	if err = c.respond(&x); err == nil && x.pending.disconnect {
 		return errStopReading
 	}

@@ -13,6 +13,9 @@
 // the waits of pipelined requests overlap. While the queue is empty the reader writes responses
 // itself, and requests that arrived together share one write.
 //
+// A handler may [Upgrade] its connection. The reader then passes all requests to the [Duplex],
+// whose own goroutine writes the responses.
+//
 // On a listener with [TLS] or [SASL], the reader first authenticates the peer and records it in the
 // [Session]. Until then only ApiVersions reaches the handler, with an empty principal. Only a plain
 // TCP socket uses sendfile.

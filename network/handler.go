@@ -45,6 +45,7 @@ type Pending struct {
 	wait       func(context.Context) kmsg.Response
 	freeFrame  bool // wait does not use the request's bytes
 	disconnect bool // close the connection after the response, if any
+	duplex     *Duplex
 }
 
 // Respond returns a Pending whose response is ready.

@@ -36,12 +36,13 @@ type Progress struct {
 	LogStart    int64
 	Subscriber  Subscriber // if not nil, it replaces the follower's previous one
 	Now         time.Time
+	Streams     bool // the follower reports through a replication stream
 }
 
 // A Subscriber is notified when a partition has changes for a follower.
 type Subscriber interface {
 	// Changed must not block or call the partition. urgent means new records or a change of
-	// leadership, as opposed to one of the high watermark, the log start offset or the ISR.
+	// leadership, as opposed to a lazy append, the high watermark, the log start offset or the ISR.
 	Changed(urgent bool)
 }
 
@@ -195,6 +196,16 @@ func (l Leader) Awaits(replica int32) bool {
 	defer v.Unlock()
 	f := v.replicas.follower(replica)
 	return f != nil && f.awaited()
+}
+
+// Streams reports whether the replica has followers, and each has last reported through a stream.
+// Then none runs a release from before streams.
+func (l Leader) Streams() bool {
+	v := &l.p.view
+	v.Lock()
+	defer v.Unlock()
+	return len(v.replicas.followers) > 0 &&
+		!slices.ContainsFunc(v.replicas.followers, func(f remoteReplica) bool { return !f.streams })
 }
 
 // Shrink proposes to remove the followers that have been behind for maxLag. It returns nil if there

@@ -41,8 +41,10 @@ type remoteReplica struct {
 	// As of the last fetch; -1 before the first.
 	start, end, brokerEpoch int64
 
-	fetched   time.Time // time of the last fetch
-	leaderEnd int64     // the leader's log end offset at that time
+	// leaderEnd is the leader's log end offset at the time fetched. The pair is renewed once the
+	// follower has reached it, which takes many acknowledgements in a stream.
+	fetched   time.Time
+	leaderEnd int64
 	// atEnd means that the follower was last seen at the log end. It does not report an idle
 	// partition, so it counts as caught up until it is seen behind.
 	atEnd    bool
@@ -52,6 +54,7 @@ type remoteReplica struct {
 	checked    int64 // the last offset that it fetched twice, plus 1
 
 	subscriber Subscriber
+	streams    bool // see Progress
 }
 
 // reset starts a leader epoch. Earlier progress is void, because the followers may have followed
@@ -158,7 +161,7 @@ func (f *remoteReplica) committed() bool { return f.inISR }
 func (f *remoteReplica) awaited() bool { return f.inISR || f.proposed || f.joining }
 
 // record notes a fetch. It reports whether the follower keeps pace: it has all that the leader had
-// at its previous fetch, a moment ago.
+// at an earlier fetch, a moment ago.
 func (f *remoteReplica) record(r *Progress, leaderEnd int64) (keepsPace bool) {
 	hasPrevious := r.Offset >= f.leaderEnd
 	keepsPace = hasPrevious && r.Now.Sub(f.fetched) < JoinTime
@@ -168,8 +171,10 @@ func (f *remoteReplica) record(r *Progress, leaderEnd int64) (keepsPace bool) {
 	case hasPrevious && f.fetched.After(f.caughtUp):
 		f.caughtUp = f.fetched
 	}
-	f.start, f.end, f.brokerEpoch = r.LogStart, r.Offset, r.BrokerEpoch
-	f.fetched, f.leaderEnd, f.atEnd = r.Now, leaderEnd, r.Offset >= leaderEnd
+	f.start, f.end, f.brokerEpoch, f.streams = r.LogStart, r.Offset, r.BrokerEpoch, r.Streams
+	if f.atEnd = r.Offset >= leaderEnd; hasPrevious || f.leaderEnd > leaderEnd {
+		f.fetched, f.leaderEnd = r.Now, leaderEnd
+	}
 	return keepsPace
 }
 

@@ -23,6 +23,21 @@
 // fetcher or the throttled one until it reaches that offset. Large reads and throttles therefore
 // never delay an acknowledgement. A replica outside the ISR counts as behind from the start.
 //
+// # Streams
+//
+// The tail fetcher asks to turn its connection into a stream; protocol.PutStream has the messages.
+// The leader then sends batches as they are appended, so a write costs one round trip however many
+// are in flight. The fetcher applies what has arrived, and acknowledges its position as it would in
+// a fetch. Up to replica.fetch.response.max.bytes may be unconsumed. The leader holds no records
+// for a stream, only an offset per partition. A leader of an earlier release declines, and so does
+// a follower whose replica.fetch.min.bytes is above 1.
+//
+// A subscription begins like a fetch, with the checks of the leader epoch and for divergence.
+// Within that epoch the leader's log only grows, so each later response continues the one before.
+// The fetcher subscribes again whenever its log does not end where the leader will continue, and
+// ignores the responses that were sent before the leader has seen that request. A fetcher that has
+// sent nothing for replica.fetch.wait.max.ms asks for a sign of life.
+//
 // # Throttles
 //
 // Each side has one [Throttle] for the replicas that are behind (KIP-73). The leader's Fetch
@@ -47,7 +62,7 @@
 //
 // # Files
 //
-// followers.go assigns replicas to fetchers, fetcher.go is the fetch loop, session.go builds its
-// requests, and link.go holds its connection. leaders.go and isr.go maintain the ISR. throttle.go
-// has the token buckets.
+// followers.go assigns replicas to fetchers, fetcher.go is the fetch loop, stream.go its form for a
+// stream, session.go builds its requests, and link.go holds its connection. leaders.go and isr.go
+// maintain the ISR. throttle.go has the token buckets.
 package replication

@@ -33,6 +33,7 @@ type fetcher struct {
 	log        *slog.Logger
 	link       link
 	session    session
+	stream     stream    // if session.streams
 	backoff    backoff   // of the connection
 	assignedAt time.Time // of the latest new partition
 	req        kmsg.FetchRequest
@@ -124,16 +125,22 @@ func (f *fetcher) takeAssignments() bool {
 // fetch sends one request and applies its response. An error concerns all partitions.
 func (f *fetcher) fetch() error {
 	s, req, o := &f.session, &f.req, &f.owner.options
+	if epoch := o.BrokerEpoch(); epoch != req.ReplicaState.Epoch || s.streams && !f.link.usable() {
+		if req.ReplicaState.Epoch = epoch; s.streams {
+			f.link.close()
+		}
+		s.reset()
+	}
 	if err := f.link.connect(f.owner.ctx); err != nil {
 		return err
 	}
-	if epoch := o.BrokerEpoch(); epoch != req.ReplicaState.Epoch {
-		req.ReplicaState.Epoch = epoch
-		s.reset()
-	}
 	s.resume(time.Now())
 	cfg := o.Config()
-	fresh := s.list(req, int32(cfg.Int("replica.fetch.max.bytes")), f.position)
+	fresh := s.list(req, f.link.nextID(), int32(cfg.Int("replica.fetch.max.bytes")), f.position)
+	req.MaxBytes = int32(cfg.Int("replica.fetch.response.max.bytes"))
+	if s.streams {
+		return f.continueStream()
+	}
 	if s.listed == 0 && len(req.ForgottenTopics) == 0 {
 		f.sleep(s.nextRetry, nil)
 		return nil
@@ -145,8 +152,7 @@ func (f *fetcher) fetch() error {
 		wait = f.pollDuration()
 	}
 	req.MinBytes = int32(max(cfg.Int("replica.fetch.min.bytes"), 1)) // 0 makes MaxBytes strict
-	req.MaxBytes = int32(cfg.Int("replica.fetch.response.max.bytes"))
-	if f.kind == throttledFetcher {
+	if f.askForStream(); f.kind == throttledFetcher {
 		return f.exchangeThrottled(wait)
 	}
 	_, err := f.exchange(wait)
@@ -191,18 +197,30 @@ func (f *fetcher) exchange(wait time.Duration) (bytes int64, err error) {
 	}
 	f.backoff = backoff{}
 	f.session.advance(f.resp.SessionID)
-	for _, t := range f.resp.Topics {
+	bytes = recordBytes(&f.resp)
+	f.stream = stream{consumed: bytes, sent: time.Now()}
+	return bytes, f.applyResponse(f.link.lastID)
+}
+
+func recordBytes(resp *kmsg.FetchResponse) (bytes int64) {
+	for _, t := range resp.Topics {
 		for i := range t.Partitions {
 			bytes += int64(len(t.Partitions[i].RecordBatches))
 		}
 	}
-	return bytes, f.applyResponse()
+	return bytes
+}
+
+// pollInterval returns the longest time from a request at now to the next. It is short after an
+// assignment, when the leader may need another request to add the replica to the ISR.
+func (f *fetcher) pollInterval(now time.Time) time.Duration {
+	return min(f.setting("replica.fetch.wait.max.ms"), max(shortPoll, now.Sub(f.assignedAt)))
 }
 
 // pollDuration returns how long the leader may hold the next fetch.
 func (f *fetcher) pollDuration() time.Duration {
 	now := time.Now()
-	wait := min(f.setting("replica.fetch.wait.max.ms"), max(shortPoll, now.Sub(f.assignedAt)))
+	wait := f.pollInterval(now)
 	if len(f.session.waiting) > 0 {
 		wait = min(wait, f.session.nextRetry.Sub(now)+time.Millisecond-1)
 	}
@@ -252,7 +270,7 @@ func (f *fetcher) appendMayBlock(x *slot) bool {
 
 // applyResponse applies the response to each partition. Truncations and appends that may block run
 // concurrently.
-func (f *fetcher) applyResponse() error {
+func (f *fetcher) applyResponse(correlationID int32) error {
 	var slow []update
 	var outOfRange []*slot
 	now := time.Now()
@@ -264,6 +282,9 @@ func (f *fetcher) applyResponse() error {
 			u.admit = f.owner.options.AdmitCopy
 			switch x := u.slot; {
 			case x == nil || x.assignment == nil || !x.retryAt.IsZero():
+			case f.session.streams && !x.continues(correlationID):
+			case u.resp.ErrorCode == kerr.OffsetOutOfRange.Code && f.session.streams:
+				f.leave(x, f.owner.kindBehind(x.assignment.p)) // a stream has no ListOffsets
 			case u.resp.ErrorCode == kerr.OffsetOutOfRange.Code:
 				outOfRange = append(outOfRange, x)
 			case u.resp.ErrorCode != 0:
@@ -337,6 +358,8 @@ func (f *fetcher) finish(u *update, now time.Time) {
 	}
 	x.backoff = backoff{}
 	f.session.markDirty(x)
+	x.next = u.resp.LastStableOffset
+	x.fresh = f.session.streams && (u.diverges() || u.end != x.next)
 	if u.diverges() {
 		f.owner.metrics.truncations.Inc()
 		return
@@ -346,10 +369,17 @@ func (f *fetcher) finish(u *update, now time.Time) {
 	x.assignment.lag.Store(lag)
 	switch {
 	case lag == 0 && f.kind != tailFetcher:
-		f.owner.switchFetcher(x.assignment, f, tailFetcher)
+		f.leave(x, tailFetcher)
 	case lag > 0 && f.kind == tailFetcher:
-		f.owner.switchFetcher(x.assignment, f, f.owner.kindBehind(x.assignment.p))
+		f.leave(x, f.owner.kindBehind(x.assignment.p))
 	}
+}
+
+// leave passes a partition to another fetcher. Later responses no longer apply to it.
+func (f *fetcher) leave(x *slot, to fetcherKind) {
+	a := x.assignment
+	f.session.remove(a)
+	f.owner.switchFetcher(a, f, to)
 }
 
 // realign handles OFFSET_OUT_OF_RANGE. A log that ends beyond the leader's is truncated, and one

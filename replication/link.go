@@ -33,8 +33,8 @@ const (
 // errInterrupted ends a long poll that lacks a newly assigned partition.
 var errInterrupted = errors.New("long poll interrupted")
 
-// A link is a fetcher's connection to a leader, with one request in flight. It is owned by the
-// fetcher's goroutine, except for interrupt and resume.
+// A link is a fetcher's connection to a leader. It is owned by the fetcher's goroutine, except for
+// interrupt and resume.
 type link struct {
 	options  *FollowerOptions
 	leader   int32
@@ -53,8 +53,9 @@ type link struct {
 	mu struct {
 		sync.Mutex
 		interrupted bool
-		parked      net.Conn  // conn while it awaits a response; else nil
-		pollEnd     time.Time // when the leader will respond at the latest
+		parked      net.Conn      // conn while it awaits a response; else nil
+		pollEnd     time.Time     // when the leader will respond at the latest
+		grace       time.Duration // of an interrupt
 	}
 }
 
@@ -76,15 +77,19 @@ func (l *link) resume() {
 }
 
 func (l *link) shortenLocked() {
-	if l.mu.parked != nil && time.Until(l.mu.pollEnd) > shortPoll {
-		_ = l.mu.parked.SetReadDeadline(time.Now().Add(interruptGrace))
+	if l.mu.parked != nil && (l.mu.grace == 0 || time.Until(l.mu.pollEnd) > shortPoll) {
+		_ = l.mu.parked.SetReadDeadline(time.Now().Add(l.mu.grace))
 	}
 }
 
-// connect dials unless the current connection will outlast a request. Canceling ctx closes the
-// connection.
+// usable reports whether there is a connection that will outlast a request.
+func (l *link) usable() bool {
+	return l.conn != nil && (l.expires.IsZero() || time.Now().Before(l.expires))
+}
+
+// connect dials unless the current connection is usable. Canceling ctx closes the connection.
 func (l *link) connect(ctx context.Context) error {
-	if l.conn != nil && (l.expires.IsZero() || time.Now().Before(l.expires)) {
+	if l.usable() {
 		return nil
 	}
 	l.close()
@@ -122,59 +127,83 @@ func (l *link) timeout() time.Duration {
 // request sends req, which the leader may hold for wait, and decodes the response into resp. The
 // bytes of resp are valid until the next request. An error closes the connection.
 func (l *link) request(req kmsg.Request, resp kmsg.Response, wait time.Duration) error {
-	err := l.exchange(req, wait)
+	pollEnd := time.Now().Add(wait)
+	deadline := pollEnd.Add(l.timeout())
+	err := l.send(req, deadline)
 	if err == nil {
-		resp.SetVersion(req.GetVersion())
-		err = protocol.ParseResponse(l.frame, resp)
+		err = l.await(pollEnd, deadline, interruptGrace)
 	}
-	switch {
-	case err == nil:
-		l.stallTimeout = 0
-		return nil
-	case errors.Is(err, os.ErrDeadlineExceeded):
+	if err != nil {
+		return l.check(err)
+	}
+	resp.SetVersion(req.GetVersion())
+	id, err := l.receive(resp)
+	if err == nil && id != l.lastID {
+		err = fmt.Errorf("response lacks the correlation id %d", l.lastID)
+	}
+	return l.check(err)
+}
+
+// check returns err, and closes the connection unless it is nil.
+func (l *link) check(err error) error {
+	if errors.Is(err, os.ErrDeadlineExceeded) {
 		l.stallTimeout = 2 * l.timeout()
 	}
-	l.close()
+	if err != nil {
+		l.close()
+	}
 	return err
 }
 
-func (l *link) exchange(req kmsg.Request, wait time.Duration) error {
-	l.lastID = (l.lastID + 1) & math.MaxInt32
+// nextID returns the correlation id of the next request.
+func (l *link) nextID() int32 { return (l.lastID + 1) & math.MaxInt32 }
+
+func (l *link) send(req kmsg.Request, deadline time.Time) error {
+	l.lastID = l.nextID()
 	l.out = protocol.AppendRequest(l.out[:0], l.lastID, &l.clientID, req)
-	pollEnd := time.Now().Add(wait)
-	deadline := pollEnd.Add(l.timeout())
-	if err := l.conn.SetDeadline(deadline); err != nil {
+	if err := l.conn.SetWriteDeadline(deadline); err != nil {
 		return err
 	}
-	if _, err := l.conn.Write(l.out); err != nil {
+	_, err := l.conn.Write(l.out)
+	return err
+}
+
+// await blocks until a response begins, which is expected by pollEnd. An interrupt ends it after
+// grace.
+func (l *link) await(pollEnd, deadline time.Time, grace time.Duration) error {
+	if err := l.conn.SetReadDeadline(deadline); err != nil {
 		return err
 	}
-	l.park(l.conn, pollEnd)
+	long := time.Until(pollEnd) > shortPoll
+	l.park(l.conn, pollEnd, grace)
 	l.awaiting = true
 	_, err := l.in.Peek(1)
 	l.awaiting = false
-	l.park(nil, pollEnd)
+	l.park(nil, pollEnd, grace)
 	if errors.Is(err, os.ErrDeadlineExceeded) && time.Now().Before(deadline) {
 		return errInterrupted
 	}
-	if err != nil {
-		return err
-	}
-	if cap(l.frame) > readAheadBytes && wait > shortPoll && !time.Now().Before(pollEnd) {
+	if cap(l.frame) > readAheadBytes && long && !time.Now().Before(pollEnd) {
 		l.frame = nil // the leader is idle
 	}
+	return err
+}
+
+// receive decodes the next response into resp, and returns its correlation id.
+func (l *link) receive(resp kmsg.Response) (id int32, err error) {
 	// A response may exceed its limit by its headers and one batch, which is no larger than a
 	// request.
 	cfg := l.options.Config()
 	limit := cfg.Int("replica.fetch.response.max.bytes") + 2*cfg.Int("socket.request.max.bytes")
 	frames := protocol.FrameReader{Max: int32(min(limit, math.MaxInt32)), Grow: grow}
-	if l.frame, err = frames.Read(l.in, l.frame); err != nil {
-		return err
+	if l.frame, err = frames.Read(l.in, l.frame); err == nil {
+		err = protocol.ParseResponse(l.frame, resp)
 	}
-	if len(l.frame) < 4 || int32(binary.BigEndian.Uint32(l.frame)) != l.lastID {
-		return fmt.Errorf("response lacks the correlation id %d", l.lastID)
+	if err != nil {
+		return 0, err
 	}
-	return nil
+	l.stallTimeout = 0
+	return int32(binary.BigEndian.Uint32(l.frame)), nil
 }
 
 // grow leaves room, so that slightly larger responses do not allocate again.
@@ -182,10 +211,10 @@ func grow(old []byte, need int) ([]byte, error) {
 	return append(make([]byte, 0, need+need/2), old...), nil
 }
 
-func (l *link) park(conn net.Conn, pollEnd time.Time) {
+func (l *link) park(conn net.Conn, pollEnd time.Time, grace time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.mu.parked, l.mu.pollEnd = conn, pollEnd
+	l.mu.parked, l.mu.pollEnd, l.mu.grace = conn, pollEnd, grace
 	if l.mu.interrupted {
 		l.shortenLocked()
 	}

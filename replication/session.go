@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/partition"
+	"oncelog/protocol"
 )
 
 // fetchVersion is the version of Fetch between brokers.
@@ -54,6 +55,11 @@ type slot struct {
 	dirty      bool      // it is in session.dirty
 	retryAt    time.Time // zero unless it is backing off
 	backoff    backoff
+
+	next int64 // the offset at which a stream continues
+	// subscribing is set until a stream answers the request with the correlation id subscribedBy.
+	subscribing  bool
+	subscribedBy int32
 }
 
 // A session is a fetcher's set of partitions and what the leader knows of it (KIP-227). The cost of
@@ -64,8 +70,9 @@ type session struct {
 	dirty     []*slot // to be updated or forgotten by the next request
 	waiting   []*slot // backing off
 	nextRetry time.Time
-	assigned  int // slots with an assignment
-	listed    int // slots in the leader's session
+	assigned  int  // slots with an assignment
+	listed    int  // slots in the leader's session
+	streams   bool // the leader keeps them in a stream instead
 }
 
 func (s *session) markDirty(x *slot) {
@@ -132,15 +139,19 @@ func (s *session) resume(now time.Time) {
 
 // reset makes the next request a full one. It keeps the ID, so that the leader drops that session.
 func (s *session) reset() {
-	s.epoch, s.listed = 0, 0
+	s.epoch, s.listed, s.streams = 0, 0, false
 	for _, x := range s.slots {
-		x.listed = false
+		x.listed, x.subscribing = false, false
 		s.markDirty(x)
 	}
 }
 
 // advance records the session ID of a successful response. It is 0 if the leader keeps no session.
 func (s *session) advance(id int32) {
+	if id == protocol.StreamSession {
+		s.id, s.streams = 0, true
+		return
+	}
 	if s.id = id; id == 0 {
 		s.reset()
 		return
@@ -148,10 +159,10 @@ func (s *session) advance(id int32) {
 	s.epoch = s.epoch%math.MaxInt32 + 1
 }
 
-// list puts the changes into req and reports whether a partition is fresh. position is called for
-// each partition to fetch. It may suspend the partition and return false.
+// list puts the changes into req, whose correlation id is id, and reports whether a partition is
+// fresh. position is called for each partition to fetch. It may suspend it and return false.
 func (s *session) list(
-	req *kmsg.FetchRequest, maxBytes int32, position func(*slot) (partition.Position, bool),
+	req *kmsg.FetchRequest, id, maxBytes int32, position func(*slot) (partition.Position, bool),
 ) (fresh bool) {
 	req.SessionID, req.SessionEpoch = s.id, s.epoch
 	req.Topics, req.ForgottenTopics = req.Topics[:0], req.ForgottenTopics[:0]
@@ -160,11 +171,18 @@ func (s *session) list(
 		if ok {
 			at, ok = position(x)
 		}
-		x.dirty = false
+		// Append would take a hole for compaction, so a stream must continue at the log end.
+		x.dirty, x.fresh = false, x.fresh || ok && s.streams && at.End != x.next
 		switch {
 		case !ok:
 			s.forget(req, x)
+		case s.streams && x.listed && !x.fresh:
+			if at != x.sent {
+				x.sent = at
+				appendPartition(req, x, protocol.StreamAck)
+			}
 		case x.fresh || !x.listed || at != x.sent:
+			x.subscribing, x.subscribedBy, x.next = s.streams, id, at.End
 			if !x.listed {
 				s.listed++
 			}

@@ -88,6 +88,7 @@ func TestHealthyNodesTakeOverFromAFaultyOne(t *testing.T) {
 					if took := c.awaitWrites(faulty); took > f.goal {
 						t.Errorf("writes resumed after %v", took)
 					}
+					time.Sleep(time.Second / 2) // a new controller gives its own verdict
 					s := c.nodes[others(faulty)[0]].controller.Suspects()
 					if len(s) != 1 || s[0].Node != faulty ||
 						!strings.Contains(s[0].Evidence, f.evidence) {

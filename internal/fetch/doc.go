@@ -9,5 +9,6 @@
 // Only one goroutine at a time may use a Response.
 //
 // cache.go holds the sessions, session.go the partitions of one, and encode.go writes responses.
-// sessionShard.mu and a partition's view lock are acquired before session.mu.
+// A [Stream] takes the place of a session for a follower that is sent records without asking.
+// sessionShard.mu and a partition's view lock are acquired before session.mu and Stream.mu.
 package fetch

@@ -26,10 +26,12 @@ type Target struct {
 type Entry struct {
 	Target
 	cached      *sessionPartition // nil without a session
+	cursor      *cursor           // nil outside a stream
 	Replica     *partition.Partition
 	ErrorCode   int16
 	Unresolved  bool // this node has no replica to read
 	Settled     bool // a subscription need not read it again until it changes
+	More        bool // a stream must read it again at once
 	Redirected  bool // the consumer should read from Preferred instead (KIP-392)
 	omit        bool // unchanged since the session's last response
 	Preferred   int32
@@ -78,7 +80,7 @@ type Response struct {
 
 	session *session // nil without a session
 	epoch   int32    // the session's epoch after this request
-	due     bool     // see Overdue
+	due     bool     // see Overdue; in a stream, it is sent even without entries
 	full    bool     // not incremental: every entry is sent
 	head    []byte   // the encoded response without its records
 
@@ -108,16 +110,19 @@ func appendTargets(entries []Entry, req *kmsg.FetchRequest) []Entry {
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		for j := range t.Partitions {
-			p := &t.Partitions[j]
-			target := Target{
-				Topic: t.Topic, TopicID: t.TopicID, Partition: p.Partition,
-				MaxBytes: p.PartitionMaxBytes, Offset: p.FetchOffset, LogStart: p.LogStartOffset,
-				CurrentLeaderEpoch: p.CurrentLeaderEpoch, LastFetchedEpoch: p.LastFetchedEpoch,
-			}
+			target := targetOf(t, &t.Partitions[j])
 			entries = append(entries, Entry{Target: target, Leader: -1, LeaderEpoch: -1})
 		}
 	}
 	return dedupe(entries)
+}
+
+func targetOf(t *kmsg.FetchRequestTopic, p *kmsg.FetchRequestTopicPartition) Target {
+	return Target{
+		Topic: t.Topic, TopicID: t.TopicID, Partition: p.Partition,
+		MaxBytes: p.PartitionMaxBytes, Offset: p.FetchOffset, LogStart: p.LogStartOffset,
+		CurrentLeaderEpoch: p.CurrentLeaderEpoch, LastFetchedEpoch: p.LastFetchedEpoch,
+	}
 }
 
 // dedupe keeps one entry per partition.

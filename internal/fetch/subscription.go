@@ -12,7 +12,8 @@ import (
 // follower that stops fetching costs one flag per partition.
 
 // watermarkDelay is how long a session must go without a request before its parked fetch returns
-// only to report a new high watermark. Under load, the next records carry it instead.
+// only to report a new high watermark. Under load, the next records carry it instead. A stream
+// waits as long.
 const watermarkDelay = 3 * time.Millisecond
 
 // A subscription is the part of a session that only followers have. The session's mu guards it.
@@ -89,8 +90,11 @@ func (s *session) begin(resp *Response) {
 }
 
 // Subscriber returns what the partition must notify for the follower, or nil without a follower's
-// session.
+// session or a stream.
 func (e *Entry) Subscriber() partition.Subscriber {
+	if e.cursor != nil {
+		return e.cursor
+	}
 	if e.cached == nil || e.cached.session.wake == nil {
 		return nil
 	}

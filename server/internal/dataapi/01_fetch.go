@@ -32,6 +32,7 @@ import (
 //   - A response beyond the client's quota is sent without partitions.
 //   - A follower's fetch reports its progress. In a session, its long poll also ends for any error,
 //     and a few milliseconds after the high watermark or the log start offset has moved.
+//   - A follower may turn its connection into a stream; see protocol.PutStream.
 //   - A throttled follower gets records only as leader.replication.throttled.rate allows. Unlike in
 //     Kafka, a follower that sets MinBytes and MaxWaitMs to 0 never gets more than MaxBytes, and
 //     one that the high watermark waits for is told of no high watermark beyond its fetch offset.
@@ -89,9 +90,11 @@ type fetchParams struct {
 	replicaEpoch int64 // the follower's broker epoch, or -1
 	rack         string
 	anyReplica   bool
+	streams      bool
 	strict       bool // not even the first batch may exceed maxBytes
 	maxBytes     int64
 	minBytes     int64
+	received     time.Time
 	deadline     time.Time
 }
 
@@ -102,6 +105,9 @@ func (h *Handler) Fetch(r *network.Request, req *kmsg.FetchRequest) network.Pend
 	f.h, f.request, f.Log = h, r, h.Log
 	f.FetchResponse.Default()
 	f.Version, f.Principal, f.access = req.Version, r.Session.Principal, h.Guard.Fetch(r, req)
+	if f.asksForStream(req) {
+		return f.openStream(req)
+	}
 	if err := h.Sessions.Begin(&f.Response, req, time.Now()); err != nil {
 		f.ErrorCode = handler.ErrorCode(err)
 		h.Metrics.fetchErrors.inc(f.ErrorCode)
@@ -168,7 +174,8 @@ func (f *fetchOp) setParams(req *kmsg.FetchRequest) {
 		p.maxBytes = min(p.maxBytes, f.quota.MaxBytes())
 	}
 	p.minBytes = min(int64(req.MinBytes), p.maxBytes)
-	p.deadline = f.request.Received.Add(time.Duration(req.MaxWaitMillis) * time.Millisecond)
+	p.received = f.request.Received
+	p.deadline = p.received.Add(time.Duration(req.MaxWaitMillis) * time.Millisecond)
 }
 
 func (f *fetchOp) fromFollower() bool { return f.params.replicaID >= 0 }

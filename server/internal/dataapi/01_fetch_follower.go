@@ -66,7 +66,7 @@ func (f *fetchOp) readForFollower(e *fetch.Entry, limit int64, minOne, repeated 
 		progress := partition.Progress{
 			Replica: p.replicaID, BrokerEpoch: p.replicaEpoch, LeaderEpoch: e.Result.LeaderEpoch,
 			Offset: e.Offset, LogStart: e.LogStart, Subscriber: e.Subscriber(),
-			Now: f.request.Received,
+			Now: p.received, Streams: p.streams,
 		}
 		if throttled {
 			progress.Subscriber = unsubscribed{}

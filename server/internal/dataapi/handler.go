@@ -17,6 +17,8 @@ type Handler struct {
 	Verifier *txnapi.Verifier
 	Budget   *budget.Keeper
 	Metrics  *Metrics
+
+	streams streams
 }
 
 // A LogDirs describes log directories and moves replicas between them.

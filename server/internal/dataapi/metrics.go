@@ -17,6 +17,7 @@ import (
 // allocation.
 type Metrics struct {
 	sessions *fetch.Sessions
+	streams  atomic.Int64
 
 	produceErrors errorCounters
 	fetchErrors   errorCounters
@@ -73,6 +74,8 @@ var (
 		nil, nil)
 	sessionPartsDesc = prometheus.NewDesc("oncelog_fetch_session_partitions",
 		"Partitions in incremental fetch sessions.", nil, nil)
+	streamsDesc = prometheus.NewDesc("oncelog_replication_streams",
+		"Followers to which this node sends records as they are appended.", nil, nil)
 	errorsDesc = prometheus.NewDesc("oncelog_request_errors_total",
 		"Partition errors in responses, by API and code.", []string{"api", "code", "error"}, nil)
 	topicInDesc = prometheus.NewDesc("oncelog_topic_received_bytes_total",
@@ -85,7 +88,8 @@ var (
 
 func (m *Metrics) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
-		sessionsDesc, sessionPartsDesc, errorsDesc, topicInDesc, topicRecordsDesc, topicOutDesc,
+		sessionsDesc, sessionPartsDesc, streamsDesc, errorsDesc, topicInDesc,
+		topicRecordsDesc, topicOutDesc,
 	} {
 		ch <- d
 	}
@@ -98,6 +102,7 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 	sessions, partitions := m.sessions.Count()
 	gauge(sessionsDesc, float64(sessions))
 	gauge(sessionPartsDesc, float64(partitions))
+	gauge(streamsDesc, float64(m.streams.Load()))
 	m.produceErrors.collect(ch, "Produce")
 	m.fetchErrors.collect(ch, "Fetch")
 	m.collectTopics(ch)

@@ -2,7 +2,7 @@ package config
 
 // brokerTableA defines the broker keys from a to l.
 var brokerTableA = []Def{
-	{Name: "add.partitions.to.txn.retry.backoff.max.ms", Type: Int, Default: "100", check: atLeast(0), ReadOnly: true, Use: Used, Doc: "Maximum backoff between attempts to add a partition to a transaction on behalf of a producer."},
+	{Name: "add.partitions.to.txn.retry.backoff.max.ms", Type: Int, Default: "100", check: atLeast(0), ReadOnly: true, Use: Used, Doc: "How long a Produce waits for the previous transaction to complete. Unless it is set, the timeout of the request applies."},
 	{Name: "add.partitions.to.txn.retry.backoff.ms", Type: Int, Default: "20", check: atLeast(1), ReadOnly: true, Use: Used, Doc: "Initial backoff between attempts to add a partition to a transaction that is still completing."},
 	{Name: "advertised.listeners", Type: List, NullDefault: true, check: nonEmptyListOf(), ReadOnly: true, Use: Used, Doc: "Addresses advertised to clients, one per listener; if unset, each client receives the address it connected to."},
 	{Name: "alter.config.policy.class.name", Type: Class, NullDefault: true, ReadOnly: true, Doc: "Java class that would validate configuration changes."},

@@ -19,7 +19,7 @@
 //   - No reply or effect is delivered before the records that the operation could see are
 //     committed. This includes read-only operations and loaded records, because a reply must not
 //     reveal state that a crash could undo. With [Options.CommitTimeout], a caller that waits too
-//     long receives an error instead.
+//     long receives an error instead. The exception is [Output.Immediate].
 //   - When a shard's leader epoch ends, it drops its machine and fails all outstanding calls with
 //     NOT_COORDINATOR.
 //

@@ -26,5 +26,6 @@ type AppendRequest struct {
 	Batch              protocol.Batch
 	Guard              any   // see Batch.Guard
 	TransactionVersion int16 // see Batch.TransactionVersion
+	Lazy               bool  // see Batch.Lazy
 	Now                time.Time
 }

@@ -62,6 +62,8 @@ type Batch struct {
 	Guard any
 	// TransactionVersion determines which producer epochs the log accepts for a marker (KIP-1228).
 	TransactionVersion int16
+	// Lazy lets the replication of a batch without a producer wait briefly for the next one.
+	Lazy bool
 }
 
 // Empty reports whether there is nothing to append.
@@ -73,6 +75,9 @@ type Output struct {
 	Batch   Batch
 	Replies []Reply
 	Effects []any
+	// Immediate holds replies that are delivered once the batch is appended. They must hold even if
+	// every uncommitted record is lost.
+	Immediate []Reply
 
 	// Next holds steps that run in order after the batch is replayed, before any other operation.
 	// They do not run if the append fails.

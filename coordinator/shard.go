@@ -219,6 +219,9 @@ func (s *Shard[M]) apply(out Output, caller *call, now time.Time) bool {
 			return false
 		}
 	}
+	if len(out.Immediate) > 0 {
+		s.deliver(&delivery{replies: out.Immediate})
+	}
 	if len(out.Replies)+len(out.Effects) > 0 {
 		s.hold(out.Replies, out.Effects)
 	}
@@ -235,7 +238,8 @@ func (s *Shard[M]) append(b *Batch, now time.Time) error {
 		return err
 	}
 	last, err := s.log.Append(AppendRequest{
-		Batch: encoded, Guard: b.Guard, TransactionVersion: b.TransactionVersion, Now: now,
+		Batch: encoded, Guard: b.Guard, TransactionVersion: b.TransactionVersion, Lazy: b.Lazy,
+		Now: now,
 	})
 	if err != nil {
 		return appendError(err)

@@ -23,6 +23,8 @@ var (
 	ErrTransaction = errors.New("invalid transaction state")
 	// ErrCoordinatorEpoch indicates a marker from a fenced transaction coordinator.
 	ErrCoordinatorEpoch = errors.New("transaction coordinator fenced")
+	// ErrProvisional indicates a ProvisionalGuard that is void. The add must be repeated.
+	ErrProvisional = errors.New("the transaction's coordinator has changed")
 	// ErrTooManyProducers indicates a new producer beyond Check.MaxProducers.
 	ErrTooManyProducers = errors.New("too many producers")
 )
@@ -34,6 +36,15 @@ const maxVerifications = 1 << 16
 // Guard identifies one verification with the transaction coordinator. It becomes invalid when the
 // transaction ends, so a delayed batch cannot reopen it. The zero Guard means no verification.
 type Guard uint64
+
+const provisional Guard = 1 << 63
+
+// ProvisionalGuard returns the guard for an add that the coordinator with the given epoch has not
+// committed yet. It is valid while the producer's last marker is from that coordinator and has the
+// batch's epoch. A later coordinator repeats the marker, and so either finds the batch or voids it.
+func ProvisionalGuard(coordinatorEpoch int32) Guard {
+	return provisional | Guard(uint32(coordinatorEpoch))
+}
 
 // Origin is the source of a batch.
 type Origin int8
@@ -168,6 +179,13 @@ func (t *Table) checkGuard(h *protocol.BatchHeader, c Check, p *producer) error 
 	}
 	if p != nil && h.ProducerEpoch < p.epoch {
 		return nil // it was fenced after Verify, which Check reports
+	}
+	if c.Guard&provisional != 0 {
+		if p != nil && p.epoch == h.ProducerEpoch &&
+			c.Guard == ProvisionalGuard(p.coordinatorEpoch) {
+			return nil
+		}
+		return fmt.Errorf("producer %d: %w", h.ProducerID, ErrProvisional)
 	}
 	return fmt.Errorf("batch of producer %d is not part of an ongoing transaction: %w",
 		h.ProducerID, ErrTransaction)

@@ -13,6 +13,11 @@ import (
 // until the producer's next transactional batch or marker is appended (KIP-890).
 type Guard = idempotence.Guard
 
+// ProvisionalGuard replaces that of Verify after a provisional add; see package txncoordinator.
+func ProvisionalGuard(coordinatorEpoch int32) Guard {
+	return idempotence.ProvisionalGuard(coordinatorEpoch)
+}
+
 // Origin identifies the source of a batch.
 type Origin int8
 
@@ -53,7 +58,9 @@ type AppendRequest struct {
 	// SyncHere makes Append run a required fsync on the calling goroutine, unless a sync is already
 	// queued or running. It is for callers that would only wait for that sync.
 	SyncHere bool
-	Now      time.Time
+	// Lazy lets the batch wait a few milliseconds for others, with which the followers receive it.
+	Lazy bool
+	Now  time.Time
 }
 
 // Appended is the result of an append. After an error, only LogStart and LeaderEpoch are valid.

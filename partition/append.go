@@ -140,7 +140,7 @@ func (p *Partition) commit(op *appendOp, a *Appended) error {
 		a.LogAppendTime = op.header.MaxTimestamp
 	}
 	a.Flush = p.syncs.flushTargetLocked(end, p.log.End())
-	p.publishLocked()
+	p.publishAppendLocked(op.req.Lazy)
 	p.syncs.afterChange()
 	return nil
 }

@@ -29,6 +29,15 @@ func (l *CoordinatorLog) Append(
 	return a.LastOffset, err
 }
 
+// AppendLazily is like Append, for a batch outside a transaction that nobody waits for. See
+// AppendRequest.Lazy.
+func (l *CoordinatorLog) AppendLazily(b protocol.Batch, now time.Time) (last int64, err error) {
+	a, err := l.p.Append(AppendRequest{
+		Batch: b, Origin: OriginCoordinator, Acks: -1, ExpectEpoch: l.epoch, Lazy: true, Now: now,
+	})
+	return a.LastOffset, err
+}
+
 // Committed returns the high watermark and a channel that is closed when it moves or leadership
 // ends. After the epoch it returns 0, because another leader's records may have replaced the
 // coordinator's.

@@ -36,6 +36,8 @@ func producerError(err error) error {
 		return fmt.Errorf("%w: %w", kerr.InvalidProducerEpoch, err)
 	case errors.Is(err, idempotence.ErrTransaction):
 		return fmt.Errorf("%w: %w", kerr.InvalidTxnState, err)
+	case errors.Is(err, idempotence.ErrProvisional): // as for an unreachable coordinator
+		return fmt.Errorf("%w: %w", kerr.NotEnoughReplicas, err)
 	case errors.Is(err, idempotence.ErrCoordinatorEpoch):
 		return fmt.Errorf("%w: %w", kerr.TransactionCoordinatorFenced, err)
 	}

@@ -95,7 +95,10 @@ func (p *Partition) Follow(epoch int32) error {
 
 // publishLocked updates the view from the log and wakes its waiters. On a leader, it advances the
 // high watermark as far as this replica and the followers allow.
-func (p *Partition) publishLocked() {
+func (p *Partition) publishLocked() { p.publishAppendLocked(false) }
+
+// publishAppendLocked is like publishLocked, after an append with the given AppendRequest.Lazy.
+func (p *Partition) publishAppendLocked(lazy bool) {
 	p.view.Lock()
 	defer p.view.Unlock()
 	o, cfg := &p.view.offsets, p.cfg.Load()
@@ -111,7 +114,7 @@ func (p *Partition) publishLocked() {
 		p.cleaning.enqueueAt = math.MaxInt64
 		p.env.cleaner.enqueue(p)
 	}
-	p.view.announceLocked(before, p.log.Durable())
+	p.view.announceLocked(before, p.log.Durable(), lazy)
 }
 
 // setConfig changes the topic's settings.

@@ -43,11 +43,11 @@ func (v *view) highWatermark() int64 {
 
 // announceLocked records the durable offset, and wakes the followers, watchers and waiters that are
 // affected by the change from before.
-func (v *view) announceLocked(before Offsets, durable int64) {
+func (v *view) announceLocked(before Offsets, durable int64, lazy bool) {
 	o, synced := &v.offsets, durable != v.durable
 	v.durable = durable
 	if *o != before {
-		v.replicas.notify(o.End != before.End)
+		v.replicas.notify(o.End != before.End && !lazy)
 		if before.End = o.End; *o == before {
 			v.wakeLogEndLocked()
 		} else {

@@ -162,13 +162,17 @@ func (c *coordinators) openTransactions(r *role, replicas *partition.LogDirs) {
 	var admit func(id string) bool
 	host := coordinator.NewHost(coordinator.Options[*txncoordinator.Machine]{
 		Topic: cluster.TransactionState,
-		New: func(_, epoch int32) *txncoordinator.Machine {
+		New: func(index, epoch int32) *txncoordinator.Machine {
 			return txncoordinator.New(txncoordinator.Options{
 				CoordinatorEpoch: epoch,
 				NextProducerID:   c.producerIDs.TryNext,
 				Admit:            admit,
 				Settings:         func() txncoordinator.Settings { return txnSettings(n) },
 				Metrics:          metrics,
+				Provisional: func(previous txncoordinator.Partitions) bool {
+					p := replicas.Get(cluster.TransactionState, index)
+					return p != nil && p.Leader().Streams() && outlastANode(n.Image(), previous)
+				},
 			})
 		},
 		Effects: c.sender.Send,
@@ -197,4 +201,17 @@ func txnSettings(n *handler.Node) txncoordinator.Settings {
 		Expiration:         n.Duration("transactional.id.expiration.ms"),
 		ExpirationInterval: n.Duration(expirationInterval),
 	}
+}
+
+// outlastANode reports whether partitions would still take markers after the loss of any node.
+func outlastANode(im *cluster.Image, partitions txncoordinator.Partitions) bool {
+	for _, topic := range partitions {
+		t := im.Topic(topic.Name)
+		for _, index := range topic.Partitions {
+			if !handler.HasPartition(t, index) || len(t.Partitions[index].ISR) < 3 {
+				return false
+			}
+		}
+	}
+	return true
 }

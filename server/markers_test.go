@@ -14,7 +14,7 @@ import (
 )
 
 // completionWait is how long EndTxn waits for its markers.
-const completionWait = 50 * time.Millisecond
+const completionWait = time.Second
 
 // The marker for a leaderless partition is retried until it is written. Meanwhile the outcome is
 // final, and requests wait only for a bounded time.
@@ -46,8 +46,8 @@ func testStuckMarker(t *testing.T) {
 	if got := c.write(12, "a", p, 0, 0); got != "t-0 CONCURRENT_TRANSACTIONS@-1" {
 		t.Error(got)
 	}
-	if took := time.Since(start); took < 100*time.Millisecond || took > time.Second {
-		t.Errorf("Produce took %v", took)
+	if took := time.Since(start); took != 10*time.Second {
+		t.Errorf("Produce took %v, and not its timeout", took)
 	}
 	equal(t, "response", c.write(11, "a", p, 0, 0),
 		"t-0 NOT_ENOUGH_REPLICAS@-1 Unable to verify the partition "+

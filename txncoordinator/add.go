@@ -17,10 +17,19 @@ type AddPartitions struct {
 	Partitions      Partitions
 	ClientVersion   int16         // TransactionV2 for implicit adds (KIP-890), else TransactionV0
 	Wait            time.Duration // how long to wait for a completing transaction
+	// Provisional means that the caller is the partitions' leader, and accepts a [Provisional].
+	Provisional bool
 }
 
+// A Provisional is the result of an add whose record may not be committed. It is no failure: the
+// leader may append the transaction's first batch if the producer's last marker in that partition
+// has the batch's epoch and this coordinator epoch.
+type Provisional struct{ CoordinatorEpoch int32 }
+
+func (Provisional) Error() string { return "the partitions are added provisionally" }
+
 // AddPartitions adds partitions to the transaction, and begins one if none is open. It replies with
-// nil, or with empty Partitions if it had nothing to write.
+// nil, or with empty Partitions if it had nothing to write, or fails with a [Provisional].
 func (m *Machine) AddPartitions(
 	now time.Time, to coordinator.Token, r AddPartitions,
 ) coordinator.Output {
@@ -28,6 +37,8 @@ func (m *Machine) AddPartitions(
 	switch {
 	case t == nil:
 		return to.Fail(kerr.InvalidProducerIDMapping)
+	case m.mayAddProvisionally(t, &r):
+		return m.addProvisionally(t, now, to, &r)
 	case t.completing():
 		return m.retryLater(t, to, now, r.Wait, func(then time.Time) coordinator.Output {
 			r.Wait -= then.Sub(now)
@@ -37,7 +48,7 @@ func (m *Machine) AddPartitions(
 		return to.Fail(kerr.InvalidProducerIDMapping)
 	case t.epoch != r.Producer.Epoch:
 		return to.Fail(kerr.ProducerFenced)
-	case t.state == Ongoing && t.partitions.contains(r.Partitions):
+	case t.state == Ongoing && t.added().contains(r.Partitions):
 		return to.Reply(Partitions{})
 	case m.tooNew(r.ClientVersion):
 		return to.Fail(kerr.UnsupportedVersion)
@@ -48,8 +59,50 @@ func (m *Machine) AddPartitions(
 	if t.state != Ongoing {
 		next.startMillis = now.UnixMilli()
 	}
+	if len(t.reserved) > 0 {
+		t.reserved = t.reserved.minus(r.Partitions)
+	}
 	out := m.transition(t, next, now)
 	out.Replies = []coordinator.Reply{{To: to}}
+	return out
+}
+
+// added returns the partitions that the producer has added to its transaction.
+func (t *txn) added() Partitions {
+	if len(t.reserved) == 0 {
+		return t.partitions
+	}
+	return t.partitions.minus(t.reserved)
+}
+
+// mayAddProvisionally reports whether r continues in partitions of the previous transaction, which
+// a new coordinator would examine.
+func (m *Machine) mayAddProvisionally(t *txn, r *AddPartitions) bool {
+	previous := t.reserved
+	if t.deferred {
+		previous = t.partitions
+	}
+	return r.Provisional && len(previous) > 0 && r.Producer == Producer{t.producerID, t.epoch} &&
+		previous.contains(r.Partitions) && !m.tooNew(r.ClientVersion) && m.opts.Provisional(nil)
+}
+
+// addProvisionally replies without waiting for a commit. The first add reserves all partitions of
+// the previous transaction, so the later ones write nothing.
+func (m *Machine) addProvisionally(
+	t *txn, now time.Time, to coordinator.Token, r *AddPartitions,
+) (out coordinator.Output) {
+	if t.deferred {
+		reserved := t.partitions.minus(r.Partitions)
+		out = m.completeAndBegin(t, t.partitions, now)
+		out.Failed = failCaller(to)
+		out.Next = []coordinator.Step{func(time.Time) coordinator.Output {
+			t.reserved = reserved
+			return coordinator.Output{}
+		}}
+	} else {
+		t.reserved = t.reserved.minus(r.Partitions)
+	}
+	out.Immediate = []coordinator.Reply{{To: to, Err: Provisional{m.opts.CoordinatorEpoch}}}
 	return out
 }
 
@@ -77,8 +130,10 @@ func (m *Machine) Verify(now time.Time, to coordinator.Token, r Verify) coordina
 		return to.Fail(kerr.InvalidProducerIDMapping)
 	case t.epoch != r.Producer.Epoch:
 		return to.Fail(kerr.ProducerFenced)
+	case t.marked:
+		return to.Reply(append(Partitions{}, r.Partitions.minus(t.continued)...))
 	case t.completing():
 		return to.Fail(kerr.ConcurrentTransactions)
 	}
-	return to.Reply(append(Partitions{}, r.Partitions.minus(t.partitions)...))
+	return to.Reply(append(Partitions{}, r.Partitions.minus(t.added())...))
 }

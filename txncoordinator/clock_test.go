@@ -64,7 +64,7 @@ func (c *clockHarness) apply(out coordinator.Output) {
 
 func (c *clockHarness) add(partition int32) {
 	c.apply(c.m.AddPartitions(c.now, noCaller, AddPartitions{
-		"a", Producer{1, 0}, Partitions{{"t", []int32{partition}}}, 2, 0,
+		"a", Producer{1, 0}, Partitions{{"t", []int32{partition}}}, 2, 0, false,
 	}))
 }
 
@@ -124,7 +124,7 @@ func TestWallClockStepMovesNoDeadline(t *testing.T) {
 				}
 			}
 
-			c.apply(c.m.Marked(c.now, c.m.markers(a), a.partitions))
+			c.apply(c.m.Marked(c.now, c.m.markersOf(a.id, &a.metadata), a.partitions))
 			c.step(step)
 			c.expectStateFor(CompleteAbort, 10*time.Minute-time.Second)
 		})

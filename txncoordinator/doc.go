@@ -35,10 +35,49 @@
 // # Crash safety
 //
 // The outcome of a transaction is final once its Prepare record is committed. Markers are effects
-// of that record, so none is sent earlier. The Complete record is written when every partition has
+// of that record, so none is sent earlier. The Complete record is written after every partition has
 // its marker. A coordinator that loads a completing transaction resends all its markers with a
 // higher coordinator epoch. A duplicate marker has no effect on a partition. A partition without a
 // leader is retried. One that the metadata lacks counts as deleted only after a read barrier.
+//
+// # Round trips
+//
+// On a cluster, a transaction takes five round trips between nodes: a leader's call that adds its
+// partitions, the replication of the data, that of the Prepare record, the call that sends the
+// markers, and their replication. Each needs the one before it. The markers could travel with the
+// next transaction's data only if EndTxn returned before its records are visible. Two more writes
+// are replicated in the background, for the following reasons.
+//
+// No reply waits for the Complete record. The outcome follows from the Prepare record, and the
+// committed markers make it visible. If the Complete record is lost, the next coordinator resends
+// the markers. They cannot end the next transaction, whose add follows the Complete record in the
+// log, and so is committed only together with it.
+//
+// The exception is a provisional add, which is answered before its Ongoing record is committed.
+// Without that record, a transaction in a partition would hang. But the Prepare record of the
+// previous transaction can stand in for it, under transaction version 2:
+//
+//  1. When the markers are written, the Complete record waits for up to completeDelay.
+//  2. An add in that time, of partitions that the Prepare record lists, appends one batch: the
+//     Complete record, and an Ongoing record with all partitions of the Prepare record. The others
+//     are reserved. Their adds write nothing, and those that are never added get no marker.
+//  3. The reply names the coordinator epoch. The leader appends only while the producer's last
+//     marker in the partition has that coordinator epoch and the batch's producer epoch.
+//
+// A crash at any point leaves the next coordinator one of two records:
+//
+//   - The Ongoing record. It lists every partition of a provisional add. The coordinator does not
+//     know which are reserved, and gives each a marker. That has a higher producer epoch, which
+//     rejects a late append.
+//   - The Prepare record, whose markers it resends. A partition that commits the marker voids the
+//     provisional add by step 3, however late a deposed coordinator has given it. One that holds
+//     records of the next transaction rejects the marker, because it has their epoch (KIP-1228).
+//     The coordinator then appends the batch of step 2 itself.
+//
+// In both cases the producer then depends on the partitions of its previous transaction. So adds
+// are provisional only if those outlast the coordinator's node: each has three replicas in sync.
+// Also, no replica of the coordinator's partition may run an earlier release, which would retry a
+// rejected marker forever. All other adds wait for their record, which takes a sixth round trip.
 //
 // # Late markers
 //
@@ -61,8 +100,8 @@
 //
 // Kafka responds to EndTxn when the Prepare record is committed, and rejects requests with
 // CONCURRENT_TRANSACTIONS until the Complete record is written. Oncelog delays both the EndTxn
-// response and those requests until the transaction is complete. If the wait times out, it responds
-// as Kafka does.
+// response and those requests until the markers are committed, and from then on reports the
+// transaction as complete. If the wait times out, it responds as Kafka does.
 //
 // A failed append leaves no pending transition behind.
 //
@@ -74,6 +113,6 @@
 //
 // # Source files
 //
-// Start with submit.go and state.go. init.go, add.go, end.go and expire.go hold the transitions.
-// sender.go, queue.go, retry.go and gate.go deliver markers.
+// Start with submit.go and state.go. init.go, add.go, end.go, complete.go and expire.go hold the
+// transitions. sender.go, queue.go, retry.go and gate.go deliver markers.
 package txncoordinator

@@ -23,11 +23,16 @@ type EndTxn struct {
 }
 
 // EndTxn commits or aborts the transaction. It replies with the Producer for the next transaction
-// when this one is complete, or after r.Wait at the latest.
+// when this one has its markers, or after r.Wait at the latest.
 func (m *Machine) EndTxn(now time.Time, to coordinator.Token, r EndTxn) coordinator.Output {
 	t := m.txns[r.TransactionalID]
 	if t == nil {
 		return to.Fail(kerr.InvalidProducerIDMapping)
+	}
+	if t.marked {
+		return m.afterComplete(t, to, now, func(now time.Time) coordinator.Output {
+			return m.EndTxn(now, to, r)
+		})
 	}
 	if r.OnlyStart != nil {
 		return m.terminate(t, now, to, r)
@@ -71,8 +76,8 @@ func (m *Machine) terminate(
 	return m.replyWhenComplete(t, out, coordinator.Reply{To: to, Value: NoProducer}, r.Wait)
 }
 
-// replyWhenComplete adds reply to out, which prepares the end of t. The reply is sent when t is
-// complete, or after wait at the latest.
+// replyWhenComplete adds reply to out, which prepares the end of t. The reply is sent when t has
+// its markers, or after wait at the latest.
 func (m *Machine) replyWhenComplete(
 	t *txn, out coordinator.Output, reply coordinator.Reply, wait time.Duration,
 ) coordinator.Output {
@@ -96,6 +101,9 @@ func (m *Machine) prepare(t *txn, next *metadata, commit bool, now time.Time) er
 	if commit {
 		next.state = PrepareCommit
 	}
+	if len(t.reserved) > 0 {
+		next.partitions = t.partitions.minus(t.reserved)
+	}
 	if t.state != Ongoing {
 		next.startMillis, next.partitions = now.UnixMilli(), nil
 	}
@@ -117,9 +125,7 @@ func (m *Machine) prepare(t *txn, next *metadata, commit bool, now time.Time) er
 func (m *Machine) appendPrepare(t *txn, next metadata, now time.Time) coordinator.Output {
 	out := m.transition(t, next, now)
 	if len(next.partitions) == 0 {
-		out.Next = []coordinator.Step{func(now time.Time) coordinator.Output {
-			return m.complete(t, now)
-		}}
+		out.Next = []coordinator.Step{m.finishEmpty(t)}
 		return out
 	}
 	out.Effects = []any{m.markersOf(t.id, &next)}
@@ -212,10 +218,8 @@ type Markers struct {
 	CoordinatorEpoch   int32
 	TransactionVersion int16
 	Partitions         Partitions
+	Resent             bool // an earlier coordinator may have written them
 }
-
-// markers returns the markers of t, which must be completing.
-func (m *Machine) markers(t *txn) *Markers { return m.markersOf(t.id, &t.metadata) }
 
 func (m *Machine) markersOf(id string, prepared *metadata) *Markers {
 	return &Markers{
@@ -228,46 +232,8 @@ func (m *Machine) markersOf(id string, prepared *metadata) *Markers {
 	}
 }
 
-// Marked records that some partitions of sent have their marker or no longer exist. It completes
-// the transaction when no partition remains.
-func (m *Machine) Marked(now time.Time, sent *Markers, partitions Partitions) coordinator.Output {
-	t := m.txns[sent.TransactionalID]
-	if t == nil || !t.completing() || (Producer{t.producerID, t.epoch}) != sent.Producer ||
-		len(t.unmarked) == 0 {
-		return coordinator.Output{}
-	}
-	t.unmarked = t.unmarked.minus(partitions)
-	if len(t.unmarked) > 0 {
-		return coordinator.Output{}
-	}
-	return m.complete(t, now)
-}
-
-// completeRetryDelay is the delay before a failed append of a Complete record is retried.
-const completeRetryDelay = 100 * time.Millisecond
-
-// complete appends the Complete record of a transaction whose markers are all written.
-func (m *Machine) complete(t *txn, now time.Time) coordinator.Output {
-	next := t.metadata
-	next.state = CompleteAbort
-	if t.state == PrepareCommit {
-		next.state = CompleteCommit
-	}
-	next.partitions = nil
-	if t.nextProducerID != noProducerID {
-		next.producerID, next.epoch, next.nextProducerID = t.nextProducerID, 0, noProducerID
-	}
-	began := t.updated
-	out := m.transition(t, next, now)
-	out.Next = []coordinator.Step{func(now time.Time) coordinator.Output {
-		m.opts.Metrics.completed(next.state, m.clock.Millis(now)-began)
-		return m.wake(t)
-	}}
-	out.Failed = func(error) []coordinator.Reply {
-		m.timers.Add(now.Add(completeRetryDelay), func(now time.Time) coordinator.Output {
-			return m.complete(t, now)
-		})
-		return nil
-	}
-	return out
+// mayBeOvertaken reports whether a partition may already hold the producer's next transaction.
+func (m *Markers) mayBeOvertaken() bool {
+	return m.Resent && m.TransactionVersion >= controlmarkers.TransactionV2 &&
+		m.Producer.Epoch < math.MaxInt16
 }

@@ -112,13 +112,14 @@ func SweepNow(s *Shard) {
 // wait is the timeout for each.
 func AwaitCompletions(ctx context.Context, s *Shard, wait time.Duration) error {
 	list := func(m *Machine, _ time.Time, to coordinator.Token) coordinator.Output {
-		return to.Reply(slices.DeleteFunc(m.sorted(), func(t *txn) bool { return !t.completing() }))
+		marked := func(t *txn) bool { return len(t.unmarked) == 0 }
+		return to.Reply(slices.DeleteFunc(m.sorted(), marked))
 	}
 	completing, err := coordinator.Submit[[]*txn](s, list).Await(ctx)
 	for i := 0; i < len(completing) && err == nil; i++ {
 		t := completing[i]
 		await := func(m *Machine, now time.Time, to coordinator.Token) coordinator.Output {
-			if !t.completing() {
+			if len(t.unmarked) == 0 {
 				return to.Reply(nil)
 			}
 			late := coordinator.Reply{To: to, Err: kerr.RequestTimedOut}

@@ -23,17 +23,18 @@ import (
 // harness runs a machine on a real shard and an in-memory log, inside a synctest bubble. The test
 // acknowledges markers explicitly.
 type harness struct {
-	t        *testing.T
-	host     *coordinator.Host[*Machine]
-	log      *coordinatortest.Log
-	epoch    int32
-	settings Settings
-	nextID   int64
-	noIDs    bool
-	unacked  []*Markers
-	waiting  []waiting
-	calls    int
-	printed  int64 // offset of the next record to print
+	t           *testing.T
+	host        *coordinator.Host[*Machine]
+	log         *coordinatortest.Log
+	epoch       int32
+	settings    Settings
+	nextID      int64
+	provisional bool
+	noIDs       bool
+	unacked     []*Markers
+	waiting     []waiting
+	calls       int
+	printed     int64 // offset of the next record to print
 }
 
 type waiting struct {
@@ -60,6 +61,7 @@ func (h *harness) start() {
 			return New(Options{
 				CoordinatorEpoch: epoch,
 				NextProducerID:   h.producerID,
+				Provisional:      func(Partitions) bool { return h.provisional },
 				Settings:         func() Settings { return h.settings },
 			})
 		},

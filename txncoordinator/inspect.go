@@ -27,14 +27,14 @@ func (m *Machine) Describe(now time.Time, to coordinator.Token, id string) coord
 	}
 	row := kmsg.NewDescribeTransactionsResponseTransactionState()
 	row.TransactionalID = t.id
-	row.State = t.state.String()
+	row.State = t.shownState().String()
 	row.TimeoutMillis = t.timeoutMillis
 	row.StartTimestamp = t.startMillis
 	row.ProducerID = t.producerID
 	row.ProducerEpoch = t.epoch
-	partitions := t.partitions
+	partitions := t.added()
 	if t.completing() {
-		partitions = t.unmarked
+		partitions = t.unmarked.union(t.continued)
 	}
 	for _, topic := range partitions {
 		row.Topics = append(row.Topics, kmsg.DescribeTransactionsResponseTransactionStateTopic{
@@ -62,7 +62,7 @@ func (m *Machine) List(now time.Time, to coordinator.Token, f Filter) coordinato
 		row := kmsg.NewListTransactionsResponseTransactionState()
 		row.TransactionalID = t.id
 		row.ProducerID = t.producerID
-		row.TransactionState = t.state.String()
+		row.TransactionState = t.shownState().String()
 		rows = append(rows, row)
 	}
 	return to.Reply(rows)
@@ -79,7 +79,7 @@ func (m *Machine) ageMillis(t *txn, now time.Time) int64 {
 
 func (f *Filter) matches(t *txn, ageMillis int64) bool {
 	switch {
-	case f.States != nil && !f.States[t.state]:
+	case f.States != nil && !f.States[t.shownState()]:
 		return false
 	case f.ProducerIDs != nil && !f.ProducerIDs[t.producerID]:
 		return false
@@ -100,8 +100,10 @@ type Summary struct {
 // Summarize replies with a Summary.
 func (m *Machine) Summarize(now time.Time, to coordinator.Token) coordinator.Output {
 	s := Summary{States: m.counts}
-	if m.counts[Ongoing] > 0 {
+	if m.counts[Ongoing]+m.counts[PrepareCommit]+m.counts[PrepareAbort] > 0 {
 		for _, t := range m.txns {
+			s.States[t.state]--
+			s.States[t.shownState()]++
 			start := m.clock.Time(t.started)
 			if t.state == Ongoing && (s.OldestStart.IsZero() || start.Before(s.OldestStart)) {
 				s.OldestStart = start

@@ -92,6 +92,8 @@ func (h *harness) set(t *testing.T, d *datadriven.TestData) {
 		case "level":
 			level, _ := strconv.ParseInt(a.Vals[0], 10, 16)
 			h.settings.TransactionVersion = int16(level)
+		case "provisional":
+			h.provisional = a.Vals[0] == "yes"
 		case "ids":
 			h.noIDs = a.Vals[0] == "no"
 		default:
@@ -175,7 +177,7 @@ func (h *harness) request(t *testing.T, d *datadriven.TestData) string {
 			return m.InitProducerID(now, to, InitProducerID{a.id, a.timeout, a.producer, a.wait})
 		case "add":
 			return m.AddPartitions(now, to, AddPartitions{
-				a.id, a.producer, a.partitions, a.version, a.wait,
+				a.id, a.producer, a.partitions, a.version, a.wait, d.HasArg("provisional"),
 			})
 		case "verify":
 			return m.Verify(now, to, Verify{a.id, a.producer, a.partitions})
@@ -208,6 +210,9 @@ func (h *harness) mark(t *testing.T, d *datadriven.TestData) string {
 			h.unacked = slices.Delete(h.unacked, i, i+1)
 		}
 		h.shard().Tell(func(machine *Machine, now time.Time) coordinator.Output {
+			if d.HasArg("overtaken") {
+				return machine.overtaken(now, m)
+			}
 			return machine.Marked(now, m, a.partitions)
 		})
 		return ""

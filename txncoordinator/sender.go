@@ -294,7 +294,7 @@ func (s *Sender) handleResponse(
 
 // handleFailures retries the failed partitions of b and acknowledges the rest.
 func (s *Sender) handleFailures(b markerBatch, codes results, err error) {
-	var done, retry Partitions
+	var done, overtaken, retry Partitions
 	var cause error
 	timedOut := errors.Is(err, context.DeadlineExceeded)
 	for _, t := range b.partitions {
@@ -308,6 +308,9 @@ func (s *Sender) handleFailures(b markerBatch, codes results, err error) {
 				code == kerr.UnsupportedVersion.Code:
 				done = done.with(t.Name, partition)
 				continue
+			case code == kerr.InvalidProducerEpoch.Code && b.markers.mayBeOvertaken():
+				overtaken = overtaken.with(t.Name, partition)
+				continue
 			}
 			s.opts.Metrics.failed()
 			timedOut = timedOut || code == kerr.RequestTimedOut.Code
@@ -316,6 +319,13 @@ func (s *Sender) handleFailures(b markerBatch, codes results, err error) {
 	}
 	if len(done) > 0 {
 		s.acknowledge(b, done)
+	}
+	if len(overtaken) > 0 {
+		s.opts.Metrics.pending(-overtaken.Len())
+		markers := b.markers
+		b.shard.Tell(func(m *Machine, now time.Time) coordinator.Output {
+			return m.overtaken(now, markers)
+		})
 	}
 	if timedOut {
 		b.timeouts++

@@ -65,8 +65,17 @@ type txn struct {
 	id string
 	// unmarked holds the partitions of a completing transaction that still need a marker.
 	unmarked Partitions
-	waiters  []*waiter
-	cleanup  *timer // the next check for timeout or expiry
+	marked   bool // it needs none, and only its Complete record is missing
+	deferred bool // that record waits for the next transaction; see completeDelay
+	// continued holds the partitions of the next transaction, if a resent marker has found it.
+	continued Partitions
+	// reserved holds the partitions that an open transaction has only because the one before had
+	// them. Nobody has been told that they are added.
+	reserved Partitions
+
+	waiters    []*waiter
+	completion *timer // appends the Complete record
+	cleanup    *timer // the next check for timeout or expiry
 	// started and updated are startMillis and updateMillis on the machine's clock.
 	started, updated int64
 	// bumpedFrom is the producer that InitProducerId expected, if that request wrote the last
@@ -94,7 +103,10 @@ type Options struct {
 	Admit func(id string) bool
 	// Settings returns the current settings.
 	Settings func() Settings
-	Metrics  *Metrics // optional
+	// Provisional, if set, reports whether adds may be provisional after a transaction in the given
+	// partitions. The package documentation has the conditions.
+	Provisional func(Partitions) bool
+	Metrics     *Metrics // optional
 }
 
 // Settings holds the coordinator's parameters from the configuration and the cluster metadata.
@@ -151,7 +163,10 @@ func (m *Machine) Replay(offset int64, r coordinator.Record) error {
 		t.started = m.recorded
 	}
 	t.metadata = next
-	t.unmarked, t.bumpedFrom = nil, nil
+	t.unmarked, t.continued, t.bumpedFrom, t.marked, t.deferred = nil, nil, nil, false, false
+	if m.timers.Stop(t.completion); t.state != Ongoing {
+		t.reserved = nil
+	}
 	if t.completing() {
 		t.unmarked = t.partitions
 	}
@@ -191,12 +206,11 @@ func (m *Machine) Recover(now time.Time) coordinator.Output {
 			continue
 		}
 		if len(t.unmarked) == 0 {
-			out.Next = append(out.Next, func(now time.Time) coordinator.Output {
-				return m.complete(t, now)
-			})
+			out.Next = append(out.Next, m.finishEmpty(t))
 			continue
 		}
-		out.Effects = append(out.Effects, m.markers(t))
+		markers := m.markersOf(t.id, &t.metadata)
+		markers.Resent, out.Effects = true, append(out.Effects, markers)
 	}
 	return out
 }

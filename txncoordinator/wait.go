@@ -9,18 +9,21 @@ import (
 	"oncelog/coordinator"
 )
 
-// waiter is a caller that is parked until a transaction completes.
+// waiter is a caller that is parked until a transaction has its markers.
 type waiter struct {
-	reply   coordinator.Reply // sent on completion, unless retry is set
-	retry   coordinator.Step  // the caller's operation, run again on completion
+	reply   coordinator.Reply // sent then, unless retry is set
+	retry   coordinator.Step  // the caller's operation, which then runs again
 	timeout *timer
 }
 
-// retryLater parks a caller until t completes, and then runs retry. After timeout, the caller
+// retryLater runs retry once t is complete. If its markers take longer than timeout, the caller
 // receives CONCURRENT_TRANSACTIONS instead.
 func (m *Machine) retryLater(
 	t *txn, to coordinator.Token, now time.Time, timeout time.Duration, retry coordinator.Step,
 ) coordinator.Output {
+	if t.marked {
+		return m.afterComplete(t, to, now, retry)
+	}
 	onTimeout := coordinator.Reply{To: to, Err: kerr.ConcurrentTransactions}
 	if timeout <= 0 {
 		return coordinator.Output{Replies: []coordinator.Reply{onTimeout}}
@@ -29,7 +32,7 @@ func (m *Machine) retryLater(
 	return coordinator.Output{}
 }
 
-// park adds w to the waiters of t. If t does not complete within timeout, it removes w and sends
+// park adds w to the waiters of t. If t lacks markers after timeout, it removes w and sends
 // onTimeout.
 func (m *Machine) park(
 	t *txn, w *waiter, onTimeout coordinator.Reply, now time.Time, timeout time.Duration,
@@ -41,7 +44,7 @@ func (m *Machine) park(
 	t.waiters = append(t.waiters, w)
 }
 
-// wake resumes the waiters of t, which has just completed.
+// wake resumes the waiters of t, which has just got its last marker.
 func (m *Machine) wake(t *txn) coordinator.Output {
 	var out coordinator.Output
 	for _, w := range t.waiters {
@@ -49,7 +52,7 @@ func (m *Machine) wake(t *txn) coordinator.Output {
 		if w.retry != nil {
 			out.Next = append(out.Next, w.retry)
 		} else {
-			out.Replies = append(out.Replies, w.reply)
+			out.Immediate = append(out.Immediate, w.reply)
 		}
 	}
 	t.waiters = nil

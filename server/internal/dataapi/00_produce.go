@@ -1,6 +1,7 @@
 package dataapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -290,14 +291,27 @@ func (p *produceOp) verify(ctx context.Context) error {
 	if err := p.request.WillBlock(); err != nil {
 		return err
 	}
-	check.TransactionalID, check.Op, check.LongWait = *p.req.TransactionID, op, true
+	check.TransactionalID, check.Op = *p.req.TransactionID, op
+	check.Deadline, check.Draining = p.addDeadline(), p.request.Draining()
 	check.ProducerID, check.ProducerEpoch = first.header.ProducerID, first.header.ProducerEpoch
-	for i, err := range p.h.Verifier.Verify(ctx, check) {
-		if err != nil {
-			unverified[i].err = txnapi.ProduceError(err, op)
+	guard, errs := p.h.Verifier.Verify(ctx, check)
+	for i, e := range unverified {
+		if e.guard = cmp.Or(guard, e.guard); errs[i] != nil {
+			e.err = txnapi.ProduceError(errs[i], op)
 		}
 	}
 	return nil
+}
+
+// addDeadline returns how long an add waits for the previous transaction's markers. The error that
+// follows costs some clients seconds, so by default that is the request's own timeout.
+func (p *produceOp) addDeadline() time.Time {
+	const key = "add.partitions.to.txn.retry.backoff.max.ms"
+	wait := p.h.Duration(key)
+	if !p.h.Config().IsSet(key) {
+		wait = max(wait, time.Duration(p.req.TimeoutMillis)*time.Millisecond)
+	}
+	return p.request.Received.Add(min(wait, p.h.RequestTimeout()))
 }
 
 func (p *produceOp) append(e *produceEntry) {

@@ -95,6 +95,9 @@ type coordinatorLog struct {
 }
 
 func (l coordinatorLog) Append(a coordinator.AppendRequest) (lastOffset int64, err error) {
+	if a.Lazy {
+		return l.AppendLazily(a.Batch, a.Now)
+	}
 	guard, _ := a.Guard.(partition.Guard)
 	return l.CoordinatorLog.Append(a.Batch, guard, a.TransactionVersion, a.Now)
 }

@@ -31,8 +31,10 @@ import (
 // verification is TRANSACTION_ABORTABLE.
 //
 // Where we differ
-//   - An add briefly waits for a completing transaction. Kafka returns CONCURRENT_TRANSACTIONS.
-//   - Another node's request has topic IDs. A topic with a different ID is unknown.
+//   - A client's add waits a second for a completing transaction. Kafka returns
+//     CONCURRENT_TRANSACTIONS.
+//   - Another node's request has topic IDs. A topic with a different ID is unknown. It may also
+//     accept a provisional add.
 
 func (h *Handler) AddPartitionsToTxn(
 	r *network.Request, req *kmsg.AddPartitionsToTxnRequest,
@@ -198,9 +200,11 @@ func (h *Handler) addPartitionsOfBroker(
 			}
 			calls[i] = submitTxn(h.Node, h.txnShard, id, txncoordinator.SubmitVerify, op)
 		} else {
+			// The sender retries. A wait here would hold one of its few connections.
 			calls[i] = h.submitAdd(txncoordinator.AddPartitions{
 				TransactionalID: id, Producer: producer, Partitions: topics.set(),
-				ClientVersion: controlmarkers.TransactionV2, Wait: completionWait,
+				ClientVersion: controlmarkers.TransactionV2,
+				Provisional:   protocol.AcceptsProvisional(&t),
 			})
 		}
 	}
@@ -208,6 +212,10 @@ func (h *Handler) addPartitionsOfBroker(
 		for i, call := range calls {
 			if result := &resp.Transactions[i]; result.Topics == nil {
 				absent, err := call.Await(ctx)
+				if p, ok := err.(txncoordinator.Provisional); ok {
+					protocol.PutProvisional(result, p.CoordinatorEpoch)
+					err = nil
+				}
 				result.Topics = txnResults(&req.Transactions[i], absent, h.CodeOf(err))
 			}
 		}

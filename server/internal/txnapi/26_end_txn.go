@@ -22,8 +22,8 @@ import (
 // transaction.
 //
 // Where we differ
-//   - The response briefly waits for the markers, so that the next transaction does not conflict
-//     with this one. Kafka responds once the outcome is final.
+//   - The response waits up to a second for the markers, so that the records are visible and the
+//     next transaction does not conflict with this one. Kafka responds once the outcome is final.
 //   - A v5 commit of a transaction that the coordinator aborted gets PRODUCER_FENCED, as in earlier
 //     versions. Kafka 4.4.0 returns INVALID_TXN_STATE (KAFKA-20785).
 //   - An abort with protocol.PutAbortStart fences the producer as a timeout does. It gets

@@ -13,10 +13,10 @@ import (
 	"oncelog/txncoordinator"
 )
 
-// completionWait bounds how long a request waits for a transaction whose markers are being written.
-// It is much longer than three healthy replication round trips, and short compared to a client's
-// retry.
-const completionWait = 50 * time.Millisecond
+// completionWait bounds how long a request without a timeout of its own waits for the markers of a
+// transaction. They take two round trips, which this covers between any two continents. It is short
+// compared to the timeouts of clients.
+const completionWait = time.Second
 
 // A Host is this node's transaction coordinator.
 type Host = coordinator.Host[*txncoordinator.Machine]

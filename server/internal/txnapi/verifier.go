@@ -1,7 +1,9 @@
 package txnapi
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -37,9 +39,10 @@ type Check struct {
 	ProducerEpoch   int16
 	Partitions      []handler.PartitionKey
 	Op              Op
-	// LongWait makes an add wait up to add.partitions.to.txn.retry.backoff.max.ms, instead of
-	// completionWait, for the previous transaction to complete. Produce sets it.
-	LongWait bool
+	// An add waits for the markers of the previous transaction until Deadline, or until Draining is
+	// closed.
+	Deadline time.Time
+	Draining <-chan struct{}
 }
 
 // A Verifier ensures that a partition is in a transaction before the first append to it.
@@ -54,18 +57,25 @@ func (v *Verifier) Required(op Op) bool {
 }
 
 // Verify calls the local or remote transaction coordinator. It returns one error per partition,
-// which is nil if the append may proceed.
+// which is nil if the append may proceed. guard, unless it is 0, replaces those of the partitions.
 //
 // A fenced producer yields INVALID_PRODUCER_EPOCH, a partition outside the transaction
 // INVALID_TXN_STATE or TRANSACTION_ABORTABLE, and a lost connection NETWORK_EXCEPTION.
-func (v *Verifier) Verify(ctx context.Context, c Check) []error {
-	result := make([]error, len(c.Partitions))
+func (v *Verifier) Verify(ctx context.Context, c Check) (guard partition.Guard, result []error) {
+	result = make([]error, len(c.Partitions))
 	set := txncoordinator.PartitionsOf(func(yield func(topic string, partition int32)) {
 		for _, p := range c.Partitions {
 			yield(p.Topic, p.Index)
 		}
 	})
 	absent, err := v.callCoordinator(ctx, c, set)
+	for n := 0; errors.Is(err, kerr.ConcurrentTransactions) && c.Op == OpAdd &&
+		v.backOff(ctx, &c, n); n++ {
+		absent, err = v.callCoordinator(ctx, c, set)
+	}
+	if p, ok := err.(txncoordinator.Provisional); ok {
+		return partition.ProvisionalGuard(p.CoordinatorEpoch), result
+	}
 	for i, p := range c.Partitions {
 		switch {
 		case err != nil:
@@ -74,7 +84,26 @@ func (v *Verifier) Verify(ctx context.Context, c Check) []error {
 			result[i] = notInTxn(c.Op)
 		}
 	}
-	return result
+	return 0, result
+}
+
+// maxAddBackoff bounds the doubling of add.partitions.to.txn.retry.backoff.ms.
+const maxAddBackoff = 200 * time.Millisecond
+
+// backOff blocks until an add that has failed so often is due again, and reports false if it must
+// fail instead.
+func (v *Verifier) backOff(ctx context.Context, c *Check, failures int) bool {
+	backoff := v.Duration("add.partitions.to.txn.retry.backoff.ms")
+	backoff = max(backoff, min(backoff<<min(failures, 8), maxAddBackoff))
+	if backoff < time.Until(c.Deadline) {
+		select {
+		case <-time.After(backoff):
+			return true
+		case <-c.Draining:
+		case <-ctx.Done():
+		}
+	}
+	return false
 }
 
 // notInTxn returns the error for a partition that is not in the transaction.
@@ -110,7 +139,7 @@ func (v *Verifier) callCoordinator(
 		defer stop()
 		absent, err = v.callRemote(ctx, c, leader, set)
 	}
-	if handler.ErrorCode(err) == kerr.ProducerFenced.Code {
+	if errors.Is(err, kerr.ProducerFenced) {
 		err = kerr.InvalidProducerEpoch // a partition never returns PRODUCER_FENCED
 	}
 	return absent, err
@@ -129,48 +158,22 @@ func (v *Verifier) callLocal(
 	return submitTxn(v.Node, v.Host.Get, index, txncoordinator.SubmitAddPartitions,
 		txncoordinator.AddPartitions{
 			TransactionalID: c.TransactionalID, Producer: producer, Partitions: set,
-			ClientVersion: controlmarkers.TransactionV2, Wait: v.txnAddWait(c),
+			ClientVersion: controlmarkers.TransactionV2, Provisional: true,
+			Wait: min(completionWait, time.Until(c.Deadline)),
 		}).Await(ctx)
 }
 
-// txnAddWait returns how long an add may wait for the previous transaction to complete.
-func (v *Verifier) txnAddWait(c Check) time.Duration {
-	if !c.LongWait {
-		return completionWait
-	}
-	return min(v.Duration("add.partitions.to.txn.retry.backoff.max.ms"), v.RequestTimeout())
-}
-
-// callRemote calls a coordinator on another broker. That broker waits only completionWait for the
-// previous transaction, so a longer wait needs retries.
+// callRemote calls a coordinator on another broker.
 func (v *Verifier) callRemote(
 	ctx context.Context, c Check, broker int32, set txncoordinator.Partitions,
 ) (txncoordinator.Partitions, error) {
 	ctx, cancel := context.WithTimeout(ctx, min(v.RequestTimeout(), handler.ReplicationWait))
 	defer cancel()
-	backoff := v.Duration("add.partitions.to.txn.retry.backoff.ms")
-	deadline := time.Now().Add(v.txnAddWait(c))
-	for {
-		absent, err := v.callRemoteOnce(ctx, c, broker, set)
-		if handler.ErrorCode(err) != kerr.ConcurrentTransactions.Code || c.Op != OpAdd ||
-			!c.LongWait || !time.Now().Add(backoff).Before(deadline) {
-			return absent, err
-		}
-		select {
-		case <-time.After(backoff):
-		case <-ctx.Done():
-			return nil, kerr.NetworkException
-		}
-	}
-}
-
-func (v *Verifier) callRemoteOnce(
-	ctx context.Context, c Check, broker int32, set txncoordinator.Partitions,
-) (txncoordinator.Partitions, error) {
 	t := kmsg.AddPartitionsToTxnRequestTransaction{
 		TransactionalID: c.TransactionalID, ProducerID: c.ProducerID,
 		ProducerEpoch: c.ProducerEpoch, VerifyOnly: c.Op != OpAdd,
 	}
+	protocol.AcceptProvisional(&t)
 	for _, topic := range set {
 		entry := kmsg.AddPartitionsToTxnRequestTransactionTopic{
 			Topic: topic.Name, Partitions: topic.Partitions,
@@ -191,6 +194,9 @@ func (v *Verifier) callRemoteOnce(
 	}
 	absent := make(map[handler.PartitionKey]bool)
 	for _, t := range resp.Transactions {
+		if epoch, ok := protocol.ProvisionalOf(&t); ok {
+			return nil, txncoordinator.Provisional{CoordinatorEpoch: epoch}
+		}
 		for _, topic := range t.Topics {
 			for _, p := range topic.Partitions {
 				switch p.ErrorCode {
@@ -257,13 +263,15 @@ func (v *Verifier) VerifyOffsets(
 	}
 	ctx, cancel := context.WithTimeout(ctx, v.RequestTimeout())
 	defer cancel()
-	return guard, v.Verify(ctx, Check{
+	provisional, errs := v.Verify(ctx, Check{
 		TransactionalID: req.TransactionalID,
 		ProducerID:      req.ProducerID,
 		ProducerEpoch:   req.ProducerEpoch,
 		Partitions:      []handler.PartitionKey{handler.KeyOf(cluster.ConsumerOffsets, p.Index())},
 		Op:              op,
-	})[0]
+		Deadline:        time.Now().Add(completionWait),
+	})
+	return cmp.Or(provisional, guard), errs[0]
 }
 
 // ProduceOp returns the coordinator operation for a Produce version.

@@ -1,6 +1,8 @@
 package network
 
 import (
+	"crypto/tls"
+	"net"
 	"runtime"
 	"strings"
 	"sync/atomic"
@@ -35,6 +37,29 @@ func (s *scheduler) noteRequest(now time.Duration) {
 	if s.sysmon != nil {
 		s.sysmon.noteRequest(now)
 	}
+}
+
+// Track returns conn, which this process has dialed, with its writes counted like requests. A
+// follower's load arrives on such connections, and needs the same tuning.
+func (s *Service) Track(conn net.Conn) net.Conn {
+	socket := conn
+	if secured, ok := conn.(*tls.Conn); ok {
+		socket = secured.NetConn()
+	}
+	if _, ok := socket.(*net.TCPConn); !ok {
+		return conn
+	}
+	return trackedConn{conn, &s.shared}
+}
+
+type trackedConn struct {
+	net.Conn
+	shared *shared
+}
+
+func (c trackedConn) Write(b []byte) (int, error) {
+	c.shared.scheduler.noteRequest(c.shared.clock.now())
+	return c.Conn.Write(b)
 }
 
 // noteBlocked records that a request waits for an fsync.

@@ -250,8 +250,11 @@ func (m *member) startReplication() {
 	})
 	m.followers = replication.NewFollowers(replication.FollowerOptions{
 		NodeID: m.NodeID, BrokerEpoch: m.brokerEpoch.Load, Config: m.Config,
-		Connect: m.Peers.Connect, AdmitCopy: m.budget.AdmitCopy,
-		Logger: log, Registerer: m.opts.Registry,
+		Connect: func(ctx context.Context, id int32) (net.Conn, time.Duration, error) {
+			conn, lifetime, err := m.Peers.Connect(ctx, id)
+			return m.frontend.network.Track(conn), lifetime, err
+		},
+		AdmitCopy: m.budget.AdmitCopy, Logger: log, Registerer: m.opts.Registry,
 	})
 	m.Leaders = m.leaders
 	m.reconciler.Replicate(m.leaders, m.followers)

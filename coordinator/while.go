@@ -1,9 +1,16 @@
 package coordinator
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
-// While returns a context that is canceled once holds reports false. It calls holds now and after
-// each notification from changed. The caller must call stop, which waits for the last call.
+// watchDelay spares most requests the goroutine of While.
+const watchDelay = 10 * time.Millisecond
+
+// While returns a context that is canceled once holds reports false. It calls holds after a few
+// milliseconds, and after each later notification from changed. The caller must call stop, which
+// waits for the last call.
 //
 // A request to a paused or unreachable leader uses it to end as soon as the leader is replaced.
 func While(
@@ -11,7 +18,7 @@ func While(
 ) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
-	go func() {
+	timer := time.AfterFunc(watchDelay, func() {
 		defer close(done)
 		defer cancel()
 		for next := changed(); holds(); next = changed() {
@@ -21,9 +28,10 @@ func While(
 				return
 			}
 		}
-	}()
+	})
 	return ctx, func() {
-		cancel()
-		<-done
+		if cancel(); !timer.Stop() {
+			<-done
+		}
 	}
 }

@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"bufio"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -197,9 +198,9 @@ func (c *Client) Err() error {
 // readLoop delivers responses until the connection ends.
 func (c *Client) readLoop() {
 	defer close(c.done)
-	frames := FrameReader{Max: math.MaxInt32}
+	frames, in := FrameReader{Max: math.MaxInt32}, bufio.NewReaderSize(c.conn, 1<<10)
 	for {
-		frame, err := frames.Read(c.conn, nil)
+		frame, err := frames.Read(in, nil)
 		if err == nil && len(frame) < 4 {
 			err = errTruncated
 		}

@@ -44,6 +44,7 @@ func TestMarkersLeavePausedBroker(t *testing.T) {
 			t.Errorf("%d requests in flight", len(s.stamps))
 		}
 		s.setLeader(3, "t-0")
+		time.Sleep(10 * time.Millisecond) // see coordinator.While
 		for i := range 2 * maxInFlight {
 			if got := s.state(fmt.Sprint("a", i)); got != "CompleteCommit []" {
 				t.Error(i, got)

@@ -52,8 +52,9 @@
 //
 // A fault script (faultscripts_test.go) leads the cluster into a state that random faults rarely
 // reach: a failed or damaged replica on a node that is not restarted, a leader that is alone in its
-// ISR or has an old image, a deposed coordinator, a log start or a compacted gap within a dead
-// leader's tail. It can hold back one kind of request, so that no node becomes suspect.
+// ISR or has an old image, a deposed coordinator, a lost add (provisional_test.go), a log start or
+// a compacted gap within a dead leader's tail. It can hold back one kind of request, so that no
+// node becomes suspect.
 //
 // Without flush.messages=1, only one node loses data until the ISRs are full again. With it, any
 // node may lose power at any time. Raft uses its real store, in a temporary directory. The nodes
@@ -97,6 +98,9 @@
 // A scenario is a directed test on three nodes with the default timeouts. Most give the controller
 // or another node one of lastingFaults forever, and measure when every partition takes writes and
 // every coordinator commits again. --scenarios takes a regular expression, and --trace a name.
+//
+// TestRoundTrips puts three nodes at a fixed distance, and counts what writes and transactions
+// take.
 //
 // # Replay
 //

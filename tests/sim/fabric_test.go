@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/protocol"
 )
 
 // Hosts are numbered. A node's host is its id.
@@ -51,6 +53,7 @@ type rule struct {
 
 	stall     bool          // data arrives after until, as TCP retransmits it
 	delay     time.Duration // the most that is added to the latency
+	distance  time.Duration // is always added to it
 	cut       float64       // the probability that a write resets its connection
 	duplicate float64       // the probability that a request is delivered again
 	redirect  int           // the host that a dial reaches instead, or 0
@@ -233,7 +236,7 @@ func (f *fabric) arrivalLocked(r route) time.Time {
 			if rule.stall && rule.until.After(at) {
 				at = rule.until
 			}
-			delay += upTo(f.rng, rule.delay)
+			delay += rule.distance + upTo(f.rng, rule.delay)
 		}
 	}
 	return at.Add(delay)
@@ -295,9 +298,16 @@ func keyOf(data []byte) kmsg.Key {
 }
 
 // repeatable reports whether data is one request that may be delivered at any later time. That
-// excludes UnregisterBroker, forwarded or not: it would remove the node's replacement.
+// excludes UnregisterBroker, forwarded or not: it would remove the node's replacement. It also
+// excludes a ShareFetch that opens a session: each would acquire records for nobody, until the
+// delivery limit archives them.
 func repeatable(data []byte) bool {
 	key := keyOf(data)
+	if key == kmsg.ShareFetch {
+		h, body, _ := protocol.ParseRequestHeader(data[4:])
+		req, err := protocol.ParseRequest(h, body)
+		return err == nil && req.(*kmsg.ShareFetchRequest).ShareSessionEpoch != 0
+	}
 	return key >= 0 && key != kmsg.Envelope && key != kmsg.UnregisterBroker
 }
 

@@ -46,6 +46,7 @@ func faultScripts() []option {
 		scriptOption("last-leader-damaged", 10, probeTopic, (*faultScript).damageLastLeader),
 		scriptOption("killed-registering", 10, probeTopic, (*faultScript).killRegistering),
 		scriptOption("deposed-coordinator", 10, probeTopic, (*faultScript).deposeCoordinator),
+		scriptOption("lost-add", 4, probeTopic, (*faultScript).loseAdd),
 		scriptOption("raised-minimum", 10, probeTopic, (*faultScript).raiseMinimum),
 		scriptOption("moved-proposal", 10, probeTopic, (*faultScript).moveProposal),
 		scriptOption("raised-factor", 10, probeTopic, (*faultScript).raiseFactor),

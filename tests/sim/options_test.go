@@ -45,6 +45,7 @@ func options() []option {
 		{"single-copies", 8, nil},  // reassignments also leave one replica
 		{"observers", 2, nil},      // only firstVoters of the first nodes vote
 		{"dynamic", 4, nil},        // the first nodes know each other as bootstrap servers
+		{"long-polls", 10, nil},    // followers fetch without streams, as earlier releases do
 		{"auto-join", 4, nil},      // of some controllers
 
 		{"isolate", 2, (*nemesis).isolate}, {"partition", 2, (*nemesis).partition},

@@ -52,6 +52,10 @@ func (s *sim) configure(rng *rand.Rand) {
 	s.maxLag = time.Duration(lag) * time.Millisecond
 	set("replica.fetch.backoff.ms", pick(rng, 100, 1000))
 	set("replica.fetch.max.bytes", pick(rng, 200, 1<<20, 1<<20))
+	set("replica.fetch.response.max.bytes", pick(rng, 300, 10<<20, 10<<20))
+	if s.on["long-polls"] {
+		set("replica.fetch.min.bytes", 2)
+	}
 	set("replica.socket.timeout.ms", 3000)
 	set("replica.high.watermark.checkpoint.interval.ms", pick(rng, 1000, 5000))
 	set("log.flush.offset.checkpoint.interval.ms", pick(rng, 3000, 60000))

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -183,7 +185,11 @@ func (m *Member) startElection() {
 // report.
 func (m *Member) reportWaiting(joined bool) time.Duration {
 	var missing, reasons []string
-	for _, id := range m.Voters() {
+	voters := m.Voters()
+	if len(voters) == 0 {
+		voters = slices.Sorted(maps.Keys(m.leaderStatus().Members))
+	}
+	for _, id := range voters {
 		if _, err := m.watched(id); err != nil && id != m.self.NodeID {
 			missing = append(missing, fmt.Sprintf("%d@%s", id, m.Address(id)))
 			reasons = append(reasons, fmt.Sprintf("%d: %v", id, err))

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -180,7 +181,9 @@ func (s *LogDir) checkLosses(initial checkpointOffsets, deleted []string) {
 	removed, outdated := map[logdir.Key]bool{}, false
 	for _, name := range deleted {
 		topic, index, _, _ := logdir.ParseDirName(name)
-		removed[logdir.Key{Topic: topic, Index: index}] = true
+		if !strings.HasSuffix(name, supersededSuffix) {
+			removed[logdir.Key{Topic: topic, Index: index}] = true
+		}
 	}
 	for _, offsets := range []map[logdir.Key]int64{initial.recovery, initial.highWatermark} {
 		for k, reached := range offsets {

@@ -43,7 +43,7 @@ func (s *LogDir) Create(
 		}
 	}
 	key := logdir.Key{Topic: topic, Index: index}
-	if err := s.purgeCheckpoints(key); err != nil {
+	if err := s.makeWay(key); err != nil {
 		return nil, fmt.Errorf("%w: %w", kerr.KafkaStorageError, err)
 	}
 	p := s.newPartition(key, id, cfg)

@@ -318,6 +318,7 @@ func TestPreviousEpochAfterALoss(t *testing.T) {
 		damaged bool
 	}{
 		"nothing":   {},
+		"successor": {lose: func(m *vfs.Mem) error { return m.RemoveAll("/b/t-0") }},
 		"crash":     {lose: func(m *vfs.Mem) error { return m.Remove(marker) }},
 		"directory": {lose: func(m *vfs.Mem) error { return m.RemoveAll("/b/t-0") }},
 		"segment":   {func(m *vfs.Mem) error { return m.Remove(segment) }, true},
@@ -328,6 +329,10 @@ func TestPreviousEpochAfterALoss(t *testing.T) {
 	} {
 		disk, want := vfs.NewMem(), int64(7)
 		d := openTwoDirs(t, disk, 7)
+		if name == "successor" { // of a replica whose -delete directory is still there
+			mustCopy(t, follow(t, createIn(t, d, 1), 1), batchesAt(t, 1, 0), 2)
+			must(t, d.Release("t", 0, false))
+		}
 		mustCopy(t, follow(t, createIn(t, d, 1), 1), batchesAt(t, 1, 0, 2), 4)
 		must(t, d.Close())
 		if c.lose != nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"iter"
 	"log/slog"
 	"maps"
@@ -91,6 +90,7 @@ type LogDir struct {
 	collector     prometheus.Collector
 	previousEpoch int64                            // see PreviousBrokerEpoch
 	integrity     atomic.Pointer[logdir.Integrity] // as found by the start
+	leftovers     leftovers
 	lossOnce      sync.Once                        // see markLost
 	clean         bool                             // the last shutdown was clean
 	manifests     map[logdir.Key]*shutdownManifest // only while loading; nil if unavailable
@@ -258,26 +258,6 @@ func (s *LogDir) retire(p *Partition, suffix string) error {
 		s.removeLater(renamed, p.cfg.Load().FileDeleteDelayMs)
 	}
 	return nil
-}
-
-// removeLater removes a renamed directory after a delay. If the broker stops first, the next start
-// removes it. The rename is synced first, or a power failure could leave a partial partition under
-// the old name.
-func (s *LogDir) removeLater(dir string, delayMs int64) {
-	change := s.env.dirSync.changed()
-	s.env.scheduler.After(millis(delayMs), func(time.Time) {
-		err := s.env.dirSync.sync(change)
-		if err == nil {
-			// A checkpoint entry without a directory looks like data loss, so purge it first.
-			// Ignore an error: on a full disk, freeing the space matters more.
-			topic, index, _, _ := logdir.ParseDirName(filepath.Base(dir))
-			_ = s.purgeCheckpoints(logdir.Key{Topic: topic, Index: index})
-			err = s.env.fsys.RemoveAll(dir)
-		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			s.env.logger.Warn("cannot remove directory", "dir", dir, "err", err)
-		}
-	})
 }
 
 // Close stops background work, saves the producer state and syncs everything. It writes the

@@ -199,7 +199,7 @@ func (m *move) swap(from *LogDir, now time.Time) (*Partition, error) {
 // install renames the copy and opens it as a replica of the target log directory.
 func (m *move) install(highWatermark int64, now time.Time) (*Partition, error) {
 	fsys, name := m.to.env.fsys, filepath.Join(m.to.dir, m.p.key.String())
-	if err := m.to.purgeCheckpoints(m.p.key); err != nil {
+	if err := m.to.makeWay(m.p.key); err != nil {
 		return nil, err
 	}
 	if err := fsys.SyncDir(m.dir); err != nil {

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"oncelog/internal/testenv"
 	"oncelog/tests/brokertest"
 )
 
@@ -68,6 +69,10 @@ func TestStartupLogsOneLine(t *testing.T) {
 		if strings.Count(log, "\n") != 1 || strings.Contains(log, "recovery.bytes=") != killed {
 			t.Errorf("after a kill: %t\n%s", killed, log)
 		}
+		testenv.Eventually(t, 10*time.Second, func() error { // it is created in the background
+			_, err := os.Stat(filepath.Join(dir, "a-0", "00000000000000000000.log"))
+			return err
+		})
 		cmd.Process.Kill()
 		cmd.Wait()
 	}

@@ -59,9 +59,7 @@ func (m *Machine) AddPartitions(
 	if t.state != Ongoing {
 		next.startMillis = now.UnixMilli()
 	}
-	if len(t.reserved) > 0 {
-		t.reserved = t.reserved.minus(r.Partitions)
-	}
+	t.reserved = t.reserved.minus(r.Partitions)
 	out := m.transition(t, next, now)
 	out.Replies = []coordinator.Reply{{To: to}}
 	return out

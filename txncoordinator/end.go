@@ -101,9 +101,7 @@ func (m *Machine) prepare(t *txn, next *metadata, commit bool, now time.Time) er
 	if commit {
 		next.state = PrepareCommit
 	}
-	if len(t.reserved) > 0 {
-		next.partitions = t.partitions.minus(t.reserved)
-	}
+	next.partitions = t.added()
 	if t.state != Ongoing {
 		next.startMillis, next.partitions = now.UnixMilli(), nil
 	}

@@ -100,3 +100,8 @@ func tagBytes(tags *kmsg.Tags, want uint32) (value []byte) {
 	})
 	return value
 }
+
+func hasTag(tags *kmsg.Tags, want uint32) (has bool) {
+	tags.Each(func(tag uint32, _ []byte) { has = has || tag == want })
+	return has
+}

@@ -19,9 +19,8 @@ func AcceptProvisional(t *kmsg.AddPartitionsToTxnRequestTransaction) {
 }
 
 // AcceptsProvisional reports whether AcceptProvisional was called on t.
-func AcceptsProvisional(t *kmsg.AddPartitionsToTxnRequestTransaction) (accepts bool) {
-	t.UnknownTags.Each(func(tag uint32, _ []byte) { accepts = accepts || tag == provisionalTag })
-	return accepts
+func AcceptsProvisional(t *kmsg.AddPartitionsToTxnRequestTransaction) bool {
+	return hasTag(&t.UnknownTags, provisionalTag)
 }
 
 // PutProvisional marks the result of an add as provisional.

@@ -33,9 +33,8 @@ type QueueCounts struct {
 func AskQueueCounts(req *kmsg.ShareAcknowledgeRequest) { req.UnknownTags.Set(queueTag, []byte{}) }
 
 // AsksQueueCounts reports whether req has passed through AskQueueCounts.
-func AsksQueueCounts(req *kmsg.ShareAcknowledgeRequest) (asks bool) {
-	req.UnknownTags.Each(func(tag uint32, _ []byte) { asks = asks || tag == queueTag })
-	return asks
+func AsksQueueCounts(req *kmsg.ShareAcknowledgeRequest) bool {
+	return hasTag(&req.UnknownTags, queueTag)
 }
 
 func (c *QueueCounts) fields() []*int64 {

@@ -29,6 +29,7 @@ type testCluster struct {
 	running map[string]*Member
 	disks   map[int32]*raft.InmemStore
 	failed  map[int32]error
+	log     *fullLog // of the node that started last
 }
 
 func hostOf(id int32) string { return fmt.Sprintf("n%d:1", id) }
@@ -82,12 +83,13 @@ func (c *testCluster) start(id int32, changes ...func(*Membership)) *Member {
 	for _, change := range changes {
 		change(&ms)
 	}
+	c.log = &fullLog{LogStore: c.disks[id]}
 	conf := raft.DefaultConfig()
 	conf.Logger, conf.CommitTimeout = hclog.NewNullLogger(), 200*time.Millisecond
 	conf.ShutdownOnRemove = false
 	m, err := Open(Options{
 		NodeID: id, ClusterID: func() string { return "c" }, Raft: conf, Machine: &raft.MockFSM{},
-		Log: c.disks[id], Stable: c.disks[id], Snapshots: raft.NewInmemSnapshotStore(),
+		Log: c.log, Stable: c.disks[id], Snapshots: raft.NewInmemSnapshotStore(),
 		RequestTimeout: 2 * time.Second, Logger: slog.New(slog.DiscardHandler), Membership: ms,
 		Failed: func(err error) {
 			c.mu.Lock()
@@ -172,6 +174,20 @@ func TestOneVoterBecomesThreeAndAnotherOne(t *testing.T) {
 		// The first node returns with a log in which it is a voter.
 		c.start(1, founder)
 		c.want(1, []int32{other}, []int32{1, self, 4})
+	})
+}
+
+func TestLeaderUsesNoConfigurationThatItCouldNotStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t)
+		leader := c.start(1, founder)
+		log := c.log
+		c.start(2)
+		log.full.Store(true)
+		time.AfterFunc(time.Second, func() { log.full.Store(false) })
+		leader.AddVoter(t.Context(), 2, protocol.UUID{2})
+		time.Sleep(5 * time.Second)
+		c.want(2, leader.config().voters, leader.config().observers)
 	})
 }
 

@@ -138,7 +138,7 @@ func (m *Member) votes() bool {
 
 // mayLead reports whether this node may campaign. Other nodes need a leader's controller listener.
 func (m *Member) mayLead() bool {
-	return m.votes() && (m.opts.Address != "" || len(m.config().voters) == 1)
+	return m.ctx.Err() == nil && m.votes() && (m.opts.Address != "" || len(m.config().voters) == 1)
 }
 
 // Dynamic reports whether the voters change by request (KIP-853), and not with the settings.

@@ -221,6 +221,7 @@ func (m *Member) openRaft() (err error) {
 	}
 	o.Raft.LocalID = serverID(o.NodeID)
 	log := &guardedLog{LogStore: o.Log, closing: m.ctx.Done(), disk: &m.disk}
+	log.leads = func() bool { <-m.started; return m.raft.State() == raft.Leader }
 	m.raft, err = raft.NewRaft(o.Raft, o.Machine, log, guardedStable{o.Stable, m}, o.Snapshots,
 		m.transport)
 	close(m.started)

@@ -46,12 +46,14 @@ func (g guardedStable) check(err error) error {
 
 const storeRetryInterval = 200 * time.Millisecond
 
-// guardedLog repeats the append that follows a truncation until it succeeds, as on a full disk.
-// After a failure, raft would go on with its old last index and reject every further entry.
+// guardedLog repeats two kinds of append until they succeed, as on a full disk. If the one after a
+// truncation failed, raft would go on with its old last index and reject every further entry. If a
+// leader's new configuration failed, raft would use it although no log has it.
 type guardedLog struct {
 	raft.LogStore
 	closing <-chan struct{}
 	disk    *diskwatch.Disk
+	leads   func() bool
 	cut     atomic.Uint64 // the first index of a truncation that no append has followed, or 0
 }
 
@@ -68,11 +70,11 @@ func (g *guardedLog) DeleteRange(lo, hi uint64) error {
 }
 
 func (g *guardedLog) StoreLogs(logs []*raft.Log) error {
-	cut := g.cut.Swap(0)
+	repeat := logs[0].Index == g.cut.Swap(0) || isConfiguration(logs[0]) && g.leads()
 	for {
 		g.disk.Begin(diskwatch.Sync)
 		err := g.disk.End(diskwatch.Sync, g.LogStore.StoreLogs(logs))
-		if err == nil || logs[0].Index != cut {
+		if err == nil || !repeat {
 			return err
 		}
 		select {

@@ -66,6 +66,7 @@ type fabric struct {
 	flooded       func(route)     // called after maxPackets
 	late          sync.WaitGroup  // the duplicates
 	singleMarkers bool            // a WriteTxnMarkers request may be late, but arrives only once
+	promptWrites  bool            // the duplicate of a Produce request is never seconds late
 
 	mu      sync.Mutex // also guards all stacks and conns
 	rng     *rand.Rand
@@ -198,6 +199,9 @@ func (s *stack) tryConnect(r route) (*conn, error) {
 	target := f.stacks[r.to]
 	if s.exited {
 		return nil, opError("dial", net.ErrClosed)
+	} else if target == nil && s.host >= clientHost {
+		// A client tries its seeds in turn, and some are nodes that a run may never start.
+		return nil, opError("dial", syscall.EHOSTUNREACH)
 	} else if target == nil || target.silent {
 		return nil, nil
 	}
@@ -316,6 +320,9 @@ const maxLateness = 3 * time.Second
 // duplicateLocked delivers a request again on a new connection, soon or seconds later.
 func (f *fabric) duplicateLocked(r route, greeting, request []byte) {
 	after := upTo(f.rng, pick(f.rng, 10*time.Millisecond, 300*time.Millisecond, maxLateness))
+	if f.promptWrites && keyOf(request) == kmsg.Produce {
+		after = min(after, 100*time.Millisecond)
+	}
 	replayer := &stack{net: f, host: r.from}
 	f.late.Go(func() {
 		pauseWith(nil)

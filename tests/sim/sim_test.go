@@ -137,6 +137,8 @@ func (s *sim) run() {
 	s.configure(rng)
 	// TCP never repeats a request. Only a shared epoch needs that.
 	s.net.singleMarkers = s.on["shared-epoch"]
+	// A replica that starts over does not recognize the retry of a deleted batch (durability.md).
+	s.net.promptWrites = s.on["delete-records"]
 	w := &workloads{sim: s}
 	if s.startNodes() && w.start() {
 		(&nemesis{sim: s, rng: s.stream(2)}).run(faultTime)

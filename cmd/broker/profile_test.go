@@ -20,6 +20,9 @@ type step struct {
 	want string
 }
 
+// anyCode is the exit code of doctor, which also judges the machine that runs the test.
+const anyCode = -1
+
 // runSteps replaces the old, new pairs in each line and in its expected output.
 func runSteps(t *testing.T, env []string, steps []step, oldnew ...string) {
 	t.Helper()
@@ -32,7 +35,7 @@ func runSteps(t *testing.T, env []string, steps []step, oldnew ...string) {
 		code, stdout, stderr := execute(t, env, args...)
 		want, absent := strings.CutPrefix(names.Replace(s.want), "!")
 		got := strings.Join(strings.Fields(stdout+stderr), " ")
-		if code != s.code || strings.Contains(got, want) == absent {
+		if code != s.code && s.code != anyCode || strings.Contains(got, want) == absent {
 			t.Errorf("%s: exit code %d, want %d and %q in\n%s%s",
 				s.line, code, s.code, s.want, stdout, stderr)
 		}

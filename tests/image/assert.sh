@@ -15,7 +15,7 @@ need_packages() { # PACKAGE...: installs missing Debian packages
 expect() { # CODE REGEXP COMMAND...: the command exits with CODE and its output matches
   local out code=0
   out=$("${@:3}" 2>&1) || code=$?
-  [[ $code = "$1" && $out =~ $2 ]] || fail "${*:3}: want exit code $1 and /$2/, got $code: $out"
+  [[ $code =~ ^$1$ && $out =~ $2 ]] || fail "${*:3}: want exit code $1 and /$2/, got $code: $out"
 }
 
 eventually() { # PID COMMAND...: the command succeeds within a minute and before process PID ends

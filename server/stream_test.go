@@ -130,3 +130,15 @@ func TestStreamsAreBoundedByTheBrokers(t *testing.T) {
 		equal(t, "another API", s.next(), "closed")
 	})
 }
+
+func TestNewStreamEndsOneThatIsNotRead(t *testing.T) {
+	withScriptedFollower(t, func(t *testing.T, f *scriptedFollower, _ *client) {
+		old := f.openStream(t, 1)
+		ping := old.message(0)
+		ping.MaxWaitMillis = 1
+		old.send(ping)
+		synctest.Wait() // the leader blocks in its write
+		f.openStream(t, 1)
+		equal(t, "the old stream", old.next(), "closed")
+	})
+}

@@ -31,10 +31,24 @@ type harness struct {
 	nextID      int64
 	provisional bool
 	noIDs       bool
+	failNext    bool // the log fails after its next append
 	unacked     []*Markers
 	waiting     []waiting
 	calls       int
 	printed     int64 // offset of the next record to print
+}
+
+type hookedLog struct {
+	*coordinatortest.Log
+	h *harness
+}
+
+func (l hookedLog) Append(a coordinator.AppendRequest) (int64, error) {
+	if l.h.failNext {
+		l.h.failNext = false
+		defer l.Fail(kerr.NotEnoughReplicas)
+	}
+	return l.Log.Append(a)
 }
 
 type waiting struct {
@@ -72,7 +86,7 @@ func (h *harness) start() {
 		},
 		Logger: slog.New(slog.DiscardHandler),
 	})
-	h.host.Load(0, h.epoch, h.log)
+	h.host.Load(0, h.epoch, hookedLog{h.log, h})
 	synctest.Wait()
 }
 

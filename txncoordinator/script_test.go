@@ -76,6 +76,8 @@ func (h *harness) command(t *testing.T, d *datadriven.TestData) string {
 		h.log.Commit()
 	case "fail":
 		h.log.Fail(kerr.NotEnoughReplicas)
+	case "fail-after-one":
+		h.failNext = true
 	case "stop-failing":
 		h.log.Fail(nil)
 	case "set":

@@ -138,6 +138,9 @@ func (h *histogram) millis(q float64) float64 {
 	return math.Pow(bucketGrowth, float64(bucket)) / 1e3
 }
 
+// smallBatches is the goal of the loads at a fixed rate.
+var smallBatches = goal{figure: cpuCost, max: .3}
+
 func replicatedLoads() []load {
 	goals := []goal{{figure: cpuCost, max: .4}, {figure: p99, max: .5}}
 	bulk := replicatedLoad{size: 1 << 10, linger: 5 * time.Millisecond, buffered: 10_000}
@@ -150,7 +153,8 @@ func replicatedLoads() []load {
 			},
 		}, {
 			name: "produce/paced", about: "1 KiB records, 10,000/s for 4 s, no linger",
-			goals: goals, run: func(ctx context.Context, b *testbed) (result, error) {
+			goals: []goal{smallBatches, goals[1]},
+			run: func(ctx context.Context, b *testbed) (result, error) {
 				return paced.run(ctx, b, b.scaled(4*paced.perSecond))
 			},
 		},
@@ -164,7 +168,7 @@ func steadyLoad(length time.Duration, size int) load {
 	n := max(int(length.Seconds()*float64(l.perSecond)), 1)
 	return load{
 		name: "steady", about: fmt.Sprintf("%d B records, 50,000/s for %v", size, length),
-		goals: []goal{{figure: p99, max: .2}},
+		goals: []goal{smallBatches, {figure: p99, max: .2}},
 		run: func(ctx context.Context, b *testbed) (result, error) {
 			if b.warming {
 				return l.run(ctx, b, min(n, 5*l.perSecond))

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -202,6 +203,9 @@ func TestCleaningMatchesKafka(t *testing.T) {
 				zstd: goldenZstd(t, golden),
 			}
 			g.write()
+			// Kafka protects only the last batch of each producer.
+			table := p.producers.table
+			table.Restore(slices.Collect(table.Entries()), nil, tt.first)
 			if !n.clean(p, time.UnixMilli(tt.cleaned)) {
 				t.Fatal("not dirty")
 			}

@@ -30,8 +30,8 @@ var errMapFull = errors.New("offset map is full")
 //   - A tombstone is kept until the delete horizon of its batch.
 //   - Aborted records are removed immediately.
 //   - A marker gets a delete horizon once its transaction has no batches left.
-//   - An empty batch is kept as a header if it holds its producer's last sequence number, or the
-//     last offset below the high watermark.
+//   - An empty batch is kept as a header if its producer may retry it (see lastRecord), or if it
+//     holds the last offset below the high watermark.
 //
 // removals.go describes how followers learn of removed tombstones and markers.
 type compaction struct {
@@ -70,8 +70,9 @@ type compaction struct {
 // lastRecord identifies the batch that must be kept for an active producer: the one with its last
 // sequence number or, if its current epoch has no data, the marker of that epoch.
 //
-// In a cluster, a new copy derives its producer state from the compacted log. So the headers of all
-// batches that may be retried stay too, and that of the last one which no truncation can remove.
+// A new copy derives its producer state from the compacted log, and so does a recovery. So the
+// headers of all batches that may be retried stay too, and that of the last one which no truncation
+// can remove.
 type lastRecord struct {
 	offset int64 // -1 for none
 	from   int64 // the first offset of the epoch's data that must be kept
@@ -111,7 +112,6 @@ func (c *compaction) run() (end int64, err error) {
 
 // captureProducers records each producer's last batch and the high watermark.
 func (c *compaction) captureProducers() error {
-	clustered := c.p.env.dir.brokerConfig().Clustered()
 	c.p.mu.Lock()
 	defer c.p.mu.Unlock()
 	if err := c.p.loadProducersLocked(); err != nil {
@@ -121,11 +121,9 @@ func (c *compaction) captureProducers() error {
 	c.last, c.recent = make(map[int64]lastRecord, n), map[int64]*[5]int64{}
 	c.highWatermark = c.p.view.highWatermark()
 	for e := range c.producers.table.Entries() {
-		from := e.LastOffset
-		if clustered {
-			if from = c.producers.table.WindowStart(e.ProducerID); from >= c.highWatermark {
-				from, c.recent[e.ProducerID] = 0, new([5]int64)
-			}
+		from := c.producers.table.WindowStart(e.ProducerID)
+		if from >= c.highWatermark {
+			from, c.recent[e.ProducerID] = 0, new([5]int64)
 		}
 		c.last[e.ProducerID] = lastRecord{e.LastOffset, from, e.Epoch}
 	}

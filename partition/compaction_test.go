@@ -200,12 +200,11 @@ func TestSmallMapCleansInParts(t *testing.T) {
 }
 
 // A new copy of a compacted log recognizes every retry, whichever uncommitted batches it loses.
-func TestCompactionInAClusterKeepsTheProducerWindow(t *testing.T) {
+func TestCompactionKeepsTheProducerWindow(t *testing.T) {
 	const committed = 30
 	for uncommitted := range int32(6) {
 		synctest.Test(t, func(t *testing.T) {
 			leader, replica, _ := compactedReplicas(t)
-			leader.node.SetBrokerConfig(clusteredConfig(t))
 			batch := func(seq int32) spec { return spec{pid: 7, seq: seq, keys: []string{"k"}} }
 			for seq := range int32(committed) {
 				mustAppend(t, leader.Partition, batch(seq))

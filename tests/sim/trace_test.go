@@ -2,9 +2,9 @@ package sim
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"log/slog"
 	"reflect"
@@ -68,7 +68,7 @@ func (w logWriter) Write(line []byte) (int, error) {
 
 // hash returns a digest of all events and all bytes on the network, with their times.
 func (t *trace) hash(packets []packet) []byte {
-	h := sha256.New()
+	h := crc32.New(crc32.MakeTable(crc32.Castagnoli))
 	for _, e := range t.events {
 		h.Write(binary.AppendVarint(nil, e.at.UnixNano()))
 		io.WriteString(h, e.text)
@@ -77,7 +77,7 @@ func (t *trace) hash(packets []packet) []byte {
 		h.Write(binary.AppendVarint(nil, p.due.UnixNano()))
 		h.Write(p.data)
 	}
-	return h.Sum(nil)[:8]
+	return h.Sum(nil)
 }
 
 // print writes the events and the Kafka requests and responses in the order of time.

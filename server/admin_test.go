@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -29,6 +31,25 @@ func (c *client) alter(kind kmsg.ConfigResourceType, name string, configs ...str
 	req.Resources = append(req.Resources, r)
 	got := do(c, req).Resources[0]
 	return fmt.Sprint(codeName(got.ErrorCode), " ", orNull(got.ErrorMessage))
+}
+
+func TestChangeOfTopicsWithoutATimeoutWaitsForTheController(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		c.start(1, 2, 3)
+		c.stop(2)
+		c.stop(3)
+		time.Sleep(3 * time.Second)
+		client, answer := c.client(1), make(chan int16)
+		go func() {
+			answer <- do(client, &kmsg.CreateTopicsRequest{
+				Version: 7, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "t"}, {Topic: "t"}},
+			}).Topics[0].ErrorCode
+		}()
+		time.Sleep(time.Second)
+		c.start(2)
+		equal(t, "a duplicate name", codeNames(<-answer), "INVALID_REQUEST")
+	})
 }
 
 func TestElectionsAndReassignments(t *testing.T) {

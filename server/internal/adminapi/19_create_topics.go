@@ -30,7 +30,7 @@ func (h *Handler) CreateTopics(r *network.Request, req *kmsg.CreateTopicsRequest
 	changed := func(resp *kmsg.CreateTopicsResponse) bool {
 		return !req.ValidateOnly && slices.ContainsFunc(resp.Topics, succeeded)
 	}
-	timeout, quota := adminTimeout(req.TimeoutMillis), h.Quotas.Mutations(r)
+	timeout, quota := h.topicTimeout(req.TimeoutMillis), h.Quotas.Mutations(r)
 	op := h.Controller.Metered(quota.Take).CreateTopics
 	return quota.Respond(r, changeMetadata(h.Controller, r, timeout, op, req, changed))
 }

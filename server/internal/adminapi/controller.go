@@ -104,3 +104,12 @@ const (
 func adminTimeout(timeoutMillis int32) time.Duration {
 	return min(max(time.Duration(timeoutMillis)*time.Millisecond, minAdminTimeout), maxAdminTimeout)
 }
+
+// topicTimeout is adminTimeout for a change of topics. Without a positive timeout, the controller
+// changes nothing, but still chooses the error. Kafka's brokers wait for that too.
+func (h *Handler) topicTimeout(timeoutMillis int32) time.Duration {
+	if timeoutMillis <= 0 {
+		return h.RequestTimeout()
+	}
+	return adminTimeout(timeoutMillis)
+}

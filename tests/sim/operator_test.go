@@ -220,6 +220,9 @@ func (s *sim) stableEnds() (map[topicPartition]int64, error) {
 	}
 	ends := map[topicPartition]int64{}
 	for _, t := range resp.Topics {
+		if *t.Topic == cycledTopic && s.cycledLost.Load() {
+			continue
+		}
 		for _, p := range t.Partitions {
 			tp := topicPartition{*t.Topic, p.Partition}
 			var latest [2]int64 // by isolation level

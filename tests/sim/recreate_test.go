@@ -10,6 +10,10 @@ import (
 
 const cycledGroup = "cycled"
 
+// lossInCycled begins the log line of a replica of cycledTopic that drops committed records, after
+// an unclean election. They may include a marker.
+const lossInCycled = `level=WARN msg="truncated the log to match the leader" topic=` + cycledTopic
+
 // A recreator creates, uses and deletes cycledTopic. A group's offset must not outlive its topic.
 type recreator struct {
 	probe  *probe

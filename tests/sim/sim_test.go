@@ -66,6 +66,7 @@ type sim struct {
 	unrepeated  int         // a host whose requests the network does not duplicate
 	healthy     bool        // every fault has ended
 	over        atomic.Bool // nodes stay down
+	cycledLost  atomic.Bool // see lossInCycled
 	noDeletions atomic.Bool // the admin deletes no records
 	trap        atomic.Pointer[trap]
 	groups      atomic.Pointer[workload.Groups]

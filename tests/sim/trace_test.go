@@ -58,6 +58,9 @@ func (w logWriter) Write(line []byte) (int, error) {
 	n := w.p.node
 	_, text, _ := bytes.Cut(bytes.TrimSpace(line), []byte(" ")) // without the time
 	text = bytes.ReplaceAll(text, []byte(n.sim.tempDir), nil)
+	if bytes.HasPrefix(text, []byte(lossInCycled)) {
+		n.sim.cycledLost.Store(true)
+	}
 	if bytes.Contains(text, []byte("panic")) {
 		n.sim.failf("node %d: %s", n.id, text)
 	} else if !w.p.ended.Load() {

@@ -191,6 +191,22 @@ func TestLeaderUsesNoConfigurationThatItCouldNotStore(t *testing.T) {
 	})
 }
 
+func TestFollowerContinuesAtOnceAfterAFullDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t)
+		leader := c.start(1, founder)
+		follower := c.start(2)
+		c.log.full.Store(true)
+		wantError(t, leader.raft.Apply(nil, 0).Error(), nil)
+		time.Sleep(time.Minute)
+		c.log.full.Store(false)
+		time.Sleep(2 * resendInterval)
+		if got, want := follower.raft.LastIndex(), leader.raft.LastIndex(); got != want {
+			t.Errorf("the follower has %d of %d entries", got, want)
+		}
+	})
+}
+
 func TestObserversDoNotConfirm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t)

@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"bytes"
 	"context"
 	"log/slog"
 	"net"
@@ -123,6 +124,29 @@ func (l *fullLog) StoreLogs(logs []*raft.Log) error {
 		return syscall.ENOSPC
 	}
 	return l.LogStore.StoreLogs(logs)
+}
+
+func TestSnapshotTakesNoAppliedEntryBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := openAlone(t, raft.NewInmemStore())
+		configuration := raft.EncodeConfiguration(m.raft.GetConfiguration().Configuration())
+		for _, step := range []struct{ index, applied uint64 }{{9, 9}, {5, 9}, {12, 12}} {
+			data, answers := bytes.NewReader([]byte{0x90}), make(chan raft.RPCResponse, 1)
+			req := &raft.InstallSnapshotRequest{
+				RPCHeader: m.header(), SnapshotVersion: 1, Term: 2, Size: 1,
+				LastLogIndex: step.index, LastLogTerm: 2, Configuration: configuration,
+			}
+			if rpc := (raft.RPC{Command: req, Reader: data, RespChan: answers}); !m.transport.
+				skipsSnapshot(rpc, req) {
+				m.transport.deliver(t.Context(), rpc)
+			}
+			answer := <-answers
+			if got := m.raft.AppliedIndex(); got != step.applied || data.Len() > 0 ||
+				!answer.Response.(*raft.InstallSnapshotResponse).Success {
+				t.Errorf("snapshot %d: %d applied, %+v", step.index, got, answer)
+			}
+		}
+	})
 }
 
 func TestFollowerRecoversFromAFullDiskAfterATruncation(t *testing.T) {

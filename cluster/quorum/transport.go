@@ -65,6 +65,9 @@ func (t *transport) pump(ctx context.Context) {
 					rpc = t.notifyAfter(ctx, rpc)
 				}
 			case *raft.InstallSnapshotRequest:
+				if t.skipsSnapshot(rpc, req) {
+					continue
+				}
 				rpc = t.notifyAfter(ctx, rpc)
 			}
 			t.deliver(ctx, rpc)
@@ -72,6 +75,19 @@ func (t *transport) pump(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// skipsSnapshot answers in raft's place if this node has applied all that a snapshot holds. Raft
+// would return to that state, and the node would delete the replicas of every newer topic.
+func (t *transport) skipsSnapshot(rpc raft.RPC, req *raft.InstallSnapshotRequest) bool {
+	if t.awaitMainLoop(); req.LastLogIndex > t.m.raft.AppliedIndex() {
+		return false
+	}
+	t.m.spawn(func() {
+		_, err := io.Copy(io.Discard, rpc.Reader)
+		rpc.Respond(&raft.InstallSnapshotResponse{Term: t.m.raft.CurrentTerm(), Success: true}, err)
+	})
+	return true
 }
 
 func isConfiguration(l *raft.Log) bool { return l.Type == raft.LogConfiguration }
@@ -177,8 +193,11 @@ func (t *transport) RequestPreVote(
 	return redialing(t.NetworkTransport.RequestPreVote, id, to, req, resp)
 }
 
+var errNotStored = errors.New("the follower could not store the entries")
+
 // AppendEntries repeats the request until it is answered or obsolete. Raft would back off for up to
-// ten seconds after failures, and a follower that has restarted would wait that long.
+// ten seconds after failures, and a follower that has restarted would wait that long. It would also
+// take a full disk for a divergent log, and send ever older entries.
 func (t *transport) AppendEntries(
 	id raft.ServerID, to raft.ServerAddress,
 	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
@@ -193,6 +212,9 @@ func (t *transport) AppendEntries(
 	for {
 		changed := m.Changed()
 		err := redialing(t.NetworkTransport.AppendEntries, id, to, req, resp)
+		if err == nil && !resp.Success && !resp.NoRetryBackoff && resp.Term == req.Term {
+			err = errNotStored
+		}
 		if err == nil {
 			m.noteProgress(n.ID, req, resp)
 			if now, _ := m.config().node(n.ID); now.raftAddress() != to {

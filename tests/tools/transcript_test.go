@@ -181,7 +181,11 @@ func replay(t *testing.T, file string) {
 	text, err := os.ReadFile(file)
 	must(t, err)
 	_, port, _ := net.SplitHostPort(address)
-	names := strings.NewReplacer(s.prefix, "prefix", port, "PORT.", "localhost", "127.0.0.1")
+	names := strings.NewReplacer(s.prefix, "prefix", "localhost", "127.0.0.1")
+	ports := regexp.MustCompile(`(127\.0\.0\.1[: ]+)` + port + `\b`)
+	neutral := func(out string) string {
+		return ports.ReplaceAllString(names.Replace(out), "${1}PORT.")
+	}
 	varying := regexp.MustCompile(`((?:TopicId|Cluster ?I[Dd]): +)[\w-]{22}|(HighWatermark: +|LeaderEpoch: +)\d+|\b\d{13}\b` +
 		`|/[\w./-]+/data2?\b` +
 		`|(tokenId : )\S+|(?:\S{22} )?[\w+/]{86}==|\b[\d-]{10}T\d\d:\d\d\b(?:( )|(\n))`)
@@ -197,12 +201,12 @@ func replay(t *testing.T, file string) {
 		for line := range strings.Lines(rest) {
 			if part, ok := strings.CutPrefix(line, "! "); ok {
 				got += line
-				if !strings.Contains(names.Replace(stderr), strings.TrimSpace(part)) {
+				if !strings.Contains(neutral(stderr), strings.TrimSpace(part)) {
 					t.Errorf("%s\nstandard error lacks %q:\n%.500s", script, part, stderr)
 				}
 			}
 		}
-		got += varying.ReplaceAllString(names.Replace(stdout), "$1$2$3*$4$5")
+		got += varying.ReplaceAllString(neutral(stdout), "$1$2$3*$4$5")
 		recorded.WriteString("$ " + got)
 		if got != want && !*record {
 			t.Errorf("got:\n%swant:\n%sstandard error:\n%s", got, want, stderr)

@@ -174,7 +174,7 @@ func (c *client) live(m member) {
 		c.tolerate("heartbeat", err)
 		m.work()
 	}
-	if c.random.IntN(4) > 0 {
+	if c.random.IntN(4) > 0 || c.hurry.Load() { // a silent member stalls its partitions
 		if err := m.heartbeat(true); !isEvicted(err) {
 			c.tolerate("leaving", err)
 		}

@@ -137,6 +137,7 @@ func (m *Member) votes() bool {
 }
 
 // mayLead reports whether this node may campaign. Other nodes need a leader's controller listener.
+// A closing node may hold a configuration that guardedLog has given up on.
 func (m *Member) mayLead() bool {
 	return m.ctx.Err() == nil && m.votes() && (m.opts.Address != "" || len(m.config().voters) == 1)
 }

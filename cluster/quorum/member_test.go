@@ -136,8 +136,8 @@ func TestSnapshotTakesNoAppliedEntryBack(t *testing.T) {
 				RPCHeader: m.header(), SnapshotVersion: 1, Term: 2, Size: 1,
 				LastLogIndex: step.index, LastLogTerm: 2, Configuration: configuration,
 			}
-			if rpc := (raft.RPC{Command: req, Reader: data, RespChan: answers}); !m.transport.
-				skipsSnapshot(rpc, req) {
+			rpc := raft.RPC{Command: req, Reader: data, RespChan: answers}
+			if !m.transport.skipsSnapshot(rpc, req) {
 				m.transport.deliver(t.Context(), rpc)
 			}
 			answer := <-answers

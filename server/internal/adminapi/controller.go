@@ -106,7 +106,7 @@ func adminTimeout(timeoutMillis int32) time.Duration {
 }
 
 // topicTimeout is adminTimeout for a change of topics. Without a positive timeout, the controller
-// changes nothing, but still chooses the error. Kafka's brokers wait for that too.
+// changes nothing, but still chooses the error.
 func (h *Handler) topicTimeout(timeoutMillis int32) time.Duration {
 	if timeoutMillis <= 0 {
 		return h.RequestTimeout()

@@ -38,6 +38,12 @@ func (p *Partition) Directory(brokerID int32) [16]byte {
 	return [16]byte{}
 }
 
+// Withdrawn reports whether a broker's replica is in a reserved directory.
+func (p *Partition) Withdrawn(brokerID int32) bool {
+	dir := p.Directory(brokerID)
+	return dir == LostDirectory || dir == DiscardedDirectory
+}
+
 // setDirectory replaces the list of directories with one in which the broker's replica is in dir.
 func (p *Partition) setDirectory(brokerID int32, dir [16]byte) {
 	directories := make([][16]byte, len(p.Replicas))
@@ -85,7 +91,8 @@ type Placement struct {
 }
 
 // AssignDirectories records the log directories of a broker's replicas. It ignores partitions that
-// no longer exist or have no replica on that broker.
+// no longer exist or have no replica on that broker. The zero id reports that a replica in a
+// reserved directory does not exist: it counts as having lost everything, and gets a directory.
 func (c *Controller) AssignDirectories(
 	ctx context.Context, brokerID int32, placements []Placement,
 ) error {
@@ -109,6 +116,12 @@ func (d *decider) assignDirectories(brokerID int32, placements []Placement) []re
 				continue
 			}
 			w.loss = lostAll
+		}
+		if b := d.im.Broker(brokerID); a.Directory == [16]byte{} && b != nil {
+			if !p.Withdrawn(brokerID) {
+				continue
+			}
+			w.loss, w.directory = lostAll, new(d.directoryFor(b))
 		}
 		if slices.Contains(p.Replicas, brokerID) && p.Directory(brokerID) != a.Directory &&
 			!e.changed[partitionID{t.ID, a.Index}] {

@@ -151,7 +151,7 @@ func (s *script) logDirs(td *datadriven.TestData) []record {
 	return records
 }
 
-// place runs "place id=". Each line is "topic index directory".
+// place runs "place id=". Each line is "topic index directory", which may be "lost" or "none".
 func (s *script) place(td *datadriven.TestData) []record {
 	var id int
 	td.ScanArgs(s.t, "id", &id)
@@ -159,6 +159,9 @@ func (s *script) place(td *datadriven.TestData) []record {
 	for line := range strings.Lines(td.Input) {
 		words := strings.Fields(line)
 		a := Placement{Index: int32(atoi(s.t, words[1])), Directory: parseDirs(words[2])[0]}
+		if dir, ok := map[string][16]byte{"lost": LostDirectory, "none": {}}[words[2]]; ok {
+			a.Directory = dir
+		}
 		if t := s.im.Topic(words[0]); t != nil {
 			a.TopicID = t.ID
 		}
@@ -178,6 +181,9 @@ func parseDirs(s string) (dirs [][16]byte) {
 func formatDirs(dirs [][16]byte) string {
 	var b strings.Builder
 	for _, dir := range dirs {
+		if dir == LostDirectory {
+			dir[15] = '!'
+		}
 		b.WriteByte(dir[15])
 	}
 	return b.String()

@@ -20,6 +20,9 @@ import (
 //     then follows the leader and joins the ISR.
 //
 // cluster.Controller.AssignDirectories starts at step 2 for a replica without a fault.
+//
+// Step 2 never comes if the partition waits for this replica as its last leader. So a node that
+// finds the replica in none of its directories reports that, and starts with an empty one.
 
 const (
 	repairInterval = time.Second // between checks while a replica is being repaired
@@ -44,10 +47,7 @@ type replicaID struct {
 }
 
 // withdrawn reports whether this node's replica is between steps 1 and 3.
-func (r *Reconciler) withdrawn(p *cluster.Partition) bool {
-	dir := p.Directory(r.nodeID)
-	return dir == cluster.LostDirectory || dir == cluster.DiscardedDirectory
-}
+func (r *Reconciler) withdrawn(p *cluster.Partition) bool { return p.Withdrawn(r.nodeID) }
 
 // dispensable reports whether another node leads and has everything that this replica has
 // committed, whichever replica is elected next.
@@ -135,6 +135,8 @@ func (r *Reconciler) repair(t *cluster.Topic, index int32, state *repair, now ti
 	switch {
 	case r.discarded(p):
 		return r.replace(t, index, replica, state)
+	case p.Leader < 0 && replica == nil && len(r.replicas.IDs()) == len(r.replicas.Directories()):
+		return [16]byte{}
 	case fault == partition.NoFault,
 		p.Leader < 0 && fault != partition.Failed: // a faulty leader is better than none
 		return r.replicas.DirectoryOf(replica)

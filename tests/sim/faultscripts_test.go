@@ -42,6 +42,7 @@ func scriptOption(name string, oneIn int, topic string, script func(*faultScript
 func faultScripts() []option {
 	return []option{
 		scriptOption("failed-replica", 6, probeTopic, (*faultScript).failReplica),
+		scriptOption("failed-creations", 12, probeTopic, (*faultScript).failCreations),
 		scriptOption("rotten-batch", 6, probeTopic, (*faultScript).corruptBatch),
 		scriptOption("last-leader-damaged", 10, probeTopic, (*faultScript).damageLastLeader),
 		scriptOption("killed-registering", 10, probeTopic, (*faultScript).killRegistering),

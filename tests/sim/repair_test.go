@@ -27,6 +27,19 @@ func (m *nemesis) copyAgain(n *node, _ time.Duration) {
 	sleep(m.ctx, 20*m.net.latency) // the ISRs must not look full to the next fault
 }
 
+// failCreations lets no broker create the replicas of a new topic. Each withdraws its own before it
+// learns of the others. After their restarts the last leader has no replica to offer.
+func (a *faultScript) failCreations() {
+	const topic = "unborn"
+	for _, n := range a.brokers() {
+		n.disk.only.Store(new("/" + topic + "-"))
+		a.failDisk(n, &n.disk.failing, time.Second)
+	}
+	a.create(a.witness, topic)
+	sleep(a.ctx, 2*time.Second)
+	a.awaitWhole("replicas that were never created return")
+}
+
 // verify runs "oncelog cluster verify --repair", and returns an error if it finds a fault.
 func (s *sim) verify(topics ...string) error {
 	send := func(ctx context.Context, node int32, req kmsg.Request) (kmsg.Response, error) {

@@ -62,8 +62,8 @@
 // so a reader that opens a file checks afterwards that its segment still exists. A [Slice] keeps
 // its file open until it is released.
 //
-// The lock order is segmentList.replaceMu, syncer.syncMu, sidecars.mu, and then at most one of a
-// directory's locks, handle.syncMu and FileCache.mu.
+// The lock order is segmentList.replaceMu, syncer.syncMu, sidecars.syncMu, sidecars.mu, and then at
+// most one of a directory's locks, handle.syncMu and FileCache.mu.
 //
 // The logs of a log directory share a [FileCache]. An idle log has no open files and uses little
 // memory. The cache never closes a file with unsynced writes, because only an open descriptor

@@ -10,8 +10,9 @@ import (
 
 // sidecars are the owner's files in the log's directory that were written since the last sync.
 type sidecars struct {
-	mu    sync.Mutex
-	files []*file
+	syncMu sync.Mutex // held while the files that take has returned are synced
+	mu     sync.Mutex
+	files  []*file
 }
 
 func (s *sidecars) findLocked(offset int64, ext string) int {
@@ -63,9 +64,10 @@ func (y *syncer) ForgetSidecar(offset int64, ext string) {
 	}
 }
 
-// syncSidecars syncs and closes the sidecars. The caller must hold syncMu and sync the directory
-// afterwards.
+// syncSidecars syncs and closes the sidecars. The caller must sync the directory afterwards.
 func (y *syncer) syncSidecars() error {
+	y.sidecars.syncMu.Lock()
+	defer y.sidecars.syncMu.Unlock()
 	err := y.dir.writable()
 	for _, x := range y.sidecars.take() {
 		y.dir.dirty.Store(true)

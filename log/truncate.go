@@ -185,9 +185,9 @@ func (l *Log) TrimTo(offset int64) error {
 	return nil
 }
 
-// RemoveBefore removes the segments before the one at base and raises the log start to base. It is
-// the mechanism of retention, and the owner supplies the policy. The recovery point does not move,
-// and a power loss before the next Sync may restore removed segments.
+// RemoveBefore durably removes the segments before the one at base and raises the log start to
+// base. It is the mechanism of retention, and the owner supplies the policy. The recovery point
+// does not move. The sidecars are synced first, because they may describe the removed segments.
 //
 // It returns the removed segments for the owner to unlink, even after a partial failure. The error
 // is ErrOutOfRange if no segment starts at base.
@@ -202,6 +202,14 @@ func (l *Log) RemoveBefore(base int64) ([]Removed, error) {
 	if n < 0 || segs[n].base != base {
 		return nil, l.outOfRange(base)
 	}
+	if err := l.syncSidecars(); err != nil {
+		return nil, err
+	}
+	if l.dir.isDirty() {
+		if err := l.dir.sync(); err != nil {
+			return nil, err
+		}
+	}
 	var removed []Removed
 	for i := range n {
 		if err := l.dir.syncSegmentChanges(); err != nil {
@@ -215,5 +223,5 @@ func (l *Log) RemoveBefore(base int64) ([]Removed, error) {
 			return removed, l.dir.fail("rename of a removed segment", err)
 		}
 	}
-	return removed, nil
+	return removed, l.dir.syncSegmentChanges()
 }

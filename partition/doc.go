@@ -70,8 +70,8 @@
 // before the recovery point passes the start of an epoch, and at shutdown.
 //
 // Roll: A producer snapshot is written for the base of the new segment. Like the transaction index,
-// it is synced before the recovery point passes it. If its checksum is wrong, recovery replays from
-// an older snapshot.
+// it is synced before the recovery point passes it, and before the segments below it are removed.
+// If its checksum is wrong, recovery replays from an older snapshot.
 //
 // Shutdown: Snapshots are written at the log ends, everything is synced, and the checkpoints are
 // written. The clean-shutdown marker comes last, and only if all of that succeeded. The next start

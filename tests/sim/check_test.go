@@ -84,7 +84,7 @@ func (s *sim) agreedLog(
 			return b.Header().BaseOffset >= end
 		})
 		next, epoch := int64(0), int32(0)
-		if tp.topic == trimmedTopic {
+		if tp.trimmed() {
 			if next = end; len(batches) > 0 {
 				next = batches[0].Header().BaseOffset
 			}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"oncelog/internal/vfs"
+	"oncelog/protocol"
 )
 
 // failFiles makes the changes to some files fail.
@@ -135,6 +136,30 @@ func (m *nemesis) endDamaged(n *node, d time.Duration, change func(*vfs.Mem, str
 			}
 		}
 	}})
+}
+
+// cutPowerInRetention cuts the leader's power when it has just removed a producer's only batch.
+func (a *faultScript) cutPowerInRetention() {
+	n, in := a.leader, &producer{id: 1 << 40}
+	record := protocol.Record{Key: []byte(fillerKey), Value: []byte{}}
+	offset, err := produceAt(a.ctx, a.operator, n.id, produceRequest(a.tp, in, a.now(), record))
+	for end := time.Now().Add(3 * time.Second); err == nil && !passed(end); {
+		if start, _ := a.listOffset(n.id, a.tp, 0, -2); start > offset {
+			break
+		}
+		sleep(a.ctx, 50*time.Millisecond)
+	}
+	knows := func() (bool, error) {
+		producers, err := a.producers(n.id, a.tp)
+		return len(producers) > 0, err
+	}
+	defer a.rest()()
+	before, _ := knows()
+	n.process.Load().end(ending{powerLoss: a.mayLoseData(), downtime: func() {}})
+	a.awaitWhole("the ISRs are full after a power loss")
+	if after, err := knows(); before && !after && err == nil {
+		a.failf("node %d has forgotten the producer of %v", n.id, a.tp)
+	}
 }
 
 func segmentFiles(disk *vfs.Mem, dir string) (names []string) {

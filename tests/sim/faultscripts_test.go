@@ -54,6 +54,7 @@ func faultScripts() []option {
 		scriptOption("copied-leader", 10, rolledTopic, (*faultScript).leadFromCopy),
 		scriptOption("compacted-tail", 10, rolledTopic, (*faultScript).compactOverTail),
 		scriptOption("unsynced-roll", 8, rolledTopic, (*faultScript).cutPowerInRoll),
+		scriptOption("expired-producer", 8, expiredTopic, (*faultScript).cutPowerInRetention),
 		scriptOption("trimmed-tail", 8, trimmedTopic, (*faultScript).trimInsideTail),
 	}
 }

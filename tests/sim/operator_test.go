@@ -112,7 +112,9 @@ func produceRequest(
 		ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1,
 	}
 	if in != nil {
-		req.TransactionID, spec.Transactional = &in.name, true
+		if spec.Transactional = in.name != ""; spec.Transactional {
+			req.TransactionID = &in.name
+		}
 		spec.ProducerID, spec.ProducerEpoch, spec.BaseSequence = in.id, in.epoch, 0
 	}
 	batch, _ := protocol.AppendBatch(nil, spec, records)

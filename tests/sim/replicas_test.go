@@ -120,18 +120,14 @@ func (s *sim) view(node int, tp topicPartition, start int64) (view, error) {
 	if s.lossy(tp) { // a replica may never have had the batches that were removed
 		v.aborted = nil
 	}
-	if tp.topic == trimmedTopic { // only compaction keeps the last batch of each producer
+	if tp.trimmed() { // only compaction keeps the last batch of each producer
 		return v, nil
 	}
-	resp, err := ask[*kmsg.DescribeProducersResponse](s, node, &kmsg.DescribeProducersRequest{
-		Topics: []kmsg.DescribeProducersRequestTopic{
-			{Topic: tp.topic, Partitions: []int32{tp.partition}},
-		},
-	})
-	if err = failure(resp, err); err != nil {
+	producers, err := s.producers(node, tp)
+	if err != nil {
 		return v, err
 	}
-	for _, p := range resp.Topics[0].Partitions[0].ActiveProducers {
+	for _, p := range producers {
 		if time.Duration(s.aged.Load()) > expiry && p.LastSequence < 0 {
 			continue // expireAll may cause an abort, which expires on a node that jumps after it
 		}
@@ -181,4 +177,19 @@ func (s *sim) checkView(tp topicPartition, v view, visible []bool) error {
 		}
 	}
 	return difference("{offset record}", got, want)
+}
+
+// producers returns the producers that a node's replica knows.
+func (s *sim) producers(
+	node int, tp topicPartition,
+) ([]kmsg.DescribeProducersResponseTopicPartitionActiveProducer, error) {
+	resp, err := ask[*kmsg.DescribeProducersResponse](s, node, &kmsg.DescribeProducersRequest{
+		Topics: []kmsg.DescribeProducersRequestTopic{
+			{Topic: tp.topic, Partitions: []int32{tp.partition}},
+		},
+	})
+	if err = failure(resp, err); err != nil {
+		return nil, err
+	}
+	return resp.Topics[0].Partitions[0].ActiveProducers, nil
 }

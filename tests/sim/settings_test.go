@@ -15,6 +15,7 @@ const (
 	trimmedTopic = "trimmed" // loses its oldest records
 	cycledTopic  = "cycled"  // is deleted and created again
 	rolledTopic  = "rolled"  // is compacted, and has a segment for each batch
+	expiredTopic = "expired" // loses all records after a second
 	fillerKey    = "filler"  // of the records that are not in the history
 
 	coordinators = 2        // the partitions of each internal topic
@@ -105,6 +106,8 @@ func (s *sim) topicConfigs(topic string) []string {
 		return []string{"cleanup.policy=compact"}
 	case topic == rolledTopic:
 		return []string{"cleanup.policy=compact", "segment.ms=1", "delete.retention.ms=0"}
+	case topic == expiredTopic:
+		return []string{"retention.ms=1000"}
 	case topic != trimmedTopic:
 		return []string{"disk.budget.exempt=true"}
 	case s.on["retention"]:
@@ -123,7 +126,11 @@ func (s *sim) compacted(tp topicPartition) bool {
 }
 
 // lossy reports whether records may have been removed in any way.
-func (s *sim) lossy(tp topicPartition) bool { return s.compacted(tp) || tp.topic == trimmedTopic }
+func (s *sim) lossy(tp topicPartition) bool { return s.compacted(tp) || tp.trimmed() }
+
+func (tp topicPartition) trimmed() bool {
+	return tp.topic == trimmedTopic || tp.topic == expiredTopic
+}
 
 func (s *sim) logDirs() []string {
 	if s.on["moves"] {

@@ -1,0 +1,43 @@
+package partition
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"oncelog/internal/vfs"
+)
+
+// Once a producer's batches are gone, only a snapshot tells its retry from a new batch.
+func TestProducersOutliveRetentionAndPowerLoss(t *testing.T) {
+	for _, killed := range []bool{false, true} {
+		disk := vfs.NewMem()
+		cfg := smallSegments(t, "retention.ms", "1000")
+		n := open(t, disk, cfg)
+		p := n.lead()
+		for seq := range int32(10) {
+			mustProduce(t, p, spec{pid: 3, seq: seq})
+		}
+		if killed { // between the roll and the removal
+			p.mu.Lock()
+			must(t, p.rollLocked(start))
+			p.mu.Unlock()
+			n.Abandon()
+			p = open(t, disk, cfg).lead()
+		}
+		must(t, p.applyRetention(start.Add(time.Minute)))
+		if o := p.Offsets(); o.Start != 10 {
+			t.Fatalf("offsets are %+v, want all records removed", o)
+		}
+		for seed := range uint64(50) {
+			p := open(t, disk.CrashClone(rand.New(rand.NewPCG(seed, 0))), cfg).lead()
+			_, err := produce(t, p, spec{pid: 3, seq: 11})
+			wantCode(t, err, kerr.OutOfOrderSequenceNumber)
+			if a := mustProduce(t, p, spec{pid: 3, seq: 8}); a.BaseOffset != 8 {
+				t.Fatalf("seed %d: a retry is at offset %d, want 8", seed, a.BaseOffset)
+			}
+		}
+	}
+}

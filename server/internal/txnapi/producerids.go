@@ -2,6 +2,7 @@ package txnapi
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -92,10 +93,13 @@ func (p *ProducerIDs) next(ctx context.Context) (int64, error) {
 	}
 }
 
-// Fill allocates the first block, so that the first producer does not have to retry.
+// Fill allocates the first block, so that the first producer does not have to retry. If the broker
+// has just been unregistered, it leaves that to the first producer: the broker registers again.
 func (p *ProducerIDs) Fill(ctx context.Context) error {
 	first, n, err := p.allocate(ctx)
-	if err != nil {
+	if errors.Is(err, kerr.StaleBrokerEpoch) || errors.Is(err, kerr.BrokerIDNotRegistered) {
+		return nil
+	} else if err != nil {
 		return fmt.Errorf("first block of producer ids: %w", err)
 	}
 	p.mu.Lock()

@@ -123,3 +123,19 @@ func TestProducerIDsAreUnique(t *testing.T) {
 		}
 	})
 }
+
+func TestBrokerStartsAlthoughItWasUnregistered(t *testing.T) {
+	for _, refusal := range []error{kerr.StaleBrokerEpoch, kerr.BrokerIDNotRegistered} {
+		p := NewProducerIDs(func(context.Context) (int64, int32, error) {
+			return 70, 10, refusal
+		}, slog.New(slog.DiscardHandler))
+		defer p.Close()
+		if err := p.Fill(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		refusal = nil
+		if id, err := p.next(t.Context()); id != 70 || err != nil {
+			t.Errorf("got ID %d and %v, want 70", id, err)
+		}
+	}
+}

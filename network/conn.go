@@ -2,7 +2,6 @@ package network
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"net"
 	"net/netip"
@@ -56,7 +55,7 @@ type conn struct {
 	pipelining int // see Request.CanSyncInline
 	syncs      syncStreak
 	yield      yieldPolicy
-	tls        *tls.Conn // nil on a plaintext connection
+	tls        *batchingConn // nil on a plaintext connection
 	sasl       saslSession
 	failed     bool         // a failed login has been counted
 	preAuth    *pendingConn // nil after the login, or if none is required

@@ -59,7 +59,7 @@ func peerLeft(err error) bool {
 
 func (c *conn) handshakeTLS() error {
 	l := c.session.Listener
-	secured := tls.Server(c.preAuth, l.TLS.Config())
+	secured := newBatchingConn(c.preAuth, l.TLS.Config())
 	err := c.preAuth.runHandshake(secured.Handshake)
 	if header, ok := errors.AsType[tls.RecordHeaderError](err); ok && header.Conn != nil {
 		io.WriteString(c.socket, internalErrorAlert)

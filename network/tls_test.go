@@ -1,11 +1,13 @@
 package network
 
 import (
+	"bytes"
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"io"
+	"net"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -104,4 +106,42 @@ func TestLimitsOfALoginEndWithIt(t *testing.T) {
 			t.Error("the connection still counts as a login")
 		}
 	})
+}
+
+type countedConn struct {
+	net.Conn
+	writes int
+}
+
+func (c *countedConn) Write(b []byte) (int, error) {
+	c.writes++
+	return c.Conn.Write(b)
+}
+
+func TestRecordsShareWrites(t *testing.T) {
+	for size, want := range map[int]int{
+		1: 1, maxRecordBytes + 1: 1, maxBatchBytes: 1, maxBatchBytes + 1: 2, 8 * maxBatchBytes: 8,
+	} {
+		near, far := net.Pipe()
+		config, socket := selfSigned(t), &countedConn{Conn: near}
+		received := make(chan []byte)
+		go func() {
+			data, _ := io.ReadAll(io.LimitReader(tls.Client(far, config), int64(size)))
+			far.Close()
+			received <- data
+		}()
+		c, sent := newBatchingConn(socket, config), make([]byte, size)
+		rand.Read(sent)
+		c.Handshake()
+		socket.writes = 0
+		if n, err := c.Write(sent); n != size || err != nil || socket.writes != want {
+			t.Errorf("%d bytes: %d in %d calls, want %d: %v", size, n, socket.writes, want, err)
+		}
+		if !bytes.Equal(<-received, sent) {
+			t.Errorf("%d bytes: the peer has received others", size)
+		}
+		if _, err := c.Write(sent); err == nil {
+			t.Errorf("%d bytes: a write to a closed socket succeeds", size)
+		}
+	}
 }

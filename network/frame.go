@@ -47,7 +47,7 @@ type frameReader struct {
 	in         []byte // in[start:end] is read but not consumed
 	start, end int
 	first      bool // no frame has been read yet
-	sizeHint   int  // decaying maximum of recent request sizes
+	sizeHint   int  // twice the decaying maximum of recent request sizes
 
 	// Other goroutines read these fields to find stalled connections.
 	held         atomic.Int64 // bytes held by the connection's requests
@@ -87,7 +87,8 @@ func (f *frameReader) next(ctx context.Context) (frame, error) {
 		f.free(fr)
 		return frame{}, err
 	}
-	f.sizeHint = max(min(size, maxSizeHint), f.sizeHint-f.sizeHint/sizeHintDecay)
+	// With room to spare, because a request that exceeds the hint by one byte is copied whole.
+	f.sizeHint = max(min(2*size, maxSizeHint), f.sizeHint-f.sizeHint/sizeHintDecay)
 	return fr, nil
 }
 
@@ -209,10 +210,7 @@ func (f *frameReader) grow(ctx context.Context, fr *frame, size int, overdraft b
 		}
 	}
 	f.held.Add(more)
-	larger := newBuffer(size)
-	larger.b = append(larger.b, fr.buffer.b...)
-	fr.buffer.free()
-	*fr = frame{buffer: larger, held: int64(size)}
+	*fr = frame{buffer: fr.buffer.grow(size - len(fr.buffer.b)), held: int64(size)}
 	return overdraft, nil
 }
 

@@ -2,6 +2,7 @@ package network
 
 import (
 	"bytes"
+	"encoding/binary"
 	"io"
 	"net"
 	"testing"
@@ -89,4 +90,24 @@ func FuzzFrames(f *testing.F) {
 			t.Fatalf("%d bytes held at the end", m.inUse())
 		}
 	})
+}
+
+func TestRequestLikeTheLastOneIsReadInPlace(t *testing.T) {
+	var in []byte
+	for _, n := range []int{200_000, 300_000} {
+		in = append(binary.BigEndian.AppendUint32(in, uint32(n)), make([]byte, n)...)
+	}
+	r, reads := readerOf(in, len(in), newMemoryPool(1<<20)), 0
+	r.onRead = func(int) { reads++ }
+	for range 2 {
+		reads = 0
+		fr, err := r.next(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.free(fr)
+	}
+	if reads != 2 {
+		t.Errorf("%d reads, want one for the size and one for the rest", reads)
+	}
 }

@@ -167,7 +167,7 @@ func newEnv(o Options) *env {
 		o.Listen = new(net.ListenConfig).Listen
 	}
 	if o.Dial == nil {
-		o.Dial = new(net.Dialer).DialContext
+		o.Dial = dialNode
 	}
 	if o.Registry == nil {
 		o.Registry = prometheus.NewRegistry()

@@ -204,8 +204,10 @@ func TestCleaningMatchesKafka(t *testing.T) {
 			}
 			g.write()
 			// Kafka protects only the last batch of each producer.
+			p.mu.Lock()
 			table := p.producers.table
 			table.Restore(slices.Collect(table.Entries()), nil, tt.first)
+			p.mu.Unlock()
 			if !n.clean(p, time.UnixMilli(tt.cleaned)) {
 				t.Fatal("not dirty")
 			}

@@ -125,7 +125,7 @@ func (sc *scenario) compare(p *Partition, exact bool) error {
 			return fmt.Sprint(entries, err)
 		}
 	}
-	if got, want := show(p.producers.table), show(table); got != want {
+	if got, want := inspect(p, show), show(table); got != want {
 		return fmt.Errorf("producers\n%s\nwant\n%s", got, want)
 	}
 	return nil

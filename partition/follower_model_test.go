@@ -142,10 +142,7 @@ func (r *replicaOnDisk) checkDerived(t testing.TB, whole bool, what string) {
 	if !slices.Equal(index, aborted) {
 		fail("aborted %v, want %v", index, aborted)
 	}
-	r.mu.Lock()
-	got := dump(r.producers.table)
-	r.mu.Unlock()
-	if want := dump(table); got != want {
+	if got, want := inspect(r.Partition, dump), dump(table); got != want {
 		fail("producers\n%s\nwant\n%s", got, want)
 	}
 	for _, a := range aborted {

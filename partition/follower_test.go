@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"oncelog/controlmarkers"
+	"oncelog/idempotence"
 	"oncelog/internal/vfs"
 	"oncelog/logdir"
 	"oncelog/protocol"
@@ -79,7 +80,8 @@ func TestCopyLearnsAnEpochFromAnEmptiedMarker(t *testing.T) {
 	mustCopy(t, follow(t, r.Partition, 1), marker, 1)
 	for _, when := range []string{"copied", "recovered"} {
 		must(t, r.loadProducers())
-		if r.producers.table.CheckMarker(5, 6, 0, 0) == nil {
+		check := func(t *idempotence.Table) error { return t.CheckMarker(5, 6, 0, 0) }
+		if inspect(r.Partition, check) == nil {
 			t.Errorf("%s: epoch 6 is not fenced", when)
 		}
 		r = r.crash(t, nil)
@@ -94,7 +96,7 @@ func TestFollowerKeepsProducersAfterAJumpOfTheClock(t *testing.T) {
 	b.SetBase(0, 1)
 	mustCopy(t, follow(t, r.Partition, 1), b, 1)
 	r.Partition.env.dir.expireProducersAt(clock.At(start))
-	if !r.producers.table.Has(5) {
+	if !inspect(r.Partition, func(t *idempotence.Table) bool { return t.Has(5) }) {
 		t.Error("the producer has expired at once")
 	}
 }

@@ -122,10 +122,7 @@ func (m *model) check(p *Partition) {
 	if o := p.Offsets(); o.LSO != controlmarkers.LastStable(table.FirstUnstable(o.HW), o.HW) {
 		m.t.Fatalf("last stable offset %d of %+v, unstable %d", o.LSO, o, table.FirstUnstable(o.HW))
 	}
-	p.mu.Lock()
-	got, want := dump(p.producers.table), dump(table)
-	p.mu.Unlock()
-	if got != want {
+	if got, want := inspect(p, dump), dump(table); got != want {
 		m.t.Fatalf("producers\n%s\nwant\n%s\n%s", got, want, m.n.logs)
 	}
 	m.checkReads(p, index)
@@ -141,6 +138,13 @@ func dump(t *idempotence.Table) string {
 		fmt.Fprintf(&b, "%+v %+v\n", e, windows[i])
 	}
 	return b.String()
+}
+
+// inspect calls f under the partition's lock, because a sync in the background changes the table.
+func inspect[T any](p *Partition, f func(*idempotence.Table) T) T {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return f(p.producers.table)
 }
 
 // checkReads verifies that read_committed fetches report every aborted transaction that overlaps

@@ -72,10 +72,9 @@ func TestRecoveryIsBounded(t *testing.T) {
 			q := again.Get(p.key.Topic, 0)
 			mustLead(t, q, 9)
 			if q.Err() != nil || q.Offsets().End != p.Offsets().End ||
-				dump(q.producers.table) != dump(p.producers.table) {
+				inspect(q, dump) != inspect(p, dump) {
 				t.Errorf("%s: %+v, %v, producers\n%s\nwere\n%s",
-					p.key.Topic, q.Offsets(), q.Err(),
-					dump(q.producers.table), dump(p.producers.table))
+					p.key.Topic, q.Offsets(), q.Err(), inspect(q, dump), inspect(p, dump))
 			}
 			got, want := abortedFrom(t, q, 0), abortedFrom(t, p, 0)
 			if !slices.Equal(got, want) || len(want) < 2 {

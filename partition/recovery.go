@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -173,7 +174,8 @@ func (r *recovery) finish(epochs *epochCache, compacted bool) error {
 	if compacted {
 		level = slog.LevelInfo // compaction may have removed entries since their checkpoint
 	}
-	if err := r.txns.repairShort(level); err != nil {
+	// The files must be whole, because resume reads them.
+	if err := errors.Join(r.txns.repairShort(level), r.txns.flush()); err != nil {
 		return err
 	}
 	for _, s := range r.segments {

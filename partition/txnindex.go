@@ -43,7 +43,8 @@ type txnSegment struct {
 	// entries is valid if loaded is set. It is append-only, so readers may use it without the lock.
 	entries controlmarkers.Index
 	loaded  bool
-	written int // number of entries in the file; 0 if unknown
+	written int  // number of entries in the file; 0 if unknown
+	damaged bool // the file must be replaced as a whole; written is 0
 }
 
 // adopt registers the index files in names and removes those without a segment. It runs before the
@@ -133,7 +134,7 @@ func (x *txnIndex) flush() error {
 		}
 		x.mu.Lock()
 		if i, ok := x.findLocked(s.base); ok {
-			x.mu.segments[i].written = len(s.entries)
+			x.mu.segments[i].written, x.mu.segments[i].damaged = len(s.entries), false
 		}
 		x.mu.Unlock()
 	}
@@ -142,6 +143,10 @@ func (x *txnIndex) flush() error {
 
 func (x *txnIndex) write(s txnSegment) error {
 	data := encodeTxnIndex(s.entries[s.written:])
+	if s.damaged { // atomically, because no recovery checks a file below the recovery point
+		x.log.ForgetSidecar(s.base, log.ExtTxnIndex)
+		return vfs.WriteFileAtomic(x.env.fsys, x.file(s.base), data)
+	}
 	return x.log.WriteSidecar(s.base, log.ExtTxnIndex, func(f vfs.File) error {
 		_, err := f.WriteAt(data, int64(s.written)*controlmarkers.EntrySize)
 		return err
@@ -168,13 +173,14 @@ func (x *txnIndex) replace(base int64, entries controlmarkers.Index) error {
 		})
 	}
 	x.mu.Unlock()
-	if found && len(entries) == 0 {
-		x.log.ForgetSidecar(base, log.ExtTxnIndex)
-		if err := removeIfExists(x.env.fsys, x.file(base)); err != nil {
-			return err
+	if len(entries) == 0 { // needs no space, so retention works on a full disk
+		if !found {
+			return nil
 		}
+		x.log.ForgetSidecar(base, log.ExtTxnIndex)
+		return removeIfExists(x.env.fsys, x.file(base))
 	}
-	if err := x.flush(); err != nil || !found || len(entries) == 0 {
+	if err := x.flush(); err != nil || !found {
 		return err
 	}
 	return x.truncate(base, len(entries))

@@ -10,8 +10,6 @@ import (
 
 	"oncelog/controlmarkers"
 	"oncelog/idempotence"
-	"oncelog/internal/vfs"
-	"oncelog/log"
 )
 
 // repairShort rebuilds the files that are missing or lack durable entries, once.
@@ -126,27 +124,25 @@ func (x *txnIndex) rebuild(base int64) error {
 	if err != nil {
 		return err
 	}
-	return x.replaceDurably(base, entries)
+	return x.replaceDamaged(base, entries)
 }
 
-// replaceDurably is like replace, but atomic and durable. It is for damaged files below the
-// recovery point, which no later recovery would check.
-func (x *txnIndex) replaceDurably(base int64, entries controlmarkers.Index) error {
+// replaceDamaged is like replace, but atomic and durable. On a full disk, the entries stay in
+// memory until a later flush. The file stays damaged, so that a later start would notice it again.
+func (x *txnIndex) replaceDamaged(base int64, entries controlmarkers.Index) error {
 	if len(entries) == 0 {
 		return x.replace(base, nil)
 	}
-	data := encodeTxnIndex(entries)
-	x.log.ForgetSidecar(base, log.ExtTxnIndex)
-	if err := vfs.WriteFileAtomic(x.env.fsys, x.file(base), data); err != nil {
-		return err
-	}
 	x.mu.Lock()
-	defer x.mu.Unlock()
 	i, found := x.findLocked(base)
 	if !found {
-		x.mu.segments = slices.Insert(x.mu.segments, i, txnSegment{base: base})
+		x.mu.segments = slices.Insert(x.mu.segments, i, txnSegment{})
 	}
-	x.mu.segments[i] = txnSegment{base: base, entries: entries, loaded: true, written: len(entries)}
+	x.mu.segments[i] = txnSegment{base: base, entries: entries, loaded: true, damaged: true}
+	x.mu.Unlock()
+	if err := x.flush(); !isNoSpace(err) {
+		return err
+	}
 	return nil
 }
 

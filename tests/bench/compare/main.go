@@ -26,6 +26,7 @@ func main() {
 	}
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(clientGC)
+		debug.SetMemoryLimit(6 << 30) // the buffers of 200 clients, nine times over, would not fit
 	}
 	ctx, cancel := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer cancel()

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"flag"
 	"os"
 	"path/filepath"
@@ -32,7 +33,7 @@ func TestPagesShowTheStoredResults(t *testing.T) {
 	must(json.Unmarshal(read("../results.json"), r))
 	r.Outcomes = nil // mergePrevious restores them with their goals
 	must(r.mergePrevious("../results.json", allLoads()))
-	three := &report{Machine: r.Machine, peer: peerKafka}
+	three := &report{peer: peerKafka}
 	type writer struct {
 		page  string
 		write func(name string) error
@@ -41,8 +42,10 @@ func TestPagesShowTheStoredResults(t *testing.T) {
 		{resultsPage, r.writePage}, {resultsPage, growth.writePage}, {summaryPage, r.writeSummary},
 		{resultsPage, three.writeClusterPage},
 	}
-	if err := new(clusterOptions).mergePrevious(three, resultsPage); !os.IsNotExist(err) {
-		must(err)
+	if data, err := os.ReadFile(clusterJSON(resultsPage)); !os.IsNotExist(err) {
+		must(errors.Join(err, json.Unmarshal(data, three))) // it may have another machine
+		three.Outcomes = nil
+		must(new(clusterOptions).mergePrevious(three, resultsPage))
 		writers = append(writers, writer{summaryPage, three.writeClusterSummary})
 	}
 

@@ -163,13 +163,14 @@ func (c *testCluster) launch(id int32) <-chan error {
 	return result
 }
 
-// stop shuts a node down cleanly.
+// stop shuts a node down cleanly, and lets the others apply what it committed last.
 func (c *testCluster) stop(id int32) {
 	c.t.Helper()
 	if err := c.nodes[id].Stop(context.Background()); err != nil {
 		c.t.Errorf("stopping node %d: %v", id, err)
 	}
 	c.nodes[id].Server = nil
+	synctest.Wait()
 }
 
 // kill ends a node at once. What it has written stays, and its ports refuse connections.

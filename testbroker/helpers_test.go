@@ -44,7 +44,7 @@ func connect(t testing.TB, b *testbroker.Broker, opts ...kgo.Opt) *kgo.Client {
 		kgo.MetadataMinAge(10 * time.Millisecond), kgo.FetchMaxWait(50 * time.Millisecond),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 5 * time.Millisecond }),
 		brokertest.ExactCommits(),
-		kgo.DisableClientMetrics(),
+		kgo.DisableClientMetrics(), kgo.AlwaysRetryEOF(),
 	}, opts...)...)
 	must(t, err)
 	t.Cleanup(c.Close)

@@ -58,6 +58,7 @@ func clientOptions(b *brokertest.Broker) []kgo.Opt {
 	return []kgo.Opt{
 		kgo.SeedBrokers(b.Addr()),
 		brokertest.ExactCommits(),
+		kgo.AlwaysRetryEOF(), // a kill may hit the first request of a connection
 		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }),
 		kgo.MetadataMinAge(50 * time.Millisecond),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),

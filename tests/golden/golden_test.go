@@ -168,7 +168,7 @@ func newClient(t *testing.T, b *brokertest.Broker, opts ...kgo.Opt) *kgo.Client 
 	backoff := func(n int) time.Duration { return time.Duration(n) * 10 * time.Millisecond }
 	cl, err := kgo.NewClient(append(opts, kgo.SeedBrokers(b.Addr()), kgo.RetryBackoffFn(backoff),
 		kgo.MetadataMinAge(10*time.Millisecond), kgo.FetchMaxWait(100*time.Millisecond),
-		kgo.DisableClientMetrics())...)
+		kgo.DisableClientMetrics(), kgo.AlwaysRetryEOF())...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -94,7 +94,7 @@ func (b *broker) now() time.Time { return time.Now().Add(-b.downtime()) }
 func newClient(t *testing.T, addr string, options ...kgo.Opt) *kgo.Client {
 	client, err := kgo.NewClient(append(options,
 		kgo.SeedBrokers(strings.Split(addr, ",")...),
-		kgo.MetadataMinAge(200*time.Millisecond),
+		kgo.MetadataMinAge(200*time.Millisecond), kgo.AlwaysRetryEOF(),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 200 * time.Millisecond }),
 	)...)
 	must(t, err)

@@ -27,6 +27,7 @@ func (b Brokers) clientOptions() []kgo.Opt {
 	return []kgo.Opt{
 		kgo.SeedBrokers(b...),
 		brokertest.ExactCommits(),
+		kgo.AlwaysRetryEOF(), // a kill may hit the first request of a connection
 		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }),
 		kgo.MetadataMinAge(50 * time.Millisecond),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),

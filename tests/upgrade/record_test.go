@@ -66,6 +66,9 @@ func TestRecordCluster(t *testing.T) {
 	_, err := kadm.NewClient(cl).CreateTopic(t.Context(), 3, 3,
 		map[string]*string{"retention.ms": new("-1")}, "orders")
 	noError(t, err)
+	for _, line := range []string{"replicas orders 2", "replicas orders 3"} {
+		t.Log(operate(t, c, line)) // a release that can move replicas writes its level
+	}
 	for i, value := range []string{"committed", "aborted", "late"} {
 		if value == "late" {
 			c.Node(3).Stop()

@@ -57,7 +57,7 @@ func handshake(
 	ctx context.Context, view *config.Broker, host string, conn net.Conn,
 ) (net.Conn, error) {
 	props := map[string]string{}
-	for _, d := range config.BrokerDefs() {
+	for _, d := range slices.Concat(config.BrokerDefs(), config.OwnDefs()) {
 		if strings.HasPrefix(d.Name, "ssl.") && view.IsSet(d.Name) {
 			props[d.Name] = view.String(d.Name)
 		}

@@ -91,6 +91,7 @@ membership         -> cluster protocol
 peer               -> security/login cluster config protocol
 cluster            -> cluster/quorum cluster/raftstore security config protocol internal/flex
                       internal/clock internal/prose
+cluster/internal/balance ->
 cluster/quorum     -> config protocol internal/loglimit internal/diskwatch
 cluster/raftstore  -> internal/vfs
 replication        -> partition cluster config protocol

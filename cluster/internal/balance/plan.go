@@ -1,0 +1,352 @@
+package balance
+
+import (
+	"cmp"
+	"slices"
+)
+
+// A Cluster is the input of [Plan].
+type Cluster struct {
+	Nodes      []Node      // including each one that has a replica
+	Partitions []Partition // those of a topic are adjacent
+
+	// Level enables goals 3 to 5. Leveling means that the last plan had a move for Fill, so that
+	// this one continues to the narrower tolerance.
+	Level, Leveling bool
+	// Now limits the plan to the moves that can start at once, within the Slots of each node.
+	Now bool
+}
+
+// Slots is what a node has for the moves in which it sends or receives.
+const Slots = 32
+
+// SlotsFor returns the slots that a move takes: there are four at a time, or more small ones.
+func SlotsFor(bytes int64) int {
+	if bytes < 1<<20 {
+		return 1
+	}
+	return Slots / 4
+}
+
+// A Node is a broker.
+type Node struct {
+	ID       int32
+	Rack     string
+	Away     bool
+	Lost     bool // away for so long that its replicas are replaced
+	Cordoned bool // it keeps its replicas, and gets no more
+	Draining bool
+	Capacity int64 // of its disks; at least 1 if Level is set
+	Room     int64 // the bytes that it may still get, after the copies in progress
+	Busy     int   // the slots that those take
+}
+
+// A Partition is the state of one partition. During a move, Replicas is the target.
+type Partition struct {
+	Topic    int32
+	Replicas []int32
+	Failed   []int32 // the replicas whose directory is lost
+	Factor   int     // the least number of replicas, as far as there are nodes
+	Bytes    int64
+	Rate     int64 // bytes per second
+
+	Leader    int32 // -1 if there is none
+	Moving    bool
+	Pinned    bool // goals 3 to 5 skip it
+	Cancelled bool // an operator has cancelled its last move, so only goal 1 applies
+}
+
+// A Reason is the first goal that a move serves.
+type Reason string
+
+// The reasons.
+const (
+	Rebuild Reason = "rebuild"
+	Drain   Reason = "drain"
+	Factor  Reason = "factor"
+	Racks   Reason = "racks"
+	Fill    Reason = "fill"
+	Spread  Reason = "spread"
+	Leaders Reason = "leaders"
+)
+
+// Reasons returns all reasons, the most urgent first.
+func Reasons() []Reason { return []Reason{Rebuild, Drain, Factor, Racks, Fill, Spread, Leaders} }
+
+// A Move gives the partition with an index in Cluster.Partitions other replicas.
+type Move struct {
+	Partition int
+	Target    []int32
+	Recopy    []int32 // the failed replicas that start over in another directory of their node
+	Reason    Reason
+}
+
+// A Cause is why a move of goal 1 or 2 is impossible.
+type Cause string
+
+// The causes.
+const (
+	NoLeader    Cause = "no-leader"
+	NoNode      Cause = "no-node"
+	NoRoom      Cause = "no-room"
+	TooManyAway Cause = "too-many-away"
+	Cancelled   Cause = "cancelled"
+)
+
+// A Wait is a replica that has to stay on Node for now, or is missing if that is -1.
+type Wait struct {
+	Partition int
+	Node      int32
+	Reason    Reason
+	Cause     Cause
+}
+
+// A node is a Node as it is after the moves that are planned so far.
+type node struct {
+	Node
+	rack            int
+	bytes, replicas int64
+	ofTopic         int64 // replicas of the topic that is being planned
+	fill            gauge
+}
+
+func (n *node) open() bool { return !n.Away && !n.Cordoned && !n.Draining }
+
+// A placement is a Partition as it is after the moves that are planned so far.
+type placement struct {
+	*Partition
+	index  int
+	on     []*node
+	recopy []int32
+	reason Reason
+}
+
+type planner struct {
+	nodes, open []*node
+	partitions  []placement
+	topics      [][]placement
+	byID        map[int32]*node
+	now         bool
+	changes     int  // so far
+	deferred    bool // a move waits for slots
+	waits       []Wait
+}
+
+// Plan returns the moves that c needs, the most urgent first, and those that are impossible. A
+// later move may rely on an earlier one, so the caller starts all of them or none.
+func Plan(c Cluster) ([]Move, []Wait) {
+	pl := newPlanner(c)
+	away := 0
+	for _, n := range c.Nodes {
+		if n.Away && !n.Draining {
+			away++
+		}
+	}
+	pl.eachTopic(func(ps []placement) {
+		for i := range ps {
+			pl.repair(&ps[i], 3*away > len(c.Nodes))
+		}
+	})
+	if c.Level && len(pl.open) > 1 {
+		pl.eachTopic(pl.spreadOverRacks)
+		pl.levelReplicas(c.Leveling)
+		if pl.changes == 0 &&
+			!slices.ContainsFunc(c.Partitions, func(p Partition) bool { return p.Moving }) {
+			pl.levelLeaders()
+		}
+	}
+	return pl.moves(), pl.waits
+}
+
+func newPlanner(c Cluster) *planner {
+	byID, racks := map[int32]*node{}, map[string]int{}
+	pl := &planner{partitions: make([]placement, len(c.Partitions)), byID: byID, now: c.Now}
+	for _, given := range c.Nodes {
+		if _, ok := racks[given.Rack]; !ok {
+			racks[given.Rack] = len(racks)
+		}
+		n := &node{Node: given, rack: racks[given.Rack]}
+		if pl.nodes, byID[n.ID] = append(pl.nodes, n), n; n.open() {
+			pl.open = append(pl.open, n)
+		}
+	}
+	first := 0
+	for i := range c.Partitions {
+		p := &c.Partitions[i]
+		on := make([]*node, len(p.Replicas))
+		for j, id := range p.Replicas {
+			on[j] = byID[id]
+			on[j].bytes += p.Bytes
+			on[j].replicas++
+		}
+		pl.partitions[i] = placement{Partition: p, index: i, on: on}
+		if i+1 == len(c.Partitions) || c.Partitions[i+1].Topic != p.Topic {
+			pl.topics, first = append(pl.topics, pl.partitions[first:i+1]), i+1
+		}
+	}
+	return pl
+}
+
+// eachTopic calls plan for each topic, while node.ofTopic counts its replicas.
+func (pl *planner) eachTopic(plan func([]placement)) {
+	for _, ps := range pl.topics {
+		for i := range ps {
+			for _, n := range ps[i].on {
+				n.ofTopic++
+			}
+		}
+		plan(ps)
+		for _, n := range pl.nodes {
+			n.ofTopic = 0
+		}
+	}
+}
+
+// reserve takes the slots for a copy of p, and reports whether they were free.
+func (pl *planner) reserve(p *placement, to *node) bool {
+	slots, leader := SlotsFor(p.Bytes), pl.byID[p.Leader]
+	if pl.now && (to.Busy+slots > Slots || p.reason == "" && leader.Busy+slots > Slots) {
+		pl.deferred = true
+		return false
+	}
+	if to.Busy += slots; p.reason == "" {
+		leader.Busy += slots
+	}
+	pl.changes++
+	return true
+}
+
+// put makes to the replica at position i of p, or an additional one, unless that has to wait.
+func (pl *planner) put(p *placement, i int, to *node, why Reason) bool {
+	if !pl.reserve(p, to) {
+		return false
+	}
+	if i == len(p.on) {
+		p.on = append(p.on, to)
+	} else {
+		from := p.on[i]
+		from.bytes -= p.Bytes
+		from.replicas, from.ofTopic = from.replicas-1, from.ofTopic-1
+		if p.on[i] = to; !slices.Contains(p.Replicas, from.ID) {
+			from.Room += p.Bytes // the space of a present replica is free only after its move
+		}
+	}
+	to.bytes, to.replicas, to.ofTopic = to.bytes+p.Bytes, to.replicas+1, to.ofTopic+1
+	if !slices.Contains(p.Replicas, to.ID) {
+		to.Room -= p.Bytes
+	}
+	p.reason = cmp.Or(p.reason, why)
+	return true
+}
+
+func (p *placement) fits(n *node) bool { return p.Bytes == 0 || p.Bytes <= n.Room }
+
+// inRack returns the number of replicas in the rack of n, apart from the one at position i.
+func (p *placement) inRack(n *node, i int) (count int) {
+	for j, other := range p.on {
+		if j != i && other.rack == n.rack {
+			count++
+		}
+	}
+	return count
+}
+
+// successor returns the best node for position i of p, or why there is none.
+func (pl *planner) successor(p *placement, i int) (best *node, cause Cause) {
+	if p.Leader < 0 {
+		return nil, NoLeader
+	}
+	cause = NoNode
+	for _, n := range pl.open {
+		switch {
+		case slices.Contains(p.on, n) || slices.Contains(p.Replicas, n.ID):
+		case !p.fits(n):
+			cause = NoRoom
+		case best == nil || cmp.Or(cmp.Compare(p.inRack(n, i), p.inRack(best, i)),
+			cmp.Compare(n.ofTopic, best.ofTopic), cmp.Compare(n.fullness(), best.fullness()),
+			cmp.Compare(n.replicas, best.replicas)) < 0:
+			best = n
+		}
+	}
+	return best, cause
+}
+
+func (n *node) fullness() float64 { return float64(n.bytes) / float64(max(n.Capacity, 1)) }
+
+// repair pursues goals 1 and 2.
+func (pl *planner) repair(p *placement, paused bool) {
+	for i, n := range p.on {
+		why, failed := Rebuild, slices.Contains(p.Failed, n.ID)
+		switch {
+		case n.Draining && p.Cancelled && !n.Lost:
+			pl.waits = append(pl.waits, Wait{p.index, n.ID, Drain, Cancelled})
+			continue
+		case n.Draining:
+			why = Drain
+		case !n.Lost && !failed:
+			continue
+		case paused:
+			pl.waits = append(pl.waits, Wait{p.index, n.ID, why, TooManyAway})
+			continue
+		case failed && n.open() && p.fits(n) && p.Leader >= 0 && !p.Moving:
+			if pl.reserve(p, n) {
+				p.recopy, p.reason, n.Room = append(p.recopy, n.ID), why, n.Room-p.Bytes
+			}
+			continue
+		}
+		if to, cause := pl.successor(p, i); to != nil {
+			pl.put(p, i, to, why)
+		} else {
+			pl.waits = append(pl.waits, Wait{p.index, n.ID, why, cause})
+		}
+	}
+	for !p.Moving && !p.Cancelled && len(p.on) < p.Factor {
+		to, cause := pl.successor(p, len(p.on))
+		if to == nil && cause == NoRoom {
+			pl.waits = append(pl.waits, Wait{p.index, -1, Factor, cause})
+		}
+		if to == nil || !pl.put(p, len(p.on), to, Factor) {
+			return
+		}
+	}
+}
+
+func (p *placement) movable() bool {
+	return !p.Pinned && !p.Cancelled && !p.Moving && p.Leader >= 0 && len(p.Failed) == 0
+}
+
+// spreadOverRacks pursues goal 3. It keeps the preferred leader if it can.
+func (pl *planner) spreadOverRacks(ps []placement) {
+	if !slices.ContainsFunc(pl.nodes, func(n *node) bool { return n.rack > 0 }) {
+		return
+	}
+	for j := range ps {
+		p := &ps[j]
+		for i := len(p.on) - 1; i >= 0 && p.movable(); i-- {
+			if crowd := p.inRack(p.on[i], i); crowd > 0 && !p.on[i].Cordoned {
+				if to, _ := pl.successor(p, i); to != nil && p.inRack(to, i) < crowd {
+					pl.put(p, i, to, Racks)
+				}
+			}
+		}
+	}
+}
+
+func (pl *planner) moves() (moves []Move) {
+	for _, why := range Reasons() {
+		for i := range pl.partitions {
+			p := &pl.partitions[i]
+			if p.reason != why {
+				continue
+			}
+			target := make([]int32, len(p.on))
+			for j, n := range p.on {
+				target[j] = n.ID
+			}
+			if p.recopy != nil || !slices.Equal(target, p.Replicas) {
+				moves = append(moves, Move{i, target, p.recopy, why})
+			}
+		}
+	}
+	return moves
+}

@@ -88,6 +88,21 @@ func (k *Keeper) measure(cfg *config.Broker, b config.DiskBudget) ([]*volume, er
 	return volumes, nil
 }
 
+// Limit returns the size of the disks, and the size to which the logs can grow before a disk is
+// fuller than maxPercent or its budget.
+func (k *Keeper) Limit(maxPercent int64) (capacity, limit int64, err error) {
+	cfg, b, set := k.current()
+	volumes, err := k.measure(cfg, b)
+	for _, v := range volumes {
+		room := v.Used + v.Free - percent(v.Total, 100-maxPercent)
+		if set {
+			room = min(room, v.Budget)
+		}
+		capacity, limit = capacity+v.Total, limit+max(room, 0)
+	}
+	return capacity, limit, err
+}
+
 // A fileKey identifies a segment with its contents. An append changes it.
 type fileKey struct {
 	replica           *partition.Partition

@@ -90,7 +90,7 @@ func (d *decider) alterAssignments(
 	if len(e.records) == 0 {
 		return resp, nil
 	}
-	return resp, append(level, e.records...)
+	return resp, slices.Concat(level, e.records, d.respect(e.records))
 }
 
 // requestedAssignment returns the next assignment of a partition, or nil if it stays as it is.

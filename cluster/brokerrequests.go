@@ -75,11 +75,12 @@ func parseRegistration(req *kmsg.BrokerRegistrationRequest) (Registration, error
 // running process, or fails checkCapabilities.
 func (c *Controller) checkRegistration(im *Image, req *kmsg.BrokerRegistrationRequest) error {
 	running := c.member.Peer(req.BrokerID).Incarnation
+	nodes := c.member.Nodes()
+	i := slices.IndexFunc(nodes, func(n quorum.Node) bool { return n.ID == req.BrokerID })
 	switch {
 	case req.ClusterID != im.ClusterID:
 		return kerr.InconsistentClusterID
-	case running.IsZero() && !slices.ContainsFunc(c.member.Nodes(),
-		func(n quorum.Node) bool { return n.ID == req.BrokerID }):
+	case running.IsZero() && i < 0, i >= 0 && im.retired(nodes[i].Directory()):
 		return kerr.BrokerIDNotRegistered
 	case !running.IsZero() && running != req.IncarnationID:
 		return kerr.DuplicateBrokerRegistration

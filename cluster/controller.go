@@ -8,6 +8,8 @@ import (
 	"log/slog"
 	"net"
 	"runtime/debug"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -18,6 +20,7 @@ import (
 	"oncelog/cluster/raftstore"
 	"oncelog/config"
 	"oncelog/internal/clock"
+	"oncelog/protocol/report"
 )
 
 // Options configure a Controller. NodeID, Dir and Config are required.
@@ -129,6 +132,10 @@ type Controller struct {
 	member    *quorum.Member // nil on a single node, which serves no requests of other nodes
 	metrics   *metrics
 
+	manager       atomic.Pointer[manager] // nil unless this is the active controller of a cluster
+	managing      sync.WaitGroup
+	balancerMoves *prometheus.CounterVec
+
 	proposals chan *proposal // unbuffered; senders block until it is received or they time out
 	stop      context.CancelFunc
 	stopped   chan struct{} // closed when the controller's goroutine returns
@@ -155,6 +162,7 @@ type voting interface {
 	// addVoter and removeVoter return the errors of package quorum.
 	addVoter(ctx context.Context, key voterKey) error
 	removeVoter(ctx context.Context, key voterKey) error
+	command(context.Context, *report.Command) (result any, err error)
 
 	prepare(d *decider)           // adds the controller's view of the other nodes
 	committed(term, index uint64) // is called after each entry that this node commits
@@ -403,7 +411,9 @@ func (c *Controller) proposeOrReject(
 ) error {
 	var rejected error
 	err := c.propose(ctx, func(d *decider) (records []record) {
-		records, rejected = decide(d)
+		if records, rejected = decide(d); rejected != nil {
+			return nil
+		}
 		return records
 	})
 	if err != nil {

@@ -355,8 +355,7 @@ func TestCanceledRequestsFail(t *testing.T) {
 	c := mustOpen(t, Options{Dir: t.TempDir()})
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	c2 := *c
-	c2.proposals = make(chan *proposal) // has no receiver
+	c2 := &Controller{proposals: make(chan *proposal)} // has no receiver
 	if err := c2.propose(ctx, func(*decider) []record { return nil }); err != kerr.RequestTimedOut {
 		t.Error(err)
 	}

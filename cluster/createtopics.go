@@ -163,7 +163,7 @@ func (d *decider) needsSafeMinimum(t *kmsg.CreateTopicsRequestTopic) bool {
 	byDefault := t.ReplicationFactor == -1 && len(t.ReplicaAssignment) == 0 ||
 		t.Topic == ConsumerOffsets && t.ReplicationFactor == d.replicationFactor() &&
 			!d.static.IsSet("offsets.topic.replication.factor")
-	return byDefault && d.replicationFactor() > 1 &&
+	return byDefault && d.replicationFactor() >= safeFactor &&
 		!d.static.IsSet("default.replication.factor") && !d.static.IsSet(minInsyncReplicas) &&
 		d.broker().Int(minInsyncReplicas) == 1
 }

@@ -1,6 +1,9 @@
 package cluster
 
 import (
+	"slices"
+	"time"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster/quorum"
@@ -26,11 +29,18 @@ type decider struct {
 	// brokerVoters are the brokers that exist even if they have not registered.
 	brokerVoters []int32
 
+	// Only a member of a cluster has these.
+	now          time.Time
+	members      func() []quorum.Node
+	running      func(id int32) bool
+	unmanageable func() []int32 // the running nodes whose release is below quorum.ManagedLevel
+
 	mutations   func(partitions int) error           // see Controller.Metered; may be nil
 	checkConfig func(*config.Broker, []string) error // see Options.CheckConfig; may be nil
 
-	defaults       []kmsg.CreateTopicsResponseTopicConfig // cached result of topicDefaults
-	replicasPerDir map[[16]byte]int                       // computed on first use
+	defaults          []kmsg.CreateTopicsResponseTopicConfig // cached result of topicDefaults
+	replicasPerDir    map[[16]byte]int                       // computed on first use
+	replicasPerBroker map[int32]int                          // likewise
 }
 
 // broker returns this node's settings with the image's dynamic configs applied.
@@ -40,12 +50,15 @@ func (d *decider) numPartitions() int32 { return int32(d.static.Int("num.partiti
 
 // replicationFactor returns the default. Unlike in Kafka, three brokers imply three replicas.
 func (d *decider) replicationFactor() int16 {
-	const key, safe = "default.replication.factor", 3
+	const key = "default.replication.factor"
 	switch {
 	case d.static.IsSet(key) || d.sessions == nil:
 		return int16(d.static.Int(key))
-	case max(len(d.im.Brokers()), len(d.brokerVoters)) >= safe:
-		return safe
+	case d.managed() && d.broker().Int(balancerFactor) > 1:
+		open := slices.DeleteFunc(slices.Clone(d.im.brokers), d.im.closed)
+		return int16(max(1, min(d.broker().Int(balancerFactor), int64(len(open)))))
+	case max(len(d.im.Brokers()), len(d.brokerVoters)) >= safeFactor:
+		return safeFactor
 	}
 	return 1
 }

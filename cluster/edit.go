@@ -7,6 +7,8 @@ import (
 
 	iradix "github.com/hashicorp/go-immutable-radix"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/cluster/quorum"
 )
 
 // edit builds the successor of an image. It is owned by one goroutine and used once. The trees are
@@ -76,6 +78,8 @@ func (e *edit) replay(rec record) error {
 		e.im.ClusterID = rec.clusterID
 	case levelRecord:
 		e.im.level = rec.level
+	case intentions:
+		e.im.intentions = rec
 	case featureRecord:
 		e.replayFeature(rec)
 	case brokerRecord:
@@ -253,6 +257,9 @@ func (im *Image) records() []record {
 	}
 	if im.level > 0 {
 		rs = append(rs, levelRecord{im.level})
+	}
+	if im.level >= quorum.ManagedLevel {
+		rs = append(rs, im.intentions)
 	}
 	for _, name := range slices.Sorted(maps.Keys(im.features)) {
 		rs = append(rs, featureRecord{name, im.features[name]})

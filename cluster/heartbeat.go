@@ -31,6 +31,8 @@ func (c *Controller) Heartbeat(
 	if err != nil {
 		resp = req.ResponseKind().(*kmsg.BrokerHeartbeatResponse)
 		resp.ErrorCode, _ = codeAndMessage(err)
+	} else if resp.ErrorCode == 0 {
+		c.manager.Load().noteLoad(req.BrokerID, loadOf(req))
 	}
 	return resp
 }

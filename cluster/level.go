@@ -11,7 +11,7 @@ import (
 
 // A release before level 1 cannot move replicas, and knows only static voters that are brokers. The
 // first operation that needs more writes a level record, which such a release refuses to replay.
-// Until then, a cluster can return to it.
+// Until then, a cluster can return to it. Level 2 adds the intentions in the same way.
 
 // levelRecord raises the level of the metadata.
 type levelRecord struct{ level int16 }
@@ -20,7 +20,7 @@ func (l levelRecord) encode(w *writer) { w.plain(keyLevel, func() { w.Int16(l.le
 
 func (r *reader) level() record {
 	level := r.Int16()
-	if level < 1 || level > quorum.Level {
+	if level < 1 || level > quorum.ManagedLevel {
 		r.failNewer("level", level)
 	}
 	return levelRecord{level}
@@ -30,13 +30,25 @@ func (r *reader) level() record {
 // or members. It fails while a node of an earlier release runs. A stopped one is refused when it
 // returns.
 func (d *decider) requireLevel() ([]record, error) {
-	if d.im.level == quorum.Level || !d.clustered {
+	if d.im.level >= quorum.Level || !d.clustered {
 		return nil, nil
 	}
-	if len(d.outdated) > 0 {
+	return raiseLevel(quorum.Level, d.outdated)
+}
+
+// requireManagedLevel is like requireLevel, for an operation that writes intentions.
+func (d *decider) requireManagedLevel() ([]record, error) {
+	if d.im.level >= quorum.ManagedLevel {
+		return nil, nil
+	}
+	return raiseLevel(quorum.ManagedLevel, d.unmanageable())
+}
+
+func raiseLevel(level int16, outdated []int32) ([]record, error) {
+	if len(outdated) > 0 {
 		return nil, reject(kerr.UnsupportedVersion,
 			"The cluster cannot change while a node runs an earlier release. Upgrade node %s.",
-			strings.ReplaceAll(strings.Trim(fmt.Sprint(d.outdated), "[]"), " ", " and node "))
+			strings.ReplaceAll(strings.Trim(fmt.Sprint(outdated), "[]"), " ", " and node "))
 	}
-	return []record{levelRecord{quorum.Level}}, nil
+	return []record{levelRecord{level}}, nil
 }

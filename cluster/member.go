@@ -74,12 +74,13 @@ func (c *Controller) openMember(context.Context) (_ voting, err error) {
 		Dial: o.Dial, RequestTimeout: timeout("controller.quorum.request.timeout.ms"),
 		Failed: c.fail, Logger: o.Logger, SuspicionTimeout: suspicion, Examine: o.Examine,
 		Dynamic: func() bool { return c.Image().dynamic() }, Prepare: c.prepareChange,
+		Retired:    func(directory protocol.UUID) bool { return c.Image().retired(directory) },
 		Membership: o.Membership,
 	})
 	if err != nil {
 		return nil, errors.Join(err, c.stores.Close())
 	}
-	c.raft = c.member.Raft()
+	c.raft, c.balancerMoves = c.member.Raft(), newBalancerMoves()
 	return memberVoter{c}, nil
 }
 
@@ -99,6 +100,8 @@ func (c memberVoter) committed(term, index uint64) { c.member.Announce(term, ind
 func (c memberVoter) prepare(d *decider) {
 	d.clustered, d.sessions, d.suspects = true, &c.sessions, c.member.Suspects()
 	d.outdated, d.brokerVoters = c.member.Outdated(), c.member.BrokerVoters()
+	d.now, d.members, d.unmanageable = time.Now(), c.member.Nodes, c.member.Unmanageable
+	d.running = func(id int32) bool { return c.member.Peer(id).Reachable }
 }
 
 func (c memberVoter) addVoter(ctx context.Context, key voterKey) error {
@@ -145,6 +148,7 @@ func (c memberVoter) close() error {
 	}
 	c.member.Disconnect()
 	<-c.stopped
+	c.managing.Wait()
 	return errors.Join(c.member.Close(), c.stores.Close())
 }
 
@@ -155,9 +159,11 @@ func (c memberVoter) run(ctx context.Context) {
 		err := c.becomeActive(term)
 		if err == nil {
 			c.options.Logger.Info("this node is the active controller", slog.Uint64("epoch", term))
+			stopManager := c.startManager(ctx)
 			c.publishLeader(c.options.NodeID)
 			duties := c.newDuties()
 			err = c.lead(ctx, term, duties)
+			stopManager()
 			duties.timer.Stop()
 		}
 		c.publishLeader(-1)
@@ -180,6 +186,9 @@ func (c memberVoter) follow(ctx context.Context) bool {
 		c.reportFailure()
 		if err := c.checkImage(); err != nil {
 			c.fail(fmt.Errorf("metadata in %s: %w", c.options.Dir, err))
+		}
+		if c.Image().retired(c.member.Directory()) {
+			c.fail(quorum.ErrRemoved)
 		}
 		leader := c.member.Leader()
 		if leader == c.options.NodeID {

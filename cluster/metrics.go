@@ -6,6 +6,9 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
+
+	"oncelog/cluster/internal/balance"
+	"oncelog/protocol/report"
 )
 
 // metrics holds the controller's collectors. Gauges are evaluated at scrape time.
@@ -62,7 +65,15 @@ func gauge(name, help string, value func() float64) prometheus.Collector {
 
 func (c memberVoter) collectors() []prometheus.Collector {
 	return []prometheus.Collector{
-		suspectCollector{c.Controller},
+		suspectCollector{c.Controller}, c.balancerMoves,
+		balancerGauge("planned_moves", "Moves that the balancer has planned and not started.", c,
+			func(r *report.Management) int { return r.Planned }),
+		balancerGauge("blocked", "Rebuilds, drains and removals that wait for an operator.", c,
+			func(r *report.Management) int {
+				return len(slices.DeleteFunc(r.Waits, func(w report.Wait) bool {
+					return w.Remedy == ""
+				}))
+			}),
 		gauge("voters_reachable", "Voters that answer this node, including itself.",
 			func() float64 { return float64(c.member.Reachable()) }),
 		gauge("voters", "Voters of the metadata quorum (NumberOfVoters).",
@@ -79,8 +90,8 @@ func (c memberVoter) collectors() []prometheus.Collector {
 			c.countBrokers(func(b *Broker) bool { return !b.Fenced })),
 		gauge("fenced_brokers", "Registered brokers that are fenced (FencedBrokerCount).",
 			c.countBrokers(func(b *Broker) bool { return b.Fenced })),
-		gauge("cordoned_brokers", "Registered brokers whose log directories are all cordoned.",
-			c.countBrokers((*Broker).cordoned)),
+		gauge("cordoned_brokers", "Registered brokers that get no new replicas.",
+			c.countBrokers(func(b *Broker) bool { return c.Image().closed(b) })),
 		gauge("offline_partitions", "Partitions without a leader (OfflinePartitionsCount).",
 			c.countPartitions(func(p *Partition) bool { return p.Leader < 0 })),
 		gauge("moving_partitions", "Partitions with a reassignment in progress.",
@@ -91,6 +102,32 @@ func (c memberVoter) collectors() []prometheus.Collector {
 			"Partitions not led by their first replica (PreferredReplicaImbalanceCount).",
 			c.countPartitions(func(p *Partition) bool { return p.Leader != p.Replicas[0] })),
 	}
+}
+
+// balancerGauge returns a gauge that is 0 except on an active controller with something to manage.
+func balancerGauge(
+	name, help string, c memberVoter, value func(*report.Management) int,
+) prometheus.Collector {
+	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Namespace: "oncelog", Subsystem: "balancer", Name: name, Help: help,
+	}, func() float64 {
+		m, im := c.manager.Load(), c.Image()
+		if m == nil || !im.Drains() && !m.config(im).Bool(balancerEnable) {
+			return 0
+		}
+		return float64(value(new(m.describe(false))))
+	})
+}
+
+func newBalancerMoves() *prometheus.CounterVec {
+	moves := prometheus.NewCounterVec(prometheus.CounterOpts{
+		Namespace: "oncelog", Subsystem: "balancer", Name: "moves_total",
+		Help: "Moves that the balancer has started on this node, by their reason.",
+	}, []string{"reason"})
+	for _, why := range balance.Reasons() {
+		moves.WithLabelValues(string(why))
+	}
+	return moves
 }
 
 func (c *Controller) blockedMoves(reason string) prometheus.Collector {

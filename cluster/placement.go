@@ -6,6 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/sorting"
 )
 
 // place returns the partitions of a new topic. It uses the manual assignment if there is one.
@@ -92,7 +94,7 @@ func (d *decider) checkReplicas(replicas []int32, factor int) error {
 				"The manual partition assignment includes broker %d, but no such broker is "+
 					"registered.", id)
 		}
-		if d.im.Broker(id).cordoned() {
+		if d.im.closed(d.im.Broker(id)) {
 			return reject(kerr.InvalidReplicaAssignment,
 				"The manual partition assignment includes broker %d, but all its log "+
 					"directories are cordoned.", id)
@@ -133,7 +135,7 @@ func (d *decider) newPartition(replicas []int32) (p Partition, ok bool) {
 // id determines the first broker. Only active brokers become leaders. The followers rotate with
 // each round, so that all other brokers share the partitions of a lost leader.
 func (d *decider) placeRoundRobin(id [16]byte, first, n, factor int) ([]Partition, error) {
-	brokers := slices.DeleteFunc(slices.Clone(d.im.brokers), (*Broker).cordoned)
+	brokers := slices.DeleteFunc(slices.Clone(d.im.brokers), d.im.closed)
 	var alive, fenced []*Broker
 	for _, b := range brokers {
 		if b.active() {
@@ -155,6 +157,12 @@ func (d *decider) placeRoundRobin(id [16]byte, first, n, factor int) ([]Partitio
 			factor, factor, len(brokers))
 	}
 	start := int(binary.BigEndian.Uint32(id[:]) & 0xffff)
+	managed := d.managed()
+	if managed { // the emptiest brokers come first
+		counts := d.countReplicas()
+		sorting.SortStableFunc(alive, func(a, b *Broker) int { return counts[a.ID] - counts[b.ID] })
+		start = -first
+	}
 	partitions := make([]Partition, n)
 	order := make([]*Broker, 0, len(brokers))
 	replicas := make([]int32, factor)
@@ -173,11 +181,27 @@ func (d *decider) placeRoundRobin(id [16]byte, first, n, factor int) ([]Partitio
 			racks.spread(order, factor)
 		}
 		for j := range replicas {
-			replicas[j] = order[j].ID
+			if replicas[j] = order[j].ID; managed {
+				d.replicasPerBroker[replicas[j]]++
+			}
 		}
 		partitions[i], _ = d.newPartition(replicas)
 	}
 	return partitions, nil
+}
+
+func (d *decider) countReplicas() map[int32]int {
+	if d.replicasPerBroker == nil {
+		d.replicasPerBroker = map[int32]int{}
+		for t := range d.im.Topics() {
+			for i := range t.Partitions {
+				for _, id := range t.Partitions[i].Replicas {
+					d.replicasPerBroker[id]++
+				}
+			}
+		}
+	}
+	return d.replicasPerBroker
 }
 
 // rack returns the broker's rack. As in Kafka, the brokers without one form a rack together.

@@ -33,9 +33,10 @@ const (
 	keyClearELR         recordKey = 28
 
 	// KRaft has no records like these.
-	keyCluster recordKey = 10000
-	keyRestart recordKey = 10001
-	keyLevel   recordKey = 10002
+	keyCluster    recordKey = 10000
+	keyRestart    recordKey = 10001
+	keyLevel      recordKey = 10002
+	keyIntentions recordKey = 10003
 )
 
 // The payload versions that are not 0.
@@ -100,6 +101,8 @@ func (r *reader) payload(key recordKey) (rec record) {
 		rec = restartRecord{r.Int32()}
 	case keyLevel:
 		rec = r.level()
+	case keyIntentions:
+		rec = r.intentions()
 	default:
 		r.failNewer("record type", key)
 	}

@@ -12,9 +12,11 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"oncelog/cluster/quorum"
 	"oncelog/cluster/raftstore"
+	"oncelog/protocol/report"
 )
 
 // A single voter has no peers to monitor, so raft's timers are effectively disabled. To start an
@@ -78,6 +80,14 @@ func (s *onlyVoter) addVoter(_ context.Context, key voterKey) error {
 		return s.unlessStatic(quorum.ErrIsVoter)
 	}
 	return s.unlessStatic(quorum.ErrUnreachable)
+}
+
+func (s *onlyVoter) command(_ context.Context, cmd *report.Command) (any, error) {
+	if cmd.Op == report.OpDescribe {
+		return report.Management{}, nil
+	}
+	return nil, reject(kerr.InvalidRequest,
+		`This is a single node: run "oncelog invite" on its machine to make it a cluster.`)
 }
 
 func (s *onlyVoter) removeVoter(context.Context, voterKey) error {

@@ -150,7 +150,7 @@ func (im *Image) dynamic() bool { return im.features[KRaftVersion] > 0 }
 
 // prepareChange implements quorum.Options.Prepare.
 func (c *Controller) prepareChange(ctx context.Context, dynamic bool) error {
-	if im := c.Image(); im.level == quorum.Level && (im.dynamic() || !dynamic) {
+	if im := c.Image(); im.level >= quorum.Level && (im.dynamic() || !dynamic) {
 		return nil
 	}
 	return c.proposeOrReject(ctx, func(d *decider) ([]record, error) {

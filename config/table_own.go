@@ -3,6 +3,11 @@ package config
 // ownTable defines the broker keys that are specific to Oncelog.
 var ownTable = []Def{
 	{Name: "advertised.neighbors.enable", Type: Boolean, Default: "false", ReadOnly: true, Own: true, Use: Used, Doc: "Whether a single node in a container advertises its own IP address to other containers, in place of a loopback address; true in the image unless advertised.listeners is set."},
+	{Name: "balancer.enable", Type: Boolean, Default: "false", Scope: ClusterWide, Own: true, Use: Used, clustered: true, Doc: "Whether the cluster is managed: its controller moves replicas, leaders and votes by itself."},
+	{Name: "balancer.hold.ms", Type: Long, Default: "3600000", check: atLeast(0), Scope: ClusterWide, Own: true, Use: Used, clustered: true, Doc: "How long the balancer does not level after an operator's reassignment, and does not repeat a cancelled move."},
+	{Name: "balancer.max.disk.percent", Type: Int, Default: "85", check: between(1, 100), Scope: ClusterWide, Own: true, Use: Used, clustered: true, Doc: "How full the balancer may make a disk."},
+	{Name: "balancer.min.replication.factor", Type: Int, Default: "1", check: between(1, 100), Scope: ClusterWide, Own: true, Use: Used, clustered: true, Doc: "Number of replicas that the balancer gives each partition, as far as there are nodes; also the default factor of a managed cluster."},
+	{Name: "balancer.rebuild.after.ms", Type: Long, Default: "900000", check: atLeast(1000), Scope: ClusterWide, Own: true, Use: Used, clustered: true, Doc: "How long a node or log directory is away before the balancer rebuilds its replicas elsewhere."},
 	{Name: "broker.suspicion.timeout.ms", Type: Int, Default: "1200", check: atLeast(0), ReadOnly: true, Own: true, Use: Used, clustered: true, Doc: "How long a node may be silent before the others take over its partitions; at least 750, and 0 turns this failure detection off."},
 	{Name: "cluster.id", Type: String, check: clusterID, ReadOnly: true, Own: true, Use: Used, Doc: "Cluster id that new log directories are formatted with; empty means a random one."},
 	{Name: "connections.max.login.ms", Type: Int, Default: "30000", check: atLeast(1), ReadOnly: true, Own: true, Use: Used, Doc: "How long a new connection may take for the TLS handshake and the login."},

@@ -40,6 +40,8 @@ var topicTable = []Def{
 	{Name: "remote.log.delete.on.disable", Type: Boolean, Default: "false", Doc: "Delete the topic's tiered data when tiered storage is disabled for it."},
 	{Name: "errors.deadletterqueue.group.enable", Type: Boolean, Default: "false", Use: Used, Doc: "Let share groups write dead-letter records to this topic."},
 	{Name: "internal.segment.bytes", Type: Int, NullDefault: true, Internal: true, Use: Used, Doc: "Maximum size of a segment, without a lower bound; it overrides segment.bytes."},
+	{Name: "balancer.exclude", Type: Boolean, Default: "false", Own: true, Use: Used, Doc: "Keep the balancer from leveling this topic; it still rebuilds and drains its replicas."},
+	{Name: "balancer.min.replication.factor", Type: Int, NullDefault: true, check: between(1, 100), Own: true, Use: Used, Doc: "Overrides the broker setting of this name."},
 	{Name: "disk.budget.exempt", Type: Boolean, Default: "false", Own: true, Use: Used, Doc: "Keep log.disk.budget from deleting records of this topic."},
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"oncelog/internal/prose"
+	"oncelog/protocol/report"
 	"oncelog/survey"
 )
 
@@ -37,7 +38,8 @@ func judgeQuorum(r *Result, f Facts) {
 	evidence := fmt.Sprintf("The quorum has %s %v and %s. %s",
 		prose.Count(len(voters), "voter"), voters,
 		prose.Count(len(f.Quorum.Members)-len(voters), "observer"), survey.Tolerance(len(voters)))
-	if advice := f.Quorum.Advice(len(f.Nodes) + len(f.Silent)); advice != "" {
+	if advice := f.Quorum.Advice(len(f.Nodes) + len(f.Silent)); advice != "" &&
+		!f.Management.Managed {
 		all.add(Warning, evidence, advice)
 	} else if whole {
 		all.ok(evidence)
@@ -65,5 +67,18 @@ func judgeMoves(v reporter, f Facts) {
 	}
 	if len(f.Moves.Partitions) > 0 {
 		v.ok(evidence)
+	}
+}
+
+func judgeBalancer(v reporter, m *report.Management) {
+	blocked := false
+	for _, w := range m.Waits {
+		if w.Remedy != "" {
+			blocked = true
+			v.add(Warning, w.Text, w.Remedy)
+		}
+	}
+	if m.Managed && !blocked {
+		v.ok("The balancer is on: " + survey.Activity(m) + ".")
 	}
 }

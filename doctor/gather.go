@@ -34,6 +34,7 @@ type Facts struct {
 	Quorum       survey.Quorum // empty if it is unknown
 	NoController bool
 	Moves        survey.Moves
+	Management   report.Management
 	// ControllerOnly goes with Stopped. Such a node may be running, but it serves no client.
 	ControllerOnly bool
 }
@@ -108,6 +109,7 @@ func (f *Facts) askController(ctx context.Context, c survey.Cluster) {
 	defer cancel()
 	var err error
 	if f.Quorum, err = survey.DescribeQuorum(ctx, c); err == nil {
+		f.Management, _ = survey.DescribeManagement(ctx, c, "")
 		f.Moves, _ = survey.DescribeMoves(ctx, c, nil)
 	}
 	f.NoController = err != nil && (ctx.Err() != nil || kerr.IsRetriable(err))

@@ -94,6 +94,7 @@ func Judge(f Facts) Result {
 	}
 	judgeQuorum(r, f)
 	judgeMoves(r.on("moves", AllNodes), f)
+	judgeBalancer(r.on("balancer", AllNodes), &f.Management)
 	for _, w := range f.Fragile {
 		check := "topics"
 		if w.Reason == health.LeftoverThrottle {

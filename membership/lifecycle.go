@@ -26,8 +26,8 @@ const (
 	formingTimeout = 2 * time.Second
 )
 
-// LifecycleOptions configure a [Lifecycle]. Registered, Pending, Registering, LogEnd and Cordoned
-// are optional.
+// LifecycleOptions configure a [Lifecycle]. Registered, Pending, Registering, LogEnd, Cordoned
+// and Load are optional.
 type LifecycleOptions struct {
 	Link         *Link
 	Registration cluster.Registration // Incarnation is set by Register
@@ -47,7 +47,9 @@ type LifecycleOptions struct {
 	// LogDirs returns the log directories that are usable now, and Cordoned those that the applied
 	// image cordons.
 	LogDirs, Cordoned func() [][16]byte
-	Logger            *slog.Logger
+	// Load returns what the balancer has not been sent yet, or nil. It must not block.
+	Load   func() *cluster.Load
+	Logger *slog.Logger
 }
 
 // A Lifecycle keeps one broker process registered.
@@ -226,6 +228,11 @@ func (lc *Lifecycle) request(applied int64) *kmsg.BrokerHeartbeatRequest {
 	}
 	if lc.opts.Cordoned != nil {
 		req.CordonedLogDirs = lc.opts.Cordoned()
+	}
+	if lc.opts.Load != nil {
+		if load := lc.opts.Load(); load != nil {
+			load.Put(req)
+		}
 	}
 	usable := lc.opts.LogDirs()
 	for _, dir := range lc.opts.Registration.LogDirs {

@@ -59,3 +59,9 @@ func (d *LogDirs) releaseLocked(s *LogDir, p *Partition, suffix string) error {
 	}
 	return err
 }
+
+// BytesPerOffset returns the mean size of the log's records, or 0 if it is empty.
+func (p *Partition) BytesPerOffset() float64 {
+	o := p.Offsets()
+	return float64(p.Size()) / float64(max(o.End-o.Start, 1))
+}

@@ -47,6 +47,9 @@
 // waits for a replica, the leader spares it and reports no high watermark beyond its log end, which
 // moves it to the tail fetcher.
 //
+// In a managed cluster, the replicas that a move adds are throttled too. Where no rate is set, the
+// node's [Pacer] chooses one from the latency of its produce requests.
+//
 // # Failures
 //
 // A partition that fails leaves the session and is retried with exponential backoff, because a new
@@ -64,5 +67,5 @@
 //
 // followers.go assigns replicas to fetchers, fetcher.go is the fetch loop, stream.go its form for a
 // stream, session.go builds its requests, and link.go holds its connection. leaders.go and isr.go
-// maintain the ISR. throttle.go has the token buckets.
+// maintain the ISR. throttle.go has the token buckets, and pace.go and pacer.go the pacing.
 package replication

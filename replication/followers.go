@@ -27,6 +27,7 @@ type FollowerOptions struct {
 	) (conn net.Conn, lifetime time.Duration, err error)
 	// AdmitCopy, if not nil, returns an error while a replica must not grow by that much.
 	AdmitCopy  func(p *partition.Partition, bytes int) error
+	Pacer      *Pacer                // may be nil
 	Logger     *slog.Logger          // nil logs nothing
 	Registerer prometheus.Registerer // nil for no metrics
 }
@@ -94,7 +95,8 @@ func (f *Followers) CatchUp(p *partition.Partition, leader, epoch int32) {
 
 // kindBehind returns the kind of fetcher for p while it is behind the high watermark.
 func (f *Followers) kindBehind(p *partition.Partition) fetcherKind {
-	if p.Config().ThrottledFollowers.Contains(p.Index(), f.options.NodeID) && f.throttle.isSet() {
+	if p.Config().ThrottledFollowers.Contains(p.Index(), f.options.NodeID) && f.throttle.isSet() ||
+		f.options.Pacer.paces(p, f.options.NodeID) {
 		return throttledFetcher
 	}
 	return catchUpFetcher
@@ -178,6 +180,16 @@ func (f *Followers) end(a *assignment) {
 	if a.fetcher != nil {
 		f.endLocked(a)
 	}
+}
+
+// lagOf returns how many offsets p is behind its leader, or 0 if it follows none.
+func (f *Followers) lagOf(p *partition.Partition) int64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if a := f.mu.assigned[keyOf(p)]; a != nil {
+		return a.lag.Load()
+	}
+	return 0
 }
 
 func (f *Followers) maxLag() float64 {

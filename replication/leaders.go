@@ -31,6 +31,7 @@ type LeaderOptions struct {
 	) (*kmsg.AlterPartitionResponse, error)
 	// Suspect, if not nil, reports whether the controller keeps a node out of the ISRs.
 	Suspect    func(id int32) bool
+	Pacer      *Pacer                // may be nil
 	Logger     *slog.Logger          // nil to discard
 	Registerer prometheus.Registerer // nil for no metrics
 }
@@ -135,8 +136,9 @@ func (l *Leaders) Fetched(p *partition.Partition, r partition.Progress) (settled
 // Throttles reports whether the records for a follower at an offset count against Throttle. A
 // follower is spared if it has reached the high watermark, or if that waits for it.
 func (l *Leaders) Throttles(p *partition.Partition, follower int32, offset int64) bool {
-	return p.Config().ThrottledLeaders.Contains(p.Index(), l.o.NodeID) &&
-		offset < p.Offsets().HW && l.throttle.isSet() && !p.Leader().Awaits(follower)
+	return offset < p.Offsets().HW &&
+		(p.Config().ThrottledLeaders.Contains(p.Index(), l.o.NodeID) && l.throttle.isSet() ||
+			l.o.Pacer.paces(p, follower)) && !p.Leader().Awaits(follower)
 }
 
 // Throttle returns the limit of leader.replication.throttled.rate.

@@ -3,6 +3,7 @@ package replication
 import (
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -38,12 +39,14 @@ const unlimited = -1
 type Throttle struct {
 	setting       string
 	bytes, waited prometheus.Counter
+	spent         atomic.Int64 // since the last step of the Pacer
 
-	mu      sync.Mutex
-	rate    float64       // bytes per second, or unlimited
-	changed chan struct{} // closed and replaced by configure
-	filled  time.Time     // the buckets include the tokens up to this time
-	buckets map[int32]*bucket
+	mu         sync.Mutex
+	rate       float64       // bytes per second, or unlimited: set if there is one, or else paced
+	set, paced float64       // by the setting and by the Pacer
+	changed    chan struct{} // closed and replaced by configure
+	filled     time.Time     // the buckets include the tokens up to this time
+	buckets    map[int32]*bucket
 }
 
 // A bucket holds the tokens of one peer.
@@ -91,15 +94,14 @@ func newFollowerThrottle(cfg *config.Broker) *Throttle {
 
 func newThrottle(cfg *config.Broker, setting string, bytes, waited prometheus.Counter) *Throttle {
 	t := &Throttle{
-		setting: setting, bytes: bytes, waited: waited,
+		setting: setting, bytes: bytes, waited: waited, paced: unlimited,
 		changed: make(chan struct{}), buckets: map[int32]*bucket{},
 	}
 	t.configure(cfg)
 	return t
 }
 
-// configure adopts the rate of cfg and wakes all waiting peers. A lower rate scales the balances
-// down, so that they last no longer than they would have.
+// configure adopts the rate of cfg.
 func (t *Throttle) configure(cfg *config.Broker) {
 	rate := float64(unlimited)
 	if _, null := cfg.Value(t.setting); !null {
@@ -107,6 +109,26 @@ func (t *Throttle) configure(cfg *config.Broker) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.set = rate
+	t.adoptLocked()
+}
+
+func (t *Throttle) setPace(rate float64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if rate != t.paced {
+		t.paced = rate
+		t.adoptLocked()
+	}
+}
+
+// adoptLocked applies a new rate and wakes all waiting peers. A lower rate scales the balances
+// down, so that they last no longer than they would have.
+func (t *Throttle) adoptLocked() {
+	rate := t.set
+	if rate == unlimited {
+		rate = t.paced
+	}
 	t.fillLocked(time.Now())
 	if rate == unlimited {
 		clear(t.buckets)
@@ -126,11 +148,11 @@ func scale(earlier, rate float64) float64 {
 	return rate / earlier
 }
 
-// isSet reports whether the throttle has a rate.
+// isSet reports whether the setting has a rate.
 func (t *Throttle) isSet() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.rate != unlimited
+	return t.set != unlimited
 }
 
 // Grant returns what a peer may copy now. The caller reports what it has copied to Spend.
@@ -155,6 +177,7 @@ func (t *Throttle) Grant(peer int32) Grant {
 // Spend takes the bytes that a peer has copied under g from its bucket.
 func (t *Throttle) Spend(peer int32, g Grant, bytes int64) {
 	t.bytes.Add(float64(bytes))
+	t.spent.Add(bytes)
 	if g.Strict {
 		bytes = min(bytes, g.Bytes) // a leader of an earlier release always sends a batch
 	}

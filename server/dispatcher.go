@@ -21,13 +21,14 @@ import (
 
 // A dispatcher implements network.Handler with an API table.
 type dispatcher struct {
-	apis    apiTable
-	latency []prometheus.Observer // by API key
-	loggers *loglevel.Registry
-	quotas  *quota.Manager
-	tracer  *tracing.Tracer
-	monitor *container.Monitor
-	ready   *atomic.Bool // all handlers are wired, and the image has the cluster's ACLs
+	apis     apiTable
+	latency  []prometheus.Observer // by API key
+	loggers  *loglevel.Registry
+	quotas   *quota.Manager
+	tracer   *tracing.Tracer
+	monitor  *container.Monitor
+	ready    *atomic.Bool        // all handlers are wired, and the image has the cluster's ACLs
+	produced func(time.Duration) // may be nil
 }
 
 func (d *dispatcher) Route(s *network.Session, key, version int16) (network.Route, error) {
@@ -65,6 +66,9 @@ func (*dispatcher) InternalError(r *network.Request) kmsg.Response {
 func (d *dispatcher) Completed(r *network.Request) {
 	h, took := &r.Header, time.Since(r.Received)
 	d.latency[h.Key].Observe(took.Seconds())
+	if d.produced != nil && h.Key == kmsg.Produce.Int16() {
+		d.produced(took)
+	}
 	d.tracer.Completed(r, took)
 	d.monitor.Completed(r)
 	if d.loggers.Enabled(loglevel.Requests, slog.LevelDebug) {

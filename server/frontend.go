@@ -1,8 +1,6 @@
 package server
 
 import (
-	"context"
-	"net"
 	"os"
 	"slices"
 	"sync/atomic"
@@ -41,7 +39,7 @@ type frontend struct {
 }
 
 // init creates the request path. The API table must be complete.
-func (f *frontend) init(acceptVoter func(context.Context, *network.Session, net.Conn)) (err error) {
+func (f *frontend) init(r *role) (err error) {
 	o, n := &f.opts, f.node
 	n.Guard = f.apis.guard(*o, n, f.loggers)
 	n.Quotas = quota.New(quota.Options{
@@ -64,10 +62,12 @@ func (f *frontend) init(acceptVoter func(context.Context, *network.Session, net.
 	})
 	f.initContainer()
 	f.latency = newLatencyObservers(o.Registry, f.apis)
-	d := &dispatcher{f.apis, f.latency, f.loggers, n.Quotas, f.tracer, f.monitor, &f.ready}
+	d := &dispatcher{
+		f.apis, f.latency, f.loggers, n.Quotas, f.tracer, f.monitor, &f.ready, r.produced,
+	}
 	f.network = network.New(network.Options{
 		Handler:         observed(o.Faults.Wrap(d), o.Observe),
-		Stream:          acceptVoter,
+		Stream:          r.acceptVoter,
 		Watch:           f.tracker.Watch,
 		ConnectionRate:  n.Quotas,
 		MaxRequestBytes: o.Config.Int("socket.request.max.bytes"),

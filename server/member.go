@@ -42,6 +42,8 @@ func (s *Server) memberRole() role {
 		env: s.env, Node: n, frontend: &s.frontend, budget: s.budget, link: link,
 		watchdog: watchdog.New(n, s.opts.FS, n.Peers.Dialer),
 	}
+	m.pacer = replication.NewPacer(n.NodeID, n.Config, n.Image, s.opts.Registry)
+	m.meter = &meter{member: m, controller: -1}
 	_, hasController := s.opts.Config.AdvertisedController()
 	s.handlers.addClusterAPIs(s.apis, hasController)
 	n.Barrier = coordinator.ShareBarrier(link.Barrier)
@@ -66,6 +68,7 @@ func (s *Server) memberRole() role {
 			{"registration", s.register, always(m.endHeartbeats)},
 			{"replication", always(m.startReplication), always(m.stopReplication)},
 			{"partitions", s.startReconciler, always(s.stopReconciler)},
+			{"load", always(func() { m.meter.start(s.replicas) }), always(m.meter.stop)},
 			{"brokers for create.topics", m.awaitBrokers, nil},
 			{"unfencing", m.unfence, nil},
 			{"create.topics", s.createInitialTopics, nil},
@@ -78,6 +81,7 @@ func (s *Server) memberRole() role {
 		commitTimeout:  handler.ReplicationWait,
 		shareLease:     shareLease,
 		examine:        m.watchdog.Examine,
+		produced:       m.pacer.Observe,
 		membership:     m.membership,
 		replicaOptions: m.replicaOptions,
 		// The log directories are not open yet.
@@ -112,6 +116,8 @@ type member struct {
 	budget   *budget.Keeper
 	link     *membership.Link
 	watchdog *watchdog.Watchdog
+	pacer    *replication.Pacer
+	meter    *meter
 
 	// Set by Start.
 	reconciler *reconcile.Reconciler
@@ -214,6 +220,7 @@ func (m *member) register(
 		LogEnd: func(topicID [16]byte, index int32) cluster.LogEnd {
 			return logEnd(replicas.GetByID(topicID, index))
 		},
+		Load:   func() *cluster.Load { return m.meter.report.Swap(nil) },
 		Logger: m.loggers.Logger(loglevel.Metadata),
 	})
 	m.lifecycle.Store(lc)
@@ -245,7 +252,7 @@ func (m *member) startReplication() {
 	log := m.loggers.Logger(loglevel.Replicas)
 	m.leaders = replication.NewLeaders(replication.LeaderOptions{
 		NodeID: m.NodeID, BrokerEpoch: m.brokerEpoch.Load, Config: m.Config, Image: m.Image,
-		AlterPartition: m.link.AlterPartition, Suspect: m.Suspect,
+		AlterPartition: m.link.AlterPartition, Suspect: m.Suspect, Pacer: m.pacer,
 		Logger: log, Registerer: m.opts.Registry,
 	})
 	m.followers = replication.NewFollowers(replication.FollowerOptions{
@@ -254,7 +261,7 @@ func (m *member) startReplication() {
 			conn, lifetime, err := m.Peers.Connect(ctx, id)
 			return m.frontend.network.Track(conn), lifetime, err
 		},
-		AdmitCopy: m.budget.AdmitCopy, Logger: log, Registerer: m.opts.Registry,
+		AdmitCopy: m.budget.AdmitCopy, Pacer: m.pacer, Logger: log, Registerer: m.opts.Registry,
 	})
 	m.Leaders = m.leaders
 	m.reconciler.Replicate(m.leaders, m.followers)

@@ -107,6 +107,7 @@ type role struct {
 	commitTimeout time.Duration                       // see coordinator.Options
 	shareLease    time.Duration                       // see sharepartition.Options
 	examine       func(time.Duration) quorum.Findings // see cluster.Options
+	produced      func(time.Duration)                 // sees the latency of Produce; may be nil
 
 	membership     func() quorum.Membership       // see cluster.Options
 	replicaOptions func(*partition.Options) error // completes the options
@@ -155,7 +156,7 @@ func New(o Options) (*Server, error) {
 	} else {
 		s.role = s.singleRole()
 	}
-	if err := s.frontend.init(s.role.acceptVoter); err != nil {
+	if err := s.frontend.init(&s.role); err != nil {
 		return nil, err
 	}
 	s.wireAdminHandlers()
@@ -240,6 +241,13 @@ func (s *Server) RequestAt(
 ) (kmsg.Response, error) {
 	return s.node.Peers.Request(ctx, broker, req)
 }
+
+// ErrRemoved is the failure of a node that has been removed from its cluster.
+var ErrRemoved = quorum.ErrRemoved
+
+// Lagging returns the number of this node's replicas that are not in sync with their leader, apart
+// from those that a move adds. It must be called after Start.
+func (s *Server) Lagging() int { return s.node.Image().Lagging(s.node.NodeID) }
 
 // Failed returns a channel that receives an error when no disk is left for data or metadata. Apache
 // Kafka halts in that case; the caller should call Stop.

@@ -95,6 +95,7 @@ func (s *Server) reports() map[report.Kind]adminapi.Reporter {
 		report.KindTraffic:      node.Traffic,
 		report.KindHost:         node.Host,
 		report.KindSuspects:     node.Suspects,
+		report.KindManagement:   s.handlers.admin.Management,
 		report.KindGroup:        s.handlers.groups.Report,
 		report.KindTimeout:      s.handlers.txns.ReportTimeout,
 		report.OpenTransactions: s.handlers.txns.ReportOpen,

@@ -32,6 +32,9 @@ type Node struct {
 	described bool          // raft's address includes DirectoryID and Address
 }
 
+// Directory returns the random id that the node stores with its votes.
+func (n Node) Directory() protocol.UUID { return n.directory }
+
 func serverID(nodeID int32) raft.ServerID { return raft.ServerID(strconv.Itoa(int(nodeID))) }
 
 func address(nodeID int32, directory protocol.UUID) raft.ServerAddress {

@@ -18,6 +18,9 @@ import (
 // Level is raised by a release whose changes of the cluster the earlier ones cannot follow.
 const Level = 1
 
+// ManagedLevel is the level of this release, whose metadata may hold the intentions of operators.
+const ManagedLevel = 2
+
 const (
 	handshakeVersion = 1
 	handshakeTimeout = 5 * time.Second
@@ -73,6 +76,9 @@ func (s *status) offers() bool { return s.Level > 0 && s.Address == "" }
 type refusal string
 
 func (r refusal) Error() string { return string(r) }
+
+// ErrRemoved is the failure of a node whose disk no longer belongs to its cluster.
+var ErrRemoved error = refusal("this node has been removed from its cluster")
 
 // A misdirection is a refusal by a node other than the one that was dialed. A stale name causes it,
 // so it says nothing about the caller.
@@ -262,6 +268,9 @@ func (m *Member) Accept(ctx context.Context, socket net.Conn, denied error) {
 func (m *Member) answer(h *hello, denied error) status {
 	if denied != nil {
 		return denial(denied)
+	}
+	if m.opts.Retired(h.From.Directory) {
+		return denial(ErrRemoved)
 	}
 	known, _ := m.config().node(h.From.NodeID)
 	running, err := m.watched(h.From.NodeID)

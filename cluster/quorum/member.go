@@ -54,6 +54,8 @@ type Options struct {
 	// change that earlier releases cannot follow, including that feature if dynamic is set.
 	Dynamic func() bool
 	Prepare func(ctx context.Context, dynamic bool) error
+	// Retired, if not nil, reports whether the node with a [Node.Directory] has been removed.
+	Retired func(directory protocol.UUID) bool
 
 	Membership
 }
@@ -133,6 +135,9 @@ func (o *Options) setDefaults() {
 	}
 	if o.DirectoryID == nil {
 		o.DirectoryID = func() protocol.UUID { return protocol.UUID{} }
+	}
+	if o.Retired == nil {
+		o.Retired = func(protocol.UUID) bool { return false }
 	}
 	if o.Dynamic == nil {
 		o.Dynamic = func() bool { return false }
@@ -363,6 +368,16 @@ func (m *Member) Outdated() (ids []int32) {
 	return ids
 }
 
+// Unmanageable returns the running nodes whose release is below ManagedLevel, as a voter sees them.
+func (m *Member) Unmanageable() (ids []int32) {
+	for _, n := range m.Nodes() {
+		if s, err := m.watched(n.ID); err == nil && s.Level < ManagedLevel {
+			ids = append(ids, n.ID)
+		}
+	}
+	return ids
+}
+
 // HasMajority reports whether enough voters answer to elect a leader.
 func (m *Member) HasMajority() bool {
 	voters := m.config().voters
@@ -411,7 +426,7 @@ func (m *Member) status() status {
 	s := status{
 		identity: m.self, Incarnation: m.incarnation, ClusterID: o.ClusterID(), Leader: m.Leader(),
 		Members: map[int32]protocol.UUID{}, Pulse: m.assessment.Load().pulse,
-		Campaign: m.campaign.Load(), Level: Level, Dynamic: c.dynamic || o.Dynamic(),
+		Campaign: m.campaign.Load(), Level: ManagedLevel, Dynamic: c.dynamic || o.Dynamic(),
 		Addresses: map[int32]string{}, Address: o.Address, DirectoryID: o.DirectoryID(),
 		ControllerOnly: o.ControllerOnly, AutoJoin: m.autoJoin.Load(),
 	}

@@ -41,7 +41,7 @@ func (m *Member) supervise() {
 		} else if report == nil {
 			report = time.After(firstReport)
 		}
-		if err := m.refused(); err != nil && !joined {
+		if err := m.refused(); err == ErrRemoved || err != nil && !joined {
 			m.fail(err)
 			return
 		}
@@ -87,10 +87,15 @@ func (m *Member) supervise() {
 // that it cannot follow a majority. Until it knows the voters, all bootstrap servers must refuse.
 func (m *Member) refused() error {
 	var refusals []error
+	if slices.ContainsFunc(m.contactList(), func(c contact) bool { return c.err == ErrRemoved }) {
+		return ErrRemoved
+	}
 	voters := m.Voters()
 	for _, id := range voters {
 		_, err := m.watched(id)
-		if _, ok := errors.AsType[refusal](err); !ok {
+		if err == ErrRemoved { // one voter suffices, because it has read that in a committed entry
+			return err
+		} else if _, ok := errors.AsType[refusal](err); !ok {
 			continue
 		}
 		refusals = append(refusals, fmt.Errorf("refused by voter %d: %w", id, err))

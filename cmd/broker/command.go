@@ -35,7 +35,7 @@ func (c command) sentence() string { return strings.ToUpper(c.summary[:1]) + c.s
 
 // commands returns the program's own commands in the order in which help lists them.
 func commands() []command {
-	return []command{
+	return slices.Concat([]command{
 		topicCreateCommand(),
 		topicListCommand(),
 		topicDescribeCommand(),
@@ -60,6 +60,9 @@ func commands() []command {
 		clusterVerifyCommand(),
 		clusterAddVoterCommand(),
 		clusterRemoveVoterCommand(),
+		clusterBalanceCommand(),
+		clusterScaleCommand(),
+	}, nodeCommands(), []command{
 		replicasCommand(),
 		clientsCommand(),
 		verbOf(clientsCommand(), "list", "[flags]", "list the clients"),
@@ -103,7 +106,7 @@ func commands() []command {
 		completionCommand(),
 		manCommand(),
 		versionCommand,
-	}
+	})
 }
 
 // run executes a command line and returns the exit code: 0 for success, 1 for a failure, 2 for a

@@ -33,7 +33,7 @@ var tasks = []struct {
 	}},
 	{"Run a broker", []taskRow{
 		{"serve|config|health|disk", "start a node; its settings, state and disks"},
-		{"cluster|replicas", "see and change nodes, voters and replicas"},
+		{"cluster|node|replicas", "see and change nodes, voters and replicas"},
 		{"check|repair|dump|import", "work on a data directory"},
 	}},
 	{"Secure it", []taskRow{

@@ -61,7 +61,7 @@ func (p *process) fail(code int, err error) int {
 	}
 	// Errors from other packages suggest commands as "broker ...". Substitute the actual name.
 	suggestion := regexp.MustCompile(
-		`\bbroker (import|check|dump|config|repair|secure|user|cluster|profile)\b`)
+		`\bbroker (import|check|dump|config|repair|secure|user|cluster|profile|invite|join|node)\b`)
 	text := suggestion.ReplaceAllString(err.Error(), p.name+" $1")
 	fmt.Fprintf(p.stderr, "%s: %s\n", prefix, prose.Text(strings.ReplaceAll(text, "\n", "; "), ""))
 	return code

@@ -14,6 +14,7 @@ import (
 	"oncelog/config"
 	"oncelog/internal/prose"
 	"oncelog/security/setup"
+	"oncelog/server"
 )
 
 // secondSignalDelay is how long further signals are ignored after the first. Shells, supervisors
@@ -181,6 +182,10 @@ func (s *service) wait(n *node) error {
 			s.log.Info("stopping", slog.String("signal", sig.String()))
 			return nil
 		case err := <-n.server.Failed():
+			if errors.Is(err, server.ErrRemoved) {
+				s.log.Info("stopping, because this node has been removed from its cluster")
+				return nil
+			}
 			s.log.Error("stopping after a fatal error", slog.Any("error", err))
 			return err
 		case cfg := <-n.grow:

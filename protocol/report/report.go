@@ -46,13 +46,13 @@ func (q Query) Request() *kmsg.DescribeClusterRequest {
 
 // Asked reports whether req is the request for a report.
 func Asked(req *kmsg.DescribeClusterRequest) bool {
-	_, ok := field(&req.UnknownTags)
+	_, ok := field(&req.UnknownTags, tag)
 	return ok
 }
 
 // QueryOf returns the query of a request for a report.
 func QueryOf(req *kmsg.DescribeClusterRequest) (Query, error) {
-	data, _ := field(&req.UnknownTags)
+	data, _ := field(&req.UnknownTags, tag)
 	if len(data) > MaxQueryBytes {
 		return Query{}, fmt.Errorf("the query has %d bytes, the limit is %d",
 			len(data), MaxQueryBytes)
@@ -78,7 +78,7 @@ func Put(resp *kmsg.DescribeClusterResponse, answer any) error {
 
 // Read decodes the answer of a response without an error code into the value that answer points to.
 func Read(resp *kmsg.DescribeClusterResponse, answer any) error {
-	data, ok := field(&resp.UnknownTags)
+	data, ok := field(&resp.UnknownTags, tag)
 	if !ok {
 		return ErrUnsupported
 	} else if len(data) > MaxAnswerBytes {
@@ -90,7 +90,7 @@ func Read(resp *kmsg.DescribeClusterResponse, answer any) error {
 	return nil
 }
 
-func field(tags *kmsg.Tags) (value []byte, ok bool) {
+func field(tags *kmsg.Tags, tag uint32) (value []byte, ok bool) {
 	tags.Each(func(key uint32, b []byte) {
 		if key == tag {
 			value, ok = b, true

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
+	"oncelog/protocol/report"
 	"oncelog/security"
 )
 
@@ -421,5 +422,12 @@ func auditUnregisterController(
 func auditUnregisterBroker(
 	t trail, req *kmsg.UnregisterBrokerRequest, resp *kmsg.UnregisterBrokerResponse,
 ) {
-	t.add(resp.ErrorCode, "broker", strconv.Itoa(int(req.BrokerID)))
+	switch cmd, _ := report.CommandOf(req); {
+	case cmd == nil:
+		t.add(resp.ErrorCode, "broker", strconv.Itoa(int(req.BrokerID)))
+	case cmd.Invitation.ID != "":
+		t.add(resp.ErrorCode, "invitation", cmd.Invitation.ID, "command", cmd.Op)
+	default:
+		t.add(resp.ErrorCode, "broker", strconv.Itoa(int(cmd.Node)), "command", cmd.Op)
+	}
 }

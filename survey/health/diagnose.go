@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"oncelog/internal/sorting"
+	"oncelog/protocol/report"
 	"oncelog/survey"
 )
 
@@ -30,6 +31,8 @@ type Status struct {
 	InternalPartitions int `json:"internalPartitions"` // among Partitions
 
 	Moves *survey.Moves `json:"moves,omitempty"` // nil if there are none
+	// Balancer is nil unless the cluster is managed, or a node has an Intention.
+	Balancer *report.Management `json:"balancer,omitempty"`
 }
 
 // NodeStatus describes a broker or a controller.
@@ -47,6 +50,9 @@ type NodeStatus struct {
 
 	Roles  string `json:"roles"`  // as in process.roles
 	Quorum string `json:"quorum"` // voter or observer; "" if unknown
+
+	Intention string `json:"intention,omitempty"` // cordoned, draining or removing
+	Bytes     int64  `json:"bytes,omitempty"`     // of its replicas, if there is a Balancer
 }
 
 // IsBroker reports whether the node is meant to hold replicas and serve clients.
@@ -136,6 +142,7 @@ func (s *responses) diagnose() *Status {
 	if s.addQuorum(nodes); len(s.moves.Partitions) > 0 {
 		status.Moves = &s.moves
 	}
+	s.addManagement(status, nodes)
 	for _, n := range nodes {
 		status.Nodes = append(status.Nodes, *n)
 	}
@@ -145,6 +152,37 @@ func (s *responses) diagnose() *Status {
 	}
 	status.Healthy = len(status.Problems)+len(status.Troubled) == 0
 	return status
+}
+
+// addManagement adds what the controller does by itself. It drops the warnings that the balancer is
+// about to end, or that would only be met by fighting it.
+func (s *responses) addManagement(status *Status, nodes nodeSet) {
+	m := &s.management
+	if !m.Managed && !slices.ContainsFunc(m.Nodes,
+		func(n report.ManagedNode) bool { return n.State != "" }) {
+		return
+	}
+	status.Balancer = m
+	for _, managed := range m.Nodes {
+		if n := nodes[managed.ID]; n != nil {
+			n.Intention, n.Bytes = managed.State, managed.Bytes
+		} else if managed.State == report.NodeJoining {
+			status.Warnings = append(status.Warnings, Warning{
+				"balancer", fmt.Sprintf("node %d has joined, but has not started", managed.ID),
+				fmt.Sprintf(`Start it, or run "oncelog node remove %d".`, managed.ID), []string{},
+			})
+		}
+	}
+	status.Warnings = slices.DeleteFunc(status.Warnings, func(w Warning) bool {
+		return m.Managed && (w.Reason == "voters" ||
+			w.Reason == "single-replica" && m.Planned+m.Moving > 0)
+	})
+	for _, w := range m.Waits {
+		if w.Remedy != "" {
+			status.Warnings = append(status.Warnings,
+				Warning{"balancer", strings.TrimSuffix(w.Text, "."), w.Remedy, []string{}})
+		}
+	}
 }
 
 type nodeSet map[int32]*NodeStatus
@@ -213,8 +251,7 @@ func (s *responses) problemsOf(n NodeStatus) (problems []string) {
 	}
 	switch p := s.probes[n.ID]; {
 	case n.State == Fenced && n.Replicas == 0 && n.Quorum == observer:
-		add(`is fenced, and has no replicas: start it, or run "oncelog kafka-cluster unregister `+
-			`--id %d"`, n.ID)
+		add(`is fenced, and has no replicas: start it, or run "oncelog node remove %d"`, n.ID)
 	case n.State == Fenced:
 		add("is fenced: it is stopped, starting, or cut off from the controller")
 	case n.State == Unregistered:

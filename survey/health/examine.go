@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/sorting"
+	"oncelog/protocol/report"
 	"oncelog/survey"
 )
 
@@ -51,6 +52,8 @@ type responses struct {
 	suspects   map[int32]string
 	moving     map[survey.TopicPartition]survey.Reassignment // nil if unknown
 	moves      survey.Moves                                  // a little later than moving
+
+	management report.Management // zero if unknown
 
 	internalPartitions int
 }
@@ -107,6 +110,7 @@ func Examine(ctx context.Context, cluster survey.Cluster) (*Status, error) {
 			s.moves, _ = survey.DescribeMoves(limited, cluster, nil)
 		}
 	})
+	probing.Go(func() { s.management, _ = survey.DescribeManagement(limited, cluster, "") })
 	s.quorum, s.quorumErr = survey.DescribeQuorum(limited, cluster)
 	probing.Wait()
 	if errors.Is(s.quorumErr, kerr.ClusterAuthorizationFailed) {

@@ -14,7 +14,7 @@ import (
 // A Warning names one reason why the loss of a node would do harm, and the topics that it affects.
 // It does not make the cluster unhealthy.
 type Warning struct {
-	Reason string   `json:"reason"` // single-replica, min-isr, throttle or voters
+	Reason string   `json:"reason"` // single-replica, min-isr, throttle, voters or balancer
 	Text   string   `json:"text"`
 	Remedy string   `json:"remedy"`
 	Topics []string `json:"topics"`
@@ -68,7 +68,8 @@ func (s *responses) warnings(nodes int) []Warning {
 	}
 	const fragile = "%s would not survive the loss of a node, "
 	add(single, "single-replica", fragile+"with only one replica",
-		fmt.Sprintf(`Run "oncelog replicas TOPIC %d", or with --all for every topic.`, min(nodes, 3)))
+		fmt.Sprintf(`Run "oncelog replicas TOPIC %d", or with --all for every topic.`,
+			min(nodes, 3)))
 	add(tight, "min-isr", fragile+"because writes with acks=all need every replica",
 		"Set min.insync.replicas below the number of replicas.")
 	if s.moving != nil {

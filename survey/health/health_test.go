@@ -104,7 +104,7 @@ func TestOnlyAWholeClusterIsHealthy(t *testing.T) {
 	for want, harm := range map[string]func(*responses){
 		"c is healthy":     func(*responses) {},
 		"Node 2 is fenced": func(s *responses) { s.fence(2) },
-		"kafka-cluster unregister --id 3": func(s *responses) {
+		"oncelog node remove 3": func(s *responses) {
 			s.fence(3)
 			s.quorum.Members[2].Voter = false
 		},

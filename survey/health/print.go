@@ -9,6 +9,7 @@ import (
 	"text/tabwriter"
 
 	"oncelog/internal/prose"
+	"oncelog/survey"
 )
 
 // Print writes the nodes and the problems for a person. Partitions with the same state and causes
@@ -22,8 +23,14 @@ func (s *Status) Print(w io.Writer) {
 		prose.Count(len(s.Nodes), "node"), prose.Count(s.Topics, "topic"),
 		prose.Count(s.Partitions, "partition"))
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table,
-		"NODE\tADDRESS\tRACK\tSTATE\tMETADATA\tLEADERS\tPREFERRED\tREPLICAS\tROLES\tQUORUM")
+	size := func(text string) string {
+		if s.Balancer == nil {
+			return ""
+		}
+		return text + "\t"
+	}
+	fmt.Fprintf(table, "NODE\tADDRESS\tRACK\tSTATE\tMETADATA\tLEADERS\tPREFERRED\tREPLICAS\t"+
+		"%sROLES\tQUORUM\n", size("SIZE"))
 	for _, n := range s.Nodes {
 		metadata := "-"
 		if n.ID == s.Controller {
@@ -31,10 +38,10 @@ func (s *Status) Print(w io.Writer) {
 		} else if n.MetadataLag >= 0 {
 			metadata = fmt.Sprint(n.MetadataLag, " behind")
 		}
-		fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%s\t%s\n",
+		fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%s%s\t%s\n",
 			n.ID, prose.Visible(cmp.Or(n.Address, "-")), prose.Visible(cmp.Or(n.Rack, "-")),
-			n.State, metadata, n.Leaders, n.Preferred, n.Replicas,
-			n.Roles, cmp.Or(n.Quorum, "-"))
+			strings.TrimSuffix(n.State+","+n.Intention, ","), metadata, n.Leaders, n.Preferred,
+			n.Replicas, size(prose.Bytes(n.Bytes)), n.Roles, cmp.Or(n.Quorum, "-"))
 	}
 	table.Flush()
 	if len(s.Problems) > 0 {
@@ -55,6 +62,14 @@ func (s *Status) Print(w io.Writer) {
 		for _, wait := range s.Moves.Waits() {
 			if fmt.Fprintf(w, "    %s\n", wait); wait.Stalled {
 				fmt.Fprintf(w, "    %s\n", wait.Remedy)
+			}
+		}
+	}
+	if m := s.Balancer; m != nil && m.Managed {
+		fmt.Fprintf(w, "\nBalancer: %s\n", survey.Activity(m))
+		for _, wait := range m.Waits {
+			if wait.Remedy == "" {
+				fmt.Fprintf(w, "    %s\n", prose.Visible(wait.Text))
 			}
 		}
 	}

@@ -54,7 +54,7 @@ survey             -> controlmarkers internal/prose internal/spelling protocol p
 schema             -> config protocol internal/cgroup
 survey/surveytest  -> survey server tools config internal/vfs protocol internal/testenv
                       internal/testenv/memraft
-survey/health      -> survey internal/prose
+survey/health      -> survey internal/prose protocol/report
 explain            -> survey protocol protocol/report internal/prose internal/spelling
 doctor             -> survey survey/health protocol protocol/report internal/prose
 doctor/host        -> logdir config protocol/report internal/cgroup internal/vfs
@@ -90,7 +90,7 @@ reconcile          -> replication partition logdir cluster config
 membership         -> cluster protocol
 peer               -> security/login cluster config protocol
 cluster            -> cluster/quorum cluster/raftstore security config protocol internal/flex
-                      internal/clock internal/prose
+                      internal/clock internal/prose cluster/internal/balance protocol/report
 cluster/internal/balance ->
 cluster/quorum     -> config protocol internal/loglimit internal/diskwatch
 cluster/raftstore  -> internal/vfs

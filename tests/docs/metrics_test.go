@@ -22,7 +22,8 @@ var metricGroups = []struct{ title, pattern, note string }{
 	{"Disk budget", "disk_budget", "These exist only while `log.disk.budget` is set."},
 	{"Metadata", "controller", ""},
 	{"Clusters",
-		"replication|controller_(suspect|voters|\\w+_brokers|offline|preferred|moving|blocked)",
+		"balancer|replication|" +
+			"controller_(suspect|voters|\\w+_brokers|offline|preferred|moving|blocked)",
 		"These exist only on the nodes of a cluster."},
 	{"Security and quotas", "auth|tls|http|quota",
 		"The metrics for logins, TLS and authorization exist only where that feature is enabled."},

@@ -134,6 +134,7 @@ func TestEarlierClustersChange(t *testing.T) {
 			}
 			c.Start()
 			extend(t, c)
+			change(t, c, "node cordon 1")
 			kill(t, c, 1)
 			kill(t, c, 2)
 			var lines []string

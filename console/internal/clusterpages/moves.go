@@ -2,6 +2,7 @@ package clusterpages
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	g "maragu.dev/gomponents"
@@ -9,6 +10,7 @@ import (
 
 	"oncelog/console/ui"
 	"oncelog/internal/sorting"
+	"oncelog/protocol/report"
 	"oncelog/survey"
 )
 
@@ -73,4 +75,27 @@ var moveTable = ui.Table[survey.MoveProgress]{
 			return ui.Badge(ui.Info, cmp.Or(m.Waits, "copying"))
 		}},
 	},
+}
+
+func renderBalancer(m *report.Management) g.Node {
+	if m == nil || !m.Managed && len(m.Moves) == 0 {
+		return nil
+	}
+	type move = report.PlannedMove
+	table := ui.Table[move]{Label: "Planned moves", Columns: []ui.Column[move]{
+		{Title: "Partition", Cell: func(m move) g.Node {
+			return ui.Link(ui.URL("/ui/topics/view", "name", m.Topic),
+				fmt.Sprint(m.Topic, "-", m.Partition))
+		}},
+		{Title: "From", Cell: func(m move) g.Node { return ids(m.From) }},
+		{Title: "To", Cell: func(m move) g.Node { return ids(m.To) }},
+		{Title: "Reason", Cell: func(m move) g.Node {
+			return ui.Row(g.Text(m.Reason), g.If(m.Started, ui.Badge(ui.Info, "moving")))
+		}},
+	}}
+	return ui.Section("Balancer", h.P(g.Text(ui.Sentence(survey.Activity(m)))),
+		g.Map(m.Waits, func(w report.Wait) g.Node {
+			return g.If(w.Remedy == "", h.P(ui.Muted(w.Text)))
+		}),
+		g.If(len(m.Moves) > 0, table.Of(m.Moves[:min(len(m.Moves), shownMoves)])))
 }

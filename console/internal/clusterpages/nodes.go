@@ -59,6 +59,7 @@ func renderNodes(r *ui.Request, n nodes) ui.View {
 			nodeTable(n.Controller).Of(n.Nodes),
 			h.P(h.Small(g.Text("Preferred is what a node leads in a balanced cluster. " +
 				"Metadata lag counts the entries that it is behind the controller."))),
+			renderBalancer(n.Balancer),
 			renderMoves(n.Moves),
 			ui.Section("Replicas out of sync",
 				g.Map(n.Troubles(), func(t health.Trouble) g.Node {
@@ -92,6 +93,7 @@ func nodeTable(controller int32) ui.Table[health.NodeStatus] {
 		{Title: "Node", Cell: func(n node) g.Node { return g.Textf("%d", n.ID) }},
 		{Title: "State", Cell: func(n node) g.Node {
 			return ui.Row(ui.Badge(toneOf(n.State), n.State),
+				g.If(n.Intention != "", ui.Badge(ui.Warn, n.Intention)),
 				g.If(n.ID == controller, ui.Badge(ui.Info, "active controller")))
 		}},
 		{Title: "Roles", Cell: func(n node) g.Node { return g.Text(n.Roles) }},

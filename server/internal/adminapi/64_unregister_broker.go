@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/network"
+	"oncelog/protocol/report"
 )
 
 // UnregisterBroker (64), version 0.
@@ -13,10 +14,14 @@ import (
 //
 // Where we differ: a running broker's ID gets INVALID_REQUEST. Kafka unregisters the broker,
 // which then serves no clients until it restarts. So does a broker with the only complete copy of
-// a partition, unless the request has the tagged field of protocol.PutForced.
+// a partition, unless the request has the tagged field of protocol.PutForced. Another tagged
+// field makes the request a report.Command.
 
 func (h *Handler) UnregisterBroker(
 	r *network.Request, req *kmsg.UnregisterBrokerRequest,
 ) network.Pending {
+	if cmd, err := report.CommandOf(req); cmd != nil || err != nil {
+		return h.serveCommand(r, req, cmd)
+	}
 	return forward(h, r, h.Controller.Unregister, req)
 }

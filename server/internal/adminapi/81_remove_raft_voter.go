@@ -35,13 +35,17 @@ func (h *Handler) RemoveRaftVoter(
 	}
 	for {
 		resp := decide(ctx, c, senderOf(r), c.RemoveVoter, req)
-		if resp.ErrorCode != kerr.NotLeaderForPartition.Code {
-			return network.Respond(resp)
-		}
-		select {
-		case <-time.After(successorInterval):
-		case <-ctx.Done():
+		if resp.ErrorCode != kerr.NotLeaderForPartition.Code || !pause(ctx, successorInterval) {
 			return network.Respond(resp)
 		}
 	}
+}
+
+// pause reports whether d has passed before ctx is done.
+func pause(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
 }

@@ -1,0 +1,369 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/cluster/internal/balance"
+	"oncelog/config"
+	"oncelog/protocol/report"
+)
+
+const (
+	rebuildAfter = "balancer.rebuild.after.ms"
+	balancerHold = "balancer.hold.ms"
+
+	// levelingPause follows each round of leveling by size or traffic, both of which drift.
+	levelingPause = 5 * time.Minute
+)
+
+// balancer is what a manager remembers for its plans.
+type balancer struct {
+	loads       map[int32]*Load
+	sizes       map[partitionID]PartitionLoad
+	awaySince   map[int32]time.Time
+	failedSince map[replicaID]time.Time
+	started     map[partitionID]startedMove
+	cancelledAt map[partitionID]time.Time // by an operator
+
+	leveling    bool      // see balance.Cluster
+	pausedUntil time.Time // see levelingPause
+	open        []int32   // the brokers for which the pause holds
+	outlook     *outlook  // the last whole plan, or nil
+}
+
+type replicaID struct {
+	partitionID
+	broker int32
+}
+
+type startedMove struct {
+	from, to []int32
+	reason   balance.Reason
+}
+
+func newBalancer() balancer {
+	return balancer{
+		loads: map[int32]*Load{}, sizes: map[partitionID]PartitionLoad{},
+		started: map[partitionID]startedMove{}, cancelledAt: map[partitionID]time.Time{},
+	}
+}
+
+// rest forgets the timers, which only run while there is something to manage.
+func (m *manager) rest() {
+	m.waits.Store(new([]report.Wait))
+	m.silentSince = nil
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.awaySince, m.failedSince = nil, nil
+}
+
+// A survey is the input of a plan, with the partitions that its indexes stand for.
+type survey struct {
+	balance.Cluster
+	im     *Image
+	topics []*Topic // by balance.Partition.Topic
+	ids    []partitionID
+	hold   string        // why goals 3 to 5 wait, or ""
+	pause  time.Duration // see levelingPause
+	early  bool          // too many brokers have not reported yet for any move
+}
+
+func (s *survey) partition(i int) (*Topic, *Partition) {
+	t := s.topics[s.Partitions[i].Topic]
+	return t, &t.Partitions[s.ids[i].index]
+}
+
+// surveyLocked describes the cluster to the planner. Unless managed is set, only drains remain.
+func (m *manager) surveyLocked(im *Image, cfg *config.Broker, managed bool) *survey {
+	m.takeLoadsLocked(im)
+	s, now, hold := &survey{im: im}, time.Now(), millis(cfg, balancerHold)
+	maps.DeleteFunc(m.cancelledAt, func(_ partitionID, at time.Time) bool {
+		return now.Sub(at) > hold
+	})
+	bytes, busy, failed := map[int32]int64{}, map[int32]int{}, map[replicaID]time.Time{}
+	after, fallback := millis(cfg, rebuildAfter), cfg.Int(balancerFactor)
+	for t := range im.Topics() {
+		excluded := strings.EqualFold("true",
+			strings.TrimSpace(im.Config(kmsg.ConfigResourceTypeTopic, t.Name)[balancerExclude]))
+		factor := im.minFactor(t.Name, fallback)
+		for i := range t.Partitions {
+			p, id := &t.Partitions[i], partitionID{t.ID, int32(i)}
+			in := balance.Partition{
+				Topic: int32(len(s.topics)), Replicas: p.target(), Leader: p.Leader,
+				Bytes: m.sizes[id].Bytes, Rate: m.sizes[id].Rate, Moving: p.Moving(),
+				Pinned: excluded,
+			}
+			for _, r := range p.Replicas {
+				if bytes[r] += in.Bytes; !slices.Contains(p.ISR, r) && im.Offline(p, r) {
+					since := orNow(m.failedSince[replicaID{id, r}], now)
+					if failed[replicaID{id, r}] = since; managed && now.Sub(since) >= after {
+						in.Failed = append(in.Failed, r)
+					}
+				}
+			}
+			if p.Moving() && im.obstacle(p) == "" {
+				for _, r := range append(except(p.target(), p.ISR), p.Leader) {
+					busy[r] += balance.SlotsFor(in.Bytes)
+				}
+			}
+			if in.Pinned = in.Pinned || len(p.ISR) < len(p.Replicas); managed {
+				in.Factor = factor
+			}
+			_, in.Cancelled = m.cancelledAt[id]
+			s.Partitions, s.ids = append(s.Partitions, in), append(s.ids, id)
+		}
+		s.topics = append(s.topics, t)
+	}
+	m.failedSince = failed
+	m.addNodesLocked(s, cfg, managed, bytes, busy)
+	if wait := im.intentions.Reassigned.Add(hold).Sub(now); wait > 0 && s.hold == "" {
+		s.hold = fmt.Sprintf("for %v after an operator's reassignment", wait.Round(time.Second))
+	}
+	s.Level, s.Leveling, s.pause = managed && s.hold == "", m.leveling, min(levelingPause, hold)
+	return s
+}
+
+func (m *manager) takeLoadsLocked(im *Image) {
+	m.loadsMu.Lock()
+	fresh := m.fresh
+	m.fresh = map[int32]*Load{}
+	m.loadsMu.Unlock()
+	for id, l := range fresh {
+		for _, p := range l.Partitions {
+			m.sizes[partitionID{p.TopicID, p.Index}] = p
+		}
+		m.loads[id] = &Load{Capacity: l.Capacity, Limit: l.Limit, Pace: l.Pace}
+	}
+	if len(m.sizes) > im.NumPartitions() {
+		maps.DeleteFunc(m.sizes,
+			func(id partitionID, _ PartitionLoad) bool { return im.TopicByID(id.topicID) == nil })
+	}
+}
+
+// addNodesLocked adds the brokers, and the ids in bytes that only partitions name.
+func (m *manager) addNodesLocked(
+	s *survey, cfg *config.Broker, managed bool, bytes map[int32]int64, busy map[int32]int,
+) {
+	ids, away, now := slices.Collect(maps.Keys(bytes)), map[int32]time.Time{}, time.Now()
+	for _, b := range s.im.brokers {
+		ids = union(ids, []int32{b.ID})
+	}
+	slices.Sort(ids)
+	for _, id := range ids {
+		b, load := s.im.Broker(id), m.loads[id]
+		_, holds := bytes[id]
+		n := balance.Node{
+			ID: id, Away: b == nil || !b.active() || m.c.member.IsSuspect(id), Busy: busy[id],
+			Cordoned: b == nil || load == nil || s.im.closed(b),
+			Draining: s.im.intentions.node(id).leaves(),
+		}
+		if b != nil {
+			n.Rack = b.rack()
+		}
+		if load != nil {
+			n.Capacity, n.Room = load.Capacity, load.Limit-bytes[id]
+		}
+		if n.Away {
+			away[id] = orNow(m.awaySince[id], now)
+			n.Lost = managed && now.Sub(away[id]) >= millis(cfg, rebuildAfter)
+		}
+		switch {
+		case n.Lost && !holds:
+			continue // nothing waits for it any longer
+		case n.Away:
+			s.hold = fmt.Sprintf("while node %d is away", id)
+		case n.Capacity == 0:
+			s.hold = fmt.Sprintf("until node %d reports the size of its disks", id)
+			s.early = s.early || load == nil &&
+				now.Sub(m.began) < 3*millis(cfg, "broker.heartbeat.interval.ms")
+		}
+		s.Nodes = append(s.Nodes, n)
+	}
+	m.awaySince = away
+}
+
+// balance starts the next moves, and returns how long their plan has taken.
+func (m *manager) balance(ctx context.Context, im *Image, cfg *config.Broker) time.Duration {
+	began, managed := time.Now(), cfg.Bool(balancerEnable)
+	m.mu.Lock()
+	returned := m.followLocked(im)
+	s := m.surveyLocked(im, cfg, managed)
+	moves := m.planLocked(s)
+	m.mu.Unlock()
+	took := time.Since(began)
+	raise := managed && !im.intentions.Raised && cfg.Int(balancerFactor) >= safeFactor &&
+		len(im.brokers) >= safeFactor && !slices.ContainsFunc(s.Partitions,
+		func(p balance.Partition) bool {
+			return p.Moving || len(p.Replicas) < min(p.Factor, safeFactor)
+		})
+	switch {
+	case len(returned) > 0 && m.cancelRebuilds(ctx, returned):
+	case raise:
+		_ = m.c.propose(ctx, (*decider).raiseMinimum)
+	case len(moves) > 0:
+		m.start(ctx, s, moves)
+	}
+	return took
+}
+
+// followLocked forgets the moves that have ended. It returns the rebuilds whose node is back.
+func (m *manager) followLocked(im *Image) (returned []partitionID) {
+	if m.commanded.Swap(false) {
+		clear(m.cancelledAt)
+	}
+	for id, move := range m.started {
+		t := im.TopicByID(id.topicID)
+		if t == nil {
+			delete(m.started, id)
+			continue
+		}
+		switch p := &t.Partitions[id.index]; {
+		case !p.Moving() || !slices.Equal(p.target(), move.to):
+			if delete(m.started, id); slices.Equal(p.Replicas, move.from) &&
+				!slices.Equal(move.from, move.to) {
+				m.cancelledAt[id] = time.Now()
+			}
+		case move.reason == balance.Rebuild && len(p.Removing) > 0 &&
+			len(except(p.Removing, p.ISR)) == 0 && !im.Drains():
+			returned = append(returned, id)
+		}
+	}
+	return returned
+}
+
+// planLocked returns the moves to start now, and begins a pause when a round of leveling ends.
+func (m *manager) planLocked(s *survey) []balance.Move {
+	var open []int32
+	for _, n := range s.Nodes {
+		if !n.Cordoned && !n.Away {
+			open = append(open, n.ID)
+		}
+	}
+	if !slices.Equal(open, m.open) {
+		m.open, m.pausedUntil = open, time.Time{}
+	}
+	now := s.Cluster
+	if now.Now, now.Level = true, s.Level && !time.Now().Before(m.pausedUntil); s.early {
+		return nil
+	}
+	moves, _ := balance.Plan(now)
+	has := func(why balance.Reason) bool {
+		return slices.ContainsFunc(moves, func(move balance.Move) bool {
+			return move.Reason == why
+		})
+	}
+	if was := m.leveling; len(moves) > 0 || len(m.started) == 0 {
+		m.leveling = has(balance.Fill) || was && len(moves) > 0 && !has(balance.Leaders)
+		if was && !m.leveling && !has(balance.Leaders) {
+			m.pausedUntil = time.Now().Add(s.pause)
+		}
+	}
+	return moves
+}
+
+// start proposes moves. Each is decided again, in case the cluster has changed since the survey.
+func (m *manager) start(ctx context.Context, s *survey, moves []balance.Move) {
+	started, err := proposeResult(ctx, m.c, func(d *decider) ([]balance.Move, []record) {
+		e := d.elector()
+		valid := slices.DeleteFunc(slices.Clone(moves), func(move balance.Move) bool {
+			return !e.startMove(s, move)
+		})
+		return valid, e.records
+	})
+	if err != nil {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	counts := map[balance.Reason]int{}
+	for _, move := range started {
+		_, p := s.partition(move.Partition)
+		m.started[s.ids[move.Partition]] = startedMove{p.original(), move.Target, move.Reason}
+		counts[move.Reason]++
+	}
+	if counts[balance.Leaders] > 0 && len(started) == len(moves) &&
+		slices.ContainsFunc(s.Partitions,
+			func(p balance.Partition) bool { return p.Rate >= balance.IdleRate }) {
+		m.pausedUntil = time.Now().Add(s.pause)
+	}
+	for _, why := range slices.Sorted(maps.Keys(counts)) {
+		m.c.balancerMoves.WithLabelValues(string(why)).Add(float64(counts[why]))
+		m.c.options.Logger.Info("the balancer moves partitions",
+			slog.Int("partitions", counts[why]), slog.String("reason", string(why)))
+	}
+}
+
+// startMove adds the change for a planned move, and reports whether that is still valid.
+func (e *elector) startMove(s *survey, move balance.Move) bool {
+	d, id := e.d, s.ids[move.Partition]
+	_, planned := s.partition(move.Partition)
+	t := d.im.TopicByID(id.topicID)
+	if t == nil || t.Partitions[id.index].PartitionEpoch != planned.PartitionEpoch ||
+		move.Reason != balance.Drain && !d.managed() {
+		return false
+	}
+	p := &t.Partitions[id.index]
+	for _, added := range union(except(move.Target, p.Replicas), move.Recopy) {
+		if b := d.im.Broker(added); b == nil || !b.active() || d.im.closed(b) {
+			return false
+		}
+	}
+	w := changeRequest{assignment: d.moveTo(p, move.Target)}
+	if move.Reason == balance.Leaders {
+		w.election = preferredLeader
+	}
+	// As an added replica, it counts for nothing until it is in sync.
+	for _, again := range move.Recopy[:min(len(move.Recopy), 1)] {
+		a := w.assignment
+		a.adding, w.broker, w.loss = union(a.adding, []int32{again}), again, lostAll
+		a.directories[slices.Index(a.replicas, again)] = d.directoryFor(d.im.Broker(again))
+	}
+	e.change(t, id.index, w)
+	return true
+}
+
+// cancelRebuilds reports whether it has cancelled any.
+func (m *manager) cancelRebuilds(ctx context.Context, ids []partitionID) bool {
+	m.mu.Lock()
+	for _, id := range ids {
+		delete(m.started, id)
+	}
+	m.mu.Unlock()
+	n, _ := proposeResult(ctx, m.c, func(d *decider) (int, []record) {
+		e := d.elector()
+		for _, id := range ids {
+			if t := d.im.TopicByID(id.topicID); t != nil {
+				if a, err := e.cancelMove(t, id.index); err == nil {
+					e.change(t, id.index, changeRequest{assignment: a})
+				}
+			}
+		}
+		return len(e.records), e.records
+	})
+	return n > 0
+}
+
+// raiseMinimum turns a min.insync.replicas of 1 into 2, for the cluster and its internal topics.
+func (d *decider) raiseMinimum() (records []record) {
+	if d.im.Config(kmsg.ConfigResourceTypeBroker, "")[minInsyncReplicas] == "1" {
+		records = append(records, clusterSetting(minInsyncReplicas, "2"))
+	}
+	for t := range d.im.Topics() {
+		own := d.im.Config(kmsg.ConfigResourceTypeTopic, t.Name)
+		if t.Internal && own[minInsyncReplicas] == "1" {
+			records = append(records,
+				configRecord{kmsg.ConfigResourceTypeTopic, t.Name, minInsyncReplicas, new("2")})
+		}
+	}
+	in := d.im.intentions
+	in.Raised = true
+	return append(d.withElections(records), in)
+}

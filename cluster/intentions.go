@@ -1,0 +1,123 @@
+package cluster
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"oncelog/internal/sorting"
+	"oncelog/protocol"
+	"oncelog/protocol/report"
+)
+
+// maxRetired bounds the disks that stay refused. The oldest is forgotten first.
+const maxRetired = 500
+
+// intentions is what operators have asked of the cluster, so that a new controller continues it. It
+// is small and changes rarely, so one record replaces all of it. Its slices are immutable.
+type intentions struct {
+	Nodes       []nodeState         `json:"nodes,omitempty"` // sorted by id
+	Retired     []retiredDisk       `json:"retired,omitempty"`
+	Invitations []report.Invitation `json:"invitations,omitempty"`
+	Reassigned  time.Time           `json:"reassigned,omitzero"` // last by an operator
+	// Raised means that min.insync.replicas has been raised, which happens once.
+	Raised bool `json:"raised,omitempty"`
+}
+
+// A nodeState describes a node that is not simply a member.
+type nodeState struct {
+	ID    int32  `json:"id"`
+	State string `json:"state"` // as in package report
+	// Voters is their number when a voter was told to leave. It is the target of a cluster that is
+	// not managed.
+	Voters int `json:"voters,omitempty"`
+
+	// Of a node that joins.
+	Address    string    `json:"address,omitempty"`
+	Invitation string    `json:"invitation,omitempty"`
+	Controller bool      `json:"controller,omitempty"`
+	Since      time.Time `json:"since,omitzero"`
+}
+
+func (n nodeState) leaves() bool {
+	return n.State == report.NodeDraining || n.State == report.NodeRemoving
+}
+
+// A retiredDisk is a node that was removed or replaced. A new disk may take its id.
+type retiredDisk struct {
+	ID        int32         `json:"id"`
+	Directory protocol.UUID `json:"directory"` // of its identity in the quorum
+}
+
+func (in intentions) encode(w *writer) {
+	data, _ := json.Marshal(in) // its times come from the clock or from JSON
+	w.plain(keyIntentions, func() { w.Text(string(data)) })
+}
+
+func (r *reader) intentions() (in intentions) {
+	d := json.NewDecoder(bytes.NewReader([]byte(r.Text())))
+	d.DisallowUnknownFields()
+	if err := d.Decode(&in); err != nil {
+		r.failNewer("intentions:", err)
+	}
+	return in
+}
+
+// node returns the state of a node, which is "" for most.
+func (in intentions) node(id int32) nodeState {
+	if i := slices.IndexFunc(in.Nodes, func(n nodeState) bool { return n.ID == id }); i >= 0 {
+		return in.Nodes[i]
+	}
+	return nodeState{ID: id}
+}
+
+// with returns in with the state of one node replaced.
+func (in intentions) with(n nodeState) intentions {
+	in.Nodes = slices.DeleteFunc(slices.Clone(in.Nodes), func(o nodeState) bool {
+		return o.ID == n.ID
+	})
+	if n.State != "" {
+		in.Nodes = append(in.Nodes, n)
+	}
+	sorting.SortFunc(in.Nodes, func(a, b nodeState) int { return cmp.Compare(a.ID, b.ID) })
+	return in
+}
+
+// retire returns in without a node, whose disk is refused from then on. directory may be zero.
+func (in intentions) retire(id int32, directory protocol.UUID) intentions {
+	kept := in.Retired[max(0, len(in.Retired)+1-maxRetired):]
+	in.Retired = append(slices.Clip(kept), retiredDisk{id, directory})
+	return in.with(nodeState{ID: id})
+}
+
+func (im *Image) retired(directory protocol.UUID) bool {
+	return !directory.IsZero() && slices.ContainsFunc(im.intentions.Retired,
+		func(r retiredDisk) bool { return r.Directory == directory })
+}
+
+// Drains reports whether the replicas of any node are meant to move away.
+func (im *Image) Drains() bool { return slices.ContainsFunc(im.intentions.Nodes, nodeState.leaves) }
+
+// closed reports whether a broker gets no new replicas.
+func (im *Image) closed(b *Broker) bool {
+	n := im.intentions.node(b.ID)
+	return b.cordoned() || n.leaves() || n.State == report.NodeCordoned
+}
+
+// Invitation returns the invitation with an id, even if it is no longer valid, or nil.
+func (im *Image) Invitation(id string) *report.Invitation {
+	for i, inv := range im.intentions.Invitations {
+		if inv.ID == id {
+			return &im.intentions.Invitations[i]
+		}
+	}
+	return nil
+}
+
+// intend returns the records that replace the intentions.
+func (d *decider) intend(in intentions) ([]record, error) {
+	level, err := d.requireManagedLevel()
+	return append(level, in), err
+}

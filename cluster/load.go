@@ -1,0 +1,60 @@
+package cluster
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/flex"
+)
+
+const loadTag = featuresTag + 2
+
+// A Load is what a broker tells the balancer, in a tagged field of some heartbeats.
+type Load struct {
+	Capacity   int64 // of its disks; 0 if unknown
+	Limit      int64 // the bytes to which its replicas may grow by moves
+	Pace       int64 // the bytes per second to which it limits copies, or 0
+	Partitions []PartitionLoad
+}
+
+// A PartitionLoad describes a partition that the broker leads.
+type PartitionLoad struct {
+	TopicID     [16]byte
+	Index       int32
+	Bytes, Rate int64 // Rate is in bytes per second
+}
+
+// Put adds l to a heartbeat.
+func (l *Load) Put(req *kmsg.BrokerHeartbeatRequest) {
+	var w flex.Writer
+	w.Int64(l.Capacity)
+	w.Int64(l.Limit)
+	w.Int64(l.Pace)
+	for _, p := range l.Partitions {
+		w.ID(p.TopicID)
+		w.Int32(p.Index)
+		w.Uvarint(int(p.Bytes))
+		w.Uvarint(int(p.Rate))
+	}
+	req.UnknownTags.Set(loadTag, w.Buf)
+}
+
+// loadOf returns the load in a heartbeat, or nil.
+func loadOf(req *kmsg.BrokerHeartbeatRequest) (l *Load) {
+	const limit = 1 << 46 // the sums of a plan must not overflow
+	req.UnknownTags.Each(func(tag uint32, value []byte) {
+		if tag != loadTag {
+			return
+		}
+		r := flex.Reader{Src: value}
+		l = &Load{Capacity: max(r.Int64(), 0), Limit: max(r.Int64(), 0), Pace: r.Int64()}
+		for len(r.Src) > 0 && r.Err == nil {
+			l.Partitions = append(l.Partitions, PartitionLoad{
+				r.ID(), r.Int32(), int64(min(r.Uvarint(), limit)), int64(min(r.Uvarint(), limit)),
+			})
+		}
+		if r.Err != nil {
+			l = nil
+		}
+	})
+	return l
+}

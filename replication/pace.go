@@ -1,0 +1,118 @@
+package replication
+
+import (
+	"math/bits"
+	"time"
+)
+
+const (
+	// A move may raise the p99 of produce requests by latencyFactor, and to minLatencyLimit in any
+	// case. The factor leaves a margin below 1.5 for the width of a bucket.
+	latencyFactor   = 1.25
+	minLatencyLimit = 2 * time.Millisecond
+	slowShare       = 0.01
+
+	minPace = 1 << 20 // bytes per second
+	// With fewer recent requests than minRequests, copies are not limited.
+	minRequests = 20
+	// memory is the weight that a step leaves to those before it.
+	memory = 0.95
+	// After stuckSteps at the lowest rate without relief, something other than the copies has made
+	// requests slow, and their latency becomes the new baseline.
+	stuckSteps = 30
+	// forgetSteps is the pause after which the next move begins slowly again.
+	forgetSteps = 60
+)
+
+// A histogram counts latencies, in eight buckets for each power of two microseconds.
+type histogram [8 * 26]float64
+
+func bucketOf(d time.Duration) int {
+	micros := uint64(max(d.Microseconds(), 8))
+	shift := bits.Len64(micros) - 4
+	return min(8*shift+int(micros>>shift)-8, len(histogram{})-1)
+}
+
+// bucketStart returns the least latency in a bucket.
+func bucketStart(i int) time.Duration { return time.Duration(8+i%8) << (i / 8) * time.Microsecond }
+
+// from returns the number of requests in bucket i and the later ones.
+func (h *histogram) from(i int) (n float64) {
+	for _, count := range h[i:] {
+		n += count
+	}
+	return n
+}
+
+func (h *histogram) p99() time.Duration {
+	i := len(h) - 1
+	for allowed := slowShare * h.from(0); i > 0 && h[i] <= allowed; i-- {
+		allowed -= h[i]
+	}
+	return bucketStart(i)
+}
+
+func (h *histogram) add(step *histogram) {
+	for i := range h {
+		h[i] = memory*h[i] + step[i]
+	}
+}
+
+// A paceStep is what a node has seen since the last one.
+type paceStep struct {
+	latencies histogram
+	moving    bool    // it sends or receives an added replica
+	copied    float64 // bytes per second
+	inflow    float64 // by which those replicas fall behind, in bytes per second
+}
+
+// A pace chooses the rate of a node's copies, with multiplicative decrease and increase. Slow
+// requests beyond their share are a debt, and the rate rises only once that is repaid. So the limit
+// holds for a whole move, and not only between two decreases. The zero value is ready to use.
+type pace struct {
+	baseline, recent histogram
+	rate             float64 // 0 before a move
+	debt             float64 // in requests
+	cautious         bool    // the rate has been too high
+	stuck, idle      int     // steps in a row
+}
+
+// step returns the next rate in bytes per second, or unlimited.
+func (p *pace) step(s *paceStep) float64 {
+	if p.recent.add(&s.latencies); !s.moving || p.baseline.from(0) < minRequests {
+		p.baseline.add(&s.latencies)
+	}
+	if p.idle++; s.moving {
+		p.idle = 0
+	}
+	if p.idle > forgetSteps || p.rate == 0 {
+		p.rate, p.debt, p.cautious, p.stuck = minPace, 0, false, 0
+	}
+	if p.recent.from(0) < minRequests {
+		return unlimited
+	} else if !s.moving || p.baseline.from(0) < minRequests {
+		return p.rate
+	}
+	limit := max(time.Duration(latencyFactor*float64(p.baseline.p99())), minLatencyLimit)
+	allowed := slowShare * s.latencies.from(0)
+	excess := s.latencies.from(min(bucketOf(limit)+1, len(s.latencies)-1)) - allowed
+	p.debt = min(max(p.debt+excess, -4*allowed), 2+10*allowed)
+	floor := max(minPace, 1.25*s.inflow) // so every move ends
+	switch inDebt := p.debt > 1; {
+	case inDebt && p.rate <= floor:
+		if p.stuck++; p.stuck >= stuckSteps {
+			p.baseline, p.debt, p.stuck = p.recent, 0, 0
+		}
+	case inDebt && excess > 0:
+		p.rate, p.cautious = min(p.rate, s.copied)/2, true
+	case inDebt:
+	case s.copied < p.rate/2: // something else limits the copies
+		p.stuck = 0
+	case p.cautious:
+		p.rate, p.stuck = 1.05*p.rate, 0
+	default:
+		p.rate *= 1.2
+	}
+	p.rate = max(p.rate, floor)
+	return p.rate
+}

@@ -1,0 +1,93 @@
+package replication
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"oncelog/internal/testenv"
+)
+
+// A pacedNode is a model of a node whose requests slow down as its copies approach a capacity.
+type pacedNode struct {
+	pace
+	rng              *rand.Rand
+	requests         int     // in each step
+	base             float64 // mean milliseconds
+	capacity, inflow float64 // bytes per second
+	limit            float64 // the last result of step
+}
+
+// run returns the p99 and the mean rate of the copies over some steps.
+func (n *pacedNode) run(steps int, moving bool) (time.Duration, float64) {
+	var all []time.Duration
+	var sum float64
+	for range steps {
+		s := paceStep{moving: moving}
+		if moving {
+			if s.copied, s.inflow = n.capacity, n.inflow; n.limit != unlimited {
+				s.copied = min(n.limit, n.capacity)
+			}
+		}
+		mean := n.base / (1 - 0.95*s.copied/n.capacity)
+		for range n.requests {
+			d := time.Duration(n.rng.ExpFloat64() * mean * float64(time.Millisecond))
+			s.latencies[bucketOf(d)]++
+			all = append(all, d)
+		}
+		n.limit, sum = n.step(&s), sum+s.copied
+	}
+	all = append(all, 0)
+	slices.Sort(all)
+	return all[len(all)*99/100], sum / float64(steps)
+}
+
+func newPacedNode(seed uint64, requests int, capacity float64) *pacedNode {
+	return &pacedNode{rng: rand.New(rand.NewPCG(seed, 1)), requests: requests, base: 2,
+		capacity: capacity}
+}
+
+// The model allows a third of its capacity.
+func TestPaceKeepsTheLatencyAndUsesTheRoom(t *testing.T) {
+	for seed := range uint64(testenv.Size(3, 50)) {
+		for _, requests := range []int{100, 500} {
+			for _, capacity := range []float64{20e6, 1e9} {
+				n := newPacedNode(seed, requests, capacity)
+				before, _ := n.run(120, false)
+				during, rate := n.run(600, true)
+				if float64(during) > 1.5*float64(before) || rate < capacity/20 {
+					t.Errorf("seed %d, %d requests: p99 from %v to %v, at %.3f of %g",
+						seed, requests, before, during, rate/capacity, capacity)
+				}
+			}
+		}
+	}
+}
+
+func TestIdleNodeCopiesWithoutALimit(t *testing.T) {
+	n := newPacedNode(1, 0, 1e9)
+	n.run(1, false)
+	if _, rate := n.run(10, true); rate != n.capacity {
+		t.Errorf("the rate is %g", rate)
+	}
+}
+
+func TestPacedMoveGainsOnItsProducers(t *testing.T) {
+	n := newPacedNode(1, 500, 100e6)
+	n.inflow = 60e6
+	n.run(60, false)
+	if _, rate := n.run(100, true); rate < 1.2*n.inflow {
+		t.Errorf("the rate is %g", rate)
+	}
+}
+
+func TestPaceAcceptsASlownessThatIsNotItsOwn(t *testing.T) {
+	n := newPacedNode(1, 500, 1e9)
+	n.run(60, false)
+	n.base *= 10
+	n.run(300, true)
+	if _, rate := n.run(100, true); rate < 20*minPace {
+		t.Errorf("the rate is %g", rate)
+	}
+}

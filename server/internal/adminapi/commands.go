@@ -1,0 +1,76 @@
+package adminapi
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/membership"
+	"oncelog/network"
+	"oncelog/protocol/report"
+	"oncelog/server/internal/handler"
+)
+
+// Send has the active controller run a command of this node, and decodes its result. It follows a
+// change of the controller until ctx is done.
+func (c *ControllerClient) Send(ctx context.Context, cmd report.Command, result any) error {
+	resp := c.command(ctx, membership.Client{}, cmd.Request())
+	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil && resp.ErrorMessage != nil {
+		if errors.Is(report.ReadResult(resp, new(json.RawMessage)), report.ErrUnsupported) {
+			return handler.WithMessage(kerr.UnsupportedVersion,
+				"the controller runs an earlier release: upgrade it")
+		}
+		return handler.WithMessage(kerr.TypedErrorForCode(resp.ErrorCode), "%s", *resp.ErrorMessage)
+	} else if err != nil {
+		return err
+	}
+	return report.ReadResult(resp, result)
+}
+
+// command repeats a command while no controller has decided it.
+func (c *ControllerClient) command(
+	ctx context.Context, from membership.Client, req *kmsg.UnregisterBrokerRequest,
+) *kmsg.UnregisterBrokerResponse {
+	for {
+		resp := decide(ctx, c, from, c.Command, req)
+		if resp.ErrorCode != kerr.NotController.Code || !pause(ctx, successorInterval) {
+			return resp
+		}
+	}
+}
+
+// serveCommand serves the command in a request. Only a node may send those that it has authorized
+// in another way.
+func (h *Handler) serveCommand(
+	r *network.Request, req *kmsg.UnregisterBrokerRequest, cmd *report.Command,
+) network.Pending {
+	ctx, cancel := context.WithTimeout(h.Controller.Context, h.RequestTimeout())
+	defer cancel()
+	switch {
+	case r.Session.IsForwarded():
+		return network.Respond(h.Controller.Command(ctx, req))
+	case cmd != nil && (cmd.Op == report.OpAdmit || cmd.Op == report.OpProvision):
+		return network.Respond(
+			&kmsg.UnregisterBrokerResponse{ErrorCode: kerr.ClusterAuthorizationFailed.Code})
+	}
+	return network.Respond(h.Controller.command(ctx, senderOf(r), req))
+}
+
+// Management returns report.KindManagement, without the topics that the client may not describe.
+func (h *Handler) Management(ctx context.Context, r *network.Request, name string) (any, error) {
+	var m report.Management
+	err := h.Controller.Send(ctx, report.Command{Op: report.OpDescribe, Name: name}, &m)
+	visible := []report.PlannedMove{}
+	for _, move := range m.Moves {
+		if !h.Guard.Hides(r, move.Topic) {
+			visible = append(visible, move)
+		}
+	}
+	m.Moves, m.Waits = visible, append([]report.Wait{}, m.Waits...)
+	m.Nodes = append([]report.ManagedNode{}, m.Nodes...)
+	m.Invitations = append([]report.Invitation{}, m.Invitations...)
+	return m, err
+}

@@ -1,0 +1,104 @@
+package server
+
+import (
+	"context"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"oncelog/cluster"
+	"oncelog/partition"
+	"oncelog/replication"
+)
+
+const (
+	// idleLoadInterval separates the reports of a cluster that moves nothing by itself. They serve
+	// previews.
+	idleLoadInterval = 30 * time.Second
+	// timePerPartition spaces out large reports.
+	timePerPartition = 500 * time.Microsecond
+	// rateMemory is the period over which the traffic of a partition is averaged.
+	rateMemory = time.Minute
+)
+
+// A meter measures a broker for the balancer, and steps its pacer. It has its own goroutine,
+// because heartbeats must not wait for a disk.
+type meter struct {
+	*member
+	report  atomic.Pointer[cluster.Load] // for the next heartbeat
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+
+	// Owned by the goroutine.
+	measured   time.Time
+	controller int32 // at that time
+	traffic    map[*partition.Partition]traffic
+}
+
+type traffic struct {
+	end  int64
+	rate float64 // bytes per second; negative before the second measurement
+}
+
+func (m *meter) start(replicas *partition.LogDirs) {
+	ctx, cancel := context.WithCancel(m.ctx)
+	m.cancel = cancel
+	m.running.Go(func() {
+		for ctx.Err() == nil {
+			heartbeat := m.Duration("broker.heartbeat.interval.ms")
+			tick, interval := 4*replication.PaceInterval, idleLoadInterval
+			if m.pacer.Enabled() {
+				tick, interval = replication.PaceInterval, heartbeat
+			}
+			m.pacer.Step(replicas, m.leaders, m.followers)
+			interval = max(interval, time.Duration(len(m.traffic))*timePerPartition)
+			if id := m.Image().ControllerID; id != m.controller ||
+				time.Since(m.measured) >= interval {
+				m.report.Store(m.measure(replicas))
+				if id != m.controller {
+					m.lifecycle.Load().Wake()
+				}
+				m.controller = id
+			}
+			select {
+			case <-time.After(tick):
+			case <-ctx.Done():
+			}
+		}
+	})
+}
+
+func (m *meter) stop() {
+	m.cancel()
+	m.running.Wait()
+}
+
+func (m *meter) measure(replicas *partition.LogDirs) *cluster.Load {
+	l, im, now := &cluster.Load{Pace: m.pacer.Limit()}, m.Image(), time.Now()
+	var err error
+	l.Capacity, l.Limit, err = m.budget.Limit(m.Config().Int("balancer.max.disk.percent"))
+	if err != nil {
+		l.Limit = math.MaxInt64 >> 1 // only leveling needs to know
+	}
+	seconds, led := now.Sub(m.measured).Seconds(), map[*partition.Partition]traffic{}
+	for p := range replicas.All() {
+		t := im.TopicByID(p.TopicID())
+		if t == nil || int(p.Index()) >= len(t.Partitions) ||
+			t.Partitions[p.Index()].Leader != m.NodeID {
+			continue
+		}
+		next := traffic{p.Offsets().End, -1}
+		if last, ok := m.traffic[p]; ok && seconds > 0 {
+			next.rate = float64(max(next.end-last.end, 0)) * p.BytesPerOffset() / seconds
+			if last.rate >= 0 {
+				next.rate = last.rate + (next.rate-last.rate)*min(seconds/rateMemory.Seconds(), 1)
+			}
+		}
+		led[p], l.Partitions = next, append(l.Partitions, cluster.PartitionLoad{
+			TopicID: t.ID, Index: p.Index(), Bytes: p.Size(), Rate: int64(max(next.rate, 0)),
+		})
+	}
+	m.measured, m.traffic = now, led
+	return l
+}

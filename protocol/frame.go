@@ -86,3 +86,7 @@ func protocolHint(prefix []byte) string {
 // StreamMagic begins a connection between two voters of the metadata quorum. No Kafka frame begins
 // with these bytes, because they would be a negative size.
 const StreamMagic = "\xffOLR"
+
+// EnrollMagic likewise begins a connection of a machine that joins or secures a cluster. It
+// precedes the listener's TLS.
+const EnrollMagic = "\xffOLJ"

@@ -92,6 +92,7 @@ peer               -> security/login cluster config protocol
 cluster            -> cluster/quorum cluster/raftstore security config protocol internal/flex
                       internal/clock internal/prose cluster/internal/balance protocol/report
 cluster/internal/balance ->
+internal/enroll    -> protocol
 cluster/quorum     -> config protocol internal/loglimit internal/diskwatch
 cluster/raftstore  -> internal/vfs
 replication        -> partition cluster config protocol

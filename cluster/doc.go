@@ -37,6 +37,14 @@
 // That node also tracks the brokers' sessions in memory (sessions.go), and steps down if it cannot
 // write.
 //
+// # Management
+//
+// Operators' commands (commands.go, invitations.go) only change the intentions (intentions.go). The
+// active controller's manager (manager.go) works towards them on its own goroutine: balancer.go
+// surveys the image and the brokers' loads for package balance, and proposes its moves, each of
+// which is decided again. Its timers are in memory, so a new controller starts them anew.
+// recover.go revives a cluster from one stopped member.
+//
 // # On disk
 //
 // Package raftstore stores and verifies raft's log and snapshots. This package defines their

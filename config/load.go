@@ -23,6 +23,9 @@ type LoadOptions struct {
 	// Override, if not nil, receives the configuration from the sources above and returns settings
 	// that take precedence, or nil. An empty value unsets a key that has no listener prefix.
 	Override func(*Broker) (settings map[string]string, origin string, err error)
+	// Membership is like Override, but applies before it, and leaves the security settings dynamic.
+	// If it returns settings, the node is a member of a cluster.
+	Membership func(*Broker) (settings map[string]string, origin string, err error)
 }
 
 // OutOfTheBox holds the startup defaults of a broker without a configuration file. The variable
@@ -59,6 +62,7 @@ type loader struct {
 	report    Report
 
 	initialUsers []User
+	member       bool // LoadOptions.Membership has returned settings
 }
 
 // Load reads the defaults, the file, the environment and the command line, in that order. Later

@@ -2,30 +2,33 @@ package config
 
 import "strings"
 
-// resolveWithOverride is like resolve, but applies LoadOptions.Override. The report describes only
-// the final settings.
+// resolveWithOverride is like resolve, but applies LoadOptions.Membership and LoadOptions.Override.
+// The report describes only the final settings.
 func (l *loader) resolveWithOverride() (*Broker, error) {
 	report := l.report
 	b, err := l.resolve()
-	if err != nil || l.options.Override == nil {
-		return b, err
-	}
-	settings, origin, err := l.options.Override(b)
-	if err != nil {
-		return nil, err
-	}
-	if settings == nil {
-		return b, nil
-	}
-	for key, value := range settings {
-		l.entries[key] = entry{value: value, origin: origin, rank: fromFile}
-		if value == "" && !strings.HasPrefix(key, listenerPrefix) {
-			delete(l.entries, key)
+	for i, override := range []func(*Broker) (map[string]string, string, error){
+		l.options.Membership, l.options.Override,
+	} {
+		if err != nil || override == nil {
+			continue
 		}
-	}
-	l.report = report
-	if b, err = l.resolve(); err == nil {
-		b.overridden = true
+		settings, origin, refusal := override(b)
+		if refusal != nil {
+			return nil, refusal
+		} else if settings == nil {
+			continue
+		}
+		for key, value := range settings {
+			l.entries[key] = entry{value: value, origin: origin, rank: fromFile}
+			if value == "" && !strings.HasPrefix(key, listenerPrefix) {
+				delete(l.entries, key)
+			}
+		}
+		l.report, l.member = report, l.member || i == 0
+		if b, err = l.resolve(); err == nil {
+			b.overridden = i > 0
+		}
 	}
 	return b, err
 }

@@ -47,7 +47,9 @@ func (l *loader) resolve() (*Broker, error) {
 		return nil, err
 	}
 	b.listeners.alternate = l.alternate
-	b.loadQuorumState()
+	if b.loadQuorumState(); l.member {
+		b.quorum.Member = true
+	}
 	l.warnUnenforced(b)
 	l.warnLenient(b)
 	if err := cmp.Or(l.reportEffects(b), l.checkGuardSpelling(b)); err != nil {

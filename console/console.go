@@ -53,6 +53,8 @@ type Options struct {
 	// Pending, if not nil, returns why the broker has not started yet, or nil once it has. Until
 	// then only the probes are served, and Request, Gatherer and the logins are not used.
 	Pending func() error
+	// Lagging, if not nil, returns the number of the node's replicas that are not in sync.
+	Lagging func() int
 
 	AnyPort bool   // fall back to a free port if Address is in use
 	Version string // shown on the front page
@@ -97,7 +99,8 @@ type Console struct {
 	version       string
 	request       Request
 	pending       func() error
-	nodeID        int32 // -1 on a single node
+	lagging       func() int // may be nil
+	nodeID        int32      // -1 on a single node
 	log           *slog.Logger
 	tls           *tls.Config
 	site          *ui.Site // nil if the pages are off
@@ -115,11 +118,11 @@ func New(o Options) *Console {
 		anyPort: o.AnyPort,
 		version: o.Version,
 		request: o.Request,
-		pending: o.Pending,
-		nodeID:  -1,
-		log:     o.Logger,
-		tls:     o.TLS,
-		served:  make(chan struct{}),
+		pending: o.Pending, lagging: o.Lagging,
+		nodeID: -1,
+		log:    o.Logger,
+		tls:    o.TLS,
+		served: make(chan struct{}),
 
 		profiles: profiles.New(),
 	}
@@ -240,7 +243,13 @@ func (c *Console) Stop(ctx context.Context) error {
 func (c *Console) ready(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), probeTimeout)
 	defer cancel()
-	if err := c.checkReady(ctx); err != nil {
+	err := c.checkReady(ctx)
+	if err == nil && r.URL.Query().Has("synced") && c.lagging != nil {
+		if n := c.lagging(); n > 0 {
+			err = fmt.Errorf("%d replicas of this node are not in sync", n)
+		}
+	}
+	if err != nil {
 		http.Error(w, "not ready: "+err.Error(), http.StatusServiceUnavailable)
 		return
 	}

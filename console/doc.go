@@ -9,6 +9,7 @@
 //	GET /metrics          all metrics; consumer group lag is computed during the scrape
 //	GET /healthz          200 while the process runs
 //	GET /readyz           200 if the broker is unfenced and has a controller, else 503 and why
+//	GET /readyz?synced    the same, if all its replicas are in sync too
 //	GET /v1/status/ready  the same as /readyz
 //
 // A clustered node opens the port before it waits for the other voters. Until it has started, every

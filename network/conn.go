@@ -161,7 +161,7 @@ func (c *conn) readLoop() (err error) {
 	if c.preAuth != nil && (c.authenticate() != nil || c.conns.countAfterLogin(c) != nil) {
 		return errStopReading
 	}
-	if c.stream != nil && c.session.Listener.Controller && c.serveStream() {
+	if l := c.session.Listener; (l.Controller || l.Enrolls) && c.serveStream() {
 		return errStopReading
 	}
 	for {

@@ -23,6 +23,8 @@ type Listener struct {
 	Sockets    []net.Listener // at least one
 	TLS        TLS            // nil means plaintext
 	SASL       *SASL          // nil means no login
+	KeepOpen   bool           // a client that speaks plaintext skips TLS and SASL, and is anonymous
+	Enrolls    bool           // see Options.Enroll
 
 	closeOnce sync.Once
 }

@@ -9,6 +9,8 @@ import (
 	"net"
 	"strings"
 	"syscall"
+
+	"oncelog/protocol"
 )
 
 var errNotTLS = errors.New(
@@ -26,18 +28,32 @@ func (c *conn) authenticate() error {
 	disarm := context.AfterFunc(ctx, c.close)
 	c.session.Principal, c.frames.conn = "", c.preAuth
 
-	var err error
-	if l.TLS != nil {
-		err = c.handshakeTLS()
-	}
-	if err == nil && l.SASL != nil {
-		err = c.firstLogin()
+	head, err := c.peek()
+	open := l.KeepOpen && err == nil && head[0] != tlsHandshake
+	switch {
+	case err != nil:
+	case l.Enrolls && head == protocol.EnrollMagic:
+		c.handOver(c.enroll, c.socket)
+		err = errStopReading
+	case open:
+		c.session.Principal = anonymous
+	default:
+		if l.TLS != nil {
+			err = c.handshakeTLS()
+		}
+		if err == nil && l.SASL != nil {
+			err = c.firstLogin()
+		}
 	}
 	if !disarm() && err != errStopReading {
 		err = context.Cause(ctx)
 	}
 	switch {
 	case err == nil:
+		if open { // its first bytes are still in c.frames.conn
+			c.preAuth = nil
+			return nil
+		}
 		c.metrics.logins.WithLabelValues(l.Name, "success").Inc()
 		c.watcher.LoggedIn(&c.session)
 		if c.preAuth = nil; c.tls == nil {
@@ -48,6 +64,23 @@ func (c *conn) authenticate() error {
 		c.noteLoginFailure(err)
 	}
 	return errStopReading
+}
+
+// tlsHandshake is the first byte of a TLS connection. As a frame it would mean 352 MiB.
+const tlsHandshake = 0x16
+
+// peek returns the first bytes of a connection if its listener serves more than one protocol. Later
+// reads of c.preAuth return them again.
+func (c *conn) peek() (string, error) {
+	if l := c.session.Listener; !l.KeepOpen && !l.Enrolls {
+		return "", nil
+	}
+	var head [sizeLen]byte
+	if _, err := io.ReadFull(c.preAuth, head[:]); err != nil {
+		return "", err
+	}
+	c.preAuth.Conn = &streamConn{Conn: c.socket, buffered: string(head[:])}
+	return string(head[:]), nil
 }
 
 // peerLeft reports whether err is a plain disconnect, as a port probe causes.

@@ -39,6 +39,9 @@ type Options struct {
 	// protocol.StreamMagic instead of a request. The connection closes when it returns. Reads fail
 	// and the context is canceled once the service drains.
 	Stream func(context.Context, *Session, net.Conn)
+	// Enroll is like Stream, for protocol.EnrollMagic on a listener that Enrolls. The magic
+	// precedes TLS, so the peer has not logged in.
+	Enroll func(context.Context, *Session, net.Conn)
 
 	// Watch, if not nil, returns the watcher of a new connection.
 	Watch func(*Session) Watcher
@@ -64,7 +67,7 @@ type Service struct {
 // shared holds what all connections of a service use. Its fields are set once.
 type shared struct {
 	handler         Handler
-	stream          func(context.Context, *Session, net.Conn)
+	stream, enroll  func(context.Context, *Session, net.Conn)
 	watch           func(*Session) Watcher
 	conns           *connSet
 	maxRequestBytes int64
@@ -88,6 +91,7 @@ func New(o Options) *Service {
 	s := &Service{cancel: cancel, shared: shared{
 		handler:         o.Handler,
 		stream:          o.Stream,
+		enroll:          o.Enroll,
 		watch:           o.Watch,
 		maxRequestBytes: o.MaxRequestBytes,
 		memory:          newMemoryPool(requestMemory(o.MaxQueuedBytes, o.MaxRequestBytes)),

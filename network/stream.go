@@ -9,15 +9,20 @@ import (
 	"oncelog/protocol"
 )
 
-// serveStream passes the connection to Options.Stream if it begins with the magic, and reports
-// whether it did. A failed read is left to the request loop, which repeats it.
+// serveStream passes the connection to Options.Stream or Options.Enroll if it begins with their
+// magic, and reports whether it did. A failed read is left to the request loop, which repeats it.
 func (c *conn) serveStream() bool {
 	f := &c.frames
-	if c.flushIfOwner() != nil || f.fill(sizeLen) != nil ||
-		string(f.in[f.start:f.start+sizeLen]) != protocol.StreamMagic {
+	if c.flushIfOwner() != nil || f.fill(sizeLen) != nil {
 		return false
 	}
-	c.unanswered.Add(1) // a stream is never idle
+	serve, l := c.stream, c.session.Listener
+	if magic := string(f.in[f.start : f.start+sizeLen]); magic == protocol.EnrollMagic &&
+		l.Enrolls {
+		serve = c.enroll
+	} else if magic != protocol.StreamMagic || !l.Controller || serve == nil {
+		return false
+	}
 	if c.sasl.expires != 0 {
 		defer time.AfterFunc(c.sasl.expires-c.clock.now(), c.close).Stop()
 	}
@@ -25,6 +30,13 @@ func (c *conn) serveStream() bool {
 	if c.tls != nil {
 		s.Conn = c.tls
 	}
+	c.handOver(serve, s)
+	return true
+}
+
+// handOver calls serve with a context that also ends when the service drains.
+func (c *conn) handOver(serve func(context.Context, *Session, net.Conn), s net.Conn) {
+	c.unanswered.Add(1) // a stream is never idle
 	// Nobody may be reading, so the deadline of Drain does not end every stream.
 	ctx, cancel := context.WithCancel(c.ctx)
 	var watcher sync.WaitGroup
@@ -37,8 +49,7 @@ func (c *conn) serveStream() bool {
 		case <-ctx.Done():
 		}
 	})
-	c.stream(ctx, &c.session, s)
-	return true
+	serve(ctx, &c.session, s)
 }
 
 // A streamConn yields the bytes that were read ahead before it reads from the connection.

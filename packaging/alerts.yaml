@@ -359,6 +359,17 @@ groups:
             they end. "oncelog cluster" names the partitions and the node.
           runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogmoveblocked
 
+      - alert: OncelogBalancerBlocked
+        expr: max by (job) (oncelog_balancer_blocked) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The balancer of {{ $labels.job }} waits for an operator"
+          description: >-
+            Replicas cannot be rebuilt or drained, or a node cannot leave. "oncelog cluster balance"
+            says why, and what to do.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogbalancerblocked
+
       - alert: OncelogUnderReplicated
         expr: sum by (job) (oncelog_replication_under_replicated_partitions) > 0
         for: 10m

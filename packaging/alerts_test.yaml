@@ -295,6 +295,14 @@ tests:
         exp_samples: *bad
   - interval: 1m
     input_series:
+      - {series: 'oncelog_balancer_blocked{job="bad"}', values: 1x40}
+      - {series: 'oncelog_balancer_blocked{job="good"}', values: 0x35 1x4}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="OncelogBalancerBlocked",alertstate="firing"})
+        eval_time: 40m
+        exp_samples: *bad
+  - interval: 1m
+    input_series:
       - {series: 'oncelog_replication_under_replicated_partitions{job="bad"}', values: 1x40}
       - {series: 'oncelog_replication_under_replicated_partitions{job="good"}', values: 0x35 1x4}
     promql_expr_test:

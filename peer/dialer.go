@@ -22,6 +22,8 @@ type Dialer struct {
 	Dial     func(ctx context.Context, network, address string) (net.Conn, error)
 	Config   func() *config.Broker
 	ClientID string
+	// Open makes it dial controller listeners in plaintext, whatever their protocol.
+	Open bool
 
 	// ClusterID returns "" while it is unknown. Only connections to a given node require it.
 	ClusterID func() string
@@ -122,6 +124,9 @@ func (d *Dialer) Controller(address string) (cluster.Endpoint, error) {
 		return cluster.Endpoint{}, errors.New("the node has no known controller listener")
 	}
 	l := d.Config().ControllerEndpoint()
+	if d.Open {
+		l.Protocol = "PLAINTEXT"
+	}
 	n, err := strconv.ParseUint(port, 10, 16)
 	return cluster.Endpoint{Name: l.Name, Host: host, Port: int32(n), Protocol: l.Protocol}, err
 }

@@ -32,6 +32,7 @@ type frontend struct {
 	monitor *container.Monitor    // nil unless a listener advertises to neighbors
 	latency []prometheus.Observer // by API key
 	ready   atomic.Bool           // see dispatcher.ready
+	enrolls bool
 
 	// Set by Start.
 	logins *login.Listeners
@@ -60,6 +61,7 @@ func (f *frontend) init(r *role) (err error) {
 		}
 		return ""
 	})
+	f.enrolls = r.enroll != nil
 	f.initContainer()
 	f.latency = newLatencyObservers(o.Registry, f.apis)
 	d := &dispatcher{
@@ -68,6 +70,7 @@ func (f *frontend) init(r *role) (err error) {
 	f.network = network.New(network.Options{
 		Handler:         observed(o.Faults.Wrap(d), o.Observe),
 		Stream:          r.acceptVoter,
+		Enroll:          r.enroll,
 		Watch:           f.tracker.Watch,
 		ConnectionRate:  n.Quotas,
 		MaxRequestBytes: o.Config.Int("socket.request.max.bytes"),

@@ -47,6 +47,8 @@ func (f *frontend) openListener(ctx context.Context, c config.Listener) (*networ
 	for _, name := range f.opts.Config.List("controller.listener.names") {
 		l.Controller = l.Controller || strings.EqualFold(name, c.Name)
 	}
+	_, hasController := f.opts.Config.AdvertisedController()
+	l.KeepOpen, l.Enrolls = f.opts.KeepOpen, f.enrolls && (l.Controller || !hasController)
 	f.node.Log.Debug("listening", slog.String("listener", c.Name),
 		slog.String("address", socket.Addr().String()))
 	return l, nil
@@ -69,6 +71,9 @@ func (f *frontend) endpoints() []cluster.Endpoint {
 			continue
 		}
 		e := cluster.Endpoint{Name: l.Name, Protocol: l.Protocol}
+		if f.opts.DialOpen {
+			e.Protocol = "PLAINTEXT"
+		}
 		if f.opts.Config.IsSet("advertised.listeners") {
 			for _, a := range f.opts.Config.AdvertisedListeners() {
 				if a.Name == l.Name {

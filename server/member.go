@@ -66,6 +66,7 @@ func (s *Server) memberRole() role {
 			{"responses", nil, s.awaitResponses},
 			{"coordinators", always(s.openCoordinators), always(s.coordinators.close)},
 			{"registration", s.register, always(m.endHeartbeats)},
+			{"users", s.provision, nil},
 			{"replication", always(m.startReplication), always(m.stopReplication)},
 			{"partitions", s.startReconciler, always(s.stopReconciler)},
 			{"load", always(func() { m.meter.start(s.replicas) }), always(m.meter.stop)},
@@ -83,6 +84,7 @@ func (s *Server) memberRole() role {
 		examine:        m.watchdog.Examine,
 		produced:       m.pacer.Observe,
 		membership:     m.membership,
+		enroll:         s.newEnroller(),
 		replicaOptions: m.replicaOptions,
 		// The log directories are not open yet.
 		loginSeed: func() []byte { return fmt.Append(nil, m.quorum().Directory()) },

@@ -61,6 +61,14 @@ type Options struct {
 	// returns an error, the caller must soon stop this server and start one with next. It must not
 	// block, and may be called again until then.
 	Restart func(next *config.Broker) error
+
+	// Enrollment, if not nil, lets machines with a token join a member's cluster.
+	Enrollment *Enrollment
+	// Provision, if not nil, is a command that a member has run before it serves clients.
+	Provision *report.Command
+	// While a running cluster is being secured, KeepOpen lets the listeners also take plaintext,
+	// and DialOpen keeps the traffic between nodes in plaintext.
+	KeepOpen, DialOpen bool
 }
 
 // A Server is one broker. It starts, connects and stops the broker's components. Start and Stop may
@@ -109,9 +117,10 @@ type role struct {
 	examine       func(time.Duration) quorum.Findings // see cluster.Options
 	produced      func(time.Duration)                 // sees the latency of Produce; may be nil
 
-	membership     func() quorum.Membership       // see cluster.Options
-	replicaOptions func(*partition.Options) error // completes the options
-	loginSeed      func() []byte                  // see login.Options
+	membership     func() quorum.Membership                          // see cluster.Options
+	replicaOptions func(*partition.Options) error                    // completes the options
+	loginSeed      func() []byte                                     // see login.Options
+	enroll         func(context.Context, *network.Session, net.Conn) // may be nil
 	acceptVoter    func(context.Context, *network.Session, net.Conn)
 
 	// The broker's requests to the controller.
@@ -180,6 +189,7 @@ func newEnv(o Options) *env {
 	}
 	n.Settings.Store(o.Config)
 	n.Peers = handler.NewPeers(n, o.Dial)
+	n.Peers.Dialer.Open = o.DialOpen
 	e := &env{opts: o, node: n, loggers: loggers, failed: make(chan error, 1)}
 	e.brokerEpoch.Store(-1)
 	e.directoryID.Store(protocol.UUID{})

@@ -68,5 +68,5 @@
 // quorum, and configuration.go and changes.go hold and change its members. peers.go chooses whom to
 // watch. watch.go, pulse.go and verdict.go detect failures, and supervise.go starts elections.
 // transport.go, followers.go, streams.go and offers.go carry raft's messages, and stores.go handles
-// failed writes.
+// failed writes. recover.go makes a stopped node the only voter.
 package quorum

@@ -38,6 +38,8 @@ type hello struct {
 	Directory protocol.UUID `json:"directory,omitzero"`
 	// Offer lets the callee use the stream later, to call a node without a controller listener.
 	Offer bool `json:"offer,omitempty"`
+	// Probe asks for status.End, and for nothing else.
+	Probe bool `json:"probe,omitempty"`
 }
 
 // A status describes the node that sends it.
@@ -64,6 +66,7 @@ type status struct {
 	DirectoryID    protocol.UUID    `json:"directoryId,omitzero"`
 	ControllerOnly bool             `json:"controllerOnly,omitempty"`
 	AutoJoin       bool             `json:"autoJoin,omitempty"`
+	End            *Position        `json:"end,omitempty"`
 }
 
 // joined reports whether the node belongs to a quorum.
@@ -278,6 +281,10 @@ func (m *Member) answer(h *hello, denied error) status {
 		running = status{}
 	}
 	own := m.status()
+	if h.Probe {
+		own.End, own.Refusal, own.Retry = m.position(), "a probe ends here", true
+		return own
+	}
 	own.Refusal, own.Retry = own.refusalOf(h, known, &running)
 	if own.Refusal != "" && !running.Directory.IsZero() && running.Directory != h.From.Directory {
 		own.Retry = own.Retry || !m.outlives(&h.From)

@@ -45,7 +45,7 @@ func setupCluster(p *process, fs *flag.FlagSet) func([]string) int {
 	return func(args []string) int {
 		if !impliesServe(args) {
 			return p.usageError("unexpected %q: use status, replace, verify, add-voter, "+
-				"remove-voter, balance, scale, or a FILE", args[0])
+				"remove-voter, balance, scale, recover, or a FILE", args[0])
 		}
 		if err := t.takeFile(args); err != nil {
 			return p.usageError("%v", err)

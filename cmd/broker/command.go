@@ -54,6 +54,8 @@ func commands() []command {
 		healthCommand,
 		doctorCommand(),
 		diskCommand(),
+		inviteCommand(),
+		joinCommand(),
 		clusterCommand(),
 		clusterStatusCommand(),
 		clusterReplaceCommand(),
@@ -62,6 +64,7 @@ func commands() []command {
 		clusterRemoveVoterCommand(),
 		clusterBalanceCommand(),
 		clusterScaleCommand(),
+		clusterRecoverCommand(),
 	}, nodeCommands(), []command{
 		replicasCommand(),
 		clientsCommand(),

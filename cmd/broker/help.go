@@ -21,8 +21,7 @@ var tasks = []struct {
 }{
 	{"Every day", []taskRow{
 		{"topic", "create|list|describe|set|grow|trim|delete"},
-		{"produce", "write records, or a transaction"},
-		{"consume", "read, follow and search records"},
+		{"produce|consume", "write, read, follow and search records"},
 		{"bench", "measure throughput and latency"},
 		{"profile", "remember a connection: add|use|list|remove"},
 	}},
@@ -33,6 +32,7 @@ var tasks = []struct {
 	}},
 	{"Run a broker", []taskRow{
 		{"serve|config|health|disk", "start a node; its settings, state and disks"},
+		{"invite|join", "add a machine"},
 		{"cluster|node|replicas", "see and change nodes, voters and replicas"},
 		{"check|repair|dump|import", "work on a data directory"},
 	}},

@@ -64,7 +64,7 @@ func (s source) load(change *setup.Change) (*setup.Node, error) {
 		return nil, err
 	}
 	var capped []string
-	if n.Policy == nil {
+	if n.Policy == nil || n.Clustered() {
 		n.Config = server.Resolve(n.Config)
 	}
 	if n.Config, capped = n.Config.Standalone(); len(capped) > 0 {

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -54,6 +55,9 @@ type node struct {
 	schemas  *schema.Library  // of the console
 	history  survey.History
 	grow     chan *config.Broker // capacity 1; see server.Options.Restart
+	reload   chan chan<- error   // unbuffered; asks for a restart in place
+	started  atomic.Bool         // the policy records that the server has started
+	securing sync.Mutex          // serializes setup.Node.Secure
 
 	background sync.WaitGroup
 	cancel     context.CancelFunc // cancels the background checks
@@ -67,6 +71,7 @@ func newNode(
 	n := &node{
 		cfg: cfg, secured: secured, sockets: sockets, log: logger,
 		registry: prometheus.NewRegistry(), grow: make(chan *config.Broker, 1),
+		reload: make(chan chan<- error),
 	}
 	n.registry.MustRegister(collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), buildInfo())
@@ -76,7 +81,7 @@ func newNode(
 	o := server.Options{
 		Config: cfg, Logger: logger, Registry: n.registry, Progress: progress,
 		Listen: sockets.Listen, Faults: n.faults, Reports: n.history.Reports(),
-		Restart: n.restartAsMember,
+		Restart: n.restartAsMember, Enrollment: n.enrollment(),
 	}
 	o.Version, _ = buildVersion()
 	if cfg.String("http.listener") != "" {
@@ -95,7 +100,7 @@ func newNode(
 // restartAsMember implements server.Options.Restart.
 func (n *node) restartAsMember(next *config.Broker) error {
 	if n.secured.Policy != nil {
-		return errors.New(`it has a policy of "secure": see "Secure a cluster" in cluster.md`)
+		return errors.New(`it has a policy of "secure": add nodes with "oncelog invite"`)
 	}
 	select {
 	case n.grow <- next:
@@ -104,10 +109,10 @@ func (n *node) restartAsMember(next *config.Broker) error {
 	return nil
 }
 
-// startConsole opens the console, unless it was opened during the server's start.
 // id returns the id with which the server runs; see [config.Broker.NodeID].
 func (n *node) id() int32 { return int32(n.cfg.Int("node.id")) }
 
+// startConsole opens the console, unless it was opened during the server's start.
 func (n *node) startConsole(ctx context.Context) error {
 	if n.console != nil {
 		return nil
@@ -128,7 +133,7 @@ func (n *node) openConsole(ctx context.Context, pending func() error) error {
 		FailureDelay: time.Duration(delayMillis) * time.Millisecond,
 	}
 	if n.cfg.Clustered() {
-		o.RequestAt = n.server.RequestAt
+		o.RequestAt, o.Lagging = n.server.RequestAt, n.server.Lagging
 	}
 	if n.cfg.ControllerOnly() {
 		o.Request = nil
@@ -257,7 +262,7 @@ func (n *node) logReady(logger *slog.Logger, took time.Duration) {
 		attrs = append(attrs, "alsoOn", addr.String())
 	}
 	if policy := n.secured.Policy; policy != nil {
-		attrs = append(attrs, "locked", !policy.KeepOpen)
+		attrs = append(attrs, "locked", !policy.KeepOpen && policy.Stage == "")
 	}
 	startup := n.server.Startup()
 	if startup.Partitions > 0 {

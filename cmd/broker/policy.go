@@ -20,7 +20,34 @@ func (n *node) preparePolicy(o *server.Options) error {
 		n.census = n.secured.Census(n.log)
 		o.Observe = n.census.Observe
 	}
-	return n.secured.Prepare(context.Background(), stoppedStore(n.secured), n.log)
+	o.KeepOpen, o.DialOpen = n.secured.Transition()
+	err := n.secured.Prepare(context.Background(), stoppedStore(n.secured), n.log)
+	if err == nil {
+		o.Provision, err = n.secured.Provision(n.log)
+	}
+	return err
+}
+
+// enrollment returns how the node answers machines that join, and "secure" on another node.
+func (n *node) enrollment() *server.Enrollment {
+	restart := func() error {
+		result := make(chan error, 1)
+		select {
+		case n.reload <- result:
+			return <-result
+		default:
+			return nil // it is starting or stopping, and the caller asks again
+		}
+	}
+	return &server.Enrollment{
+		Secrets: n.secured.Secrets, OpenSecret: n.secured.OpenSecret,
+		Layout: n.secured.Layout, Grant: n.secured.Grant,
+		Secure: func(payload []byte, ready bool) ([]byte, error) {
+			n.securing.Lock()
+			defer n.securing.Unlock()
+			return n.secured.Secure(payload, ready && n.started.Load(), restart)
+		},
+	}
 }
 
 func (n *node) startServer(ctx context.Context) error {
@@ -29,6 +56,7 @@ func (n *node) startServer(ctx context.Context) error {
 		defer cancel()
 		return errors.Join(err, n.stopConsole(ctx))
 	}
+	defer n.started.Store(true)
 	if n.secured.Policy == nil {
 		return nil
 	}
@@ -52,17 +80,23 @@ func (n *node) successor(s source) (*setup.Node, *setup.Sockets, error) {
 		return nil, nil, errUnrepeatable
 	}
 	next, err := s.load(nil)
+	if err == nil {
+		next, err = next.InForce()
+	}
 	if err != nil {
 		return nil, nil, err
 	}
-	if next.Policy == nil || !next.Is(n.secured) {
+	invited := next.Member != nil && n.secured.Member == nil
+	if next.Policy == nil && (!invited || n.secured.Policy != nil) || !next.Is(n.secured) {
 		return nil, nil, n.secured.NotLocked()
 	}
 	if err := next.Config.Supported(); err != nil {
 		return nil, nil, err
 	}
-	if err := next.EnsureCertificate(); err != nil {
-		return nil, nil, err
+	if next.Policy != nil {
+		if err := next.EnsureCertificate(); err != nil {
+			return nil, nil, err
+		}
 	}
 	if err := login.Check(next.Config, slog.New(slog.DiscardHandler)); err != nil {
 		return nil, nil, err

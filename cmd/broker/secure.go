@@ -25,8 +25,11 @@ start, the broker requires TLS and a login on every port, whatever its other
 settings say. Only health checks need no login.
 
 Pass the same FILE and settings as to serve. The broker may be running. A second
-run keeps the authority, the passwords and the earlier flags. It does not work
-on a node of a cluster.
+run keeps the authority, the passwords and the earlier flags.
+
+On a running cluster, run it on one node. "secure apply" then secures all nodes,
+one at a time. They keep their ports, which with --keep-open take both kinds of
+clients.
 
 Examples:
     PROGRAM secure
@@ -137,7 +140,7 @@ func (p *process) onSecured(
 		case n.Policy == nil:
 			return p.exit(n.NotLocked())
 		}
-		if err := s.checkAmbiguous(n); err != nil {
+		if err := cmp.Or(n.CheckRemoved(), s.checkAmbiguous(n)); err != nil {
 			return p.exit(err)
 		}
 		return p.exit(run(s, n))
@@ -224,42 +227,62 @@ func secureApplyCommand() command {
 		summary: "apply the security policy to the running broker",
 		details: `The broker reads its settings again and restarts within its process. The Kafka
 ports that stay keep accepting connections, so clients only reconnect. Sending
-SIGUSR2 to the broker does the same.`,
+SIGUSR2 to the broker does the same.
+
+In a cluster that was secured as such, it restarts every node that needs it, one
+at a time, and only while all replicas are in sync.`,
 		setup: func(p *process, fs *flag.FlagSet) func([]string) int {
 			return p.onSecured(fs, p.apply)
 		},
 	}
 }
 
-func (p *process) apply(_ source, n *setup.Node) error {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*stopTimeout)
-	defer cancel()
+// A brokerProcess is a broker that runs on this machine.
+type brokerProcess struct{ *os.Process }
+
+func (b brokerProcess) restart() error { return b.Signal(applySignal) }
+func (b brokerProcess) alive() error   { return b.Signal(syscall.Signal(0)) }
+
+// runningProcess returns the process that runs on n's directory and its node, or nil.
+func runningProcess(n *setup.Node) (*brokerProcess, *setup.Node) {
 	for _, s := range runningSources() {
-		broker, err := os.FindProcess(s.pid)
-		if err != nil || !s.node.Is(n) {
-			continue
+		if broker, err := os.FindProcess(s.pid); err == nil && s.node.Is(n) {
+			return &brokerProcess{broker}, s.node
 		}
-		wasOpen := n.WasOpen()
-		err = n.Apply(ctx, func() error { return broker.Signal(applySignal) },
-			func() error { return broker.Signal(syscall.Signal(0)) })
-		if t := (target{node: s.node}); err == nil && wasOpen {
-			err = t.withRights(p, func(_ context.Context, r *setup.Rights) error {
-				fmt.Fprintln(p.stdout, "Review these users; anyone can add some to an open broker:")
-				r.List()
-				fmt.Fprintln(p.stdout)
-				return nil
-			})
-		}
-		if err != nil {
-			return err
-		}
-		return s.node.PrintStatus(p.stdout, p.name)
 	}
-	if n.Running() {
+	return nil, nil
+}
+
+func (p *process) apply(s source, n *setup.Node) (err error) {
+	wasOpen := n.WasOpen()
+	broker, running := runningProcess(n)
+	switch {
+	case n.Policy.InPlace && n.Running():
+		if err = n.Roll(context.Background(), p.notef); err == nil {
+			running, err = s.load(nil)
+		}
+	case broker != nil:
+		ctx, cancel := context.WithTimeout(context.Background(), 2*stopTimeout)
+		defer cancel()
+		err = n.Apply(ctx, broker.restart, broker.alive)
+	case n.Running():
 		return errors.New("cannot find the broker's process: send it SIGUSR2, or restart it")
-	} else if dependsOnWorkDir(n) {
+	case dependsOnWorkDir(n):
 		return fmt.Errorf("no broker runs on %s: start one there, which applies the policy, "+
 			"or run this in the working directory of the broker that you mean", n.DataDir())
+	default:
+		return n.PrintStatus(p.stdout, p.name)
 	}
-	return n.PrintStatus(p.stdout, p.name)
+	if t := (target{node: running}); err == nil && wasOpen {
+		err = t.withRights(p, func(_ context.Context, r *setup.Rights) error {
+			fmt.Fprintln(p.stdout, "Review these users; anyone can add some to an open broker:")
+			r.List()
+			fmt.Fprintln(p.stdout)
+			return nil
+		})
+	}
+	if err != nil {
+		return err
+	}
+	return running.PrintStatus(p.stdout, p.name)
 }

@@ -84,10 +84,7 @@ func (p *process) serve(f serveFlags, args []string) int {
 	if err != nil {
 		return p.usageError("%v", err)
 	}
-	n, err := p.source(f.configFlags).load(nil)
-	if err == nil {
-		err = n.Config.Supported()
-	}
+	n, err := p.loadToServe(p.source(f.configFlags), log.Logger)
 	if err != nil {
 		return p.fail(1, err)
 	}
@@ -99,10 +96,32 @@ func (p *process) serve(f serveFlags, args []string) int {
 	if err = prepareFirstStart(n.Config); err == nil {
 		err = s.run()
 	}
+	if errors.Is(err, server.ErrRemoved) {
+		log.Info("stopped, because this node has been removed from its cluster")
+		err = n.Leave()
+	}
 	if err != nil {
 		return p.fail(1, explainPermission(err, n.Config))
 	}
 	return 0
+}
+
+// loadToServe returns the node of s as it starts.
+func (p *process) loadToServe(s source, log *slog.Logger) (*setup.Node, error) {
+	n, err := s.load(nil)
+	if err == nil {
+		err = n.CheckRemoved()
+	}
+	if err == nil {
+		n, err = p.joinBySetting(s, n, log)
+	}
+	if err == nil {
+		n, err = n.InForce()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return n, n.Config.Supported()
 }
 
 // stopSignals returns a channel of the signals that request a graceful shutdown. If the log goes to
@@ -182,11 +201,9 @@ func (s *service) wait(n *node) error {
 			s.log.Info("stopping", slog.String("signal", sig.String()))
 			return nil
 		case err := <-n.server.Failed():
-			if errors.Is(err, server.ErrRemoved) {
-				s.log.Info("stopping, because this node has been removed from its cluster")
-				return nil
+			if !errors.Is(err, server.ErrRemoved) {
+				s.log.Error("stopping after a fatal error", slog.Any("error", err))
 			}
-			s.log.Error("stopping after a fatal error", slog.Any("error", err))
 			return err
 		case cfg := <-n.grow:
 			sockets, err := n.sockets.HandOver(n.server.Addrs(), cfg)
@@ -199,17 +216,34 @@ func (s *service) wait(n *node) error {
 			}
 			s.log.Warn("cannot restart as a cluster; continuing alone", slog.Any("error", err))
 		case <-s.apply:
-			next, sockets, err := n.successor(s.source)
+			err := s.prepareRestart(n)
 			if err == nil {
-				s.log.Info("restarting to apply the security policy")
-				s.next, s.sockets = next, sockets
 				return nil
 			}
-			s.log.Warn("cannot apply the security policy; continuing unchanged",
-				slog.Any("error", err))
 			n.secured.Refuse(err)
+		case result := <-n.reload:
+			err := s.prepareRestart(n)
+			if result <- err; err == nil {
+				return nil
+			}
 		}
 	}
+}
+
+// prepareRestart sets the successor of n, or returns why there is none.
+func (s *service) prepareRestart(n *node) error {
+	next, sockets, err := n.successor(s.source)
+	switch {
+	case err != nil:
+		s.log.Warn("cannot apply the security policy; continuing unchanged", slog.Any("error", err))
+		return err
+	case next.Member != nil && n.secured.Member == nil:
+		s.log.Info("restarting as the first node of a cluster, to accept others")
+	default:
+		s.log.Info("restarting to apply the security policy")
+	}
+	s.next, s.sockets = next, sockets
+	return nil
 }
 
 // exitOnSecondSignal exits the process if another signal arrives during the shutdown. It never

@@ -207,7 +207,10 @@ func (p *process) untilSignal(t *target, use func(context.Context, tools.Admin) 
 
 // findLocal sets the node on this machine, and its address unless it is secured.
 func (t *target) findLocal(p *process) (err error) {
-	if t.node, err = p.locateServing(t.configFlags).load(nil); err == nil && t.node.Policy == nil {
+	if t.node, err = p.locateServing(t.configFlags).load(nil); err == nil {
+		t.node, err = t.node.InForce()
+	}
+	if err == nil && t.node.Policy == nil {
 		t.server, err = openAddress(t.node.Config)
 	}
 	return err
@@ -219,8 +222,7 @@ func openAddress(cfg *config.Broker) (string, error) {
 		return l.Protocol == "PLAINTEXT" && l.Port != 0
 	})
 	if cfg.ControllerOnly() {
-		return "", errors.New("this node is only a controller, and serves no clients: " +
-			"name a broker with --bootstrap-server")
+		return "", setup.ErrControllerOnly
 	} else if i < 0 {
 		return "", errors.New("the settings have no plaintext listener with a fixed port: pass " +
 			"--bootstrap-server and, for a login, --command-config")

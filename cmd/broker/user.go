@@ -155,7 +155,7 @@ func (f *passwordFlags) run(p *process, action passwordAction, user string) erro
 			return action(r, ctx, user, l.Password)
 		})
 	}
-	if errors.Is(err, setup.ErrPending) {
+	if errors.Is(err, setup.ErrPending) || errors.Is(err, setup.ErrNotShared) {
 		defer fmt.Fprintf(p.stderr, "\nNote: %v.\n", err)
 	} else if err != nil {
 		return err

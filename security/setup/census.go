@@ -8,12 +8,14 @@ import (
 	"log/slog"
 	"maps"
 	"net/netip"
+	"regexp"
 	"strings"
 	"sync"
 	"time"
 
 	"oncelog/internal/sorting"
 	"oncelog/network"
+	"oncelog/security"
 )
 
 const (
@@ -27,6 +29,9 @@ const (
 	// quietTime exceeds the five minutes after which even an idle client asks for metadata.
 	quietTime = 6 * time.Minute
 )
+
+// nodeID matches the client ids of nodes.
+var nodeID = regexp.MustCompile(`^broker-\d+(-fetcher-\d)?$`)
 
 type clientKey struct {
 	Address  netip.Addr `json:"address"`
@@ -70,7 +75,10 @@ func (n *Node) visits() (all []visit, err error) {
 // Observe records a request. It does not block on the disk.
 func (c *Census) Observe(r *network.Request) {
 	id := r.Header.ClientID
-	if r.Session.Listener.Protocol != plaintext || r.Session.InProcess() || id == ProbeID {
+	open := r.Session.Listener.Protocol == plaintext ||
+		r.Session.Listener.KeepOpen && r.Session.Principal == security.Anonymous
+	if !open || r.Session.InProcess() || id == ProbeID ||
+		c.node.clustered && nodeID.MatchString(id) {
 		return
 	}
 	c.record(clientKey{r.Session.IP, id[:min(len(id), maxClientID)]}, r.Received)
@@ -123,7 +131,7 @@ func (c *Census) take() (visits []visit) {
 // CheckUnused fails if closing the open listeners may cut off a client.
 func (n *Node) CheckUnused() error {
 	const advice = `see "broker secure status", or pass --force`
-	visits, err := n.visits()
+	visits, _, err := n.survey()
 	switch {
 	case !n.Policy.KeepOpen:
 		return nil

@@ -58,7 +58,7 @@ func (n *Node) trust() ([]byte, error) {
 	if n.Policy.Cert != "" && n.Policy.CA == "" {
 		return nil, nil
 	}
-	return tlsconfig.ReadTrusted(cmp.Or(n.Policy.CA, n.path(caFile)))
+	return tlsconfig.ReadTrusted(n.path(cmp.Or(n.Policy.CA, caFile)))
 }
 
 // verify checks the broker's certificate as clients of the hosts would at a given time.
@@ -68,13 +68,17 @@ func (n *Node) verify(hosts []string, at time.Time) error {
 	if err = cmp.Or(err, trustErr); err != nil {
 		return err
 	}
+	return verify(id, roots, hosts, at)
+}
+
+func verify(id *tlsconfig.Identity, roots []byte, hosts []string, at time.Time) error {
 	o := x509.VerifyOptions{Intermediates: x509.NewCertPool(), CurrentTime: at}
 	o.Intermediates.AppendCertsFromPEM(id.CertPEM())
 	if roots != nil {
 		o.Roots = x509.NewCertPool()
 		o.Roots.AppendCertsFromPEM(roots)
 	}
-	_, err = id.Certificate.Leaf.Verify(o)
+	_, err := id.Certificate.Leaf.Verify(o)
 	for _, host := range hosts {
 		if err == nil {
 			err = id.Certificate.Leaf.VerifyHostname(host)
@@ -87,7 +91,9 @@ func (n *Node) verify(hosts []string, at time.Time) error {
 func (n *Node) hosts() []string {
 	name, _ := os.Hostname()
 	http, _, _ := net.SplitHostPort(n.Config.String("http.listener"))
-	hosts := append([]string{"localhost", "127.0.0.1", "::1", name, http}, n.Policy.Hosts...)
+	controller, _ := n.Config.AdvertisedController()
+	hosts := append([]string{"localhost", "127.0.0.1", "::1", name, http, controller.Host},
+		n.Policy.Hosts...)
 	for _, l := range slices.Concat(n.Config.Listeners(), n.Config.ControllerListeners(),
 		n.Config.AdvertisedListeners()) {
 		hosts = append(hosts, l.Host)
@@ -121,6 +127,11 @@ func (n *Node) EnsureCertificate() error {
 	return nil
 }
 
+var errOneAuthority = errors.New("the nodes of a cluster cannot change their authority")
+
+// boundToAuthority reports whether other nodes rely on the present one.
+func (n *Node) boundToAuthority() bool { return n.clustered && n.exists(runningFile) }
+
 // Renew gives the broker a new key and certificate from the same authority, so clients need no
 // change. It creates the authority if there is none.
 func (n *Node) Renew() error {
@@ -129,6 +140,10 @@ func (n *Node) Renew() error {
 			n.Policy.Cert)
 	}
 	if !n.exists(caFile) && !n.exists(caKeyFile) {
+		if n.boundToAuthority() {
+			return fmt.Errorf("%w: copy %s and %s from another node", errOneAuthority, caFile,
+				caKeyFile)
+		}
 		ca, err := tlsconfig.NewAuthority("Oncelog CA "+rand.Text()[:8], authorityValidity)
 		if err == nil {
 			err = n.write(caKeyFile, append(ca.KeyPEM(), ca.CertPEM()...), secret)

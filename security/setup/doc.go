@@ -10,6 +10,8 @@
 //	admin.password    the password of the super user
 //	admin.pending     a password that the next start writes to the metadata
 //	admin.properties  admin's settings for Java; admin.conf, for librdkafka
+//	node.password     with which the nodes of a cluster log in to each other
+//	closing           exists while some node of the cluster may still be open
 //	running.json      the addresses and settings of the last start
 //	refusal.txt       why the broker did not restart in place
 //	clients.json      who has used the open listeners
@@ -26,4 +28,5 @@
 // node.go and policy.go load and save the policy, and certificate.go issues certificates. start.go
 // and handover.go apply the policy at a start or a restart in place. rule.go, rights.go and
 // entries.go manage users and ACLs, and census.go records the clients of open listeners.
+// member.go turns member.json into settings, join.go writes it, and cluster.go secures a cluster.
 package setup

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -91,7 +92,14 @@ func (s *Sockets) duplicate(l config.Listener) (*os.File, error) {
 
 // Refuse records why the broker does not restart, for Apply to report.
 func (n *Node) Refuse(reason error) {
-	_ = n.write(refusalFile, []byte(reason.Error()), secret) // if this fails, Apply times out
+	_ = n.write(n.refusal(), []byte(reason.Error()), secret) // if this fails, Apply times out
+}
+
+func (n *Node) refusal() string {
+	if n.exists(policyFile) {
+		return n.path(refusalFile)
+	}
+	return filepath.Join(n.home, refusalFile)
 }
 
 // Apply calls restart and waits until the broker has started again. alive reports whether its
@@ -103,15 +111,23 @@ func (n *Node) Apply(ctx context.Context, restart, alive func() error) error {
 		return r.Started
 	}
 	before := last()
-	_ = n.fsys.Remove(n.path(refusalFile))
+	return n.Restart(ctx, restart, alive, func() bool { return !last().Equal(before) })
+}
+
+// ErrUnchanged is the error of a restart that the broker has refused.
+var ErrUnchanged = errors.New("the broker continues unchanged")
+
+// Restart is like Apply, but waits until done.
+func (n *Node) Restart(ctx context.Context, restart, alive func() error, done func() bool) error {
+	_ = n.fsys.Remove(n.refusal())
 	if err := restart(); err != nil {
 		return err
 	}
-	for tick := time.Tick(20 * time.Millisecond); last().Equal(before); <-tick {
-		reason, err := n.read(refusalFile)
+	for tick := time.Tick(20 * time.Millisecond); !done(); <-tick {
+		reason, err := n.read(n.refusal())
 		switch {
 		case err == nil:
-			return fmt.Errorf("the broker continues unchanged: %s", reason)
+			return fmt.Errorf("%w: %s", ErrUnchanged, reason)
 		case alive() != nil:
 			return errors.New("the broker has stopped: see its log")
 		case ctx.Err() != nil:

@@ -27,10 +27,12 @@ const (
 	trustFile    = "trust.pem"
 	keyFile      = "broker.key"
 	passwordFile = "admin.password"
+	closingFile  = "closing"
 	pendingFile  = "admin.pending"
 	runningFile  = "running.json"
 	refusalFile  = "refusal.txt"
 	clientsFile  = "clients.json"
+	nodeFile     = "node.password"
 
 	public, secret fs.FileMode = 0o644, 0o600
 
@@ -43,6 +45,16 @@ type Node struct {
 	Report config.Report
 	Dir    string  // absolute path of the policy directory, whether or not it exists
 	Policy *Policy // nil if the node is neither secured nor about to be
+	Member *Member // nil unless "invite" or "join" has set the node up
+
+	options       config.LoadOptions
+	open          *config.Broker // without the policy
+	home          string         // absolute path of the metadata's directory
+	clustered     bool
+	ignoresPolicy bool
+	// A policy that is about to be saved, with the files that it comes with.
+	adopted *Policy
+	granted map[string][]byte
 
 	fsys      vfs.FS
 	logDir    string   // absolute path of the first
@@ -55,14 +67,46 @@ type Node struct {
 // Load loads a configuration and applies the policy of its data directory. If change is not nil,
 // the result shows its effect, which Save makes durable.
 func Load(o config.LoadOptions, change *Change) (*Node, error) {
-	n := &Node{fsys: vfs.OS}
+	return (&Node{fsys: vfs.OS, options: o}).load(change)
+}
+
+// reload returns the node as Load does now, but with the Member and the adopted policy of n.
+func (n *Node) reload() (*Node, error) {
+	return (&Node{
+		fsys: n.fsys, options: n.options, Member: n.Member, adopted: n.adopted, granted: n.granted,
+	}).load(nil)
+}
+
+// reloadOpen is like reload, without any policy.
+func (n *Node) reloadOpen() (*Node, error) {
+	open, err := (&Node{
+		fsys: n.fsys, options: n.options, Member: n.Member, ignoresPolicy: true,
+	}).load(nil)
+	if err != nil {
+		return nil, err
+	}
+	return open, open.Config.Supported()
+}
+
+func (n *Node) load(change *Change) (*Node, error) {
+	o := n.options
+	o.Membership = func(base *config.Broker) (map[string]string, string, error) {
+		if err := n.findMember(base); err != nil || n.Member == nil {
+			return nil, "", err
+		}
+		settings, err := n.Member.settings(base)
+		return settings, filepath.Join(n.home, memberFile), err
+	}
 	o.Override = func(base *config.Broker) (map[string]string, string, error) {
+		n.open = base
 		err := n.find(base)
 		if err == nil {
-			err = n.checkSingle(base, change)
+			err = n.checkCluster(base, change)
 		}
 		if err == nil && change != nil {
-			n.Policy, err = change.apply(n.Policy, base)
+			n.Policy, err = change.apply(n, base)
+		} else if n.adopted != nil || n.ignoresPolicy {
+			n.Policy = n.adopted
 		}
 		if err != nil || n.Policy == nil {
 			return nil, "", err
@@ -71,35 +115,36 @@ func Load(o config.LoadOptions, change *Change) (*Node, error) {
 		return settings, n.Dir, err
 	}
 	var err error
-	n.Config, n.Report, err = config.Load(o)
+	if n.Config, n.Report, err = config.Load(o); err == nil && n.Member != nil {
+		state := config.QuorumState{Member: true, Initial: config.NoInitialControllers}
+		if n.Member.Founder {
+			state.Initial = config.Standalone
+		}
+		n.Config = n.Config.WithQuorumState(state)
+	}
 	return n, err
 }
 
-var errClustered = errors.New(`"broker secure" works only on a single node: ` +
-	`see "Secure a cluster" in cluster.md`)
-
-// checkSingle rejects a policy on a clustered node, because the nodes could not log in to each
-// other.
-func (n *Node) checkSingle(base *config.Broker, change *Change) error {
-	dir, _ := filepath.Abs(filepath.Join(base.MetadataHome(), "raft"))
-	switch {
-	case len(base.Voters()) > 1 && n.saved:
+// checkCluster sets n.clustered. It rejects a single node's policy on a clustered node, because the
+// nodes could not log in to each other.
+func (n *Node) checkCluster(base *config.Broker, change *Change) error {
+	n.clustered = n.Member != nil || base.Clustered() || base.ControllerOnly() ||
+		base.SeeksCluster() && !(n.Used() && n.exists(n.store)) && (!n.saved || n.exists(nodeFile))
+	switch single := n.saved && !n.exists(nodeFile) && n.CheckRemoved() == nil; {
+	case single && len(base.Voters()) > 1:
 		return fmt.Errorf("%s is the security policy of a single node, but "+
 			"controller.quorum.voters lists several: list only this node, or remove the policy",
 			n.Dir)
-	case (base.Clustered() || base.ControllerOnly()) && n.saved:
+	case single && n.clustered:
 		return fmt.Errorf("%s is the security policy of a single node, but this one belongs to "+
 			"a cluster: remove the policy", n.Dir)
-	case change == nil || n.saved:
+	case change == nil || n.saved || n.clustered, n.Running(): // then its metadata cannot be read
 		return nil
-	case base.Clustered(), base.SeeksCluster() && !(n.Used() && n.exists(n.store)):
-		return errClustered
-	case n.Running():
-		return nil // its metadata cannot be read
 	}
 	// The caller may have passed only the directory. Startup reports unreadable metadata.
-	if im, _ := (Stopped{MetadataDir: dir}).image(); im != nil && len(im.Brokers()) > 1 {
-		return errClustered
+	if im, _ := (Stopped{MetadataDir: filepath.Dir(n.store)}).image(); im != nil &&
+		len(im.Brokers()) > 1 {
+		return errors.New("this node belongs to a cluster: pass its server.properties")
 	}
 	return nil
 }
@@ -216,10 +261,23 @@ func (n *Node) create() error {
 }
 
 func (n *Node) writeLock() error {
+	for _, name := range sharedFiles {
+		mode := map[bool]fs.FileMode{true: public, false: secret}[filepath.Ext(name) == ".pem"]
+		if data := n.granted[name]; data != nil {
+			if err := n.write(name, data, mode); err != nil {
+				return err
+			}
+		}
+	}
 	if err := n.EnsureCertificate(); err != nil {
 		return err
 	}
-	if !n.saved {
+	if n.clustered {
+		if err := n.ensureNodePassword(); err != nil {
+			return err
+		}
+	}
+	if !n.saved && n.granted == nil {
 		password := []byte(rand.Text() + "\n")
 		err := errors.Join(n.write(pendingFile, password, secret),
 			n.write(passwordFile, password, secret))

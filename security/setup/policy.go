@@ -34,6 +34,11 @@ type Policy struct {
 	Cert string `json:"cert,omitempty"`
 	Key  string `json:"key,omitempty"`
 	CA   string `json:"ca,omitempty"`
+
+	// InPlace is for the nodes of a cluster, which know each other's listeners by name and address.
+	// Those stay, and with KeepOpen each takes both plaintext and TLS.
+	InPlace bool   `json:"inPlace,omitempty"`
+	Stage   string `json:"stage,omitempty"` // until the policy is wholly in force; see cluster.go
 }
 
 // A Change modifies a policy. Its zero fields keep what the policy has.
@@ -45,18 +50,23 @@ type Change struct {
 
 // NotLocked returns the error for a command that needs a secured node.
 func (n *Node) NotLocked() error {
-	if n.Config.Clustered() {
-		return errors.New(`a cluster has no policy: see "Secure a cluster" in cluster.md, and ` +
+	if n.clustered && n.hasOwnSecurity() {
+		return errors.New(`this cluster is secured by Kafka's settings: ` +
 			`manage users with --bootstrap-server and an admin's --command-config`)
 	}
 	return fmt.Errorf(`%s is not secured: run "broker secure", or pass the broker's --config or `+
 		`--set log.dirs=DIR`, n.DataDir())
 }
 
-func (c *Change) check(old *Policy, base *config.Broker) error {
-	switch {
-	case old == nil &&
-		(base.AuthorizerEnabled() || slices.ContainsFunc(base.Listeners(), isSecure)):
+func (c *Change) check(n *Node, base *config.Broker) error {
+	switch old := n.Policy; {
+	case n.clustered && (c.Listen != nil || c.Reset || old != nil && c.KeepOpen && !old.open()):
+		return errors.New("the nodes of a cluster keep their addresses and stay secured: leave " +
+			"out --listen, --reset and --keep-open")
+	case old != nil && old.Cert == "" && c.Cert != "" && n.boundToAuthority():
+		return fmt.Errorf("%w: leave out --cert", errOneAuthority)
+	case old == nil && (n.clustered && n.hasOwnSecurity() ||
+		base.AuthorizerEnabled() || slices.ContainsFunc(base.Listeners(), isSecure)):
 		return errors.New("the configuration already has an authorizer or a listener with TLS " +
 			"or SASL, whose users could lose access: remove those settings first")
 	case old != nil && c.KeepOpen && !old.KeepOpen && !c.Reset:
@@ -66,22 +76,31 @@ func (c *Change) check(old *Policy, base *config.Broker) error {
 	case len(c.Advertise) > len(c.Listen):
 		return errors.New("each --advertise needs a --listen")
 	}
-	name := regexp.MustCompile(`^(\*\.)?[\w-]+(\.[\w-]+)*$`)
 	for _, host := range c.Hosts {
-		if ip := net.ParseIP(host); ip.IsUnspecified() || ip == nil && !name.MatchString(host) {
-			return fmt.Errorf("--host %q: expected a name or an address, without a port", host)
+		if checkHost(strings.TrimPrefix(host, "*.")) != nil {
+			return checkHost(host)
 		}
 	}
 	return nil
 }
 
-func (c *Change) apply(old *Policy, base *config.Broker) (*Policy, error) {
-	if err := c.check(old, base); err != nil {
+func checkHost(host string) error {
+	name := regexp.MustCompile(`^[\w-]+(\.[\w-]+)*$`)
+	if ip := net.ParseIP(host); ip.IsUnspecified() || ip == nil && !name.MatchString(host) {
+		return fmt.Errorf("--host %q: expected a name or an address, without a port", host)
+	}
+	return nil
+}
+
+func (c *Change) apply(n *Node, base *config.Broker) (*Policy, error) {
+	if err := c.check(n, base); err != nil {
 		return nil, err
 	}
-	var p Policy
-	if old != nil && !c.Reset {
-		p = *old
+	p := Policy{InPlace: n.clustered}
+	if n.Policy != nil && !c.Reset {
+		p = *n.Policy
+	} else if n.clustered && n.exists(n.store) {
+		p.Stage = stageSaved
 	}
 	p.KeepOpen = (p.KeepOpen || c.KeepOpen) && !c.Close
 	if c.Listen != nil {
@@ -95,7 +114,7 @@ func (c *Change) apply(old *Policy, base *config.Broker) (*Policy, error) {
 	if c.Hosts != nil {
 		p.Hosts = c.Hosts
 	}
-	if p.KeepOpen && p.Listen == nil {
+	if p.KeepOpen && p.Listen == nil && !p.InPlace {
 		p.addSecuredListeners(base)
 	}
 	return &p, nil
@@ -158,7 +177,9 @@ type endpoint struct {
 func (p *Policy) clientEndpoints(base *config.Broker) (all []endpoint, err error) {
 	for _, l := range base.Listeners() {
 		e := endpoint{l, advertised(base, l.Name)}
-		if !isSecure(l) && !p.KeepOpen {
+		if !isSecure(l) && p.InPlace {
+			e.Protocol = saslSSL
+		} else if !isSecure(l) && !p.KeepOpen {
 			if len(p.Listen) > 0 {
 				continue
 			}
@@ -191,7 +212,7 @@ func (p *Policy) advertiseHost(e *endpoint, base *config.Broker) {
 	i := slices.IndexFunc(p.Hosts, func(h string) bool { return !strings.HasPrefix(h, "*") })
 	chosen := e.public.Host != "" &&
 		(base.IsGiven("advertised.listeners") || !isLoopback(e.public.Host))
-	if i >= 0 && !chosen && (p.Cert != "" || !isLoopback(e.Host)) {
+	if i >= 0 && !chosen && !p.InPlace && (p.Cert != "" || !isLoopback(e.Host)) {
 		e.public = config.Listener{Host: p.Hosts[i], Port: cmp.Or(e.public.Port, e.Port)}
 	}
 }
@@ -204,36 +225,39 @@ func (n *Node) overrides(base *config.Broker) (map[string]string, error) {
 		return nil, err
 	}
 	clients := len(all)
-	for _, l := range base.ControllerListeners() {
-		if !isSecure(l) && !n.Policy.KeepOpen {
-			l.Protocol = saslSSL
-		}
-		all = append(all, endpoint{Listener: l})
-	}
-	s := n.Policy.authorizer(base)
-	add := func(key, element string) { s[key] = strings.TrimPrefix(s[key]+","+element, ",") }
-	s["advertised.listeners"], s["inter.broker.listener.name"] = "", ""
+	all = append(all, n.controllerEndpoints(base)...)
+	s := n.authorizer(base)
+	s["inter.broker.listener.name"] = ""
 	for i := range all {
 		e := &all[i]
 		e.Name = cmp.Or(e.Name, freeName(all))
-		if e.UsesTLS() && n.protect(s, base, e.Name) && e.UsesSASL() && i < clients {
+		protected := e.UsesTLS() && n.protect(s, base, e.Name) && e.UsesSASL()
+		if protected && (i < clients || clients == 0) {
 			n.listeners = append(n.listeners, e.Name)
 			n.Policy.advertiseHost(e, base)
 		}
-		add("listeners", e.String())
-		add("listener.security.protocol.map", e.Name+":"+e.Protocol)
-		if e.public != (config.Listener{}) {
-			add("advertised.listeners", e.Name+"://"+e.public.Address())
+		if protected && n.clustered {
+			n.loginOfNodes(s, e.Name)
+		}
+		if n.Member != nil {
+			n.Member.expose(e, i == 0 && len(n.Policy.Listen) > 0)
 		}
 		if strings.EqualFold(e.Name, base.String("inter.broker.listener.name")) {
 			delete(s, "inter.broker.listener.name")
 		}
 	}
+	listen(s, all)
+	// A node without a controller listener still dials those of the others.
+	if name := base.ControllerEndpoint().Name; n.clustered && len(all) == clients {
+		s[protocolMap] += "," + name + ":" + saslSSL
+		n.protect(s, base, name)
+		n.loginOfNodes(s, name)
+	}
 	if n.listeners == nil {
 		return nil, errors.New(`the data directory is secured, but no listener is left for its ` +
 			`admin: add one with "broker secure --listen 127.0.0.1:PORT"`)
 	}
-	if base.String("http.listener") != "" && !n.Policy.KeepOpen {
+	if base.String("http.listener") != "" && !n.Policy.open() {
 		s["http.security.protocol"] = saslSSL
 		n.protect(s, base, config.HTTPListener)
 	}
@@ -248,12 +272,15 @@ func freeName(all []endpoint) string {
 	return name
 }
 
-func (p *Policy) authorizer(base *config.Broker) map[string]string {
+func (n *Node) authorizer(base *config.Broker) map[string]string {
 	supers := slices.DeleteFunc(base.SuperUsers(), func(user string) bool {
 		return user == security.Anonymous || user == principal(Admin)
 	})
-	if supers = append(supers, principal(Admin)); p.KeepOpen {
+	if supers = append(supers, principal(Admin)); n.Policy.open() {
 		supers = append(supers, security.Anonymous)
+	}
+	if n.clustered {
+		supers = append(supers, principal(NodeUser))
 	}
 	return map[string]string{
 		"authorizer.class.name": cmp.Or(base.String("authorizer.class.name"),

@@ -18,6 +18,7 @@ import (
 	"oncelog/config"
 	"oncelog/internal/vfs"
 	"oncelog/network"
+	"oncelog/protocol/report"
 	"oncelog/security"
 )
 
@@ -40,7 +41,11 @@ func (n *Node) Prepare(ctx context.Context, stopped Stopped, log *slog.Logger) e
 	if err := n.EnsureCertificate(); err != nil {
 		log.Warn("the certificate needs attention", "error", err)
 	}
-	if n.WasOpen() && (!n.Policy.KeepOpen || !n.exists(runningFile)) {
+	if n.clustered {
+		_, err := n.password(nodeFile)
+		return err
+	}
+	if n.closes() {
 		if err := n.revokeLogins(ctx, stopped, log); err != nil {
 			return err
 		}
@@ -51,15 +56,30 @@ func (n *Node) Prepare(ctx context.Context, stopped Stopped, log *slog.Logger) e
 	return n.applyPassword(ctx, stopped)
 }
 
-// WasOpen reports whether the last start, if any, admitted everyone.
-func (n *Node) WasOpen() bool {
-	var r run
-	return n.readJSON(runningFile, &r) != nil || r.Policy.KeepOpen
+// closes reports whether this start is the first with a policy, or the first that ends KeepOpen.
+func (n *Node) closes() bool { return n.WasOpen() && (!n.Policy.open() || !n.exists(runningFile)) }
+
+// Provision returns the rest of Prepare for a clustered node, whose metadata only the controller
+// can change, or nil if there is nothing to do.
+func (n *Node) Provision(log *slog.Logger) (*report.Command, error) {
+	if !n.clustered || !n.closes() && !n.exists(pendingFile) {
+		return nil, nil
+	}
+	admin, err := n.admin(log)
+	if err != nil {
+		return nil, err
+	}
+	cmd := &report.Command{
+		Op: report.OpProvision, Access: cluster.Access{Users: []*cluster.ScramUser{admin}}.Encode(),
+	}
+	if n.closes() {
+		cmd.Revoke = NodeUser
+	}
+	return cmd, nil
 }
 
-// revokeLogins removes the tokens and dynamic settings that anyone could have stored on an open
-// broker, and resets the admin's password. The operator has to review the other users.
-func (n *Node) revokeLogins(ctx context.Context, stopped Stopped, log *slog.Logger) error {
+// admin returns the admin with the newest password that the node has.
+func (n *Node) admin(log *slog.Logger) (*cluster.ScramUser, error) {
 	file := passwordFile
 	if n.exists(pendingFile) {
 		file = pendingFile
@@ -69,7 +89,19 @@ func (n *Node) revokeLogins(ctx context.Context, stopped Stopped, log *slog.Logg
 		log.Warn("admin gets an unknown password", "error", err)
 		password = rand.Text()
 	}
-	admin, err := cluster.NewScramUser(Admin, password)
+	return cluster.NewScramUser(Admin, password)
+}
+
+// WasOpen reports whether the last start, if any, admitted everyone.
+func (n *Node) WasOpen() bool {
+	var r run
+	return n.readJSON(runningFile, &r) != nil || r.Policy.open()
+}
+
+// revokeLogins removes the tokens and dynamic settings that anyone could have stored on an open
+// broker, and resets the admin's password. The operator has to review the other users.
+func (n *Node) revokeLogins(ctx context.Context, stopped Stopped, log *slog.Logger) error {
+	admin, err := n.admin(log)
 	if err != nil {
 		return err
 	}
@@ -88,6 +120,16 @@ func (n *Node) revokeLogins(ctx context.Context, stopped Stopped, log *slog.Logg
 // Started records the addresses of a secured node that has started.
 func (n *Node) Started(addrs map[string]net.Addr) error {
 	r := run{Started: time.Now(), SuperUsers: n.Config.SuperUsers(), Policy: *n.Policy}
+	if n.clustered && n.exists(pendingFile) { // see Provision
+		if err := n.fsys.Rename(n.path(pendingFile), n.path(passwordFile)); err != nil {
+			return err
+		}
+	}
+	if n.clustered && n.Policy.open() {
+		if err := n.write(closingFile, nil, public); err != nil {
+			return err
+		}
+	}
 	for _, name := range n.listeners {
 		var local config.Listener
 		if local.Host, local.Port = network.SplitAddr(addrs[name]); isWildcard(local.Host) {
@@ -185,7 +227,9 @@ var ErrPending = errors.New(`the new password takes effect with "secure apply" o
 
 // SetAdminPassword changes the admin's password. It works without the old one.
 func (n *Node) SetAdminPassword(ctx context.Context, stopped Store, password string) error {
-	if err := n.write(pendingFile, []byte(password+"\n"), secret); err != nil {
+	if n.clustered && n.exists(pendingFile) {
+		return errors.New(`the cluster is not secured yet: start it, or run "broker secure apply"`)
+	} else if err := n.write(pendingFile, []byte(password+"\n"), secret); err != nil {
 		return err
 	}
 	s, err := n.Connect(ctx, stopped)
@@ -193,8 +237,12 @@ func (n *Node) SetAdminPassword(ctx context.Context, stopped Store, password str
 		defer s.Close()
 		err = n.applyPassword(ctx, s)
 	}
-	if err != nil {
+	if err != nil && n.clustered { // a later start would not tell the other nodes
+		return errors.Join(err, n.fsys.Remove(n.path(pendingFile)))
+	} else if err != nil {
 		return ErrPending
+	} else if err := n.writeClientFiles(); err != nil || !n.clustered {
+		return err
 	}
-	return n.writeClientFiles()
+	return n.sharePassword(ctx, password)
 }

@@ -15,7 +15,7 @@ import (
 // Closed reports whether nobody can use the broker without logging in.
 func (n *Node) Closed() bool {
 	r := n.run()
-	return !n.Policy.KeepOpen && (!n.Running() || r != nil && !r.Policy.KeepOpen)
+	return !n.Policy.open() && (!n.Running() || r != nil && !r.Policy.open())
 }
 
 // PrintSettings prints the admin's settings. They lack the password, as output often ends in logs.
@@ -44,7 +44,8 @@ type Status struct {
 	HTTP        exposure   `json:"http,omitzero"`
 	Expiry      time.Time  `json:"certificateExpiry"`
 	Names       []string   `json:"certificateNames"`
-	OpenClients []visit    `json:"openClients"` // of the listeners that are kept open
+	OpenClients []visit    `json:"openClients"`         // of the listeners that are kept open
+	OpenNodes   []int32    `json:"openNodes,omitempty"` // of a cluster
 	Advice      []string   `json:"advice"`
 }
 
@@ -56,16 +57,23 @@ type exposure struct {
 // Status returns the policy and the next steps. program is the name of the executable.
 func (n *Node) Status(program string) (Status, error) {
 	id, err := n.identity()
-	visits, visitsErr := n.visits()
-	if err := cmp.Or(err, visitsErr); err != nil {
+	visits, open, visitsErr := n.survey()
+	if !n.clustered {
+		err = cmp.Or(err, visitsErr)
+	}
+	if err != nil {
 		return Status{}, err
 	}
 	leaf := id.Certificate.Leaf
 	s := Status{
-		Closed: n.Closed(), Running: n.Running(), DataDir: n.DataDir(), Addresses: n.addresses(),
+		Closed: n.Closed() && open == nil, OpenNodes: open,
+		Running: n.Running(), DataDir: n.DataDir(), Addresses: n.addresses(),
 		Expiry: leaf.NotAfter, Names: namesOf(leaf), OpenClients: []visit{},
 	}
 	for _, l := range slices.Concat(n.Config.Listeners(), n.Config.ControllerListeners()) {
+		if accepts, _ := n.Transition(); accepts {
+			l.Protocol = plaintext + "," + l.Protocol
+		}
 		s.Listeners = append(s.Listeners, exposure{fmt.Sprint(l), l.Protocol})
 	}
 	if address := n.Config.String("http.listener"); address != "" {
@@ -74,7 +82,10 @@ func (n *Node) Status(program string) (Status, error) {
 	if n.Policy.KeepOpen {
 		s.OpenClients = append(s.OpenClients, visits...)
 	}
-	for _, line := range n.advice() {
+	if visitsErr != nil {
+		s.Advice = append(s.Advice, fmt.Sprintf("Not all nodes are included: %v.", visitsErr))
+	}
+	for _, line := range n.advice(s.Closed) {
 		s.Advice = append(s.Advice, strings.ReplaceAll(line, "PROGRAM", program))
 	}
 	return s, nil
@@ -112,12 +123,15 @@ func (n *Node) PrintStatus(out io.Writer, program string) error {
 }
 
 func protection(protocol string) string {
-	words := map[string]string{plaintext: "OPEN to everyone", saslSSL: "TLS and login"}
+	words := map[string]string{
+		plaintext: "OPEN to everyone", saslSSL: "TLS and login",
+		plaintext + "," + saslSSL: "OPEN to everyone, or TLS and login",
+	}
 	return cmp.Or(words[protocol], protocol)
 }
 
-func (n *Node) advice() (lines []string) {
-	if !slices.ContainsFunc(n.Config.Listeners(),
+func (n *Node) advice(closed bool) (lines []string) {
+	if !n.clustered && !slices.ContainsFunc(n.Config.Listeners(),
 		func(l config.Listener) bool { return !isLoopback(l.Host) }) {
 		lines = append(lines,
 			"Only this machine can connect. For others: PROGRAM secure --listen :PORT --host NAME")
@@ -128,11 +142,14 @@ func (n *Node) advice() (lines []string) {
 			"Anyone can add users to an open broker. Review them: PROGRAM user list")
 	}
 	switch {
-	case n.Policy.KeepOpen && stale:
+	case n.clustered && !n.Running() && !n.exists(n.store):
+		return append(lines, "Secured. Before their first start, copy this to the same place on "+
+			"every other node, with its permissions:", "    "+n.Dir)
+	case n.Policy.KeepOpen && (stale || n.Policy.Stage != ""):
 		return append(lines, "STILL OPEN. To add the secured listeners, run: PROGRAM secure apply")
 	case n.Policy.KeepOpen:
 		return append(lines, "STILL OPEN. When all clients have moved, run: PROGRAM secure close")
-	case !n.Closed():
+	case !closed:
 		return append(lines, "STILL OPEN. To reject unauthenticated clients, run: "+
 			"PROGRAM secure apply")
 	case stale:

@@ -25,20 +25,47 @@ type Store interface {
 	Close()
 }
 
+// ErrControllerOnly is the error for a command that needs the node's broker.
+var ErrControllerOnly = errors.New("this node is only a controller, and serves no clients: " +
+	"name a broker with --bootstrap-server")
+
 // Connect logs in at the running broker as its admin, or else returns stopped.
 func (n *Node) Connect(ctx context.Context, stopped Store) (Store, error) {
 	if n.Policy == nil {
 		return nil, n.NotLocked()
+	} else if err := n.CheckRemoved(); err != nil {
+		return nil, err
+	} else if n.Config.ControllerOnly() {
+		return nil, ErrControllerOnly
 	}
 	password, err := n.password(passwordFile)
-	if !n.Running() && !errors.Is(err, errNotOwner) {
+	if !n.Running() && n.clustered {
+		return nil, errors.New("this node is not running, and only a running one of a cluster " +
+			"can answer")
+	} else if !n.Running() && !errors.Is(err, errNotOwner) {
 		return stopped, nil
 	}
 	r := n.run()
 	if r == nil {
 		return nil, cmp.Or(err,
 			errors.New(`the running broker is not secured yet: run "broker secure apply"`))
+	} else if r.Local == "" {
+		return nil, errors.New("this node has joined, but is not ready yet: see its log")
 	}
+	s, err := n.logIn(ctx, r, mechanism, Admin, password, err)
+	if err != nil && n.clustered { // another node may have changed the password
+		password, nodeErr := n.password(nodeFile)
+		if s, nodeErr = n.logIn(ctx, r, "PLAIN", NodeUser, password, nodeErr); nodeErr == nil {
+			return s, nil
+		}
+	}
+	return s, err
+}
+
+// logIn connects to the running broker, unless there is an earlier error.
+func (n *Node) logIn(
+	ctx context.Context, r *run, mechanism, user, password string, err error,
+) (Store, error) {
 	running := *n
 	running.Policy = &r.Policy // a later one may name another certificate
 	id, idErr := running.identity()
@@ -49,7 +76,7 @@ func (n *Node) Connect(ctx context.Context, stopped Store) (Store, error) {
 	// The certificate need not name the local address, so it is pinned instead.
 	admin, err := tools.NewAdmin(map[string]string{
 		"bootstrap.servers": r.Local, "security.protocol": saslSSL,
-		"sasl.mechanism": mechanism, "sasl.username": Admin, "sasl.password": password,
+		"sasl.mechanism": mechanism, "sasl.username": user, "sasl.password": password,
 		"ssl.ca.pem": string(id.CertPEM()) + string(roots),
 
 		"ssl.endpoint.identification.algorithm": "none",

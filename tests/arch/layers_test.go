@@ -16,12 +16,13 @@ const layerTable = `
 cmd/broker         -> schema internal/prose explain internal/recordline
                       server inspect console tools config protocol internal/spelling internal/vfs
                       security security/ cluster survey protocol/report doctor doctor/host faults
+                      internal/enroll
 server             -> activity budget
                       network telemetry txncoordinator groupcoordinator coordinator cluster
                       cluster/quorum partition logdir config protocol internal/fetch
                       internal/loglevel internal/vfs security security/ quota replication
                       membership peer reconcile server/internal/ sharecoordinator sharepartition
-                      protocol/report tracing doctor/host faults internal/prose
+                      protocol/report tracing doctor/host faults internal/prose internal/enroll
 server/internal/dataapi  -> server/internal/handler server/internal/txnapi network partition budget
                       cluster quota security/access protocol protocol/report internal/fetch
                       internal/vfs replication
@@ -68,7 +69,7 @@ security/access    -> security network cluster config protocol internal/loglimit
 security/login     -> security security/sasl security/tlsconfig network cluster config protocol
                       internal/clock
 security/setup     -> tools network cluster logdir security security/tlsconfig config protocol
-                      internal/spelling internal/vfs internal/prose
+                      internal/spelling internal/vfs internal/prose internal/enroll protocol/report
 security/sasl      -> security/tlsconfig config protocol
 security/tlsconfig -> config
 security           ->
@@ -92,7 +93,6 @@ peer               -> security/login cluster config protocol
 cluster            -> cluster/quorum cluster/raftstore security config protocol internal/flex
                       internal/clock internal/prose cluster/internal/balance protocol/report
 cluster/internal/balance ->
-internal/enroll    -> protocol
 cluster/quorum     -> config protocol internal/loglimit internal/diskwatch
 cluster/raftstore  -> internal/vfs
 replication        -> partition cluster config protocol
@@ -113,6 +113,7 @@ protocol/report    ->
 internal/clock     ->
 internal/diskwatch -> internal/vfs
 internal/docstest  ->
+internal/enroll    -> protocol
 internal/fetch     -> network partition log protocol
 internal/flex      ->
 internal/cgroup    ->
@@ -137,12 +138,13 @@ topology/internal/codec ->
 // outside does the same for the directories that are not part of the broker. An entry that ends in
 // a slash stands for all packages below it.
 var outside = map[string]string{
-	"tests":           "protocol topology security/sasl security/tlsconfig internal/testenv tests/",
+	"tests": "protocol topology security/sasl security/tlsconfig internal/testenv tests/ " +
+		"protocol/report",
 	"examples":        "topology testbroker",
 	"tests/assignors": "groupcoordinator/assignor",
 	"tests/faults":    "testbroker",
 	"tests/sim": "server network cluster cluster/raftstore faults tests/workload " +
-		"cluster/quorum survey protocol/report logdir",
+		"cluster/quorum survey protocol/report logdir internal/enroll",
 }
 
 // sortingImport stands in for the standard library, so any package may import it.

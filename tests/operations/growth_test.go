@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"oncelog/internal/testenv"
 	"oncelog/tests/workload"
@@ -100,29 +101,34 @@ func (s *site) awaitNodes(nodes ...string) {
 
 // startLoad returns a running load, and a function that blocks until all its clients go on.
 func (s *site) startLoad() (load *workload.Load, progress func(after string)) {
-	ctx, cancel := context.WithTimeout(s.t.Context(), 4*timeout)
-	s.t.Cleanup(cancel)
-	brokers := workload.Brokers{s.args[1]}
+	return s.startLoadAt(workload.Brokers{s.args[1]}, "")
+}
+
+func (o *operator) startLoadAt(
+	brokers workload.Brokers, prefix string, login ...kgo.Opt,
+) (load *workload.Load, progress func(after string)) {
+	ctx, cancel := context.WithTimeout(o.t.Context(), 4*timeout)
+	o.t.Cleanup(cancel)
 	load = workload.New(ctx, workload.Options{
 		Brokers: brokers, Strict: true, Timeout: timeout, SessionTimeout: 6 * time.Second,
-		Pause: 30 * time.Millisecond,
+		Pause: 30 * time.Millisecond, Prefix: prefix, Login: login,
 	})
-	admin := kadm.NewClient(brokers.NewClient())
+	admin := kadm.NewClient(brokers.NewClient(login...))
 	defer admin.Close()
 	created, err := admin.CreateTopics(ctx, workload.Partitions, -1, nil, load.Topics()...)
-	must(s.t, errors.Join(err, created.Error()))
-	s.t.Cleanup(load.Close)
+	must(o.t, errors.Join(err, created.Error()))
+	o.t.Cleanup(load.Close)
 	load.Start()
 	return load, func(after string) {
-		s.t.Helper()
+		o.t.Helper()
 		stalled := load.Progress()
-		testenv.Eventually(s.t, timeout, func() error {
+		testenv.Eventually(o.t, timeout, func() error {
 			if names := stalled(); len(names) > 0 {
 				return fmt.Errorf("%s: no progress of %v", after, names)
 			}
 			return nil
 		})
-		s.t.Logf("%s: longest pause %v", after, load.LongestPause().Round(time.Millisecond))
+		o.t.Logf("%s: longest pause %v", after, load.LongestPause().Round(time.Millisecond))
 	}
 }
 

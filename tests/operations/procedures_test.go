@@ -142,14 +142,12 @@ func TestOfflineCommandsLeaveAMemberAlone(t *testing.T) {
 	metadata := filepath.Join(n.Dir(), "raft", "metadata.db")
 	before := readFile(t, metadata)
 	local := on(t, n)
-	local.run("secure", 1, "^broker: secure: .*Secure a cluster.*\n$")
-	local.run("user add alice", 1, "--bootstrap-server")
+	local.run("user add alice", 1, "is not secured")
 	local.run("import "+c.Node(1).Dir(), 1, "^broker: import: .*single node.*\n$")
 	local.run("repair", 1, "^broker: repair: .*cluster replace 2.*\n$")
 	// The same without the signs of a cluster outside the metadata.
 	must(t, os.Remove(filepath.Join(n.Dir(), "quorum.properties")))
 	bare := &operator{t: t, args: []string{"--set", "node.id=2", "--set", "log.dirs=" + n.Dir()}}
-	bare.run("secure", 1, "Secure a cluster")
 	bare.run("import "+c.Node(1).Dir(), 1, "single.node")
 	bare.run("repair", 0, "nothing to repair")
 	(&operator{t: t}).run("dump "+metadata, 0, "orders")
@@ -161,6 +159,7 @@ func TestOfflineCommandsLeaveAMemberAlone(t *testing.T) {
 	bare.run("repair", 1, "cluster replace 2")
 	must(t, os.WriteFile(metadata, []byte(before), 0o600))
 	bare.run("--set listeners=PLAINTEXT://127.0.0.1:0 --set http.listener=", 1, "voters")
+	local.run("secure", 0, "STILL OPEN") // and has no effect before it is applied to all nodes
 	n.Restart()
 	o.awaitHealthy()
 }

@@ -79,7 +79,13 @@ func (s *sim) combineChanges() {
 }
 
 func (s *sim) enabledChanges() []change {
-	return slices.DeleteFunc(changes(), func(c change) bool { return !s.on[c.name] })
+	all := slices.DeleteFunc(changes(), func(c change) bool { return !s.on[c.name] })
+	for i := range all {
+		if c := &all[i]; c.name == "nodes" && s.on["balancer"] {
+			c.do, c.undo, c.check = admin.manage, admin.withdraw, (*sim).checkAtRest
+		}
+	}
+	return all
 }
 
 func (w *workloads) startChanges() {

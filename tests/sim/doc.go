@@ -32,6 +32,10 @@
 // nodes of every role, removes others as the manual says, and brings some back. A third of those
 // seeds begin with a single node, which may crash at any write of its restart in place.
 //
+// With "balancer", that cluster is managed (managed_test.go). Nodes join by invitation, and are
+// cordoned, drained and removed by command. One may vanish for good, and removed ones start again.
+// With "lost-majority", two of three disks are lost, and the third is recovered (recovery_test.go).
+//
 // # Faults
 //
 //   - Network: partitions in one or both directions, ports that drop traffic, delays, names that
@@ -74,6 +78,8 @@
 //     voters without a running majority (quorum_test.go).
 //   - No node removes a copy that the newest image counts as complete. In the end, each has exactly
 //     its replicas, and each acknowledged reassignment has reached its target.
+//   - The balancer comes to rest, with its factor and an odd number of voters. A removed node never
+//     serves again, and a recovery reuses neither a producer id nor an epoch.
 //   - Each consumer has read exactly the records that its isolation level shows, in order.
 //   - A transaction's records and offsets are visible together or not at all, in accordance with
 //     what its producer was told.

@@ -36,6 +36,9 @@ func (m *nemesis) run(d time.Duration) {
 	if m.on["replace"] && m.size > 1 {
 		once = append(once, m.replace)
 	}
+	if m.on["balancer"] && oneIn(m.rng, 2) {
+		once = append(once, m.vanish)
+	}
 	if m.on["lasting"] {
 		p := m.newProbe(coordinators, 300*time.Millisecond)
 		once = append(once, func(n *node) { m.checkLasting(p, n) })

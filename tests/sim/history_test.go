@@ -17,6 +17,8 @@ func (tp topicPartition) String() string { return fmt.Sprint(tp.topic, "-", tp.p
 
 // A history holds what the clients have sent and what they were told.
 type history struct {
+	balanced bool // replicas also move by themselves; set before the run
+
 	mu      sync.Mutex
 	topics  []string
 	writes  []*write // a header of a record holds its index

@@ -128,6 +128,11 @@ func (c imageStep) checkUnregistered() {
 		len(holders) == 1 && c.old.Broker(holders[0]) != nil && c.im.Broker(holders[0]) == nil {
 		c.failf("node %d is unregistered with the last copy of %v", holders[0], c.tp)
 	}
+	for _, id := range c.is.ISR {
+		if c.im.Broker(id) == nil {
+			c.failf("node %d has left, and is in the ISR of %v", id, c.tp)
+		}
+	}
 }
 
 // checkCordons checks that no replica is placed in a cordoned directory.

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -35,6 +36,12 @@ type node struct {
 	leaving atomic.Bool   // the operator is removing it
 	removed atomic.Bool   // it stays down, and faults and checks ignore it
 	grace   period        // after which the operator gives up its removal
+
+	// In a managed cluster.
+	forgotten         atomic.Bool // it was unregistered, so a removal cannot refuse its disk
+	listed, dismissed atomic.Bool // the controller has listed it, and has been told to remove it
+	returns, refused  atomic.Bool // it starts again after its removal, and has been told
+	recovers          atomic.Bool // its next process first runs a recovery
 
 	diesRegistering atomic.Bool // once, before it records the controller's answer
 }
@@ -161,7 +168,7 @@ func (n *node) boot(r remains) {
 func (n *node) supervise() {
 	for {
 		r := <-n.process.Load().remains
-		for r.downtime(); n.removed.Load() && !n.sim.over.Load(); {
+		for r.downtime(); n.removed.Load() && !n.returns.Swap(false) && !n.sim.over.Load(); {
 			sleep(context.Background(), 100*time.Millisecond)
 		}
 		if n.sim.over.Load() {
@@ -191,8 +198,9 @@ func (p *process) serve(cfg *config.Broker) (how ending, next *config.Broker) {
 	p.raft.single = s.size == 1 && p.node.id == 1 && !cfg.Clustered() &&
 		!config.ParseQuorumState(state).Member
 	p.metrics.Store(prometheus.NewRegistry())
-	srv, err := server.New(server.Options{
-		Config: cfg, FS: vfs.Inject(p.disk, p.beforeDiskOp), RaftStores: p.raft.open,
+	o := server.Options{
+		Enrollment: enrollment,
+		Config:     cfg, FS: vfs.Inject(p.disk, p.beforeDiskOp), RaftStores: p.raft.open,
 		Listen: p.stack.listen, Dial: p.stack.dial, Logger: s.trace.logger(p), Faults: p.faults,
 		Registry: p.metrics.Load(),
 		Observe:  func(r *network.Request) { s.observe(p, r) },
@@ -203,7 +211,11 @@ func (p *process) serve(cfg *config.Broker) (how ending, next *config.Broker) {
 			}
 			return nil
 		},
-	})
+	}
+	if p.node.recovers.Load() {
+		p.recover(o)
+	}
+	srv, err := server.New(o)
 	if err == nil {
 		p.server.Store(srv)
 		err = srv.Start(p.ctx)
@@ -213,6 +225,9 @@ func (p *process) serve(cfg *config.Broker) (how ending, next *config.Broker) {
 		return how, nil
 	}
 	c := p.controller()
+	if s.on["balancer"] && p.node.removed.Load() && p.node.refused.Load() && !p.ended.Load() {
+		s.failf("node %d serves again after its removal", p.node.id)
+	}
 	s.noteImage(c.Image())
 	p.serving.Store(true)
 	watching, stopWatching := context.WithCancel(p.ctx)
@@ -249,6 +264,9 @@ func (p *process) serve(cfg *config.Broker) (how ending, next *config.Broker) {
 func (p *process) report(what string, err error) {
 	switch {
 	case p.ended.Load():
+	case errors.Is(err, server.ErrRemoved) && p.node.dismissed.Load():
+		p.node.refused.Store(true)
+		p.node.depart()
 	case p.diskFailed.Load():
 		p.node.sim.trace.notef("node %d %s: %v", p.node.id, what, err)
 	default:

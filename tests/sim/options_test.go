@@ -47,6 +47,8 @@ func options() []option {
 		{"dynamic", 4, nil},        // the first nodes know each other as bootstrap servers
 		{"long-polls", 10, nil},    // followers fetch without streams, as earlier releases do
 		{"auto-join", 4, nil},      // of some controllers
+		{"balancer", 2, nil},       // "nodes" happens in a managed cluster
+		{"lost-majority", 30, nil}, // a recovery takes the place of the run
 
 		{"isolate", 2, (*nemesis).isolate}, {"partition", 2, (*nemesis).partition},
 		{"delay", 3, (*nemesis).delay}, {"lose", 3, (*nemesis).lose},
@@ -89,6 +91,17 @@ func (s *sim) chooseOptions() {
 			s.t.Fatalf("there is no feature or fault %q", name)
 		}
 	}
+	if s.on["lost-majority"] && *nodesFlag == 0 {
+		s.size, s.on = 3, map[string]bool{
+			"lost-majority": true, "balancer": true, "flush": true,
+			"dynamic": s.on["dynamic"], "snapshots": s.on["snapshots"],
+		}
+		return
+	}
+	s.on["lost-majority"] = false
+	s.on["nodes"] = s.on["nodes"] || slices.Contains(named, "balancer")
+	s.on["balancer"] = s.on["balancer"] && s.on["nodes"]
+	s.on["budget"] = s.on["budget"] && !s.on["balancer"] // a node at its budget takes no replicas
 	if s.on["nodes"] && *nodesFlag == 0 && oneIn(s.namedStream("grows"), 3) {
 		s.size = 1
 	}

@@ -106,7 +106,8 @@ func (s *sim) requestMoves(via int, topic string, targets map[int32][]int32) err
 func (h *history) wrongTarget(tp topicPartition, target []int32) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.targets[tp] != nil && !h.inDoubt[tp] && !slices.Equal(h.targets[tp], target)
+	return !h.balanced && h.targets[tp] != nil && !h.inDoubt[tp] &&
+		!slices.Equal(h.targets[tp], target)
 }
 
 // checkListed checks that a broker lists no move that an acknowledged request has replaced.

@@ -65,6 +65,13 @@ func (s *sim) configure(rng *rand.Rand) {
 	set("leader.imbalance.check.interval.seconds", pick(rng, 3, 300))
 	set("transaction.abort.timed.out.transaction.cleanup.interval.ms", 1000)
 	s.configureCleanup(set)
+	if rng := s.namedStream("balancer settings"); s.on["balancer"] {
+		s.history.balanced = true
+		set("balancer.enable", true)
+		set("balancer.min.replication.factor", pick(rng, 1, 3, 3))
+		set("balancer.rebuild.after.ms", pick(rng, 1000, 4000))
+		set("balancer.hold.ms", pick(rng, 0, 2000))
+	}
 	if s.on["flush"] {
 		set("log.flush.interval.messages", 1)
 	}

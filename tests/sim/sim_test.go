@@ -141,7 +141,11 @@ func (s *sim) run() {
 	// A replica that starts over does not recognize the retry of a deleted batch (durability.md).
 	s.net.promptWrites = s.on["delete-records"]
 	w := &workloads{sim: s}
-	if s.startNodes() && w.start() {
+	if s.on["lost-majority"] {
+		if s.startNodes() {
+			(&nemesis{sim: s, rng: s.stream(2)}).loseMajority()
+		}
+	} else if s.startNodes() && w.start() {
 		(&nemesis{sim: s, rng: s.stream(2)}).run(faultTime)
 		s.trace.notef("the faults have ended")
 		w.settle()
@@ -150,7 +154,7 @@ func (s *sim) run() {
 	s.cancel()
 	w.running.Wait()
 	s.shutDown()
-	if !s.t.Failed() {
+	if !s.t.Failed() && s.healthy {
 		w.checkLogs()
 	}
 }

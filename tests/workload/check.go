@@ -34,7 +34,7 @@ func (l *Load) Read(t *testing.T) Contents {
 	t.Helper()
 	c := Contents{}
 	for _, topic := range l.Topics() {
-		rs, err := l.Brokers.ReadTopic(l.ctx, topic)
+		rs, err := l.Brokers.readTopic(l.ctx, topic, l.Login...)
 		if err != nil {
 			t.Fatalf("read %s: %v", topic, err)
 		}
@@ -46,7 +46,7 @@ func (l *Load) Read(t *testing.T) Contents {
 // awaitStable waits until the last stable offsets of a topic have reached the high watermarks.
 func (l *Load) awaitStable(t *testing.T, topic string) {
 	t.Helper()
-	ctx, cl := l.ctx, l.Brokers.NewClient()
+	ctx, cl := l.ctx, l.newClient()
 	defer cl.Close()
 	adm := kadm.NewClient(cl)
 	for {
@@ -97,7 +97,7 @@ func (l *Load) Finish(t *testing.T) Contents {
 func (l *Load) awaitCopied(t *testing.T) {
 	t.Helper()
 	count := func(topic string) (n int) {
-		records, err := l.Brokers.ReadTopic(l.ctx, topic)
+		records, err := l.Brokers.readTopic(l.ctx, topic, l.Login...)
 		if err != nil {
 			t.Fatalf("read %s: %v", topic, err)
 		}
@@ -115,7 +115,7 @@ func (l *Load) awaitCopied(t *testing.T) {
 // awaitQueue blocks until the share group has processed the input.
 func (l *Load) awaitQueue(t *testing.T) {
 	t.Helper()
-	records, err := l.Brokers.ReadTopic(l.ctx, l.in)
+	records, err := l.Brokers.readTopic(l.ctx, l.in, l.Login...)
 	if err != nil {
 		t.Fatalf("read %s: %v", l.in, err)
 	}

@@ -50,7 +50,13 @@ func (b Brokers) NewClient(opts ...kgo.Opt) *kgo.Client {
 // ReadTopic returns the committed records of a topic. Once all transactions have ended, each
 // partition ends with a marker or a visible record, so the reader can detect the end.
 func (b Brokers) ReadTopic(ctx context.Context, topic string) (map[int32][]*kgo.Record, error) {
-	cl := b.NewClient()
+	return b.readTopic(ctx, topic)
+}
+
+func (b Brokers) readTopic(
+	ctx context.Context, topic string, opts ...kgo.Opt,
+) (map[int32][]*kgo.Record, error) {
+	cl := b.NewClient(opts...)
 	defer cl.Close()
 	ends, err := kadm.NewClient(cl).ListCommittedOffsets(ctx, topic)
 	if err == nil {
@@ -69,8 +75,8 @@ func (b Brokers) ReadTopic(ctx context.Context, topic string) (map[int32][]*kgo.
 	if len(from) == 0 {
 		return got, nil
 	}
-	reader := b.NewClient(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: from}),
-		kgo.KeepControlRecords())
+	reader := b.NewClient(append(opts, kgo.KeepControlRecords(),
+		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: from}))...)
 	defer reader.Close()
 	// While transactions are open, the last offset below the LSO may be an aborted record. The
 	// client never returns it, so the read needs a timeout.
@@ -96,4 +102,8 @@ func (b Brokers) ReadTopic(ctx context.Context, topic string) (map[int32][]*kgo.
 		})
 	}
 	return got, nil
+}
+
+func (l *Load) newClient(opts ...kgo.Opt) *kgo.Client {
+	return l.Brokers.NewClient(append(opts, l.Login...)...)
 }

@@ -40,7 +40,8 @@ const (
 // Options configures a Load.
 type Options struct {
 	Brokers Brokers
-	Prefix  string // of the topics, the group and the transactional ids
+	Login   []kgo.Opt // for TLS and SASL; Groups and the Java clients do not support it
+	Prefix  string    // of the topics, the group and the transactional ids
 	Seed    uint64
 	// Timeout is the transaction timeout, and how long a client waits for one transaction.
 	Timeout        time.Duration
@@ -221,7 +222,7 @@ func (l *Load) write(id string, random *rand.Rand) {
 	number, began := 0, time.Now()
 	for l.writing.Err() == nil {
 		if cl == nil {
-			cl = l.Brokers.NewClient(kgo.TransactionalID(id), kgo.TransactionTimeout(l.Timeout))
+			cl = l.newClient(kgo.TransactionalID(id), kgo.TransactionTimeout(l.Timeout))
 		}
 		number++
 		if l.writeOne(cl, id, number, random) {
@@ -237,7 +238,7 @@ func (l *Load) write(id string, random *rand.Rand) {
 		cl.Close()
 	}
 	// InitProducerId ends any transaction that is still open.
-	last := l.Brokers.NewClient(kgo.TransactionalID(id))
+	last := l.newClient(kgo.TransactionalID(id))
 	defer last.Close()
 	if _, _, err := last.ProducerID(l.ctx); err != nil {
 		l.fault("%s: the last producer id: %v", id, err)
@@ -288,7 +289,7 @@ func (l *Load) setOutcome(tx *transaction, f outcome) {
 // producePlain produces without transactions. The client retries forever, so each record is
 // acknowledged once and in order.
 func (l *Load) producePlain() {
-	cl := l.Brokers.NewClient()
+	cl := l.newClient()
 	defer cl.Close()
 	for n := 0; l.writing.Err() == nil; {
 		began := time.Now()
@@ -317,7 +318,7 @@ func (l *Load) producePlain() {
 
 // copySession copies the input to the output transactionally until an error occurs.
 func (l *Load) copySession(id string, random *rand.Rand) {
-	options := l.Brokers.clientOptions()
+	options := append(l.Brokers.clientOptions(), l.Login...)
 	if l.Replicas > 0 && random.IntN(2) == 0 { // so the group migrates in both directions
 		options = append(options, kgo.ServerSideBalancer())
 	}
@@ -370,7 +371,7 @@ func (l *Load) copyOne(s *kgo.GroupTransactSession, id string, rs []*kgo.Record,
 
 // followCommitted records what a read_committed consumer sees. Those records must never change.
 func (l *Load) followCommitted() {
-	cl := l.Brokers.NewClient(kgo.ConsumeTopics(l.in, l.out),
+	cl := l.newClient(kgo.ConsumeTopics(l.in, l.out),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	defer cl.Close()
 	last := map[string]map[int32]int64{l.in: {}, l.out: {}}

@@ -1,0 +1,182 @@
+package quorum
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+
+	"github.com/hashicorp/raft"
+
+	"oncelog/protocol"
+)
+
+// The lost entries of a quorum may have used later terms and indexes. A recovery skips more of both
+// than a cluster uses in years.
+const (
+	skippedTerms   = 1 << 16
+	skippedIndexes = 1 << 28
+)
+
+// A Position is the end of a node's log.
+type Position struct {
+	Term  uint64 `json:"term"`
+	Index uint64 `json:"index"`
+}
+
+// After reports whether a log that ends at p is more complete than one that ends at other.
+func (p Position) After(other Position) bool {
+	return p.Term > other.Term || p.Term == other.Term && p.Index > other.Index
+}
+
+func (m *Member) position() *Position {
+	stats := m.raft.Stats()
+	at := func(prefix string) (p Position) {
+		p.Term, _ = strconv.ParseUint(stats[prefix+"_term"], 10, 64)
+		p.Index, _ = strconv.ParseUint(stats[prefix+"_index"], 10, 64)
+		return p
+	}
+	if snapshot := at("last_snapshot"); snapshot.Index > at("last_log").Index {
+		return &snapshot
+	}
+	return new(at("last_log"))
+}
+
+// Stopped is a member that does not run, as its stores describe it.
+type Stopped struct {
+	Nodes []Node // with their addresses
+	End   Position
+
+	opts Options
+	self identity
+}
+
+// ReadStopped applies the whole log to o.Machine, whether or not it is committed. It needs the
+// Options up to Snapshots, and Address and DialAddress.
+func ReadStopped(o Options) (*Stopped, error) {
+	s := &Stopped{opts: o}
+	joined, err := raft.HasExistingState(o.Log, o.Stable, o.Snapshots)
+	if err != nil {
+		return nil, err
+	} else if !joined {
+		return nil, errors.New("this node has never been a member of a cluster")
+	} else if s.self, err = loadIdentity(&o, nil); err != nil {
+		return nil, err
+	}
+	c, err := s.replay()
+	if err != nil {
+		return nil, err
+	}
+	s.Nodes = parseConfiguration(c.Servers, s.self.Origin).nodes
+	for i, n := range s.Nodes {
+		if n.ID == o.NodeID {
+			s.Nodes[i].Address = o.Address
+		} else if listed := o.listedAddress(n.ID); listed != "" {
+			s.Nodes[i].Address = listed
+		}
+	}
+	return s, nil
+}
+
+func (s *Stopped) replay() (c raft.Configuration, err error) {
+	o := &s.opts
+	snapshots, err := o.Snapshots.List()
+	if err != nil {
+		return c, err
+	}
+	if len(snapshots) > 0 {
+		meta, data, err := o.Snapshots.Open(snapshots[0].ID)
+		if err == nil {
+			err = o.Machine.Restore(data)
+		}
+		if err != nil {
+			return c, err
+		}
+		c, s.End = meta.Configuration, Position{meta.Term, meta.Index}
+	}
+	last, err := o.Log.LastIndex()
+	for err == nil && s.End.Index < last {
+		var l raft.Log
+		if err = o.Log.GetLog(s.End.Index+1, &l); err == nil {
+			s.End = Position{l.Term, l.Index}
+		}
+		if l.Type == raft.LogConfiguration {
+			c = raft.DecodeConfiguration(l.Data)
+		} else if err == nil && l.Type == raft.LogCommand {
+			o.Machine.Apply(&l)
+		}
+	}
+	return c, err
+}
+
+// Ask returns the end of a running node's log, and the leader that it knows or -1. It fails unless
+// the node answers with the disk that the quorum knows.
+func (s *Stopped) Ask(ctx context.Context, n Node) (end Position, leader int32, err error) {
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	defer cancel()
+	var conn net.Conn
+	if conn, err = s.opts.DialAddress(ctx, n.Address); err != nil {
+		return end, -1, err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	// An earlier release takes this for an offer, which it drops.
+	h := hello{Version: handshakeVersion, To: n.ID, Offer: true, Probe: true, From: status{
+		identity: s.self, Incarnation: protocol.NewUUID(), Leader: -1, Level: ManagedLevel,
+		Dynamic: true, Address: s.opts.Address,
+	}}
+	var peer status
+	if _, err = conn.Write(appendMessage([]byte(protocol.StreamMagic), h)); err == nil {
+		err = readMessage(conn, &peer)
+	}
+	switch {
+	case err != nil:
+		return end, -1, err
+	case peer.NodeID < 0:
+		return end, -1, refusal(peer.Refusal)
+	case peer.NodeID != n.ID || peer.Directory != n.directory:
+		return end, -1, errors.New("a node with another disk answers there")
+	case peer.End == nil:
+		return end, -1, refusal(fmt.Sprintf("node %d runs an earlier release: upgrade it", n.ID))
+	}
+	return *peer.End, peer.Leader, nil
+}
+
+// IsRefusal reports whether an error of Ask is from a node that runs.
+func IsRefusal(err error) bool { return errors.As(err, new(refusal)) }
+
+// Recover makes this node the only voter, and forgets the lost nodes. state returns the snapshot
+// for an index. The snapshot is the commit point, as when a leader sends one.
+func (s *Stopped) Recover(lost []int32, state func(index uint64) []byte) error {
+	o, key := &s.opts, []byte("CurrentTerm")
+	var c raft.Configuration
+	for _, n := range s.Nodes {
+		if n.described = true; n.ID != o.NodeID && !slices.Contains(lost, n.ID) {
+			c.Servers = append(c.Servers,
+				raft.Server{Suffrage: raft.Nonvoter, ID: serverID(n.ID), Address: n.raftAddress()})
+		}
+	}
+	own := Node{ID: o.NodeID, Address: o.Address, directory: s.self.Directory, described: true}
+	c.Servers = append(c.Servers, raft.Server{ID: serverID(own.ID), Address: own.raftAddress()})
+	term, _ := o.Stable.GetUint64(key) // a missing key is an error
+	term, index := max(term, s.End.Term)+skippedTerms, s.End.Index+skippedIndexes
+	if err := o.Stable.SetUint64(key, term); err != nil {
+		return err
+	}
+	_, transport := raft.NewInmemTransport("") // only encodes the peers
+	sink, err := o.Snapshots.Create(raft.SnapshotVersionMax, index, term, c, index, transport)
+	if err != nil {
+		return err
+	} else if _, err := sink.Write(state(index)); err != nil {
+		return errors.Join(err, sink.Cancel())
+	} else if err := sink.Close(); err != nil {
+		return err
+	}
+	first, err := o.Log.FirstIndex()
+	if err == nil && first > 0 {
+		err = o.Log.DeleteRange(first, s.End.Index)
+	}
+	return err
+}

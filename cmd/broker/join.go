@@ -1,0 +1,181 @@
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"strings"
+	"syscall"
+
+	"oncelog/config"
+	"oncelog/internal/enroll"
+	"oncelog/internal/prose"
+	"oncelog/security/setup"
+)
+
+func joinCommand() command {
+	return command{
+		name:    "join",
+		usage:   "TOKEN [flags] [FILE]",
+		summary: "join a cluster with a token of invite, and run the broker",
+		details: `The node stores its id, its certificate and the cluster's settings in its data
+directory, which must be empty. From then on, start it with "PROGRAM" and the
+same directory. Nothing is changed unless the cluster admits the node and can
+reach it. Its ports are those of the other nodes, or the next free ones.
+
+TOKEN may also be a file that holds the token, or - for standard input. The
+setting join.token does the same as this command.
+
+Examples:
+    PROGRAM join olj1-kq3v... --rack b
+    PROGRAM join token.txt --replace 2    # in the place of a node that is gone`,
+		setup: setupJoin,
+	}
+}
+
+func setupJoin(p *process, fs *flag.FlagSet) func([]string) int {
+	var f serveFlags
+	o := setup.JoinOptions{NodeID: -1}
+	f.define(p, fs)
+	fs.StringVar(&o.Host, "host", "",
+		"the `NAME` or address under which others reach this machine; "+
+			"by default that from which it reaches the cluster")
+	fs.StringVar(&o.Rack, "rack", "", "the `RACK` or zone of this machine")
+	fs.StringVar(&o.Roles, "roles", "", "its `ROLES`: broker, controller, or by default both")
+	fs.Func("replace", "take the id and the replicas of the dead node `ID`",
+		func(s string) (err error) {
+			o.NodeID, err = nodeArgument([]string{s})
+			o.Replace = true
+			return err
+		})
+	pathFlag(fs, &o.Cert, "cert", "this machine's certificate `FILE`, if the cluster has your own")
+	pathFlag(fs, &o.Key, "key", "the PEM `FILE` with its key, unless --cert contains it")
+	noStart := fs.Bool("no-start", false, "exit once the node has joined, as for a service")
+	return func(args []string) int {
+		if len(args) == 0 {
+			return p.usageError(`expected the token that "%s invite" has printed`, p.name)
+		} else if err := f.takeFile(args[1:]); err != nil {
+			return p.usageError("%v", err)
+		}
+		s := p.source(f.configFlags)
+		if *noStart {
+			s = p.locateOwn(f.configFlags)
+		}
+		n, joined, err := p.join(s, args[0], o)
+		if err != nil {
+			return p.fail(1, err)
+		}
+		if joined {
+			with := map[bool]string{true: "certificate and "}[n.Policy != nil]
+			printLine(p.stderr, `Joined cluster %s as node %d, with its %ssettings. From now on, `+
+				`start it with "%s".`, n.ClusterID(), n.Config.NodeID(), with, prose.Command(
+				append([]string{p.name}, f.configFlags.args()...)...))
+		} else {
+			printLine(p.stderr, "This is node %d of that cluster already.", n.Config.NodeID())
+		}
+		if *noStart {
+			return 0
+		}
+		return p.fail(1, p.execServe(f))
+	}
+}
+
+// args returns the flags as words of a command line.
+func (f *configFlags) args() (args []string) {
+	if f.file != "" {
+		args = append(args, "--config", f.file)
+	}
+	for _, s := range f.set {
+		args = append(args, "--set", s)
+	}
+	return args
+}
+
+// execServe replaces this process by the broker, whose command line shows its settings to the other
+// commands, and no token to anyone. It returns only after an error.
+func (p *process) execServe(f serveFlags) error {
+	exe, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	args := append([]string{os.Args[0], "serve"}, f.configFlags.args()...)
+	for _, flag := range [][2]string{
+		{"--log-level", f.logLevel}, {"--log-format", f.logFormat}, {"--ready-fd", f.readyFD},
+	} {
+		if flag[1] != "" {
+			args = append(args, flag[:]...)
+		}
+	}
+	return syscall.Exec(exe, args, p.env)
+}
+
+// join returns the node of s as a member, and whether it has joined just now.
+func (p *process) join(
+	s source, token string, o setup.JoinOptions,
+) (n *setup.Node, joined bool, err error) {
+	t, err := p.readToken(token)
+	if err != nil {
+		return nil, false, err
+	} else if !s.repeatable() {
+		return nil, false, errUnrepeatable
+	} else if n, err = s.load(nil); err == nil {
+		err = n.CheckRemoved()
+	}
+	if err != nil {
+		return nil, false, err
+	}
+	if already, err := n.Joined(&t); already || err != nil {
+		return n, false, err
+	}
+	for _, dir := range append(n.Config.LogDirs(), n.Config.MetadataHome()) {
+		if err := checkWritable(dir); err != nil {
+			return nil, false, fmt.Errorf("this user cannot write to %s: %w", dir, err)
+		}
+	}
+	o.Token = &t
+	err = asOwner(n.DataDir(), func() (err error) {
+		n, err = n.Join(context.Background(), o)
+		return err
+	})
+	return n, err == nil, err
+}
+
+// readToken parses a token, or what a file or standard input holds. That may be all that "invite"
+// has printed.
+func (p *process) readToken(text string) (t enroll.Token, err error) {
+	var data []byte
+	if text == "-" {
+		data, err = io.ReadAll(io.LimitReader(p.stdin, 1<<16))
+		text = config.DecodeText(data)
+	} else if info, statErr := os.Stat(text); statErr == nil && !info.IsDir() {
+		text, err = config.ReadText(text)
+	}
+	if err != nil {
+		return t, err
+	}
+	for _, word := range strings.Fields(text) {
+		if t, err := enroll.ParseToken(strings.TrimSuffix(word, ",")); err == nil {
+			return t, nil
+		}
+	}
+	return enroll.ParseToken(text)
+}
+
+// joinBySetting applies join.token to an empty node.
+func (p *process) joinBySetting(s source, n *setup.Node, log *slog.Logger) (*setup.Node, error) {
+	token := n.Config.String("join.token")
+	if token == "" || n.Member != nil {
+		return n, nil
+	}
+	_, joined, err := p.join(s, token, setup.JoinOptions{NodeID: -1})
+	if err != nil {
+		return nil, fmt.Errorf("join.token: %w", err)
+	}
+	if n, err = s.load(nil); joined && err == nil {
+		log.Info("joined the cluster", "cluster", n.ClusterID(), "node", n.Config.NodeID())
+	}
+	return n, err
+}

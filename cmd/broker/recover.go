@@ -1,0 +1,109 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"log/slog"
+
+	"oncelog/cluster"
+	"oncelog/internal/prose"
+	"oncelog/server"
+)
+
+func clusterRecoverCommand() command {
+	return command{
+		name:    "cluster recover",
+		usage:   "[flags] [FILE]",
+		summary: "revive a cluster whose majority of voters is gone for good",
+		details: `Stop one surviving controller, leave all other survivors running, and run this
+with the stopped one's settings. It asks the others, names a better node if
+there is one, and prints what may be lost. The node then becomes the only voter,
+and the voters that did not answer can never return.
+
+Each partition continues with the longest surviving log. Start the node, and add
+others with "PROGRAM invite". Without a terminal, it needs --yes.`,
+		setup: setupClusterRecover,
+	}
+}
+
+func setupClusterRecover(p *process, fs *flag.FlagSet) func([]string) int {
+	var f configFlags
+	f.define(fs)
+	dryRun := fs.Bool("dry-run", false, "print what may be lost, and change nothing")
+	yes, asJSON := yesFlag(fs), jsonFlag(fs)
+	confirm := func(r *cluster.Recovery) error {
+		switch err := p.show(*asJSON, r, func(w io.Writer) { printRecovery(w, r) }); {
+		case err != nil, *yes && !*dryRun:
+			return err
+		case *dryRun:
+			return errDeclined
+		case !p.interactive():
+			return fmt.Errorf("%w: pass --yes to go on", errDeclined)
+		}
+		return p.confirm("Give up node %s for good?", nodesCell(r.Lost))
+	}
+	return func(args []string) int {
+		if err := f.takeFile(args); err != nil {
+			return p.usageError("%v", err)
+		}
+		n, err := p.locateOwn(f).load(nil)
+		if err == nil {
+			n, err = n.InForce()
+		}
+		switch {
+		case err != nil:
+			return p.exit(err)
+		case n.Running():
+			return p.exit(errors.New("this node is running: stop it, and leave the others running"))
+		case n.ClusterID() == "":
+			return p.exit(fmt.Errorf("%s holds no node: pass its settings", n.DataDir()))
+		case !n.Clustered():
+			return p.exit(errors.New(`this is a single node, which needs no majority`))
+		}
+		o := server.Options{Config: n.Config, Logger: slog.New(slog.DiscardHandler)}
+		o.KeepOpen, o.DialOpen = n.Transition()
+		err = asOwner(n.DataDir(), func() error {
+			return server.Recover(context.Background(), o, confirm)
+		})
+		if err == nil {
+			p.notef("Node %d is now the only voter. Start it.", n.Config.NodeID())
+		} else if *dryRun && errors.Is(err, errDeclined) {
+			return 0
+		}
+		return p.exit(err)
+	}
+}
+
+func printRecovery(w io.Writer, r *cluster.Recovery) {
+	say := func(format string, args ...any) {
+		fmt.Fprintln(w, prose.Wrap("- ", prose.Sprintf(format, args...)))
+	}
+	printLine(w, "Node %d becomes the only voter, and gives up node %s. If one of those is only "+
+		"stopped, start it instead.", r.Node, nodesCell(r.Lost))
+	printLine(w, "What may be lost:")
+	say("Changes after entry %d of the metadata: topics, settings, users and rights that no "+
+		"survivor has learned of.", r.Index)
+	say("The latest records and offsets of any partition whose surviving replicas had fallen " +
+		"behind, and with them parts of transactions.")
+	if len(r.Behind) > 0 {
+		say("%s are known to have fallen behind: %s.", prose.Count(len(r.Behind), "partition"),
+			prose.Abridge(r.Behind))
+	}
+	if len(r.Gone) > 0 {
+		say("All records of %s without a surviving replica: %s. They stay offline until you "+
+			"delete their topic, or an empty node takes the id of a lost one.",
+			prose.Count(len(r.Gone), "partition"), prose.Abridge(r.Gone))
+	}
+	if r.Shrunk > 0 {
+		printLine(w, "%s continue with fewer replicas, until nodes join%s.",
+			prose.Count(r.Shrunk, "partition"),
+			map[bool]string{false: ` and you run "oncelog replicas --all 3"`}[r.Managed])
+	}
+	if len(r.Awaited) > 0 {
+		printLine(w, `Node %s does not answer either. Its partitions wait for it, or for `+
+			`"oncelog cluster replace ID --force".`, nodesCell(r.Awaited))
+	}
+}

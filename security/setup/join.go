@@ -1,0 +1,370 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"oncelog/config"
+	"oncelog/internal/enroll"
+	"oncelog/internal/vfs"
+	"oncelog/network"
+	"oncelog/security/tlsconfig"
+)
+
+// A layout is what a node tells a machine before that joins. It holds no secret.
+type layout struct {
+	Member                // without what belongs to one node
+	OwnCertificate bool   `json:"ownCertificate,omitempty"`
+	Trust          []byte `json:"trust,omitempty"` // its authority, unless that is public
+}
+
+// A grant is a policy with the secrets that all nodes of a cluster share.
+type grant struct {
+	Policy Policy            `json:"policy"`
+	Files  map[string][]byte `json:"files"`
+}
+
+// Layout returns the node's answer to enroll.OpLayout.
+func (n *Node) Layout() ([]byte, error) {
+	if err := n.CheckInvite(); err != nil {
+		return nil, err
+	}
+	cfg := n.Config
+	controller, _ := cfg.AdvertisedController()
+	l := layout{Member: Member{
+		Controller:  Port{cfg.ControllerEndpoint().Name, cmp.Or(controller.Port, controllerPort)},
+		InterBroker: cfg.InterBrokerListener(), Settings: map[string]string{},
+	}, OwnCertificate: n.Policy != nil && n.Policy.Cert != ""}
+	if l.OwnCertificate {
+		l.Trust, _ = n.trust() // without it, the machine refuses its own certificate
+	}
+	for _, c := range cfg.Listeners() {
+		l.Listeners = append(l.Listeners, Port{c.Name, c.Port})
+	}
+	if l.Listeners == nil {
+		return nil, errors.New("this node has no broker, and knows no listener of one")
+	}
+	ofOneNode := regexp.MustCompile(`^(node\.id|broker\.(id|rack)|process\.roles|cluster\.id|` +
+		`controller\.(listener|quorum\.(voters|bootstrap|auto))|listener|inter\.broker|` +
+		`(advertised|http|join|test|ssl|sasl|security|principal|authorizer|create)\.)|` +
+		`\.(dirs?|location|config)$`)
+	for _, d := range slices.Concat(config.BrokerDefs(), config.OwnDefs()) {
+		if n.open.IsSet(d.Name) && !d.Sensitive && !ofOneNode.MatchString(d.Name) {
+			l.Settings[d.Name], _ = n.open.Value(d.Name)
+		}
+	}
+	return json.Marshal(l)
+}
+
+// Grant returns the secrets for a node that joins, or nil if the cluster is open.
+func (n *Node) Grant() ([]byte, error) {
+	if err := n.CheckInvite(); err != nil || n.Policy == nil {
+		return nil, err
+	}
+	g, err := n.grant()
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(g)
+}
+
+var sharedFiles = []string{caFile, caKeyFile, trustFile, nodeFile, passwordFile}
+
+func (n *Node) grant() (g grant, err error) {
+	g = grant{*n.Policy, map[string][]byte{}}
+	for _, name := range sharedFiles {
+		if n.exists(name) && err == nil {
+			g.Files[name], err = n.read(name)
+		}
+	}
+	return g, err
+}
+
+// adopt makes g the policy of n, which has none. An error leaves n without one.
+func (n *Node) adopt(g *grant) error {
+	p := g.Policy
+	p.Listen, p.Advertise, p.InPlace = nil, nil, true
+	n.granted, n.adopted = g.Files, &p
+	adopted, err := n.reload()
+	if n.granted, n.adopted = nil, nil; err != nil {
+		return err
+	}
+	return adopted.Save()
+}
+
+// JoinOptions describe a machine that joins. Only Addresses and Secret or Token are required.
+type JoinOptions struct {
+	Token *enroll.Token
+	// Without a Token, the addresses of nodes and a standing token that they know.
+	Addresses []string
+	Secret    string
+
+	Host, Rack, Roles string
+	NodeID            int32 // -1 for the node.id that the user has given, or else any
+	Replace           bool
+	Cert, Key         string   // for a cluster with the user's own authority
+	Names             []string // for its certificate, besides Host
+	OwnSettings       bool     // it takes none from the cluster
+}
+
+// Joined reports whether n belongs to the cluster of a token, which may be nil for any. It fails
+// if n has other data.
+func (n *Node) Joined(t *enroll.Token) (bool, error) {
+	switch id := n.ClusterID(); {
+	case n.Member != nil && t == nil, id != "" && n.clustered && t != nil && t.IsFor(id):
+		return true, nil
+	case id != "" && t != nil && t.IsFor(id):
+		return false, fmt.Errorf("%s is a copy of the cluster's first node: join needs empty "+
+			"directories", n.home)
+	case id != "" || n.Member != nil || n.exists(n.store):
+		return false, fmt.Errorf("%s has the data of another cluster (%s): join needs empty "+
+			"directories, such as with --set log.dirs=DIR", n.home, cmp.Or(id, "id unknown"))
+	case n.saved && !n.exists(nodeFile): // otherwise an interrupted join has left it
+		return false, fmt.Errorf("%s is a policy of its own, and the cluster brings one: remove it",
+			n.Dir)
+	}
+	return false, nil
+}
+
+// Join makes an empty node a member, and returns it as such. It changes no file unless the cluster
+// has admitted it. Storing the member file is the commit point.
+func (n *Node) Join(ctx context.Context, o JoinOptions) (*Node, error) {
+	if n.hasOwnSecurity() {
+		return nil, errors.New("the cluster brings its own security: remove the settings for " +
+			"TLS, SASL and an authorizer")
+	}
+	client, l, err := o.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	m, err := n.newMember(&o, l, client.LocalAddr())
+	if err != nil {
+		return nil, err
+	}
+	req := enroll.Request{
+		Op: enroll.OpJoin, Node: o.NodeID, Replace: o.Replace, Controller: m.has("controller"),
+		Nonce: rand.Text(),
+	}
+	trial := *n
+	trial.Member = m
+	stop, err := trial.answerCallBacks(&req)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := client.Call(ctx, req)
+	if stop(); err != nil {
+		return nil, err
+	}
+	m.NodeID, m.ClusterID, m.Bootstrap = resp.Node, resp.ClusterID, resp.Voters
+	if n.saved {
+		if err := n.fsys.RemoveAll(n.Dir); err != nil {
+			return nil, err
+		}
+	}
+	if err := trial.storeMember(resp.Payload, &o); err != nil {
+		return nil, err
+	}
+	return trial.reload()
+}
+
+func (n *Node) storeMember(granted []byte, o *JoinOptions) error {
+	if err := vfs.MakeDir(n.fsys, n.home); err != nil {
+		return err
+	}
+	if granted != nil {
+		var g grant
+		if err := json.Unmarshal(granted, &g); err != nil {
+			return err
+		}
+		if g.Policy.Hosts, g.Policy.Cert, g.Policy.Key = o.Names, o.Cert, o.Key; g.Policy.CA != "" {
+			g.Policy.CA = trustFile
+		}
+		if err := n.adopt(&g); err != nil {
+			return err
+		}
+		// The cluster has been closed all along, so this node's start revokes nothing.
+		if err := n.writeJSON(runningFile, run{}); err != nil {
+			return err
+		}
+	}
+	return n.writeJSON(filepath.Join(n.home, memberFile), n.Member)
+}
+
+// connect returns a connection to the first node that can admit this one.
+func (o *JoinOptions) connect(ctx context.Context) (*enroll.Client, *layout, error) {
+	key, addresses := enroll.NewKey(o.Secret), o.Addresses
+	if o.Token != nil {
+		key, addresses = o.Token.Key(), o.Token.Addresses
+	}
+	var reasons []string
+	hint := "check the network, and that the node runs"
+	for _, address := range addresses {
+		client, err := Dial(ctx, address, key)
+		if err == nil {
+			l := new(layout)
+			if _, err = ask(ctx, client, enroll.Request{Op: enroll.OpLayout}, l); err == nil {
+				return client, l, nil
+			}
+			client.Close()
+		}
+		if errors.Is(err, enroll.ErrUnknown) || errors.As(err, new(enroll.Refusal)) {
+			hint = `get a new token with "broker invite"`
+		}
+		reasons = append(reasons, fmt.Sprintf("%s (%v)", address, err))
+	}
+	return nil, nil, fmt.Errorf("cannot join at %s: %s", strings.Join(reasons, " or "), hint)
+}
+
+// Dial opens the enrollment channel to a node.
+func Dial(ctx context.Context, address string, key enroll.Key) (*enroll.Client, error) {
+	conn, err := (&net.Dialer{Timeout: 5 * time.Second}).DialContext(ctx, "tcp", address)
+	if op, ok := errors.AsType[*net.OpError](err); ok {
+		return nil, op.Err
+	} else if err != nil {
+		return nil, err
+	}
+	return enroll.Connect(ctx, conn, key)
+}
+
+// ask decodes the payload of the response into result.
+func ask(
+	ctx context.Context, c *enroll.Client, req enroll.Request, result any,
+) (enroll.Response, error) {
+	resp, err := c.Call(ctx, req)
+	if err == nil {
+		err = json.Unmarshal(resp.Payload, result)
+	}
+	return resp, err
+}
+
+// newMember completes the cluster's layout for this machine, and o.NodeID.
+func (n *Node) newMember(o *JoinOptions, l *layout, local net.Addr) (*Member, error) {
+	m, cfg := &l.Member, n.open
+	if m.Host, _ = network.SplitAddr(local); cfg.IsGiven("advertised.listeners") &&
+		len(cfg.AdvertisedListeners()) > 0 {
+		m.Host = cmp.Or(cfg.AdvertisedListeners()[0].Host, m.Host)
+	}
+	m.Host, m.Rack = cmp.Or(o.Host, m.Host), cmp.Or(o.Rack, cfg.String("broker.rack"))
+	m.Roles = cmp.Or(o.Roles, cfg.String("process.roles"), "broker,controller")
+	if o.NodeID < 0 && cfg.IsGiven("node.id") {
+		o.NodeID = int32(cfg.Int("node.id"))
+	}
+	if m.NodeID, m.Bootstrap = max(o.NodeID, 0), []string{"localhost:1"}; o.OwnSettings {
+		m.Settings = nil
+	}
+	switch {
+	case !slices.Contains([]string{"", "broker", "controller", "broker,controller",
+		"controller,broker"}, o.Roles):
+		return nil, fmt.Errorf("--roles %q: expected broker, controller, or both with a comma",
+			o.Roles)
+	case l.OwnCertificate && o.Cert == "":
+		return nil, errors.New("the cluster has certificates from your own authority: pass one " +
+			"for this machine with --cert and --key")
+	case !l.OwnCertificate && o.Cert != "":
+		return nil, errors.New("the cluster needs no certificate of yours: leave out --cert")
+	case o.Cert != "":
+		id, err := tlsconfig.ReadIdentity(o.Cert, o.Key)
+		if err == nil {
+			err = verify(id, l.Trust, []string{m.Host}, time.Now())
+		}
+		if err != nil {
+			return nil, fmt.Errorf("the cluster would reject the certificate: %w (see --key and "+
+				"--host)", err)
+		}
+	}
+	return m, checkHost(m.Host)
+}
+
+// answerCallBacks opens the member's ports until stop is called, and adds their addresses to req. A
+// port that the user has not chosen yields to whatever has it.
+func (n *Node) answerCallBacks(req *enroll.Request) (stop func(), err error) {
+	var sockets []net.Listener
+	var answering sync.WaitGroup
+	stop = func() {
+		for _, s := range sockets {
+			s.Close()
+		}
+		answering.Wait()
+	}
+	if err := n.choosePorts(); err != nil {
+		return nil, err
+	}
+	member, err := n.reloadOpen()
+	if err != nil {
+		return nil, err
+	}
+	cfg := member.Config
+	inter := cfg.InterBrokerListener()
+	needed := []endpoint{{named(cfg.Listeners(), inter), advertised(cfg, inter)}}
+	if cfg.ControllerOnly() {
+		needed = nil
+	}
+	if public, ok := cfg.AdvertisedController(); ok {
+		needed = append(needed, endpoint{named(cfg.ControllerListeners(), public.Name), public})
+	}
+	for _, e := range needed {
+		socket, err := net.Listen("tcp", e.Address())
+		if err != nil {
+			stop()
+			return nil, err
+		}
+		_, bound := network.SplitAddr(socket.Addr())
+		e.public.Port = cmp.Or(e.public.Port, bound)
+		sockets, req.Addresses = append(sockets, socket), append(req.Addresses, e.public.Address())
+		answering.Go(func() { enroll.AnswerCallBacks(socket, req.Nonce) })
+	}
+	return stop, nil
+}
+
+func (n *Node) choosePorts() error {
+	m := n.Member
+	var open []*Port
+	for i := range m.Listeners {
+		if !n.open.IsGiven("listeners") || i >= len(n.open.Listeners()) {
+			open = append(open, &m.Listeners[i])
+		}
+	}
+	if len(n.open.ControllerListeners()) == 0 {
+		open = append(open, &m.Controller)
+	}
+	for _, p := range open {
+		l, err := m.listenFrom(p)
+		if err != nil {
+			return err
+		}
+		defer l.Close()
+	}
+	return nil
+}
+
+// Found makes an empty node the first of a new, secured cluster. authority is a PEM file with the
+// key and the certificate of its authority.
+func (n *Node) Found(o JoinOptions, authority []byte, password string) error {
+	founder := *n
+	founder.Member = &Member{
+		NodeID: o.NodeID, Host: o.Host, Roles: "broker,controller", Founder: true,
+		Controller: Port{controllerName, controllerPort},
+	}
+	if err := errors.Join(vfs.MakeDir(n.fsys, n.home), n.fsys.RemoveAll(n.Dir)); err != nil {
+		return err
+	}
+	err := founder.adopt(&grant{Policy: Policy{Hosts: o.Names}, Files: map[string][]byte{
+		caKeyFile: authority, passwordFile: []byte(password + "\n"),
+	}})
+	if err != nil {
+		return err
+	}
+	return n.writeJSON(filepath.Join(n.home, memberFile), founder.Member)
+}

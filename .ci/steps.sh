@@ -145,6 +145,12 @@ step_alerts() { # unpacks promtool, because installing its package would start a
     "$work/prometheus/usr/bin/promtool" test rules packaging/alerts_test.yaml
 }
 
+step_chart() {
+  command -v kube-apiserver >/dev/null || micromamba create -qy -p "$work/kubernetes" \
+    --override-channels -c conda-forge kubernetes-helm kubernetes-server etcd >/dev/null || return
+  limit 10m env PATH="$PATH:$work/kubernetes/bin" go test -count=1 -tags chart ./tests/chart
+}
+
 suite() { build && limit "$1" env INSTALL=1 tests/suites/run --binary "$binary" "${@:2}"; }
 
 step_kfake() { suite 7m kfake; }

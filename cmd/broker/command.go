@@ -56,6 +56,7 @@ func commands() []command {
 		diskCommand(),
 		inviteCommand(),
 		joinCommand(),
+		podCommand(),
 		clusterCommand(),
 		clusterStatusCommand(),
 		clusterReplaceCommand(),

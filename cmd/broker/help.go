@@ -32,7 +32,7 @@ var tasks = []struct {
 	}},
 	{"Run a broker", []taskRow{
 		{"serve|config|health|disk", "start a node; its settings, state and disks"},
-		{"invite|join", "add a machine"},
+		{"invite|join|pod", "add a machine"},
 		{"cluster|node|replicas", "see and change nodes, voters and replicas"},
 		{"check|repair|dump|import", "work on a data directory"},
 	}},

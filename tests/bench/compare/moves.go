@@ -20,8 +20,9 @@ import (
 // moveLoad reassigns the only replicas of a topic from node 1 to node 2.
 type moveLoad struct {
 	partitions int
-	bytes      int // of all partitions
-	throttle   int // bytes per second on both ends; 0 for none
+	bytes      int  // of all partitions
+	throttle   int  // bytes per second on both ends; 0 for none
+	managed    bool // Oncelog's balancer is on, which paces the move
 }
 
 // A move is a filled topic that is ready to be reassigned.
@@ -90,8 +91,21 @@ func (m *move) setThrottle(ctx context.Context) error {
 	}
 	brokers, err1 := m.admin.AlterBrokerConfigs(ctx, both("rate", strconv.Itoa(m.throttle)), 1, 2)
 	topics, err2 := m.admin.AlterTopicConfigs(ctx, both("replicas", "*"), m.topic)
-	err := errors.Join(err1, err2)
-	for _, r := range append(brokers, topics...) {
+	return errors.Join(err1, err2, configErrors(append(brokers, topics...)))
+}
+
+// manage turns the balancer on or off, and keeps it from leveling some topics.
+func (m *move) manage(ctx context.Context, on string, topics ...string) error {
+	set := func(name string) []kadm.AlterConfig {
+		return []kadm.AlterConfig{{Name: name, Value: &on}}
+	}
+	excluded, err1 := m.admin.AlterTopicConfigs(ctx, set("balancer.exclude"), topics...)
+	brokers, err2 := m.admin.AlterBrokerConfigs(ctx, set("balancer.enable"))
+	return errors.Join(err1, err2, configErrors(append(excluded, brokers...)))
+}
+
+func configErrors(all kadm.AlterConfigsResponses) (err error) {
+	for _, r := range all {
 		err = errors.Join(err, r.Err)
 	}
 	return err
@@ -110,6 +124,9 @@ func (m *move) execute(ctx context.Context) error {
 	return m.cluster.await(ctx, []string{m.topic}, func(r *kmsg.MetadataResponse) error {
 		for _, p := range r.Topics[0].Partitions {
 			if len(p.Replicas) > 1 || p.Leader != 2 {
+				if m.managed { // frequent polls alone would raise the p99
+					_ = pause(ctx, 250*time.Millisecond) // await notices the end of ctx
+				}
 				return fmt.Errorf("partition %d is on %v", p.Partition, p.Replicas)
 			}
 		}
@@ -155,6 +172,12 @@ func (l moveLoad) latency(ctx context.Context, b *testbed) (result, error) {
 		if err := produceToAll(ctx, cl, replicatedPartitions); err != nil {
 			return result{}, err
 		}
+		if l.managed && b.broker.name != peerKafka {
+			defer m.manage(ctx, "false") // the next round would fail too
+			if err := m.manage(ctx, "true", m.topic, topic); err != nil {
+				return result{}, err
+			}
+		}
 		before, err := paced.send(ctx, cl, b.scaled(4*paced.perSecond))
 		if err != nil {
 			return result{}, err
@@ -188,6 +211,11 @@ func moveLoads() []load {
 		}, {
 			name: "move/small", about: "128 MiB in 500 partitions, on an idle cluster",
 			goals: faster, run: moveLoad{partitions: 500, bytes: 128 << 20}.speed,
+		}, {
+			// The rate of a later load would replace the pace.
+			name: "move/paced", about: "40 MiB on a managed cluster, beside 1,000 records/s",
+			cold: true, goals: steady,
+			run: moveLoad{partitions: 4, bytes: 40 << 20, managed: true}.latency,
 		}, {
 			name: "move/throttled", about: "15 MiB in 3 partitions at 1 MB/s", cold: true,
 			goals: exact, run: moveLoad{partitions: 3, bytes: 15 << 20, throttle: 1e6}.accuracy,

@@ -28,13 +28,19 @@ step_compat() { limit 15m go test -C tests/compat -count=1 ./...; }
 # would wait a second at its exit.
 race=(env GOFLAGS="$(go env GOFLAGS) -gcflags=all=-dwarf=false" GORACE=atexit_sleep_ms=0)
 
+# The short form leaves out suites that run many processes, each with few requests at a time.
+race_packages() {
+  go list -tags interop ./... | grep -Ev "$(size '/tests/(differential|tools|upgrade)$' '^$')"
+}
+
 step_race_build() { # compiles what step_race links
-  limit 30m "${roomy[@]}" "${race[@]}" go list -race -tags interop -test -export ./... >/dev/null
+  limit 30m "${roomy[@]}" "${race[@]}" go list -race -tags interop -test -export \
+    $(race_packages) >/dev/null
 }
 
 step_race() {
   shells && limit "$(size 25m 90m)" "${race[@]}" ONCELOG_EXHAUSTIVE="$long" \
-    go test -race -vet=off -tags interop -timeout "$(size 10m 60m)" ./...
+    go test -race -vet=off -tags interop -timeout "$(size 10m 60m)" $(race_packages)
 }
 
 step_crash() {

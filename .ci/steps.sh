@@ -138,9 +138,9 @@ step_client_examples() {
     limit 5m env ONCELOG="$binary" examples/faults/run java python
 }
 
-step_browser() {
+step_browser() { # only the long form follows every link
   install chromium chromium && install npm nodejs npm && build &&
-    limit 10m env ONCELOG_BROKER="$binary" tests/console/run
+    limit 10m env ONCELOG_BROKER="$binary" SKIP="$(size '^TestBrowser$' '')" tests/console/run
 }
 
 step_alerts() { # unpacks promtool, because installing its package would start a Prometheus

@@ -67,7 +67,8 @@ type expectedBatch struct {
 
 // settings disable retention, compaction and expiry, because the data sets have old timestamps.
 var settings = []string{
-	"log.initial.task.delay.ms=3600000", "log.cleaner.enable=false", "transaction.abort.timed.out.transaction.cleanup.interval.ms=3600000",
+	"log.initial.task.delay.ms=3600000", "log.cleaner.enable=false",
+	"transaction.abort.timed.out.transaction.cleanup.interval.ms=3600000",
 	"transactional.id.expiration.ms=2147483647", "offsets.retention.minutes=2147483647",
 	"group.initial.rebalance.delay.ms=0",
 }

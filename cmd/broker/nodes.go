@@ -187,7 +187,7 @@ func (c nodeChange) follow(
 	var sampled time.Time
 	var rate int64
 	told := map[string]bool{}
-	for ; ctx.Err() == nil; sleep(ctx, followInterval) {
+	for ; ctx.Err() == nil; wait(ctx, followInterval) {
 		if m, err = describeCluster(ctx, cluster, ""); err != nil {
 			if time.Since(answered) > answerTimeout {
 				return m, err
@@ -262,13 +262,5 @@ func (c nodeChange) print(w io.Writer, before, after *report.Management) {
 	if c.op == report.NodeRemoving || c.op == report.OpScale {
 		printLine(w, "The cluster has %s. Voters: %s. %s", prose.Count(len(after.Nodes), "node"),
 			nodesCell(voters), survey.Tolerance(len(voters)))
-	}
-}
-
-// sleep returns after d, or when ctx is done.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
 	}
 }

@@ -173,7 +173,7 @@ func (pd *pod) attempt(ctx context.Context, n *setup.Node, secret string) (waiti
 	case waiting == nil:
 		waiting = errors.New("pod 0 has not formed it yet")
 	}
-	sleep(ctx, podRetry)
+	wait(ctx, podRetry)
 	return waiting, nil
 }
 

@@ -83,7 +83,8 @@ func StartGroups(ctx context.Context, o GroupOptions) *Groups {
 			Groups: g, group: group, random: rand.New(rand.NewPCG(o.Seed, uint64(1000+i))),
 			router: &router{
 				ctx: g.ctx, name: name, dial: o.Dialer(name), seeds: o.Brokers, turn: i,
-				conns: map[string]*protocol.Client{},
+				conns:  map[string]*protocol.Client{},
+				misses: map[string]int{},
 			},
 		}
 		g.running.Go(c.run)

@@ -14,8 +14,10 @@ import (
 	"oncelog/protocol"
 )
 
-// routerTimeout bounds one request of a router.
-const routerTimeout = 2 * time.Second
+const (
+	routerTimeout = 2 * time.Second // of one request
+	missedTurns   = 16
+)
 
 // A DialFunc opens a connection to a broker.
 type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
@@ -23,12 +25,13 @@ type DialFunc func(ctx context.Context, network, address string) (net.Conn, erro
 // A router sends requests without retries, so that its caller knows what may have taken effect. It
 // is owned by one goroutine.
 type router struct {
-	ctx   context.Context
-	name  string
-	dial  DialFunc
-	seeds Brokers
-	turn  int
-	conns map[string]*protocol.Client // by address
+	ctx    context.Context
+	name   string
+	dial   DialFunc
+	seeds  Brokers
+	turn   int
+	conns  map[string]*protocol.Client // by address
+	misses map[string]int              // the turns that a seed has yet to miss
 
 	coordinator string // the address; "" if it must be looked up
 }
@@ -52,9 +55,21 @@ func send[R kmsg.Response](r *router, address string, req kmsg.Request) (resp R,
 	return answer.(R), nil
 }
 
+// sendToAny takes the seeds in turn. One that has failed misses some turns, or the timeouts of
+// removed nodes would take most of a member's time, and could always hit the same partition.
 func sendToAny[R kmsg.Response](r *router, req kmsg.Request) (R, error) {
-	r.turn++
-	return send[R](r, r.seeds[r.turn%len(r.seeds)], req)
+	for {
+		r.turn++
+		address := r.seeds[r.turn%len(r.seeds)]
+		if r.misses[address]--; r.misses[address] >= 0 {
+			continue
+		}
+		resp, err := send[R](r, address, req)
+		if err != nil {
+			r.misses[address] = missedTurns
+		}
+		return resp, err
+	}
 }
 
 // sendToCoordinator returns the error of the transport, or else the one that code finds.

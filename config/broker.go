@@ -45,8 +45,9 @@ type Broker struct {
 	listener string            // views only
 	written  map[string]string // views only: the prefixed key that supplies each key
 
-	plain      atomic.Pointer[Topic] // cached config of a topic without overrides; set on first use
-	plainGroup atomic.Pointer[Group] // the same for a group
+	plain       atomic.Pointer[Topic] // cached config of a topic without overrides; set on first use
+	plainGroup  atomic.Pointer[Group] // the same for a group
+	lastDynamic atomic.Pointer[dynamic]
 }
 
 // newBroker resolves the static layer, whose values must be valid. It does not parse the listeners.
@@ -117,6 +118,24 @@ func (b *Broker) layers() []layer {
 // clusterDefault, which overrides the static settings. Read-only keys and invalid values are
 // ignored.
 func (b *Broker) WithDynamic(clusterDefault, perBroker map[string]string) *Broker {
+	last := b.lastDynamic.Load()
+	if last == nil || !maps.Equal(last.clusterDefault, clusterDefault) ||
+		!maps.Equal(last.perBroker, perBroker) {
+		last = &dynamic{
+			maps.Clone(clusterDefault), maps.Clone(perBroker), b.derive(clusterDefault, perBroker),
+		}
+		b.lastDynamic.Store(last)
+	}
+	return last.result
+}
+
+// dynamic is a call of WithDynamic, which the controller repeats for most decisions.
+type dynamic struct {
+	clusterDefault, perBroker map[string]string
+	result                    *Broker
+}
+
+func (b *Broker) derive(clusterDefault, perBroker map[string]string) *Broker {
 	changed := &Broker{
 		static:         b.static,
 		extra:          b.extra,

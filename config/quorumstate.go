@@ -61,7 +61,7 @@ func (b *Broker) QuorumState() QuorumState { return b.quorum }
 
 // WithQuorumState returns b's static configuration with m, and without the caps of Standalone.
 func (b *Broker) WithQuorumState(m QuorumState) *Broker {
-	changed := cmp.Or(b.uncapped, b).WithDynamic(nil, nil)
+	changed := cmp.Or(b.uncapped, b).derive(nil, nil)
 	changed.quorum, changed.initialUsers = m, b.initialUsers
 	return changed
 }

@@ -250,3 +250,16 @@ func BenchmarkLoad(b *testing.B) {
 		}
 	}
 }
+
+func TestDynamicLayersAreResolvedOnlyWhenTheyChange(t *testing.T) {
+	b, layer := load(t, LoadOptions{}), map[string]string{"message.max.bytes": "20"}
+	first := b.WithDynamic(layer, nil)
+	if b.WithDynamic(layer, nil) != first {
+		t.Error("the same layers were resolved again")
+	}
+	layer["message.max.bytes"] = "30"
+	if b.WithDynamic(layer, nil).Int("message.max.bytes") != 30 ||
+		b.WithDynamic(nil, layer).Source("message.max.bytes") != DynamicBroker {
+		t.Error("a changed layer yields the earlier result")
+	}
+}

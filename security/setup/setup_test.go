@@ -412,3 +412,14 @@ func TestANodeIsRecognizedBeforeItHasItsDirectory(t *testing.T) {
 		t.Error("the directories are not told apart by their names")
 	}
 }
+
+func TestStatusOfAControllerOffersNoAddressToClients(t *testing.T) {
+	n := load(t, t.TempDir(), "process.roles=controller node.id=1 listeners=CONTROLLER://:9093 "+
+		"controller.listener.names=CONTROLLER controller.quorum.voters=1@localhost:9093", &Change{})
+	must(t, n.Save())
+	var out strings.Builder
+	must(t, n.PrintStatus(&out, "oncelog"))
+	if !strings.Contains(out.String(), "Clients use     the brokers") {
+		t.Errorf("the status is:\n%s", &out)
+	}
+}

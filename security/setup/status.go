@@ -70,6 +70,9 @@ func (n *Node) Status(program string) (Status, error) {
 		Running: n.Running(), DataDir: n.DataDir(), Addresses: n.addresses(),
 		Expiry: leaf.NotAfter, Names: namesOf(leaf), OpenClients: []visit{},
 	}
+	if n.Config.ControllerOnly() {
+		s.Addresses = []string{}
+	}
 	for _, l := range slices.Concat(n.Config.Listeners(), n.Config.ControllerListeners()) {
 		if accepts, _ := n.Transition(); accepts {
 			l.Protocol = plaintext + "," + l.Protocol
@@ -102,7 +105,7 @@ func (n *Node) PrintStatus(out io.Writer, program string) error {
 		s.DataDir += " (new)"
 	}
 	fmt.Fprintf(w, "Data directory\t%s\nClients use\t%s\n",
-		s.DataDir, strings.Join(s.Addresses, " or "))
+		s.DataDir, cmp.Or(strings.Join(s.Addresses, " or "), "the brokers; this is a controller"))
 	for _, l := range s.Listeners {
 		fmt.Fprintf(w, "Listener\t%s (%s)\n", l.Address, protection(l.Protocol))
 	}

@@ -24,7 +24,7 @@ func (d *decider) invite(inv report.Invitation) ([]record, error) {
 	switch {
 	case d.im.Invitation(inv.ID) != nil:
 		return nil, nil
-	case inv.ID == "" || len(inv.ID) > 32 || len(inv.Verifier) > 128 || inv.Uses == 0:
+	case inv.ID == "" || len(inv.ID) > 32 || len(inv.Verifier) > 128 || inv.Uses < 1:
 		return nil, reject(kerr.InvalidRequest, "The invitation is malformed.")
 	case !inv.Expires.After(d.now):
 		return nil, reject(kerr.InvalidRequest, "The invitation would have expired: check the "+
@@ -104,9 +104,7 @@ func (d *decider) admit(cmd *report.Command) (id int32, records []record, err er
 		if err := d.checkInvitation(inv); err != nil {
 			return 0, nil, err
 		}
-		in = in.changeInvitation(inv.ID, func(inv *report.Invitation) {
-			inv.Uses = max(inv.Uses-1, -1)
-		})
+		in = in.changeInvitation(inv.ID, func(inv *report.Invitation) { inv.Uses-- })
 	}
 	known := d.nodeIDs()
 	switch id = cmd.Node; {

@@ -93,7 +93,7 @@ func (w Wait) String() string {
 type Invitation struct {
 	ID      string    `json:"id"`
 	Expires time.Time `json:"expires"`
-	Uses    int       `json:"uses"` // that remain; -1 for any number
+	Uses    int       `json:"uses"` // that remain
 	Revoked bool      `json:"revoked,omitempty"`
 	// Verifier checks the token, and cannot reproduce it. A report leaves it out.
 	Verifier []byte `json:"verifier,omitempty"`

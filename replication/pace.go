@@ -15,11 +15,11 @@ const (
 	minPace = 1 << 20 // bytes per second
 	// With fewer recent requests than minRequests, copies are not limited.
 	minRequests = 20
-	// memory is the weight that a step leaves to those before it.
-	memory = 0.95
-	// After stuckSteps at the lowest rate without relief, something other than the copies has made
-	// requests slow, and their latency becomes the new baseline.
-	stuckSteps = 30
+	// The weights that a step leaves to those before it. The baseline spans about 100 s, because
+	// the p99 of a few seconds depends on whether they had a stall.
+	recentMemory, baselineMemory = 0.95, 0.995
+	// creditSteps is for how many steps unused slow requests are saved up for a stall.
+	creditSteps = 40
 	// forgetSteps is the pause after which the next move begins slowly again.
 	forgetSteps = 60
 )
@@ -54,7 +54,7 @@ func (h *histogram) p99() time.Duration {
 
 func (h *histogram) add(step *histogram) {
 	for i := range h {
-		h[i] = memory*h[i] + step[i]
+		h[i] = baselineMemory*h[i] + step[i]
 	}
 }
 
@@ -70,25 +70,28 @@ type paceStep struct {
 // requests beyond their share are a debt, and the rate rises only once that is repaid. So the limit
 // holds for a whole move, and not only between two decreases. The zero value is ready to use.
 type pace struct {
-	baseline, recent histogram
-	rate             float64 // 0 before a move
-	debt             float64 // in requests
-	cautious         bool    // the rate has been too high
-	stuck, idle      int     // steps in a row
+	baseline histogram
+	recent   float64 // requests
+	rate     float64 // 0 before a move
+	debt     float64 // in requests
+	cautious bool    // the rate has been too high
+	slow     bool    // the last step had more than its share of slow requests
+	idle     int     // steps in a row
 }
 
 // step returns the next rate in bytes per second, or unlimited.
 func (p *pace) step(s *paceStep) float64 {
-	if p.recent.add(&s.latencies); !s.moving || p.baseline.from(0) < minRequests {
+	p.recent = recentMemory*p.recent + s.latencies.from(0)
+	if !s.moving || p.baseline.from(0) < minRequests {
 		p.baseline.add(&s.latencies)
 	}
 	if p.idle++; s.moving {
 		p.idle = 0
 	}
 	if p.idle > forgetSteps || p.rate == 0 {
-		p.rate, p.debt, p.cautious, p.stuck = minPace, 0, false, 0
+		p.rate, p.debt, p.cautious = minPace, 0, false
 	}
-	if p.recent.from(0) < minRequests {
+	if p.recent < minRequests {
 		return unlimited
 	} else if !s.moving || p.baseline.from(0) < minRequests {
 		return p.rate
@@ -96,20 +99,21 @@ func (p *pace) step(s *paceStep) float64 {
 	limit := max(time.Duration(latencyFactor*float64(p.baseline.p99())), minLatencyLimit)
 	allowed := slowShare * s.latencies.from(0)
 	excess := s.latencies.from(min(bucketOf(limit)+1, len(s.latencies)-1)) - allowed
-	p.debt = min(max(p.debt+excess, -4*allowed), 2+10*allowed)
+	p.debt = min(max(p.debt+excess, -creditSteps*allowed), 2+10*allowed)
 	floor := max(minPace, 1.25*s.inflow) // so every move ends
+	slowAgain := excess > 0 && p.slow    // a stall is over within a step
+	p.slow = excess > 0
 	switch inDebt := p.debt > 1; {
 	case inDebt && p.rate <= floor:
-		if p.stuck++; p.stuck >= stuckSteps {
-			p.baseline, p.debt, p.stuck = p.recent, 0, 0
-		}
-	case inDebt && excess > 0:
+		p.baseline.add(&s.latencies) // the copies are not the cause
+	case inDebt && slowAgain:
 		p.rate, p.cautious = min(p.rate, s.copied)/2, true
-	case inDebt:
+	case slowAgain:
+		p.rate, p.cautious = 0.8*p.rate, true
+	case inDebt, p.slow:
 	case s.copied < p.rate/2: // something else limits the copies
-		p.stuck = 0
 	case p.cautious:
-		p.rate, p.stuck = 1.05*p.rate, 0
+		p.rate *= 1.05
 	default:
 		p.rate *= 1.2
 	}

@@ -17,6 +17,7 @@ type pacedNode struct {
 	base             float64 // mean milliseconds
 	capacity, inflow float64 // bytes per second
 	limit            float64 // the last result of step
+	stalls           float64 // the share of steps in which something else delays a twentieth of the requests
 }
 
 // run returns the p99 and the mean rate of the copies over some steps.
@@ -31,8 +32,12 @@ func (n *pacedNode) run(steps int, moving bool) (time.Duration, float64) {
 			}
 		}
 		mean := n.base / (1 - 0.95*s.copied/n.capacity)
-		for range n.requests {
+		stalled := n.rng.Float64() < n.stalls
+		for i := range n.requests {
 			d := time.Duration(n.rng.ExpFloat64() * mean * float64(time.Millisecond))
+			if stalled && i%20 == 0 {
+				d += 50 * time.Millisecond
+			}
 			s.latencies[bucketOf(d)]++
 			all = append(all, d)
 		}
@@ -61,6 +66,19 @@ func TestPaceKeepsTheLatencyAndUsesTheRoom(t *testing.T) {
 						seed, requests, before, during, rate/capacity, capacity)
 				}
 			}
+		}
+	}
+}
+
+// The stalls delay half as many requests as may be slow.
+func TestPaceUsesTheRoomBetweenStalls(t *testing.T) {
+	for seed := range uint64(testenv.Size(10, 50)) {
+		n := newPacedNode(seed, 500, 1e9)
+		n.stalls = 0.1
+		before, _ := n.run(300, false)
+		during, rate := n.run(600, true)
+		if float64(during) > 1.5*float64(before) || rate < n.capacity/20 {
+			t.Errorf("seed %d: p99 from %v to %v, at %.0f MB/s", seed, before, during, rate/1e6)
 		}
 	}
 }

@@ -285,8 +285,11 @@ func (m *manager) start(ctx context.Context, s *survey, moves []balance.Move) {
 	defer m.mu.Unlock()
 	counts := map[balance.Reason]int{}
 	for _, move := range started {
+		// A replica that restarts during a move does not make that move a rebuild.
 		_, p := s.partition(move.Partition)
-		m.started[s.ids[move.Partition]] = startedMove{p.original(), move.Target, move.Reason}
+		if !p.Moving() || !slices.Equal(p.target(), move.Target) {
+			m.started[s.ids[move.Partition]] = startedMove{p.original(), move.Target, move.Reason}
+		}
 		counts[move.Reason]++
 	}
 	if counts[balance.Leaders] > 0 && len(started) == len(moves) &&
@@ -320,13 +323,32 @@ func (e *elector) startMove(s *survey, move balance.Move) bool {
 	if move.Reason == balance.Leaders {
 		w.election = preferredLeader
 	}
-	// As an added replica, it counts for nothing until it is in sync.
-	for _, again := range move.Recopy[:min(len(move.Recopy), 1)] {
-		a := w.assignment
-		a.adding, w.broker, w.loss = union(a.adding, []int32{again}), again, lostAll
-		a.directories[slices.Index(a.replicas, again)] = d.directoryFor(d.im.Broker(again))
+	if len(move.Recopy) > 0 && !e.recopy(t, p, move, &w) && slices.Equal(move.Target, p.target()) {
+		return false
 	}
 	e.change(t, id.index, w)
+	return true
+}
+
+// recopy makes w restart one failed replica of p in another directory, and reports whether it has.
+// A replica in the ELR may still have every record. It is given up only if the other replicas
+// cannot reach min.insync.replicas, which would empty the ELR.
+func (e *elector) recopy(t *Topic, p *Partition, move balance.Move, w *changeRequest) bool {
+	a, im, minISR := w.assignment, e.d.im, p.minISR(e.config(t))
+	others := filter(move.Target, func(id int32) bool {
+		b := im.Broker(id)
+		return b != nil && b.active() && b.canUse(a.directories[slices.Index(a.replicas, id)])
+	})
+	failed := except(move.Recopy, p.ELR)
+	if len(failed) == 0 && len(others) >= minISR {
+		return false
+	}
+	w.broker, w.loss = union(failed, move.Recopy)[0], lostAll
+	a.directories[slices.Index(a.replicas, w.broker)] = e.d.directoryFor(im.Broker(w.broker))
+	// As an added replica it is paced, but it must not lower the effective minimum.
+	if adding := union(a.adding, []int32{w.broker}); len(a.replicas)-len(adding) >= minISR {
+		a.adding = adding
+	}
 	return true
 }
 

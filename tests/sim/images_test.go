@@ -106,7 +106,8 @@ func (c imageStep) minimum(im *cluster.Image, p *cluster.Partition) int {
 func (c imageStep) checkWritable() {
 	was, is := c.was, c.is
 	if c.im.Index != c.old.Index+1 || is.PartitionEpoch != was.PartitionEpoch+1 ||
-		was.Replicas == nil || slices.Equal(was.Replicas, is.Replicas) {
+		was.Replicas == nil ||
+		slices.Equal(was.Replicas, is.Replicas) && len(was.Adding) >= len(is.Adding) {
 		return
 	}
 	needed, needs := c.minimum(c.old, was), c.minimum(c.im, is)
@@ -116,6 +117,8 @@ func (c imageStep) checkWritable() {
 	switch {
 	case len(was.ISR) >= needed && len(is.ISR) < needs:
 		c.failf("a reassignment stops the writes to %v: %v", c.tp, c)
+	case needs < min(c.minimum(c.im, was), len(is.Replicas)-len(is.Removing)):
+		c.failf("a reassignment lowers the minimum of %v: %v", c.tp, c)
 	case len(is.ISR)+len(is.ELR) < min(needs, len(was.ISR)+len(was.ELR)) && !is.Recovering,
 		gained && len(is.ISR) < len(is.Replicas) && len(is.ISR) < len(was.ISR):
 		c.failf("a reassignment costs %v a complete replica: %v", c.tp, c)

@@ -288,7 +288,7 @@ func (pl *planner) repair(p *placement, paused bool) {
 		case paused:
 			pl.waits = append(pl.waits, Wait{p.index, n.ID, why, TooManyAway})
 			continue
-		case failed && n.open() && p.fits(n) && p.Leader >= 0 && !p.Moving:
+		case failed && n.open() && p.fits(n) && p.Leader >= 0:
 			if pl.reserve(p, n) {
 				p.recopy, p.reason, n.Room = append(p.recopy, n.ID), why, n.Room-p.Bytes
 			}

@@ -1,0 +1,62 @@
+package cluster
+
+import (
+	"fmt"
+	"testing"
+
+	"oncelog/cluster/internal/balance"
+)
+
+// Broker 1 leads, and min.insync.replicas is 2.
+func TestRestartOfAFailedReplicaCostsNoDurability(t *testing.T) {
+	type ids = []int32
+	for name, c := range map[string]struct {
+		p              Partition
+		target, failed ids
+		want           string
+	}{
+		"it is paced": {
+			Partition{Replicas: ids{1, 2, 3}, ISR: ids{1, 3}}, ids{1, 2, 3}, ids{2},
+			"[1 2 3] adding [2] elr [] offline []",
+		},
+		"the minimum stays": {
+			Partition{Replicas: ids{1, 2}, ISR: ids{1}, ELR: ids{2}}, ids{1, 2}, ids{2},
+			"[1 2] adding [] elr [] offline []",
+		},
+		"an eligible one waits for a follower": {
+			Partition{Replicas: ids{1, 2, 3}, ISR: ids{1}, ELR: ids{2}}, ids{1, 2, 3}, ids{2},
+			"[1 2 3] adding [] elr [2] offline [2]",
+		},
+		"an eligible one waits for an added one": {
+			Partition{Replicas: ids{1, 2, 3}, ISR: ids{1}, ELR: ids{2}}, ids{1, 2, 4}, ids{2},
+			"[1 2 4 3] adding [4] elr [2] offline [2]",
+		},
+		"another one goes first": {
+			Partition{Replicas: ids{1, 2, 3}, ISR: ids{1}, ELR: ids{2}}, ids{1, 2, 3}, ids{2, 3},
+			"[1 2 3] adding [3] elr [2] offline [2]",
+		},
+		"the second follows": {
+			Partition{Replicas: ids{1, 2, 3}, ISR: ids{1, 3}, Adding: ids{3}}, ids{1, 2, 3}, ids{2},
+			"[1 2 3] adding [3] elr [] offline []",
+		},
+	} {
+		d, id := newCluster(t, 4, 0, 0), [16]byte{15: 1}
+		d.static = testConfig(t, "min.insync.replicas=2", "balancer.enable=true")
+		c.p.Leader, c.p.Directories = 1, make([][16]byte, len(c.p.Replicas))
+		for _, broker := range c.failed {
+			c.p.Directories[broker-1][0] = 'x'
+		}
+		d.im = mustReplay(t, d.im, topicRecord{"t", id, []Partition{c.p}})
+		s := &survey{topics: []*Topic{d.im.Topic("t")}, ids: []partitionID{{id, 0}}}
+		s.Partitions = make([]balance.Partition, 1)
+		e := d.elector()
+		e.startMove(s, balance.Move{Target: c.target, Recopy: c.failed, Reason: balance.Rebuild})
+		im := mustReplay(t, d.im, e.records...)
+		p := &im.Topic("t").Partitions[0]
+		got := fmt.Sprint(p.Replicas, " adding ", p.Adding, " elr ", p.ELR, " offline ",
+			filter(p.Replicas, func(broker int32) bool { return im.Offline(p, broker) }))
+		if got != c.want {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
+	}
+}

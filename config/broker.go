@@ -45,7 +45,7 @@ type Broker struct {
 	listener string            // views only
 	written  map[string]string // views only: the prefixed key that supplies each key
 
-	plain       atomic.Pointer[Topic] // cached config of a topic without overrides; set on first use
+	plain       atomic.Pointer[Topic] // config of a topic without overrides; set on first use
 	plainGroup  atomic.Pointer[Group] // the same for a group
 	lastDynamic atomic.Pointer[dynamic]
 }

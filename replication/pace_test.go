@@ -17,7 +17,7 @@ type pacedNode struct {
 	base             float64 // mean milliseconds
 	capacity, inflow float64 // bytes per second
 	limit            float64 // the last result of step
-	stalls           float64 // the share of steps in which something else delays a twentieth of the requests
+	stalls           float64 // the share of steps with an unrelated delay of 5% of the requests
 }
 
 // run returns the p99 and the mean rate of the copies over some steps.

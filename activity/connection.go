@@ -11,6 +11,7 @@ import (
 
 	"oncelog/network"
 	"oncelog/protocol/report"
+	"oncelog/security"
 )
 
 // Limits for one connection, and for one disconnected client.
@@ -185,7 +186,7 @@ func (c *connection) Denied(
 	r *network.Request, op kmsg.ACLOperation, of kmsg.ACLResourceType, name string,
 ) {
 	cause := denial(of, name)
-	cause.API, cause.Operation = kmsg.NameForKey(r.Header.Key), op.String()
+	cause.API, cause.Operation = kmsg.NameForKey(r.Header.Key), security.OperationName(op)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.problem(cause, r.Received)

@@ -198,7 +198,7 @@ var brokerTableM = []Def{
 	{Name: "transaction.state.log.num.partitions", Type: Int, Default: "50", check: atLeast(1), ReadOnly: true, Use: Used, Doc: "Number of partitions of the transaction topic, when it is created."},
 	{Name: "transaction.state.log.replication.factor", Type: Short, Default: "3", check: atLeast(1), ReadOnly: true, Use: Used, Doc: "Replication factor of the transaction topic; the default is capped at the number of brokers."},
 	{Name: "transaction.state.log.segment.bytes", Type: Int, Default: "104857600", check: atLeast(1), ReadOnly: true, Use: Used, Doc: "Maximum size of a segment of the transaction topic."},
-	{Name: "transaction.two.phase.commit.enable", Type: Boolean, Default: "false", ReadOnly: true, Doc: "Allow transactions that take part in a two-phase commit."},
+	{Name: "transaction.two.phase.commit.enable", Type: Boolean, Default: "false", ReadOnly: true, Use: Used, Doc: "Allow transactions without a timeout, to producers with the right TWO_PHASE_COMMIT."},
 	{Name: "transactional.id.expiration.ms", Type: Int, Default: "604800000", check: atLeast(1), ReadOnly: true, Use: Used, Doc: "How long a transactional id without transactions is kept."},
 	{Name: "unclean.leader.election.enable", Type: Boolean, Default: "false", Scope: ClusterWide, Use: Used, clustered: true, Doc: "Allow a replica that is not in sync to become leader, at the risk of losing records."},
 	{Name: "unclean.leader.election.interval.ms", Type: Long, Default: "300000", check: atLeast(1), ReadOnly: true, Internal: true, Use: Used, clustered: true, Doc: "How often the controller checks for partitions that need an unclean election."},

@@ -153,6 +153,20 @@ func TestTransactionsAreAbortedFromTheirPage(t *testing.T) {
 	wantText(t, b.Get(transactionsPath), "Hanging 0 Records waiting 0")
 }
 
+func TestTransactionWithoutATimeoutIsAbortedOnlyAfterAWarning(t *testing.T) {
+	b := uitest.New(t, registerGroups, "transaction.two.phase.commit.enable=true")
+	surveytest.NewTopics(t, b.Cluster, 2, "orders")
+	surveytest.NewTwoPhaseWriter(t, b.Cluster, "flink").Write(orders, 5)
+	page := b.Get(transactionsPath)
+	wantText(t, page, "Hanging 0", "waits for its owner", survey.AbortWarning+" Abort Cancel")
+	view := b.Get(ui.URL(transactionPath, "name", "flink"))
+	if wantText(t, view, "Timeout none"); strings.Contains(view, "Times out") {
+		t.Error("the page names a time at which it times out")
+	}
+	action, _ := formOf(t, page, abortPath)
+	wantPost(t, b, http.StatusOK, action)
+}
+
 // Every page starts with a cold cache. The first 50 groups lag by 4 MB each, and 200 transactions
 // are open.
 func BenchmarkGroupPages(b *testing.B) {

@@ -141,8 +141,8 @@ func (f *facts) needed(t clientProblem) (kind, name, operation string) {
 	switch t.Operation {
 	case "DESCRIBE":
 		return kind, name, operation
-	case "READ", "WRITE":
-		return kind, name, t.Operation
+	case "READ", "WRITE", "TWO_PHASE_COMMIT":
+		return kind, name, strings.ReplaceAll(t.Operation, "_", "-")
 	}
 	return kind, "", "" // such as CREATE or ALTER, which cannot cause a stall
 }

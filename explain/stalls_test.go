@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/protocol"
 	"oncelog/survey"
 	"oncelog/survey/surveytest"
 )
@@ -315,6 +316,15 @@ var transactionScenes = []scene{{"open", "", func(s *scenario) {
 	s.must(w.Commit())
 	s.healthy(Group, "g", "3 records")
 	s.healthy(Transaction, "tx", "CompleteCommit")
+}}, {"no timeout", "transaction.two.phase.commit.enable=true", func(s *scenario) {
+	c, w := s.member(classic, "app"), surveytest.NewTwoPhaseWriter(s, s.connect("shop"), "tx")
+	c.isolation = 1
+	w.Write(orders, 3)
+	s.pass(30*time.Second, c.poll)
+	s.stalled("awaiting-owner", "waits for its owner", "an abort loses its records",
+		"oncelog transactions describe tx")
+	s.must(w.Commit())
+	s.healthy(Group, "g", "3 records")
 }}, {"hanging", "transaction.partition.verification.enable=false", func(s *scenario) {
 	c := s.member(modern, "app")
 	c.isolation = 1
@@ -384,7 +394,15 @@ var clientScenes = []scene{{"ACLs of a consumer", withACLs, func(s *scenario) {
 	s.allow(anonymous, kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic, "orders")
 	s.pass(time.Second, func() { c.produce(1) })
 	s.healthy(Topic, "orders", "")
-}}, {"one client lacks a right", withACLs, func(s *scenario) {
+}}, {"no right to two-phase commits", withACLs + " transaction.two.phase.commit.enable=true",
+	func(s *scenario) {
+		s.allow(anonymous, kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTransactionalId, "tx")
+		s.connect("shop").send(&kmsg.InitProducerIDRequest{
+			TransactionalID: new("tx"), TransactionTimeoutMillis: protocol.NoTransactionTimeout,
+		})
+		s.expect(Transaction, "tx", Standstill, "denied",
+			"allow ANONYMOUS two-phase-commit transactional-id:tx")
+	}}, {"one client lacks a right", withACLs, func(s *scenario) {
 	s.write(1)
 	stranger := s.consumer(classic, "stranger")
 	stranger.fetch()

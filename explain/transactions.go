@@ -34,8 +34,12 @@ func (f *facts) describeOpen(x *Finding, t *survey.Transaction) {
 		x.run(f.command("cluster", nil))
 		return
 	}
-	x.show("It has been open for %s, and times out in %s.", span(age),
-		span(millis(t.TimeoutMillis)-age))
+	if t.AwaitsOwner() {
+		x.show("It has been open for %s. It has no timeout, and waits for its owner.", span(age))
+	} else {
+		x.show("It has been open for %s, and times out in %s.", span(age),
+			span(millis(t.TimeoutMillis)-age))
+	}
 	if o := t.Owner; o != nil {
 		state := "has disconnected"
 		if o.Connected {
@@ -43,6 +47,12 @@ func (f *facts) describeOpen(x *Finding, t *survey.Transaction) {
 		}
 		x.show("Its owner is client %s (%s), which last used it %s ago and %s.",
 			who(o.ClientID, o.Host), o.Principal, span(f.ago(o.LastUse)), state)
+	}
+	if t.AwaitsOwner() { // the abort is no command, since people paste those
+		x.Remedy = "Start the application that owns it, which commits or aborts it. " +
+			survey.AbortWarning
+		x.run(f.command("transactions describe", &t.ID))
+		return
 	}
 	x.Remedy = "Let its producer commit, or abort it, which discards its records and fences the " +
 		"producer:"
@@ -111,6 +121,9 @@ func openTransactions(f *facts) (found []Finding) {
 		x.Cause = text("The open transaction of %s blocks read_committed consumers.", quoted(t.ID))
 		if len(blocks[t]) == 0 {
 			x.Cause = text("The transaction of %s does not end.", quoted(t.ID))
+		}
+		if t.AwaitsOwner() {
+			x.Code = "awaiting-owner"
 		}
 		f.describeOpen(&x, t)
 		x.Evidence = append(x.Evidence, blocks[t]...)

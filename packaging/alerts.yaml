@@ -132,7 +132,10 @@ groups:
           runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogtransactionopen
 
       - alert: OncelogTransactionHanging
-        expr: max by (job, topic) (oncelog_partition_oldest_open_transaction_seconds) > 1200
+        # The second threshold is lower, because another node reports it at another time.
+        expr: >-
+          max by (job, topic) (oncelog_partition_oldest_open_transaction_seconds) > 1200
+          unless max by (job, topic) (oncelog_transaction_awaiting_owner_seconds) > 1080
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -140,6 +143,16 @@ groups:
           description: >-
             It will not end by itself, and blocks read_committed consumers and compaction.
           runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogtransactionhanging
+
+      - alert: OncelogTransactionAwaitsOwner
+        expr: max by (job, topic) (oncelog_transaction_awaiting_owner_seconds) > 1200
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A transaction in {{ $labels.topic }} waits for an application that is down"
+          description: >-
+            It has no timeout, and blocks read_committed consumers. An abort may lose its records.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogtransactionawaitsowner
 
       - alert: OncelogLagGrowing
         expr: >-

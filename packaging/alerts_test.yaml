@@ -106,7 +106,13 @@ tests:
     input_series:
       - {series: 'oncelog_partition_oldest_open_transaction_seconds{job="bad"}', values: 900+60x10}
       - {series: 'oncelog_partition_oldest_open_transaction_seconds{job="good"}', values: 300+60x10}
+      - {series: 'oncelog_partition_oldest_open_transaction_seconds{job="2pc"}', values: 900+60x10}
+      - {series: 'oncelog_transaction_awaiting_owner_seconds{job="2pc"}', values: 900+60x10}
+      - {series: 'oncelog_transaction_awaiting_owner_seconds{job="bad"}', values: 50x10}
     promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="OncelogTransactionAwaitsOwner",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{job="2pc"}', value: 1}]
       - expr: count by (job) (ALERTS{alertname="OncelogTransactionHanging",alertstate="firing"})
         eval_time: 10m
         exp_samples: *bad

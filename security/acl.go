@@ -47,7 +47,8 @@ type ACL struct {
 // String returns the ACL as one line, with the names quoted.
 func (a ACL) String() string {
 	return fmt.Sprintf("%v %q from %q to %v %v %v %q",
-		a.Permission, a.Principal, a.Host, a.Operation, a.Pattern, a.Resource.Type, a.Resource.Name)
+		a.Permission, a.Principal, a.Host, OperationName(a.Operation), a.Pattern,
+		a.Resource.Type, a.Resource.Name)
 }
 
 // Covers reports whether the ACL's pattern matches a resource name.

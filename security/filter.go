@@ -55,8 +55,20 @@ func (s *ACLSet) Select(f Filter) iter.Seq[ACL] {
 	}
 }
 
-// LastOperation is the highest operation that Kafka defines, TWO_PHASE_COMMIT.
-const LastOperation kmsg.ACLOperation = 15
+const (
+	// TwoPhaseCommit is the right to transactions without a timeout. kmsg lacks it.
+	TwoPhaseCommit kmsg.ACLOperation = 15
+	// LastOperation is the highest operation that Kafka defines.
+	LastOperation = TwoPhaseCommit
+)
+
+// OperationName returns Kafka's name for op.
+func OperationName(op kmsg.ACLOperation) string {
+	if op == TwoPhaseCommit {
+		return "TWO_PHASE_COMMIT"
+	}
+	return op.String()
+}
 
 // Defined reports whether the resource type, pattern type, operation and permission are values
 // that a stored ACL can have. ANY and MATCH are not.

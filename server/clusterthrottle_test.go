@@ -86,8 +86,8 @@ func (c throttledTopic) size(id, index int32) float64 {
 }
 
 // metric returns the sum over all labels of a counter, a gauge or a histogram's count.
-func (n *testNode) metric(name string) (sum float64) {
-	families, _ := n.opts.Registry.(*prometheus.Registry).Gather()
+func (s *Server) metric(name string) (sum float64) {
+	families, _ := s.opts.Registry.(*prometheus.Registry).Gather()
 	for _, f := range families {
 		for _, m := range f.Metric {
 			if f.GetName() == "oncelog_"+name {

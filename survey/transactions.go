@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/sorting"
+	"oncelog/protocol"
 	"oncelog/protocol/report"
 )
 
@@ -88,6 +89,17 @@ func (t Transaction) IsOpen() bool { return slices.Contains(openStates, t.State)
 
 // IsOngoing reports whether the transaction is open and its outcome undecided.
 func (t Transaction) IsOngoing() bool { return t.State == "Ongoing" }
+
+// HasTimeout reports whether the coordinator aborts the transaction if it takes too long.
+func (t Transaction) HasTimeout() bool { return t.TimeoutMillis != protocol.NoTransactionTimeout }
+
+// AwaitsOwner reports whether the transaction is ongoing and has no timeout. Its outcome may have
+// been decided elsewhere: see [AbortWarning].
+func (t Transaction) AwaitsOwner() bool { return t.IsOngoing() && !t.HasTimeout() }
+
+// AbortWarning is shown before the abort of a transaction that awaits its owner.
+const AbortWarning = "This transaction is part of a two-phase commit. If a database or a " +
+	"checkpoint has committed the other part, an abort loses its records."
 
 // Phase returns the state as one lower-case word.
 func (t Transaction) Phase() string {

@@ -47,11 +47,13 @@ Options:
   --force                        with --remove: do not ask
 ` + commonHelp
 
-// operationNames is indexed by kmsg.ACLOperation, which lacks the last one.
-var operationNames = []string{
-	"UNKNOWN", "ANY", "ALL", "READ", "WRITE", "CREATE", "DELETE", "ALTER", "DESCRIBE",
-	"CLUSTER_ACTION", "DESCRIBE_CONFIGS", "ALTER_CONFIGS", "IDEMPOTENT_WRITE", "CREATE_TOKENS",
-	"DESCRIBE_TOKENS", "TWO_PHASE_COMMIT",
+// operationNamed returns the operation that has one of Kafka's names, or else UNKNOWN.
+func operationNamed(name string) kmsg.ACLOperation {
+	op := security.TwoPhaseCommit
+	for op > kmsg.ACLOperationUnknown && OperationName(op) != name {
+		op--
+	}
+	return op
 }
 
 // resourceKinds has, for each type of resource, its option, its operations and those of the roles.
@@ -80,18 +82,13 @@ var resourceKinds = [...]struct{ option, operations, producer, consumer string }
 func Operations(kind kmsg.ACLResourceType) map[string]kmsg.ACLOperation {
 	all := map[string]kmsg.ACLOperation{}
 	for name := range strings.FieldsSeq(resourceKinds[kind].operations) {
-		all[name] = kmsg.ACLOperation(slices.Index(operationNames, name))
+		all[name] = operationNamed(name)
 	}
 	return all
 }
 
 // OperationName returns Kafka's name for op.
-func OperationName(op kmsg.ACLOperation) string {
-	if op < 0 || int(op) >= len(operationNames) {
-		op = kmsg.ACLOperationUnknown
-	}
-	return operationNames[op]
-}
+func OperationName(op kmsg.ACLOperation) string { return security.OperationName(op) }
 
 func runACLs(ctx context.Context, c *command) error {
 	err := executeACLs(ctx, c)

@@ -112,3 +112,27 @@ func (m *Machine) Summarize(now time.Time, to coordinator.Token) coordinator.Out
 	}
 	return to.Reply(s)
 }
+
+// SubmitAwaitingOwners returns, by topic, the start of the oldest open transaction that has no
+// timeout.
+func SubmitAwaitingOwners(s *Shard) coordinator.Call[map[string]time.Time] {
+	op := func(m *Machine, _ time.Time, to coordinator.Token) coordinator.Output {
+		starts := map[string]time.Time{}
+		if m.counts[Ongoing] == 0 {
+			return to.Reply(starts)
+		}
+		for _, t := range m.txns {
+			if t.state != Ongoing || t.timeoutMillis != noTimeout {
+				continue
+			}
+			for _, topic := range t.partitions {
+				start := m.clock.Time(t.started)
+				if other, ok := starts[topic.Name]; !ok || start.Before(other) {
+					starts[topic.Name] = start
+				}
+			}
+		}
+		return to.Reply(starts)
+	}
+	return coordinator.Submit[map[string]time.Time](s, op)
+}

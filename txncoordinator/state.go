@@ -9,6 +9,7 @@ import (
 
 	"oncelog/coordinator"
 	"oncelog/internal/timerheap"
+	"oncelog/protocol"
 )
 
 // The states of a transactional id, with the values stored in records.
@@ -27,8 +28,7 @@ const (
 	// lastClientEpoch is the highest epoch given to a client. The next one appears only in markers
 	// and Prepare records.
 	lastClientEpoch = math.MaxInt16 - 1
-	// noTimeout marks an externally coordinated transaction (KIP-939), which never times out.
-	noTimeout = math.MaxInt32
+	noTimeout       = protocol.NoTransactionTimeout
 )
 
 // exhausted reports whether a client cannot be given a higher epoch.

@@ -10,7 +10,8 @@ import (
 )
 
 func TestGroupsAndTransactionsCommands(t *testing.T) {
-	c := surveytest.Start(t, "transaction.partition.verification.enable=false")
+	c := surveytest.Start(t, "transaction.partition.verification.enable=false",
+		"transaction.two.phase.commit.enable=true")
 	orders := survey.TopicPartition{Topic: "orders"}
 	surveytest.NewTopics(t, c, 1, "orders")
 	w := surveytest.NewWriter(t, c, "")
@@ -18,6 +19,8 @@ func TestGroupsAndTransactionsCommands(t *testing.T) {
 	w.Write(orders, 3)
 	surveytest.NewWriter(t, c, "live").Write(orders, 2)
 	surveytest.NewWriter(t, c, "lost").Hanging().Write(orders, 1)
+	surveytest.NewTopics(t, c, 1, "other")
+	surveytest.NewTwoPhaseWriter(t, c, "sink").Write(survey.TopicPartition{Topic: "other"}, 1)
 	surveytest.Commit(t, c, "g", orders, 1)
 	surveytest.Commit(t, c, "\x1b[2J\t", orders, 6)
 	for _, step := range []struct {
@@ -25,7 +28,8 @@ func TestGroupsAndTransactionsCommands(t *testing.T) {
 		code int
 		want string
 	}{
-		{"groups", 0, `\x1b[2J\t classic Empty 0 0 0 orders 0s - g classic Empty 0 5 2 orders 1h0m`},
+		{"groups", 0, `\x1b[2J\t classic Empty 0 0 0 orders 0s - g classic Empty 0 5 2 orders ` +
+			`1h0m`},
 		{"groups other", 1, `there is no group "other"`},
 		{"groups move g --to -1", 0, "orders 0 1 0 0 1 - Nothing has changed"},
 		{"groups g", 0, "orders 0 1 0 3 6 5 2 1h0m"},
@@ -44,6 +48,8 @@ func TestGroupsAndTransactionsCommands(t *testing.T) {
 		{"transactions abort live --min-age 1h", 1, "nothing was aborted"},
 		{"transactions abort lost", 1, "has no open transaction"},
 		{"transactions abort live", 0, "Aborted the transaction of live in 1 partition"},
+		{"transactions describe sink", 0, "s none "},
+		{"transactions abort sink", 0, survey.AbortWarning},
 	} {
 		args := append(strings.Fields(step.line), "--bootstrap-server", c.Addrs[0])
 		code, stdout, stderr := execute(t, nil, args...)

@@ -19,8 +19,9 @@ func transactionsCommand() command {
 		usage:   "[flags]",
 		summary: "show open and hanging transactions, and what they hold back",
 		details: `A read_committed consumer stops at the first record of an open transaction. A
-hanging transaction is unknown to its coordinator, so no timeout ends it. Pass
---bootstrap-server, or on a node its settings. The exit code is 1 if a
+hanging transaction is unknown to its coordinator, so no timeout ends it. One
+with the timeout "none" is part of a two-phase commit, and waits for its owner.
+Pass --bootstrap-server, or on a node its settings. The exit code is 1 if a
 transaction hangs or a node did not answer.
 
 Examples:
@@ -90,8 +91,12 @@ func (p *process) printTransactionTables(w io.Writer, all survey.Transactions) {
 			}
 		}
 		age := (time.Duration(t.AgeMillis) * time.Millisecond).Round(100 * time.Millisecond)
-		printRow(w, t.ID, t.Phase(), age, time.Duration(t.TimeoutMillis)*time.Millisecond,
-			t.ProducerID, t.ProducerEpoch, owner, partitionsCell(t.Partitions))
+		timeout := "none"
+		if t.HasTimeout() {
+			timeout = (time.Duration(t.TimeoutMillis) * time.Millisecond).String()
+		}
+		printRow(w, t.ID, t.Phase(), age, timeout, t.ProducerID, t.ProducerEpoch, owner,
+			partitionsCell(t.Partitions))
 	}
 	if len(all.Blocked) > 0 {
 		fmt.Fprintln(w)
@@ -199,6 +204,9 @@ func (t *target) abortTransaction(
 	} else if txn.IsOngoing() && age < minAge {
 		return fmt.Errorf("nothing was aborted: the transaction of %q is only %v old", id, age)
 	} else if txn.IsOngoing() {
+		if txn.AwaitsOwner() {
+			fmt.Fprintln(p.stderr, survey.AbortWarning)
+		}
 		err = t.confirm(p, "Abort the transaction of %s in %s, open for %v?",
 			id, prose.Count(len(txn.Partitions), "partition"), age.Round(time.Second))
 	}

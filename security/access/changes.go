@@ -108,8 +108,8 @@ func auditWriteTxnMarkers(
 
 func (t trail) addACL(code int16, a kmsg.CreateACLsRequestCreation) {
 	t.add(code, "user", a.Principal, "host", a.Host, "permission", a.PermissionType,
-		"operation", a.Operation, "type", a.ResourceType, "pattern", a.ResourcePatternType,
-		"name", a.ResourceName)
+		"operation", security.OperationName(a.Operation), "type", a.ResourceType,
+		"pattern", a.ResourcePatternType, "name", a.ResourceName)
 }
 
 func auditCreateACLs(t trail, req *kmsg.CreateACLsRequest, resp *kmsg.CreateACLsResponse) {

@@ -131,7 +131,9 @@ func explain(d security.Decision, op kmsg.ACLOperation, res security.Resource) [
 	case security.NoMatchingACL:
 		rule = "no ACL of the resource matches"
 	}
-	return []any{"operation", op, "type", res.Type, "name", res.Name, "rule", rule}
+	return []any{
+		"operation", security.OperationName(op), "type", res.Type, "name", res.Name, "rule", rule,
+	}
 }
 
 // restrict clears the bits of a set of authorized operations that the client lacks. A negative set

@@ -32,6 +32,7 @@ type Guard struct {
 	authorizer *security.Authorizer // nil allows everything
 	image      func() *cluster.Image
 	autoCreate bool
+	twoPhase   bool // a transaction without a timeout is possible, but only by permission
 	auditLevel slog.Level
 
 	peerListener string // the inter-broker listener
@@ -58,6 +59,8 @@ func New(o Options) *Guard {
 		}, []string{"api"}),
 	}
 	g.peerListener = o.Config.InterBrokerListener()
+	g.twoPhase = o.Config.Bool("transaction.two.phase.commit.enable") &&
+		o.Config.Int("transaction.max.timeout.ms") < protocol.NoTransactionTimeout
 	o.Registerer.MustRegister(g.denials)
 	if o.Config.AuthorizerEnabled() {
 		g.authorizer = &security.Authorizer{

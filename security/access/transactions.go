@@ -6,15 +6,22 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/network"
+	"oncelog/protocol"
+	"oncelog/security"
 )
 
-// initProducerID requires WRITE on the transactional ID. Without one, it requires IDEMPOTENT_WRITE
-// on the cluster or WRITE on any topic (KIP-679).
+// initProducerID requires WRITE on the transactional ID, and TWO_PHASE_COMMIT to be exempt from
+// the limit of timeouts (KIP-939). Without an ID, it requires IDEMPOTENT_WRITE on the cluster or
+// WRITE on any topic (KIP-679).
 func initProducerID(c check, req *kmsg.InitProducerIDRequest) network.Pending {
 	var why *refusal
 	switch {
 	case req.TransactionalID != nil:
-		why = c.require(opWrite, transactionalID(*req.TransactionalID))
+		id := transactionalID(*req.TransactionalID)
+		if why = c.require(opWrite, id); why == nil && c.g.twoPhase &&
+			req.TransactionTimeoutMillis == protocol.NoTransactionTimeout {
+			why = c.require(security.TwoPhaseCommit, id)
+		}
 	case c.allows(opIdempotentWrite, Cluster),
 		!c.g.authorizer.AuthorizeAny(c.im.ACLs(), c.subject(), opWrite, kmsg.ACLResourceTypeTopic):
 		why = c.require(opIdempotentWrite, Cluster)

@@ -92,6 +92,17 @@ type Writer struct {
 // NewWriter returns a producer with a transactional ID, or a plain one if id is empty.
 func NewWriter(t testing.TB, c survey.Cluster, id string) *Writer {
 	t.Helper()
+	return newWriter(t, c, id, 900_000)
+}
+
+// NewTwoPhaseWriter returns a producer whose transactions have no timeout.
+func NewTwoPhaseWriter(t testing.TB, c survey.Cluster, id string) *Writer {
+	t.Helper()
+	return newWriter(t, c, id, protocol.NoTransactionTimeout)
+}
+
+func newWriter(t testing.TB, c survey.Cluster, id string, timeout int32) *Writer {
+	t.Helper()
 	w := &Writer{t: t, cluster: c, sequences: map[survey.TopicPartition]int32{}}
 	w.spec = protocol.BatchSpec{ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1}
 	if id == "" {
@@ -99,7 +110,7 @@ func NewWriter(t testing.TB, c survey.Cluster, id string) *Writer {
 	}
 	w.id, w.known, w.spec.Transactional = &id, true, true
 	Until(t, func(ctx context.Context) error {
-		req := &kmsg.InitProducerIDRequest{TransactionalID: &id, TransactionTimeoutMillis: 900_000}
+		req := &kmsg.InitProducerIDRequest{TransactionalID: &id, TransactionTimeoutMillis: timeout}
 		resp, err := req.RequestWith(ctx, w.coordinator(ctx))
 		if err != nil {
 			return err

@@ -73,7 +73,7 @@ security/setup     -> tools network cluster logdir security security/tlsconfig c
 security/sasl      -> security/tlsconfig config protocol
 security/tlsconfig -> config
 security           ->
-activity           -> network internal/fetch protocol/report
+activity           -> network internal/fetch protocol/report security
 budget             -> partition log cluster config protocol/report internal/vfs internal/prose
 quota              -> network cluster config protocol
 network            -> protocol internal/loglimit internal/cgroup

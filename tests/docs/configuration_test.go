@@ -13,7 +13,8 @@ import (
 const (
 	commonKeys = `listeners advertised.listeners log.dirs node.id auto.create.topics.enable
 		num.partitions log.retention.hours log.retention.bytes log.flush.interval.messages
-		transaction.max.timeout.ms transactional.id.expiration.ms`
+		transaction.max.timeout.ms transaction.two.phase.commit.enable
+		transactional.id.expiration.ms`
 	clusterKeys = `controller.quorum.voters controller.listener.names inter.broker.listener.name
 		default.replication.factor min.insync.replicas unclean.leader.election.enable
 		replica.lag.time.max.ms replica.fetch.min.bytes replica.fetch.max.bytes

@@ -49,7 +49,7 @@ func (p pages) transactionsView(r *ui.Request, all survey.Transactions) ui.View 
 	}
 }
 
-// abortEffect is shown beside every Abort button, because the button needs no confirmation.
+// abortEffect is shown beside every Abort button, because most need no confirmation.
 const abortEffect = "Abort acts at once: it discards the transaction's records, and its " +
 	"producer's commit fails."
 
@@ -72,8 +72,8 @@ func (p pages) openTable(r *ui.Request, open []survey.Transaction) g.Node {
 				return twoLines(transactionLink(t.ID), producer(t.ProducerID, t.ProducerEpoch))
 			}},
 			{Title: "Age", Sort: "age", Numeric: true, Cell: func(t row) g.Node {
-				return twoLines(ui.Duration(millis(t.AgeMillis)),
-					g.Text("timeout\u00a0"), ui.Duration(millis(t.TimeoutMillis)))
+				return twoLines(ui.Duration(millis(t.AgeMillis)), g.Text("timeout\u00a0"),
+					timeout(t))
 			}},
 			{Title: "Holds back", Sort: "waiting", Numeric: true, Cell: holdsBack},
 			{Title: "State", Cell: transactionState},
@@ -106,9 +106,18 @@ func holdsBack(t survey.Transaction) g.Node {
 	return twoLines(records(t.Waiting), g.Text("in "+ui.Count(t.Blocks, "partition")))
 }
 
+func timeout(t survey.Transaction) g.Node {
+	if !t.HasTimeout() {
+		return g.Text("none")
+	}
+	return ui.Duration(millis(t.TimeoutMillis))
+}
+
 func transactionState(t survey.Transaction) g.Node {
 	tone := ui.Plain
-	if t.IsOpen() && t.AgeMillis > t.TimeoutMillis {
+	if t.AwaitsOwner() {
+		return ui.Badge(ui.Info, "waits for its owner")
+	} else if t.IsOpen() && t.AgeMillis > t.TimeoutMillis {
 		tone = ui.Warn
 	} else if t.IsOpen() {
 		tone = ui.Info
@@ -130,6 +139,9 @@ func abortButton(r *ui.Request, t survey.Transaction) g.Node {
 	}
 	action := ui.URL(abortPath, "name", t.ID, "producer", itoa(t.ProducerID),
 		"epoch", itoa(t.ProducerEpoch), "started", itoa(t.Started.UnixMilli()))
+	if t.AwaitsOwner() {
+		return r.Confirm(action, "Abort", survey.AbortWarning)
+	}
 	return r.Risky(action, "Abort")
 }
 
@@ -233,7 +245,8 @@ func (p pages) transactionView(r *ui.Request, d survey.TransactionDetail) ui.Vie
 	}
 	facts := g.Group{
 		ui.Fact("Began", ui.Time(t.Started)),
-		g.If(t.IsOngoing(), ui.Fact("Times out", r.Ago(t.Started.Add(millis(t.TimeoutMillis))))),
+		g.If(t.IsOngoing() && t.HasTimeout(),
+			ui.Fact("Times out", r.Ago(t.Started.Add(millis(t.TimeoutMillis))))),
 		ui.Fact("Producer", g.Textf("%d, epoch %d", t.ProducerID, t.ProducerEpoch)),
 		ui.Fact("Coordinator", g.Textf("node %d", t.Coordinator)),
 		ui.Fact("Owner", p.owner(t.Owner)),
@@ -250,7 +263,9 @@ func (p pages) transactionView(r *ui.Request, d survey.TransactionDetail) ui.Vie
 	}
 	others := slices.DeleteFunc(slices.Clone(t.Partitions), func(p row) bool { return blocked[p] })
 	lead := "The latest transaction of this transactional id."
-	if t.IsOngoing() {
+	if t.AwaitsOwner() {
+		lead += " " + survey.AbortWarning
+	} else if t.IsOngoing() {
 		lead += " " + abortEffect
 	}
 	return ui.View{
@@ -259,7 +274,7 @@ func (p pages) transactionView(r *ui.Request, d survey.TransactionDetail) ui.Vie
 		Actions: g.Group{p.explainButton("transaction", t.ID, "Explain"), abortButton(r, t)},
 		Body: g.Group{
 			ui.Stats(ui.Stat("State", transactionState(t)), ui.Stat("Age", ui.Duration(age)),
-				ui.Stat("Timeout", ui.Duration(millis(t.TimeoutMillis))),
+				ui.Stat("Timeout", timeout(t)),
 				ui.Stat("Records held back", records(t.Waiting))),
 			ui.Facts(facts),
 			p.hangingSection(r, d.Blocked),

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/network"
+	"oncelog/protocol"
 	"oncelog/txncoordinator"
 )
 
@@ -20,13 +21,16 @@ import (
 //   - The request must have both a producer ID and an epoch, or neither (KIP-360). With a
 //     transactional ID they must be the current ones, or the previous ones if the request is a
 //     retry.
+//   - With the timeout 2147483647, transactions never time out.
 //
 // Version notes: v2 is flexible. v3 adds the producer ID and epoch, v4 PRODUCER_FENCED (previously
 // INVALID_PRODUCER_EPOCH), and v5 TRANSACTION_ABORTABLE.
 //
 // Where we differ: the request briefly waits for a completing transaction, where Kafka returns
 // CONCURRENT_TRANSACTIONS. After epoch exhaustion every retry gets the new producer ID, where Kafka
-// fences the second retry.
+// fences the second retry. With transaction.two.phase.commit.enable, the timeout 2147483647 is
+// exempt from transaction.max.timeout.ms: it stands for Enable2Pc of v6, which no released client
+// sends.
 
 func (h *Handler) InitProducerID(
 	_ *network.Request, req *kmsg.InitProducerIDRequest,
@@ -49,6 +53,8 @@ func (h *Handler) InitProducerID(
 		return network.Respond(finish(txncoordinator.NoProducer, kerr.InvalidRequest))
 	case id == nil:
 		return h.initIdempotentProducer(finish)
+	case timeout == protocol.NoTransactionTimeout &&
+		h.Config().Bool("transaction.two.phase.commit.enable"):
 	case timeout <= 0 || int64(timeout) > h.Config().Int("transaction.max.timeout.ms"):
 		return network.Respond(finish(txncoordinator.NoProducer, kerr.InvalidTransactionTimeout))
 	}

@@ -24,11 +24,15 @@ var (
 	txnOldest = prometheus.NewDesc("oncelog_transaction_oldest_seconds",
 		"Age of the oldest open transaction that this node coordinates; 0 if there is none.",
 		nil, nil)
+	txnAwaiting = prometheus.NewDesc("oncelog_transaction_awaiting_owner_seconds",
+		"Age of the oldest open transaction without a timeout that this node coordinates.",
+		[]string{"topic"}, nil)
 )
 
 func (c Collector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- txnStates
 	ch <- txnOldest
+	ch <- txnAwaiting
 }
 
 func (c Collector) Collect(ch chan<- prometheus.Metric) {
@@ -58,4 +62,20 @@ func (c Collector) Collect(ch chan<- prometheus.Metric) {
 		age = c.Clock.Now().Sub(sum.OldestStart).Seconds()
 	}
 	ch <- prometheus.MustNewConstMetric(txnOldest, prometheus.GaugeValue, age)
+	c.collectAwaiting(ctx, shards, ch)
+}
+
+func (c Collector) collectAwaiting(
+	ctx context.Context, shards []*txncoordinator.Shard, ch chan<- prometheus.Metric,
+) {
+	ages := map[string]float64{}
+	for _, shard := range shards {
+		starts, _ := txncoordinator.SubmitAwaitingOwners(shard).Await(ctx)
+		for topic, start := range starts {
+			ages[topic] = max(ages[topic], c.Clock.Now().Sub(start).Seconds())
+		}
+	}
+	for topic, age := range ages {
+		ch <- prometheus.MustNewConstMetric(txnAwaiting, prometheus.GaugeValue, age, topic)
+	}
 }

@@ -91,11 +91,11 @@ func (c imageStep) String() string {
 }
 
 // minimum returns the size of the ISR that p needs for writes.
-func (c imageStep) minimum(im *cluster.Image, p *cluster.Partition) int {
+func (c imageStep) minimum(p *cluster.Partition) int {
 	const key = "min.insync.replicas"
-	value, ok := im.Config(kmsg.ConfigResourceTypeTopic, c.tp.topic)[key]
+	value, ok := c.im.Config(kmsg.ConfigResourceTypeTopic, c.tp.topic)[key]
 	if !ok {
-		value = im.Config(kmsg.ConfigResourceTypeBroker, "")[key]
+		value = c.im.Config(kmsg.ConfigResourceTypeBroker, "")[key]
 	}
 	configured, _ := strconv.Atoi(value)
 	return min(configured, len(p.Replicas)-len(p.Adding))
@@ -110,14 +110,14 @@ func (c imageStep) checkWritable() {
 		slices.Equal(was.Replicas, is.Replicas) && len(was.Adding) >= len(is.Adding) {
 		return
 	}
-	needed, needs := c.minimum(c.old, was), c.minimum(c.im, is)
+	needed, needs := c.minimum(was), c.minimum(is) // the entry may change the setting
 	gained := slices.ContainsFunc(is.Replicas, func(id int32) bool {
 		return slices.Contains(was.Adding, id) && !slices.Contains(is.Adding, id)
 	})
 	switch {
 	case len(was.ISR) >= needed && len(is.ISR) < needs:
 		c.failf("a reassignment stops the writes to %v: %v", c.tp, c)
-	case needs < min(c.minimum(c.im, was), len(is.Replicas)-len(is.Removing)):
+	case needs < min(needed, len(is.Replicas)-len(is.Removing)):
 		c.failf("a reassignment lowers the minimum of %v: %v", c.tp, c)
 	case len(is.ISR)+len(is.ELR) < min(needs, len(was.ISR)+len(was.ELR)) && !is.Recovering,
 		gained && len(is.ISR) < len(is.Replicas) && len(is.ISR) < len(was.ISR):
@@ -127,7 +127,9 @@ func (c imageStep) checkWritable() {
 
 // checkUnregistered checks that the broker with the only complete copy stays registered.
 func (c imageStep) checkUnregistered() {
-	if holders := slices.Concat(c.was.ISR, c.was.ELR); c.im.Index == c.old.Index+1 &&
+	// One entry may hold both the end of a move and the removal that has waited for it.
+	moved := len(c.is.ISR) > 0 && slices.Contains(c.was.Adding, c.is.ISR[0]) && !c.is.Recovering
+	if holders := slices.Concat(c.was.ISR, c.was.ELR); c.im.Index == c.old.Index+1 && !moved &&
 		len(holders) == 1 && c.old.Broker(holders[0]) != nil && c.im.Broker(holders[0]) == nil {
 		c.failf("node %d is unregistered with the last copy of %v", holders[0], c.tp)
 	}

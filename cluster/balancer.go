@@ -323,7 +323,7 @@ func (e *elector) startMove(s *survey, move balance.Move) bool {
 	if move.Reason == balance.Leaders {
 		w.election = preferredLeader
 	}
-	if len(move.Recopy) > 0 && !e.recopy(t, p, move, &w) && slices.Equal(move.Target, p.target()) {
+	if len(move.Recopy) > 0 && !e.recopy(s, move, &w) && slices.Equal(move.Target, p.target()) {
 		return false
 	}
 	e.change(t, id.index, w)
@@ -333,11 +333,14 @@ func (e *elector) startMove(s *survey, move balance.Move) bool {
 // recopy makes w restart one failed replica of p in another directory, and reports whether it has.
 // A replica in the ELR may still have every record. It is given up only if the other replicas
 // cannot reach min.insync.replicas, which would empty the ELR.
-func (e *elector) recopy(t *Topic, p *Partition, move balance.Move, w *changeRequest) bool {
+func (e *elector) recopy(s *survey, move balance.Move, w *changeRequest) bool {
+	t, p := s.partition(move.Partition)
 	a, im, minISR := w.assignment, e.d.im, p.minISR(e.config(t))
 	others := filter(move.Target, func(id int32) bool {
 		b := im.Broker(id)
-		return b != nil && b.active() && b.canUse(a.directories[slices.Index(a.replicas, id)])
+		lost := slices.ContainsFunc(s.Nodes,
+			func(n balance.Node) bool { return n.ID == id && n.Lost })
+		return b != nil && !lost && b.canUse(a.directories[slices.Index(a.replicas, id)])
 	})
 	failed := except(move.Recopy, p.ELR)
 	if len(failed) == 0 && len(others) >= minISR {

@@ -114,12 +114,15 @@ func (c imageStep) checkWritable() {
 	gained := slices.ContainsFunc(is.Replicas, func(id int32) bool {
 		return slices.Contains(was.Adding, id) && !slices.Contains(is.Adding, id)
 	})
+	// The balancer gives up an offline replica if the others may never reach the minimum.
+	excused := is.Recovering || len(was.ISR)+len(is.Replicas)-len(was.Replicas) < needed &&
+		slices.ContainsFunc(was.ELR, func(id int32) bool { return c.old.Offline(was, id) })
 	switch {
 	case len(was.ISR) >= needed && len(is.ISR) < needs:
 		c.failf("a reassignment stops the writes to %v: %v", c.tp, c)
 	case needs < min(needed, len(is.Replicas)-len(is.Removing)):
 		c.failf("a reassignment lowers the minimum of %v: %v", c.tp, c)
-	case len(is.ISR)+len(is.ELR) < min(needs, len(was.ISR)+len(was.ELR)) && !is.Recovering,
+	case len(is.ISR)+len(is.ELR) < min(needs, len(was.ISR)+len(was.ELR)) && !excused,
 		gained && len(is.ISR) < len(is.Replicas) && len(is.ISR) < len(was.ISR):
 		c.failf("a reassignment costs %v a complete replica: %v", c.tp, c)
 	}

@@ -47,6 +47,7 @@ type replicaID struct {
 type startedMove struct {
 	from, to []int32
 	reason   balance.Reason
+	replaced bool // an earlier move, which a cancellation would undo too
 }
 
 func newBalancer() balancer {
@@ -99,7 +100,7 @@ func (m *manager) surveyLocked(im *Image, cfg *config.Broker, managed bool) *sur
 			in := balance.Partition{
 				Topic: int32(len(s.topics)), Replicas: p.target(), Leader: p.Leader,
 				Bytes: m.sizes[id].Bytes, Rate: m.sizes[id].Rate, Moving: p.Moving(),
-				Pinned: excluded,
+				Pinned: excluded, ISR: p.ISR, ELR: p.ELR,
 			}
 			for _, r := range p.Replicas {
 				if bytes[r] += in.Bytes; !slices.Contains(p.ISR, r) && im.Offline(p, r) {
@@ -231,7 +232,7 @@ func (m *manager) followLocked(im *Image) (returned []partitionID) {
 				!slices.Equal(move.from, move.to) {
 				m.cancelledAt[id] = time.Now()
 			}
-		case move.reason == balance.Rebuild && len(p.Removing) > 0 &&
+		case move.reason == balance.Rebuild && !move.replaced && len(p.Removing) > 0 &&
 			len(except(p.Removing, p.ISR)) == 0 && !im.Drains():
 			returned = append(returned, id)
 		}
@@ -288,7 +289,9 @@ func (m *manager) start(ctx context.Context, s *survey, moves []balance.Move) {
 		// A replica that restarts during a move does not make that move a rebuild.
 		_, p := s.partition(move.Partition)
 		if !p.Moving() || !slices.Equal(p.target(), move.Target) {
-			m.started[s.ids[move.Partition]] = startedMove{p.original(), move.Target, move.Reason}
+			m.started[s.ids[move.Partition]] = startedMove{
+				p.original(), move.Target, move.Reason, p.Moving(),
+			}
 		}
 		counts[move.Reason]++
 	}
@@ -323,35 +326,17 @@ func (e *elector) startMove(s *survey, move balance.Move) bool {
 	if move.Reason == balance.Leaders {
 		w.election = preferredLeader
 	}
-	if len(move.Recopy) > 0 && !e.recopy(s, move, &w) && slices.Equal(move.Target, p.target()) {
-		return false
+	for _, again := range move.Recopy[:min(len(move.Recopy), 1)] {
+		a := w.assignment
+		w.broker, w.loss = again, lostAll
+		a.directories[slices.Index(a.replicas, again)] = d.directoryFor(d.im.Broker(again))
+		// As an added replica it is paced. But it must not lower the effective minimum, or be
+		// dropped when another move is cancelled.
+		if len(a.adding)+len(a.removing) == 0 && len(a.replicas) > p.minISR(e.config(t)) {
+			a.adding = []int32{again}
+		}
 	}
 	e.change(t, id.index, w)
-	return true
-}
-
-// recopy makes w restart one failed replica of p in another directory, and reports whether it has.
-// A replica in the ELR may still have every record. It is given up only if the other replicas
-// cannot reach min.insync.replicas, which would empty the ELR.
-func (e *elector) recopy(s *survey, move balance.Move, w *changeRequest) bool {
-	t, p := s.partition(move.Partition)
-	a, im, minISR := w.assignment, e.d.im, p.minISR(e.config(t))
-	others := filter(move.Target, func(id int32) bool {
-		b := im.Broker(id)
-		lost := slices.ContainsFunc(s.Nodes,
-			func(n balance.Node) bool { return n.ID == id && n.Lost })
-		return b != nil && !lost && b.canUse(a.directories[slices.Index(a.replicas, id)])
-	})
-	failed := except(move.Recopy, p.ELR)
-	if len(failed) == 0 && len(others) >= minISR {
-		return false
-	}
-	w.broker, w.loss = union(failed, move.Recopy)[0], lostAll
-	a.directories[slices.Index(a.replicas, w.broker)] = e.d.directoryFor(im.Broker(w.broker))
-	// As an added replica it is paced, but it must not lower the effective minimum.
-	if adding := union(a.adding, []int32{w.broker}); len(a.replicas)-len(adding) >= minISR {
-		a.adding = adding
-	}
 	return true
 }
 

@@ -8,7 +8,7 @@ import (
 	"oncelog/cluster/internal/balance"
 )
 
-// Broker 1 leads, and min.insync.replicas is 2. Broker 3 is away, and 5 is lost.
+// Broker 1 leads, and min.insync.replicas is 2.
 func TestRestartOfAFailedReplicaCostsNoDurability(t *testing.T) {
 	type ids = []int32
 	for name, c := range map[string]struct {
@@ -24,29 +24,16 @@ func TestRestartOfAFailedReplicaCostsNoDurability(t *testing.T) {
 			Partition{Replicas: ids{1, 2}, ISR: ids{1}, ELR: ids{2}}, ids{1, 2}, ids{2},
 			"[1 2] adding [] elr [] offline []",
 		},
-		"an eligible one waits for a follower": {
-			Partition{Replicas: ids{1, 2, 3}, ISR: ids{1}, ELR: ids{2}}, ids{1, 2, 3}, ids{2},
-			"[1 2 3] adding [] elr [2] offline [2]",
-		},
-		"an eligible one waits for an added one": {
-			Partition{Replicas: ids{1, 2, 3}, ISR: ids{1}, ELR: ids{2}}, ids{1, 2, 4}, ids{2},
-			"[1 2 4 3] adding [4] elr [2] offline [2]",
-		},
-		"an eligible one does not wait for a lost node": {
-			Partition{Replicas: ids{1, 2, 5}, ISR: ids{1}, ELR: ids{2}}, ids{1, 2, 5}, ids{2},
-			"[1 2 5] adding [2] elr [] offline []",
-		},
-		"another one goes first": {
-			Partition{Replicas: ids{1, 2, 4}, ISR: ids{1}, ELR: ids{2}}, ids{1, 2, 4}, ids{2, 4},
-			"[1 2 4] adding [4] elr [2] offline [2]",
+		"a cancellation would keep it": {
+			Partition{Replicas: ids{1, 2, 3}, ISR: ids{1, 3}}, ids{1, 2, 4}, ids{2},
+			"[1 2 4 3] adding [4] elr [] offline []",
 		},
 		"the second follows": {
 			Partition{Replicas: ids{1, 2, 4}, ISR: ids{1, 4}, Adding: ids{4}}, ids{1, 2, 4}, ids{2},
 			"[1 2 4] adding [4] elr [] offline []",
 		},
 	} {
-		d, id := newCluster(t, 5, 0, 0), [16]byte{15: 1}
-		d.im = mustReplay(t, mustReplay(t, d.im, d.fence(3)...), d.fence(5)...)
+		d, id := newCluster(t, 4, 0, 0), [16]byte{15: 1}
 		d.static = testConfig(t, "min.insync.replicas=2", "balancer.enable=true")
 		c.p.Leader, c.p.Directories = 1, make([][16]byte, len(c.p.Replicas))
 		for _, broker := range c.failed {
@@ -54,7 +41,7 @@ func TestRestartOfAFailedReplicaCostsNoDurability(t *testing.T) {
 		}
 		d.im = mustReplay(t, d.im, topicRecord{"t", id, []Partition{c.p}})
 		s := &survey{topics: []*Topic{d.im.Topic("t")}, ids: []partitionID{{id, 0}}}
-		s.Partitions, s.Nodes = make([]balance.Partition, 1), []balance.Node{{ID: 5, Lost: true}}
+		s.Partitions = make([]balance.Partition, 1)
 		e := d.elector()
 		e.startMove(s, balance.Move{Target: c.target, Recopy: c.failed, Reason: balance.Rebuild})
 		im := mustReplay(t, d.im, e.records...)

@@ -46,7 +46,8 @@ type Partition struct {
 	Topic    int32
 	Replicas []int32
 	Failed   []int32 // the replicas whose directory is lost
-	Factor   int     // the least number of replicas, as far as there are nodes
+	ISR, ELR []int32
+	Factor   int // the least number of replicas, as far as there are nodes
 	Bytes    int64
 	Rate     int64 // bytes per second
 
@@ -288,7 +289,7 @@ func (pl *planner) repair(p *placement, paused bool) {
 		case paused:
 			pl.waits = append(pl.waits, Wait{p.index, n.ID, why, TooManyAway})
 			continue
-		case failed && n.open() && p.fits(n) && p.Leader >= 0:
+		case failed && n.open() && p.fits(n) && p.Leader >= 0 && !pl.protects(p, i):
 			if pl.reserve(p, n) {
 				p.recopy, p.reason, n.Room = append(p.recopy, n.ID), why, n.Room-p.Bytes
 			}
@@ -309,6 +310,19 @@ func (pl *planner) repair(p *placement, paused bool) {
 			return
 		}
 	}
+}
+
+// protects reports whether the failed replica at position i of p must not be overwritten. One in
+// the ELR may still have every record, so it is given up only if no other can get in sync.
+func (pl *planner) protects(p *placement, i int) bool {
+	if !slices.Contains(p.ELR, p.on[i].ID) {
+		return false
+	}
+	to, _ := pl.successor(p, i)
+	return to != nil || slices.ContainsFunc(p.on, func(n *node) bool {
+		stuck := n.Lost || slices.Contains(p.Failed, n.ID) && slices.Contains(p.ELR, n.ID)
+		return !stuck && !slices.Contains(p.ISR, n.ID)
+	})
 }
 
 func (p *placement) movable() bool {

@@ -151,6 +151,12 @@ step_alerts() { # unpacks promtool, because installing its package would start a
     "$work/prometheus/usr/bin/promtool" test rules packaging/alerts_test.yaml
 }
 
+step_postgres() { # RUNLEVEL keeps the package from starting a server
+  RUNLEVEL=1 install pg_createcluster postgresql && build || return
+  limit "$(size 10m 90m)" env ONCELOG_BROKER="$binary" \
+    go test -count=1 -timeout 90m -tags postgres ./tests/postgres -kills "$(size 25 1000)"
+}
+
 step_chart() {
   command -v kube-apiserver >/dev/null || micromamba create -qy -p "$work/kubernetes" \
     --override-channels -c conda-forge kubernetes-helm kubernetes-server etcd >/dev/null || return

@@ -133,6 +133,7 @@ topology/internal/kafka -> topology/internal/lane
 topology/internal/lane  -> topology/internal/table topology/internal/codec
 topology/internal/table ->
 topology/internal/codec ->
+twophase           ->
 `
 
 // outside does the same for the directories that are not part of the broker. An entry that ends in
@@ -143,6 +144,7 @@ var outside = map[string]string{
 	"examples":        "topology testbroker",
 	"tests/assignors": "groupcoordinator/assignor",
 	"tests/faults":    "testbroker",
+	"tests/postgres":  "testbroker twophase",
 	"tests/sim": "server network cluster cluster/raftstore faults tests/workload " +
 		"cluster/quorum survey protocol/report logdir internal/enroll",
 }
@@ -251,7 +253,7 @@ func TestDocsNameExistingFiles(t *testing.T) {
 }
 
 // libraries are the packages that are meant for other modules.
-var libraries = []string{"topology", "topology/topologytest", "testbroker"}
+var libraries = []string{"topology", "topology/topologytest", "testbroker", "twophase"}
 
 // Every importable package must stay compatible forever, so a new package goes below an internal
 // directory unless it is a library. A directory of tests with only a doc.go has nothing to import.

@@ -1,0 +1,5 @@
+// Package postgres tests atomic writes against a real PostgreSQL, which each test starts on
+// loopback. It needs initdb and postgres, in PATH or where Debian installs them:
+//
+//	go test -tags postgres ./tests/postgres -kills 1000
+package postgres

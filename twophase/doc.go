@@ -1,0 +1,34 @@
+// Package twophase writes rows in PostgreSQL and records in topics atomically: after any crash,
+// read_committed consumers get the records of exactly those calls of [DB.Do] whose rows have
+// committed. It works with any database/sql driver for PostgreSQL. The brokers must allow
+// transactions without a timeout; docs/databases.md is the guide.
+//
+// # Protocol
+//
+// A DB has a pool of writers. Each has a transactional id that is never reused, and a row in the
+// table twophase_writers. After the caller's function, Do
+//
+//  1. stores the writer's epoch in that row, unless the row is closed,
+//  2. produces the records, and checks that they carry that epoch,
+//  3. commits in the database, which is the commit point, and
+//  4. commits on the broker.
+//
+// In transaction version 2 (KIP-890), an epoch names one transaction. So the row says whether the
+// writer's open transaction must commit.
+//
+// Any instance may settle a writer at any time. It closes the row, which waits for a running step 3
+// and prevents a later one. Then it commits the open transaction if that has the stored epoch, and
+// otherwise aborts it. Every instance does so for closed rows and for transactions that stay open.
+//
+// # Non-obvious
+//
+//   - Settling never sends InitProducerId. That would abort whichever transaction is open, also one
+//     that a deposed coordinator has not described. EndTxn names its transaction.
+//   - For the same reason, a writer is retired once an InitProducerId has gone unanswered: the
+//     request may still arrive.
+//   - A closed row stays for an hour, because a late Produce can still open a transaction.
+//   - A writer is retired before its epochs run out, so its producer id never changes.
+//
+// db.go has Do and the pool, writer.go the steps on the broker, table.go those in the database, and
+// sweep.go the DB's one goroutine, which settles writers.
+package twophase

@@ -90,6 +90,14 @@ func (c *Controller) fail(err error) {
 	}
 }
 
+// CheckRemoved returns quorum.ErrRemoved if the image says so. The node must be a member.
+func (c *Controller) CheckRemoved() error {
+	if c.Image().retired(c.member.Directory()) {
+		return quorum.ErrRemoved
+	}
+	return nil
+}
+
 // memberVoter implements voting for a member of a cluster.
 type memberVoter struct{ *Controller }
 
@@ -187,8 +195,8 @@ func (c memberVoter) follow(ctx context.Context) bool {
 		if err := c.checkImage(); err != nil {
 			c.fail(fmt.Errorf("metadata in %s: %w", c.options.Dir, err))
 		}
-		if c.Image().retired(c.member.Directory()) {
-			c.fail(quorum.ErrRemoved)
+		if err := c.CheckRemoved(); err != nil {
+			c.fail(err)
 		}
 		leader := c.member.Leader()
 		if leader == c.options.NodeID {

@@ -23,6 +23,8 @@ func (s *Server) controllerSteps(m *member) []step {
 		{"controller listeners", always(s.serveControllers), s.awaitResponses},
 		{"joining the cluster", m.join, nil},
 		{"catching up", m.link.Barrier, nil},
+		// A broker learns this when it registers.
+		{"membership", func(context.Context) error { return s.controller.CheckRemoved() }, nil},
 		{"users", s.provision, nil},
 		{"dynamic settings", always(func() { following.Go(func() { s.followConfig(ctx) }) }),
 			always(func() {

@@ -42,7 +42,7 @@ func (p *process) checkEntry(l *raft.Log) {
 	}
 	const noticed = 2 * time.Second
 	if !slices.Equal(voters, s.raft.voters) && p.paused.remaining() < -int64(noticed) &&
-		!s.majorityRan(voters, time.Now().Add(-noticed)) {
+		!s.majorityRan(voters, l.AppendedAt.Add(-noticed)) { // a full disk stores it much later
 		s.failf("node %d changes the voters to %v, whose majority is down", p.node.id, voters)
 	}
 	s.raft.voters = voters

@@ -143,8 +143,8 @@ var settings = []string{
 }
 
 // startCluster returns a healthy cluster whose topic orders has records.
-func startCluster(t *testing.T) (*brokertest.Cluster, *operator) {
-	c := brokertest.StartCluster(t, 3, settings...)
+func startCluster(t *testing.T, extra ...string) (*brokertest.Cluster, *operator) {
+	c := brokertest.StartCluster(t, 3, slices.Concat(settings, extra)...)
 	o := connect(t, c.Addrs()...)
 	o.awaitHealthy()
 	o.run(createOrders, 0)

@@ -12,9 +12,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"go.yaml.in/yaml/v3"
 
 	"oncelog/internal/testenv"
+	"oncelog/protocol"
 	"oncelog/security/tlsconfig"
 	"oncelog/tests/brokertest"
 )
@@ -94,7 +96,13 @@ func TestAlertsAndDashboardUseExportedMetrics(t *testing.T) {
 	used := regexp.MustCompile(`\b(oncelog|process|kafka|go)_\w+`).
 		FindAllString(strings.Join(queries, " "), -1)
 
-	c, o := startCluster(t)
+	c, o := startCluster(t, "transaction.two.phase.commit.enable=true")
+	owner, err := kgo.NewClient(kgo.SeedBrokers(c.Addrs()...), kgo.TransactionalID("owner"),
+		kgo.TransactionTimeout(protocol.NoTransactionTimeout*time.Millisecond))
+	must(t, err)
+	defer owner.Close()
+	must(t, owner.BeginTransaction())
+	must(t, owner.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr())
 	o.run("kafka-consumer-groups --reset-offsets --topic orders --to-earliest --execute "+
 		"--group g", 0)
 	o.try("kafka-console-consumer --topic orders --partition 0 --offset 999999 --timeout-ms 500",

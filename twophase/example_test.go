@@ -3,7 +3,7 @@ package twophase_test
 import (
 	"context"
 	"database/sql"
-	"log"
+	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -14,11 +14,11 @@ func Example() {
 	ctx := context.Background()
 	database, err := sql.Open("pgx", "postgres://localhost/shop") // import pgx's package stdlib
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	db, err := twophase.Open(ctx, database, "shop", kgo.SeedBrokers("localhost:9092"))
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	defer db.Close()
 	err = db.Do(ctx, func(tx *twophase.Tx) error {
@@ -27,6 +27,6 @@ func Example() {
 		return err
 	})
 	if err != nil {
-		log.Print(err)
+		fmt.Println(err)
 	}
 }

@@ -107,8 +107,6 @@ func (w *writer) prepare(ctx context.Context, records []*kgo.Record) error {
 		err = w.client.ProduceSync(ctx, records...).FirstErr()
 	}
 	if err == nil {
-		// Until it has finished its metadata update, the client would not commit a new topic.
-		w.client.PurgeTopicsFromProducing("")
 		err = w.check(ctx, records)
 	}
 	if !stop() {
@@ -136,6 +134,8 @@ func (w *writer) end(ctx context.Context, how kgo.TransactionEndTry) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
+	// Until it has finished its metadata update, the client would not commit a new topic.
+	w.client.PurgeTopicsFromProducing("")
 	if err := w.client.EndTransaction(ctx, how); err != nil {
 		return err
 	}

@@ -9,7 +9,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"log"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -35,7 +34,7 @@ func runApplication(url string, brokers []string) {
 	ctx := context.Background()
 	database, err := sql.Open("pgx", url)
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	go func() {
 		io.Copy(io.Discard, os.Stdin)

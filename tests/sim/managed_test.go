@@ -3,7 +3,6 @@ package sim
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -279,6 +278,13 @@ func (m *nemesis) vanish(n *node) {
 			return nil
 		}))
 	m.eventually("a lost node is removed", listed(func(*report.ManagedNode) error {
-		return cmp.Or(m.command(m.firstBroker(), report.NodeRemoving, n), errors.New("not yet"))
+		err := m.command(m.firstBroker(), report.NodeRemoving, n)
+		r, _ := m.describe(m.firstBroker())
+		// A controller that was admitted and never started counts as a successor to wait for.
+		if id := int32(len(*m.started.Load()) + 1); r.Node(id) != nil && len(r.Waits) > 0 {
+			err = survey.Command(m.ctx, m.via(m.firstBroker()),
+				report.Command{Op: report.NodeRemoving, Node: id})
+		}
+		return cmp.Or(err, fmt.Errorf("it waits: %v", r.Waits))
 	}))
 }

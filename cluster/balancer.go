@@ -100,7 +100,7 @@ func (m *manager) surveyLocked(im *Image, cfg *config.Broker, managed bool) *sur
 			in := balance.Partition{
 				Topic: int32(len(s.topics)), Replicas: p.target(), Leader: p.Leader,
 				Bytes: m.sizes[id].Bytes, Rate: m.sizes[id].Rate, Moving: p.Moving(),
-				Pinned: excluded, ISR: p.ISR, ELR: p.ELR,
+				Internal: IsInternal(t.Name), Pinned: excluded, ISR: p.ISR, ELR: p.ELR,
 			}
 			for _, r := range p.Replicas {
 				if bytes[r] += in.Bytes; !slices.Contains(p.ISR, r) && im.Offline(p, r) {

@@ -77,8 +77,8 @@ func (n *node) before(other *node) bool {
 }
 
 // levelTopic moves replicas to nodes that have fewer of the topic. If the difference is only one,
-// the replica must be small, and that node must have fewer of all topics by more than slack. The
-// nodes with the most give first, so that none gives and then receives.
+// the replica must be cheap to move, and that node must have fewer of all topics by more than
+// slack. The nodes with the most give first, so that none gives and then receives.
 func (pl *planner) levelTopic(ps []placement, slack int64, why Reason) {
 	total, least, fewest := int64(0), int64(math.MaxInt64), int64(math.MaxInt64)
 	for _, n := range pl.open {
@@ -87,8 +87,9 @@ func (pl *planner) levelTopic(ps []placement, slack int64, why Reason) {
 	mean := total / int64(len(pl.open))
 	step := max(2, 1+int64(2*tolerance*float64(mean)))
 	improves := func(p *placement, from *node, ofTopic, replicas int64) bool {
+		cheap := p.Bytes < minTolerance && !p.Internal
 		return from.ofTopic-ofTopic >= step ||
-			p.Bytes < minTolerance && from.ofTopic > ofTopic && from.replicas-replicas > slack
+			cheap && from.ofTopic > ofTopic && from.replicas-replicas > slack
 	}
 	for _, keep := range slices.Compact([]int64{mean + 1, mean, 0}) {
 		for j := range ps {

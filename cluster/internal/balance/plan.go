@@ -53,6 +53,7 @@ type Partition struct {
 
 	Leader    int32 // -1 if there is none
 	Moving    bool
+	Internal  bool // a move reloads its coordinator
 	Pinned    bool // goals 3 to 5 skip it
 	Cancelled bool // an operator has cancelled its last move, so only goal 1 applies
 }

@@ -98,7 +98,8 @@ func (c *Cluster) parse(f fields) {
 			Topic: int32(f.number("topic", 0)), Replicas: ids(f[1]), Failed: ids(f.text("failed")),
 			Factor: int(f.number("factor", 1)), Bytes: f.number("size", 0) * gib,
 			Rate: f.number("rate", 0), Leader: leader, Moving: f.has("moving"),
-			Pinned: f.has("pinned"), ISR: ids(f.text("isr")), ELR: ids(f.text("elr")),
+			Internal: f.has("internal"),
+			Pinned:   f.has("pinned"), ISR: ids(f.text("isr")), ELR: ids(f.text("elr")),
 		})
 	}
 }

@@ -45,10 +45,20 @@ func (l *Log) AppendRun(run []byte, now time.Time) (done Appended, n int, err er
 		return done, 0, err
 	}
 	if s.shouldRoll(&l.settings, s.fillLevel(), &hdr, now) {
-		if s, err = l.roll(s, max(l.end.Load(), hdr.BaseOffset), now); err != nil {
+		// The segment does not skip a gap before the batch unless it must. If the write fails, the
+		// next batch may come from a leader that has not compacted that gap.
+		base := l.end.Load()
+		if hdr.LastOffset()-s.base > math.MaxInt32 {
+			base = hdr.BaseOffset
+		}
+		if s, err = l.roll(s, base, now); err != nil {
 			return done, 0, err
 		}
 		done.Rolled = true
+	}
+	if hdr.BaseOffset < s.base {
+		return done, 0, l.dir.fail("append", fmt.Errorf("offset %d is below the active segment %d",
+			hdr.BaseOffset, s.base))
 	}
 	e := s.extent()
 	done.Segment, done.Position = s.base, e.size

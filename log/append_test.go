@@ -161,6 +161,27 @@ func TestDiskFull(t *testing.T) {
 	}
 }
 
+// A follower's append after a gap rolls and then fails. Its next leader has records in the gap.
+func TestFailedAppendAfterGapLeavesRoomForTheGap(t *testing.T) {
+	for gap, want := range map[int64]error{2: nil, 2 * math.MaxInt32: ErrFailed} {
+		m := newMem(t)
+		l, _ := mustOpen(t, m, Settings{SegmentBytes: 300}, Recovery{})
+		first, filler := makeBatch(t, 0, 1, 1000, 200), makeBatch(t, 1, 1, 1000, 200)
+		mustAppend(t, l, first)
+		m.SetCapacity(int64(len(first)) + 50)
+		if a, err := l.Append(makeBatch(t, 1+gap, 1, 1000, 200), clock); err == nil || !a.Rolled {
+			t.Fatalf("%+v, %v", a, err)
+		}
+		m.SetCapacity(0)
+		if _, err := l.Append(filler, clock); !errors.Is(err, want) {
+			t.Fatalf("gap %d: %v", gap, err)
+		} else if err == nil {
+			l, _ = mustOpen(t, m, Settings{}, Recovery{AllowGaps: true})
+			checkBatches(t, collect(t, l, 0), []protocol.Batch{first, filler})
+		}
+	}
+}
+
 func TestFailedWriteRollbackFailsTheLog(t *testing.T) {
 	broken := false
 	m := newMem(t)

@@ -106,7 +106,9 @@ func (m *manager) surveyLocked(im *Image, cfg *config.Broker, managed bool) *sur
 				if bytes[r] += in.Bytes; !slices.Contains(p.ISR, r) && im.Offline(p, r) {
 					since := orNow(m.failedSince[replicaID{id, r}], now)
 					if failed[replicaID{id, r}] = since; managed && now.Sub(since) >= after {
-						in.Failed = append(in.Failed, r)
+						if in.Failed = append(in.Failed, r); p.Withdrawn(r) {
+							in.Faulty = append(in.Faulty, r)
+						}
 					}
 				}
 			}

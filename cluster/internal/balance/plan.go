@@ -46,6 +46,7 @@ type Partition struct {
 	Topic    int32
 	Replicas []int32
 	Failed   []int32 // the replicas whose directory is lost
+	Faulty   []int32 // those of Failed that their node tries to repair by itself
 	ISR, ELR []int32
 	Factor   int // the least number of replicas, as far as there are nodes
 	Bytes    int64
@@ -290,6 +291,7 @@ func (pl *planner) repair(p *placement, paused bool) {
 		case paused:
 			pl.waits = append(pl.waits, Wait{p.index, n.ID, why, TooManyAway})
 			continue
+		case slices.Contains(p.Faulty, n.ID): // a restart would begin that repair anew
 		case failed && n.open() && p.fits(n) && p.Leader >= 0 && !pl.protects(p, i):
 			if pl.reserve(p, n) {
 				p.recopy, p.reason, n.Room = append(p.recopy, n.ID), why, n.Room-p.Bytes

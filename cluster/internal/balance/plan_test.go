@@ -96,6 +96,7 @@ func (c *Cluster) parse(f fields) {
 	for range f.number("times", 1) {
 		c.Partitions = append(c.Partitions, Partition{
 			Topic: int32(f.number("topic", 0)), Replicas: ids(f[1]), Failed: ids(f.text("failed")),
+			Faulty: ids(f.text("faulty")),
 			Factor: int(f.number("factor", 1)), Bytes: f.number("size", 0) * gib,
 			Rate: f.number("rate", 0), Leader: leader, Moving: f.has("moving"),
 			Internal: f.has("internal"),

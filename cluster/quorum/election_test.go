@@ -2,6 +2,7 @@ package quorum
 
 import (
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"net"
@@ -132,6 +133,21 @@ func TestLateVoteRequestOfTheWinnerStartsNoElection(t *testing.T) {
 }
 
 // The voter with the first turn to campaign does not notice that the leader has died.
+func TestDeposedLeaderSendsNoEntryOfALaterTerm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		voters := startVoters(t)
+		m := voters[1].member.Load()
+		term := m.raft.CurrentTerm()
+		err := m.transport.AppendEntries(serverID(2),
+			address(2, voters[2].member.Load().Directory()), &raft.AppendEntriesRequest{
+				RPCHeader: m.header(), Term: term - 1, Entries: []*raft.Log{{Term: term}},
+			}, new(raft.AppendEntriesResponse))
+		if !errors.Is(err, raft.ErrLeadershipLost) {
+			t.Errorf("the request was sent: %v", err)
+		}
+	})
+}
+
 func TestLastEntryOfALostLeaderCancelsNoTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		voters := startVoters(t)

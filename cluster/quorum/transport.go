@@ -204,6 +204,11 @@ func (t *transport) AppendEntries(
 ) error {
 	m := t.m
 	<-m.started
+	// Raft's goroutine for a follower may outlive the term, and go on reading the log. The follower
+	// would store entries of a term that it does not know, which its next start takes for damage.
+	if m.raft.CurrentTerm() > req.Term {
+		return raft.ErrLeadershipLost
+	}
 	n, _ := parseAddress(to)
 	if m.isRedundant(n.ID, req) {
 		*resp = raft.AppendEntriesResponse{Term: req.Term, LastLog: req.PrevLogEntry, Success: true}

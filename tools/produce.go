@@ -7,8 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -21,7 +19,6 @@ import (
 	"oncelog/internal/prose"
 	"oncelog/internal/recordline"
 	"oncelog/protocol"
-	"oncelog/survey"
 )
 
 const (
@@ -70,19 +67,6 @@ type Produced struct {
 	LastOffset    int64 `json:"lastOffset"`
 }
 
-// topicRules are what a topic requires of a record. A client that checks them can name the line at
-// fault, whereas a broker rejects a whole batch.
-type topicRules struct {
-	name       string
-	partitions int32
-	maxBytes   int
-	assumed    bool // the user may not read the settings, so maxBytes is the default
-	needsKey   bool
-
-	_       cpu.CacheLinePad
-	written int64 // owned by the promises
-}
-
 // A sentRecord is a record and also its context, by which its promise finds the other fields.
 type sentRecord struct {
 	context.Context
@@ -94,11 +78,9 @@ type sentRecord struct {
 // A topicWriter is one run of Produce.
 type topicWriter struct {
 	ProduceOptions
-	cluster survey.Cluster
+	ruleBook
 	records *recordClient
 	cancel  context.CancelCauseFunc // stops reading the input
-	topics  sync.Map                // of *topicRules; franz-go reads it too
-	latest  *topicRules             // of the previous record
 	expiry  *time.Timer             // of the transaction; nil before its first record
 
 	arena   []byte                   // free space for the bytes of records
@@ -123,8 +105,8 @@ type topicWriter struct {
 func (a Admin) Produce(ctx context.Context, input io.Reader, o ProduceOptions) (Produced, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	w := &topicWriter{ProduceOptions: o, cluster: a.cluster, cancel: cancel}
-	w.promise = w.settle
+	w := &topicWriter{ProduceOptions: o, cancel: cancel}
+	w.cluster, w.promise = a.cluster, w.settle
 	if err := w.open(ctx, a.client); err != nil {
 		return Produced{}, err
 	}
@@ -179,12 +161,7 @@ func (w *topicWriter) open(ctx context.Context, settings *client) (err error) {
 		kgo.MaxBufferedRecords(50_000), kgo.MaxBufferedBytes(2 * maxLineBytes),
 		kgo.ProducerLinger(5 * time.Millisecond), kgo.StopProducerOnDataLossDetected(),
 		kgo.RecordDeliveryTimeout(0), // it counts from a record's own time, which may be long ago
-		kgo.ProducerBatchMaxBytesFn(func(topic string) int32 {
-			if rules, ok := w.topics.Load(topic); ok {
-				return int32(max(rules.(*topicRules).maxBytes, 512)) // franz-go's minimum
-			}
-			return defaultBatchBytes
-		}),
+		kgo.ProducerBatchMaxBytesFn(w.batchBytes),
 	}
 	if w.Transaction {
 		w.TransactionalID = cmp.Or(w.TransactionalID, settings.randomName("produce"))
@@ -229,56 +206,6 @@ func (k *recordClient) beginTransaction(ctx context.Context) error {
 		return errors.New("--timeout exceeds the broker's transaction.max.timeout.ms")
 	}
 	return err
-}
-
-func (w *topicWriter) rules(ctx context.Context, topic string) (*topicRules, error) {
-	if w.latest != nil && w.latest.name == topic {
-		return w.latest, nil
-	} else if known, ok := w.topics.Load(topic); ok {
-		w.latest = known.(*topicRules)
-		return w.latest, nil
-	}
-	t, err := survey.FindTopic(ctx, w.cluster, topic)
-	if err != nil {
-		return nil, err
-	}
-	w.latest = &topicRules{name: topic, partitions: int32(t.Partitions)}
-	w.latest.maxBytes = defaultBatchBytes
-	settings, err := survey.TopicSettings(ctx, w.cluster, topic)
-	w.latest.assumed = err != nil
-	for _, s := range settings {
-		if n, err := strconv.Atoi(s.Value); s.Name == "max.message.bytes" && err == nil {
-			w.latest.maxBytes = min(n, maxLineBytes+defaultBatchBytes)
-		} else if s.Name == "cleanup.policy" {
-			w.latest.needsKey = strings.Contains(s.Value, "compact")
-		}
-	}
-	w.topics.Store(topic, w.latest)
-	return w.latest, nil
-}
-
-func (t *topicRules) check(r *kgo.Record) error {
-	switch size := recordSize(r) + batchOverhead; {
-	case r.Partition >= t.partitions:
-		return fmt.Errorf("topic %q has no partition %d, only %s; "+
-			"choose another with --partition, or by key with --partition any",
-			t.name, r.Partition, prose.Count(int(t.partitions), "partition"))
-	case size > t.maxBytes && t.assumed:
-		return fmt.Errorf("the record needs %d bytes%s", size, t.assumption())
-	case size > t.maxBytes:
-		return fmt.Errorf("the record needs %d bytes, but max.message.bytes of topic %q allows %d",
-			size, t.name, t.maxBytes)
-	case max(r.Timestamp.Unix(), -r.Timestamp.Unix()) >= math.MaxInt64/int64(time.Second):
-		return errors.New("the time is not between the years 1678 and 2262") // franz-go's range
-	case r.Key == nil && t.needsKey:
-		return fmt.Errorf("topic %q is compacted, so each record needs a key", t.name)
-	}
-	return nil
-}
-
-func (t *topicRules) assumption() string {
-	return fmt.Sprintf("; without the right describe-configs on topic %q, this command takes its "+
-		"max.message.bytes to be %d", t.name, t.maxBytes)
 }
 
 var errRejected = errors.New("a record has failed")

@@ -219,7 +219,7 @@ func (b *bench) serially(
 	step := func(ctx context.Context, r *kgo.Record) error {
 		if !transactional {
 			return k.ProduceSync(ctx, r).FirstErr()
-		} else if err := k.BeginTransaction(); err != nil {
+		} else if err := k.begin(ctx); err != nil {
 			return err
 		} else if err := k.ProduceSync(ctx, r).FirstErr(); err != nil {
 			return err

@@ -192,12 +192,7 @@ func (c *client) randomName(command string) string {
 
 // beginTransaction fences the earlier producers of the client's transactional id.
 func (k *recordClient) beginTransaction(ctx context.Context) error {
-	err := k.within(ctx, k.settings.retryTimeout, func(ctx context.Context) error {
-		if _, _, err := k.ProducerID(ctx); err != nil {
-			return err
-		}
-		return k.BeginTransaction()
-	})
+	err := k.within(ctx, k.settings.retryTimeout, k.begin)
 	switch id := k.OptValues(kgo.TransactionalID)[0]; {
 	case errors.Is(err, kerr.TransactionalIDAuthorizationFailed):
 		return fmt.Errorf("you may not use the transactional id %q; "+

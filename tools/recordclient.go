@@ -32,6 +32,9 @@ type recordClient struct {
 	ctx      context.Context // its cause is why the client has stopped
 	stop     context.CancelCauseFunc
 
+	// Of the latest transaction.
+	producerID     int64
+	epoch          int16
 	endTxnRequests atomic.Int64 // that were sent
 
 	mu        sync.Mutex
@@ -283,8 +286,23 @@ func (k *recordClient) produce(
 	return failed, err
 }
 
+// begin begins a transaction.
+func (k *recordClient) begin(ctx context.Context) (err error) {
+	if k.producerID, k.epoch, err = k.ProducerID(ctx); err != nil {
+		return err
+	}
+	k.endTxnRequests.Store(0)
+	return k.BeginTransaction()
+}
+
+// endTransaction works around both "Known client bugs" in docs/compatibility.md.
 func (k *recordClient) endTransaction(ctx context.Context, commit kgo.TransactionEndTry) error {
-	k.PurgeTopicsFromProducing("") // see "Known client bugs" in docs/compatibility.md
+	k.PurgeTopicsFromProducing("")
+	if id, epoch, err := k.ProducerID(ctx); commit == kgo.TryCommit && err == nil &&
+		(id != k.producerID || epoch != k.epoch) {
+		_ = k.EndTransaction(ctx, kgo.TryAbort) // otherwise it times out
+		return kerr.InvalidProducerEpoch
+	}
 	return k.EndTransaction(ctx, commit)
 }
 

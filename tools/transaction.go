@@ -19,7 +19,14 @@ type transactor struct {
 
 // transactor fences the earlier producers of id, and returns once their transaction has ended.
 func (c *client) transactor(ctx context.Context, id string) (*transactor, error) {
-	k, err := c.openRecords(append(producerOptions(kgo.ManualPartitioner(), kgo.NoCompression()),
+	opts := producerOptions(kgo.ManualPartitioner(), kgo.NoCompression())
+	return c.openTransactor(ctx, id, opts...)
+}
+
+func (c *client) openTransactor(
+	ctx context.Context, id string, opts ...kgo.Opt,
+) (*transactor, error) {
+	k, err := c.openRecords(append(opts,
 		kgo.TransactionalID(id), kgo.TransactionTimeout(transactionTimeout))...)
 	if err != nil {
 		return nil, err
@@ -38,7 +45,7 @@ func (c *client) transactor(ctx context.Context, id string) (*transactor, error)
 // send writes one batch within the transaction, which it begins if necessary.
 func (t *transactor) send(ctx context.Context, p partition, records ...kgo.Record) (err error) {
 	if !t.open {
-		t.open, err = true, plainError(t.BeginTransaction())
+		t.open, err = true, t.within(ctx, t.settings.retryTimeout, t.begin)
 	}
 	for i := range records {
 		records[i].Partition = p.Partition

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
@@ -218,6 +219,57 @@ func TestATransactionThatIsCutShortCommitsNothing(t *testing.T) {
 	fmt.Fprintln(w, "late")
 	u.wait(j, 1, "nothing was committed: the transaction took longer than 1s")
 	u.prints("consume t", "kept\n")
+}
+
+// An emptiedListener adds the log start 2 to INVALID_PRODUCER_EPOCH. A broker does that if the
+// marker arrives between the verification and the append, in a partition that is empty.
+type emptiedListener struct{ net.Listener }
+
+type emptiedConn struct{ net.Conn }
+
+func (l emptiedListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	return emptiedConn{conn}, err
+}
+
+func (c emptiedConn) Write(p []byte) (int, error) {
+	fenced := "\x00\x2f" + strings.Repeat("\xff", 16)
+	return c.Conn.Write(bytes.Replace(p, []byte(fenced+strings.Repeat("\xff", 8)),
+		binary.BigEndian.AppendUint64([]byte(fenced), 2), 1))
+}
+
+// franz-go goes on with a new epoch if a partition has lost all that the producer wrote to it.
+func TestAnAbortedTransactionIsNotCommittedInPart(t *testing.T) {
+	socket, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	u := terminalUser{T: t, Cluster: surveytest.StartOn(t, emptiedListener{socket})}
+	surveytest.NewTopics(t, u.Cluster, 1, "t")
+	r, w := io.Pipe()
+	defer w.Close()
+	j := u.start(r, "produce t --transaction --transactional-id me")
+	fmt.Fprintln(w, "first")
+	u.awaitEnd("t", 1)
+	listed, err := (&kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{"me"}}).
+		RequestWith(t.Context(), survey.At(u.Cluster, survey.AnyNode))
+	if err != nil {
+		t.Fatal(err)
+	}
+	open := listed.TransactionStates[0]
+	_, err = (&kmsg.EndTxnRequest{ // as its timeout would
+		Version: 5, TransactionalID: "me", ProducerID: open.ProducerID,
+		ProducerEpoch: open.ProducerEpoch,
+	}).RequestWith(t.Context(), survey.At(u.Cluster, survey.AnyNode))
+	if err != nil {
+		t.Fatal(err)
+	}
+	u.awaitEnd("t", 2)
+	fmt.Fprintln(w, "second")
+	u.awaitEnd("t", 3)
+	w.Close()
+	u.wait(j, 1, "the broker has aborted the transaction")
+	u.prints("consume t", "")
 }
 
 // A lossyListener calls lose and hangs up instead of sending the first response to EndTxn.

@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -111,11 +112,20 @@ func (t *Transport) Commit(ctx context.Context, out *lane.Outbox) (last int64, e
 		return 0, Classify(err)
 	}
 	ctx = t.client.Context()
+	id, epoch, err := t.client.ProducerID(ctx)
+	if err != nil {
+		return 0, Classify(err)
+	}
 	if last, err = t.produce(ctx, out); err != nil {
 		if err = Classify(err); lane.IsFatal(err) {
 			t.client.EndTransaction(ctx, kgo.TryAbort) // no claim will follow
 		}
 		return 0, err
+	}
+	// If retention has emptied a partition, franz-go 1.22 answers an abort with a new epoch, and
+	// would commit only the records that were not acknowledged before.
+	if i, e, err := t.client.ProducerID(ctx); err != nil || i != id || e != epoch {
+		return 0, Classify(cmp.Or(err, error(kerr.InvalidProducerEpoch)))
 	}
 	if t.settled < len(t.outputs) {
 		// franz-go 1.22 sends the first records of a topic before it stores the topic's partitions.

@@ -420,3 +420,16 @@ groups:
             carry more load. Set auto.leader.rebalance.enable=true, or run kafka-leader-election as
             in "Restart one by one".
           runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogleadersunbalanced
+
+  - name: oncelog-outbox
+    rules:
+      - alert: OncelogOutboxStalled
+        expr: oncelog_outbox_backlog_age_seconds > 60 or oncelog_outbox_database_up == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The outbox of {{ $labels.instance }} is not being relayed"
+          description: >-
+            Its first row has waited for minutes, or the relay cannot read the table. The relay's
+            log has the cause, and for a bad row the statement that corrects it.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogoutboxstalled

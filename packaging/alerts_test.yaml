@@ -333,3 +333,11 @@ tests:
       - expr: count by (job) (ALERTS{alertname="OncelogLeadersUnbalanced",alertstate="firing"})
         eval_time: 40m
         exp_samples: *bad
+  - interval: 1m
+    input_series:
+      - {series: 'oncelog_outbox_backlog_age_seconds{job="bad"}', values: 0+60x10}
+      - {series: 'oncelog_outbox_backlog_age_seconds{job="good"}', values: 0x8 90 0}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="OncelogOutboxStalled",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: *bad

@@ -36,6 +36,7 @@ type client struct {
 	clientID     string
 	login        login
 	pipes        *pipes        // nil if the brokers are reached by sockets
+	dialer       dialFunc      // nil for the system's
 	retryTimeout time.Duration // how long retry keeps trying
 	timeout      time.Duration // per request
 	backoff      time.Duration
@@ -47,6 +48,8 @@ type client struct {
 	brokers map[int32]string // addresses, from the latest metadata
 	leaders map[partition]int32
 }
+
+type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
 type conn struct {
 	*protocol.Client

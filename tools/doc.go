@@ -13,6 +13,7 @@
 // tools.go has the table of tools, and most other files are named after one. queue.go,
 // deadletters.go and redrive.go implement the command "queue", and produce*.go, consume*.go and
 // bench.go the commands of those names. producer*.go and consumer*.go are Kafka's console tools.
+// outbox*.go are the relay of the command "outbox"; internal/outbox is its database.
 //
 // reassign*.go are kafka-reassign-partitions, which plans with package survey. quorum*.go are
 // kafka-metadata-quorum.

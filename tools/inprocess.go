@@ -44,7 +44,9 @@ type pipes struct {
 
 // connectTo opens a connection to a broker, without TLS or a login.
 func (c *client) connectTo(ctx context.Context, address string) (net.Conn, error) {
-	if c.pipes == nil {
+	if c.dialer != nil {
+		return c.dialer(ctx, "tcp", address)
+	} else if c.pipes == nil {
 		return (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", address)
 	}
 	node, err := c.pipes.nodeAt(ctx, address)

@@ -46,6 +46,12 @@ func (b *ruleBook) batchBytes(topic string) int32 {
 	return defaultBatchBytes
 }
 
+// forget makes the next lookups see changes of the topics.
+func (b *ruleBook) forget() {
+	b.topics.Clear()
+	b.latest = nil
+}
+
 func (b *ruleBook) rules(ctx context.Context, topic string) (*topicRules, error) {
 	if b.latest != nil && b.latest.name == topic {
 		return b.latest, nil

@@ -45,6 +45,8 @@ func commands() []command {
 		topicDeleteCommand(),
 		produceCommand(),
 		consumeCommand(),
+		outboxCommand(),
+		outboxStatusCommand(),
 		benchCommand(),
 		profileAddCommand(),
 		profileUseCommand(),

@@ -18,6 +18,9 @@ const heapFloor = 16 << 20
 // pipeHeapFloor is the same for the commands that produce or consume.
 const pipeHeapFloor = 64 << 20
 
+// relayHeapFloor is the same for the outbox relay, which runs all the time beside an application.
+const relayHeapFloor = 4 << 20
+
 // raiseHeapFloor allocates a floor and returns a function that releases it. The memory is never
 // touched, so it is not resident. If GOGC or GOMEMLIMIT is set, raiseHeapFloor does nothing.
 func raiseHeapFloor(size int) (release func()) {

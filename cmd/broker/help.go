@@ -22,7 +22,7 @@ var tasks = []struct {
 	{"Every day", []taskRow{
 		{"topic", "create|list|describe|set|grow|trim|delete"},
 		{"produce|consume", "write, read, follow and search records"},
-		{"bench", "measure throughput and latency"},
+		{"outbox|bench", "relay a PostgreSQL table; measure the speed"},
 		{"profile", "remember a connection: add|use|list|remove"},
 	}},
 	{"See what is going on", []taskRow{

@@ -36,7 +36,8 @@ type target struct {
 	yes        *bool // set by defineDestructive
 	ownsRights bool  // a secured broker on this machine takes precedence over the profile in use
 
-	timeout time.Duration // if not 0, limits withAdmin, which then does not retry
+	timeout   time.Duration // if not 0, limits withAdmin, which then does not retry
+	heapFloor int           // of untilSignal; 0 for pipeHeapFloor
 
 	// Set by choose.
 	values map[string]string // the client properties
@@ -196,7 +197,7 @@ func (p *process) untilSignal(t *target, use func(context.Context, tools.Admin) 
 		ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
 		defer stop()
 		context.AfterFunc(ctx, stop)
-		defer raiseHeapFloor(pipeHeapFloor)()
+		defer raiseHeapFloor(cmp.Or(t.heapFloor, pipeHeapFloor))()
 		err := use(ctx, admin)
 		if text, ok := strings.CutSuffix(fmt.Sprint(err), context.Canceled.Error()); ok {
 			return errors.New(text + "interrupted")

@@ -16,7 +16,7 @@ const layerTable = `
 cmd/broker         -> schema internal/prose explain internal/recordline
                       server inspect console tools config protocol internal/spelling internal/vfs
                       security security/ cluster survey protocol/report doctor doctor/host faults
-                      internal/enroll
+                      internal/enroll internal/outbox
 server             -> activity budget
                       network telemetry txncoordinator groupcoordinator coordinator cluster
                       cluster/quorum partition logdir config protocol internal/fetch
@@ -61,6 +61,7 @@ doctor             -> survey survey/health protocol protocol/report internal/pro
 doctor/host        -> logdir config protocol/report internal/cgroup internal/vfs
 tools              -> config protocol internal/spelling security security/sasl security/tlsconfig
                       survey survey/health internal/prose internal/java internal/recordline
+                      internal/outbox
 testbroker         -> server faults cluster config internal/vfs internal/testenv/memraft
 faults             -> network txncoordinator groupcoordinator sharepartition sharecoordinator
                       coordinator cluster partition protocol internal/clock internal/spelling
@@ -120,6 +121,7 @@ internal/cgroup    ->
 internal/java      ->
 internal/loglevel  ->
 internal/loglimit  ->
+internal/outbox    ->
 internal/prose     ->
 internal/recordline -> protocol internal/spelling
 internal/sorting   ->

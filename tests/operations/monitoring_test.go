@@ -117,7 +117,8 @@ func TestAlertsAndDashboardUseExportedMetrics(t *testing.T) {
 		}
 		missing := slices.DeleteFunc(slices.Clone(used), func(name string) bool {
 			return strings.Contains(metrics, "\n"+name+" ") ||
-				strings.Contains(metrics, "\n"+name+"{")
+				strings.Contains(metrics, "\n"+name+"{") ||
+				strings.HasPrefix(name, "oncelog_outbox_") // see tests/postgres
 		})
 		if len(missing) > 0 {
 			return fmt.Errorf("no node exports %v", missing)

@@ -48,6 +48,15 @@ func raiseAtomically(ctx context.Context, db *twophase.DB, account int) error {
 	})
 }
 
+// raiseWithOutbox locks the account before it draws the row's id.
+func raiseWithOutbox(ctx context.Context, db *sql.DB, account int) error {
+	_, err := db.ExecContext(ctx, `WITH raised AS (
+			UPDATE accounts SET version = version + 1 WHERE id = $1 RETURNING id, version)
+		INSERT INTO outbox (topic, key, value) SELECT $2, id, version FROM raised
+		RETURNING set_config('synchronous_commit', 'on', true)`, account, topic)
+	return err
+}
+
 // checkAccounts waits until no transaction is open, and checks that the topic has every version of
 // every account once and in order. It returns their number.
 func checkAccounts(t *testing.T, s *server, brokers ...string) (total int) {

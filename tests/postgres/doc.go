@@ -2,4 +2,7 @@
 // loopback. It needs initdb and postgres, in PATH or where Debian installs them:
 //
 //	go test -tags postgres ./tests/postgres -kills 1000
+//
+// With BOOTSTRAP set, the tests of the outbox that need no broker of their own use that one, which
+// may be Apache Kafka.
 package postgres

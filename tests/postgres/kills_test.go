@@ -12,6 +12,8 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/exec"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -29,7 +31,7 @@ var kills = flag.Int("kills", 25, "the number of processes to kill, for each siz
 // urlVariable turns the test binary into the application.
 const urlVariable = "ACCOUNTS_DATABASE"
 
-// runApplication raises accounts until its input ends.
+// runApplication raises accounts until its input ends. Without brokers, it uses the outbox.
 func runApplication(url string, brokers []string) {
 	ctx := context.Background()
 	database, err := sql.Open("pgx", url)
@@ -42,16 +44,20 @@ func runApplication(url string, brokers []string) {
 	}()
 	const backoff = 20 * time.Millisecond
 	var db *twophase.DB
-	for retry := time.Tick(backoff); db == nil; <-retry {
+	for retry := time.Tick(backoff); db == nil && len(brokers) > 0; <-retry {
 		db, _ = twophase.Open(ctx, database, "shop", kgo.SeedBrokers(brokers...),
 			kgo.AlwaysRetryEOF(), kgo.MetadataMinAge(backoff),
 			kgo.RetryBackoffFn(func(int) time.Duration { return backoff }))
+	}
+	raise := func(account int) error { return raiseAtomically(ctx, db, account) }
+	if db == nil {
+		raise = func(account int) error { return raiseWithOutbox(ctx, database, account) }
 	}
 	var workers sync.WaitGroup
 	for range 3 {
 		workers.Go(func() {
 			for retry := time.Tick(backoff); ; {
-				if raiseAtomically(ctx, db, rand.IntN(8)) != nil {
+				if raise(rand.IntN(8)) != nil || db == nil { // nothing else limits an outbox
 					<-retry
 				}
 			}
@@ -62,16 +68,10 @@ func runApplication(url string, brokers []string) {
 
 func startApplication(t *testing.T, s *server, brokers []string) (kill func()) {
 	cmd := exec.Command(os.Args[0], brokers...)
-	cmd.Env, cmd.Stderr = append(os.Environ(), urlVariable+"="+s.url), os.Stderr
+	cmd.Env = append(os.Environ(), urlVariable+"="+s.url)
 	_, err := cmd.StdinPipe()
 	must(t, err)
-	must(t, cmd.Start())
-	kill = sync.OnceFunc(func() {
-		cmd.Process.Kill()
-		cmd.Wait()
-	})
-	t.Cleanup(kill)
-	return kill
+	return start(t, cmd).kill
 }
 
 // Two instances run while they, the brokers and the database are killed, and their writers closed.
@@ -112,6 +112,55 @@ func TestKillsLoseNothing(t *testing.T) {
 			t.Logf("%d kills, %d versions", *kills, checkAccounts(t, s, c.Addrs()...))
 		})
 	}
+}
+
+// Two relays run while they, the application, the brokers and the database are killed.
+func TestKillsOfTheOutboxLoseNothing(t *testing.T) {
+	for _, size := range []int{1, 3} {
+		t.Run(fmt.Sprint("nodes=", size), func(t *testing.T) {
+			t.Parallel()
+			c := brokertest.StartCluster(t, size, "transaction.state.log.num.partitions=3",
+				"create.topics="+topic+":3")
+			s := &site{server: startServer(t), brokers: c.Addrs()}
+			s.createAccounts()
+			s.createOutbox()
+			relays := []*process{s.launch(), s.launch()}
+			killApplication := startApplication(t, s.server, nil)
+			const inserted = `SELECT coalesce(pg_sequence_last_value('outbox_id_seq'), 0)`
+			relayed := func() int {
+				return s.number(`SELECT coalesce(min(id) - 1, (` + inserted + `)) FROM outbox`)
+			}
+			for range *kills {
+				goal := s.number(inserted) + 1 + rand.IntN(20)
+				testenv.WaitFor(t, patience, "progress", func() bool { return relayed() >= goal })
+				switch victim := rand.IntN(5); victim {
+				case 0, 1:
+					i := slices.IndexFunc(relays, (*process).isRelaying)
+					relays[max(i, 0)].kill()
+					relays[max(i, 0)] = s.launch()
+				case 2:
+					killApplication()
+					killApplication = startApplication(t, s.server, nil)
+				case 3:
+					s.crash()
+					s.start()
+				case 4:
+					n := c.Nodes[rand.IntN(size)]
+					n.Kill()
+					n.Restart()
+				}
+			}
+			killApplication()
+			s.exec(`SELECT FROM accounts FOR UPDATE`) // waits for its last commits
+			s.awaitRows(0)
+			t.Logf("%d kills, %d versions", *kills, checkAccounts(t, s.server, c.Addrs()...))
+		})
+	}
+}
+
+func (p *process) isRelaying() bool {
+	log := p.log.String()
+	return strings.LastIndex(log, "Relaying") > strings.LastIndex(log, "Standing by")
 }
 
 // The unsafe way commits in the database and then produces. Both have 8 writers.

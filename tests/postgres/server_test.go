@@ -41,10 +41,11 @@ type server struct {
 	t         testing.TB
 	url       string
 	dir, port string
+	settings  []string
 	process   *exec.Cmd
 }
 
-func startServer(t testing.TB) *server {
+func startServer(t testing.TB, settings ...string) *server {
 	dir, err := os.MkdirTemp("", "postgres") // another user cannot enter t.TempDir
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
@@ -53,6 +54,7 @@ func startServer(t testing.TB) *server {
 	}
 	addr := brokertest.FreeAddr(t)
 	s := &server{t: t, dir: dir, url: "postgres://postgres@" + addr + "/postgres?sslmode=disable"}
+	s.settings = settings
 	_, s.port, _ = net.SplitHostPort(addr)
 	out, err := s.command("initdb", "-U", "postgres", "-A", "trust", "--no-sync").CombinedOutput()
 	if err != nil {
@@ -84,8 +86,11 @@ func (s *server) command(name string, args ...string) *exec.Cmd {
 
 // start sets synchronous_commit=off, so that a crash loses every commit that has not insisted.
 func (s *server) start() {
-	s.process = s.command("postgres", "-h", "127.0.0.1", "-p", s.port, "-k", "",
-		"-c", "synchronous_commit=off")
+	args := []string{"-h", "127.0.0.1", "-p", s.port, "-k", "", "-c", "synchronous_commit=off"}
+	for _, setting := range s.settings {
+		args = append(args, "-c", setting)
+	}
+	s.process = s.command("postgres", args...)
 	must(s.t, s.process.Start())
 	testenv.Eventually(s.t, patience, func() error {
 		_, err := s.ExecContext(context.Background(), "SELECT 1")

@@ -1,0 +1,165 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"oncelog/internal/outbox"
+	"oncelog/internal/prose"
+	"oncelog/protocol"
+	"oncelog/tools"
+)
+
+func outboxCommand() command {
+	return command{
+		name:    "outbox",
+		usage:   "[flags]",
+		summary: "relay the rows of a PostgreSQL table to topics, exactly once",
+		details: `An application inserts a row in the same transaction as its other changes. The
+relay turns each row into one record for read_committed consumers, and deletes
+it. It runs until it is interrupted. A second relay stands by, and takes over.
+
+The database is named by --database, or by PGHOST, PGDATABASE, PGUSER and the
+other variables and files of libpq. Pass the password in PGPASSWORD or
+~/.pgpass. Names are case-sensitive, and need no quotes.
+
+A row that cannot be sent holds up the rows after it. The relay prints its id,
+with the statements that correct or discard it.
+
+Examples:
+    PROGRAM outbox --print-table | psql
+    PROGRAM outbox --database postgres://relay@db/shop -b kafka-1:9092
+    PROGRAM outbox --table shop.events --column value=payload`,
+		setup: setupOutbox,
+	}
+}
+
+// A tableFlags names an outbox table.
+type tableFlags struct {
+	connection string
+	names      outbox.Names
+}
+
+func (f *tableFlags) define(fs *flag.FlagSet) {
+	fs.StringVar(&f.connection, "database", "", "connect to this `URL`, or with libpq's keywords")
+	fs.Func("table", "the `[SCHEMA.]TABLE` (default outbox)", f.names.SetTable)
+	fs.Func("column", "the table has `COLUMN=NAME`, as in value=payload; repeatable",
+		f.names.SetColumn)
+}
+
+func setupOutbox(p *process, fs *flag.FlagSet) func([]string) int {
+	t, table := target{changes: true, heapFloor: relayHeapFloor}, tableFlags{}
+	o := tools.OutboxOptions{Counters: new(outbox.Counters), Notef: p.notef}
+	t.define(fs)
+	table.define(fs)
+	printTable := fs.Bool("print-table", false, "only print the statement that creates the table")
+	metrics := fs.String("metrics", "", "serve /metrics at `HOST:PORT`")
+	fs.DurationVar(&o.PollInterval, "poll-interval", 20*time.Millisecond,
+		"read an empty table again after this `TIME` (default 20ms)")
+	fs.StringVar(&o.ReceiptsTopic, "receipts-topic", "outbox.receipts",
+		"keep the progress in this `TOPIC` (default outbox.receipts)")
+	fs.StringVar(&o.TransactionalID, "transactional-id", "",
+		"use this `ID`; all relays of a table need the same, and other tables another")
+	return func(args []string) int {
+		switch {
+		case len(args) > 0:
+			return p.usageError("expected only flags: name the table with --table, and the " +
+				"database with --database")
+		case *printTable:
+			fmt.Fprint(p.stdout, table.names.CreateTable())
+			return 0
+		case o.PollInterval < time.Millisecond || o.PollInterval > 10*time.Second:
+			return p.usageError("--poll-interval must be from 1ms to 10s")
+		case protocol.CheckTopicName(o.ReceiptsTopic) != nil:
+			return p.usageError("--receipts-topic is not a valid name of a topic")
+		}
+		db, err := outbox.NewDatabase(table.connection, table.names)
+		if err != nil {
+			return p.usageError("%v", err)
+		}
+		if o.Names, o.Open = table.names, db.Open; *metrics != "" {
+			stop, err := p.serveMetrics(*metrics, outbox.Metrics(o.Counters, db.Backlog))
+			if err != nil {
+				return p.fail(1, fmt.Errorf("--metrics: %w", err))
+			}
+			defer stop()
+		}
+		return p.untilSignal(&t, func(ctx context.Context, admin tools.Admin) error {
+			return admin.Outbox(ctx, o)
+		})
+	}
+}
+
+func (p *process) serveMetrics(address string, metrics http.Handler) (stop func(), err error) {
+	listener, err := net.Listen("tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	mux := http.NewServeMux()
+	mux.Handle("GET /metrics", metrics)
+	const timeout = 10 * time.Second
+	server := &http.Server{Handler: mux, ReadTimeout: timeout, WriteTimeout: timeout}
+	var serving sync.WaitGroup
+	serving.Go(func() { server.Serve(listener) })
+	p.notef("The metrics are at http://%s/metrics.", listener.Addr())
+	return func() {
+		server.Close()
+		serving.Wait()
+	}, nil
+}
+
+func outboxStatusCommand() command {
+	return command{
+		name:    "outbox status",
+		usage:   "[flags]",
+		summary: "show how many rows wait in an outbox table, and for how long",
+		details: `It asks only the database. The exit code is 1 if no relay has the table, or if
+the first row has waited for a minute.`,
+		setup: setupOutboxStatus,
+	}
+}
+
+func setupOutboxStatus(p *process, fs *flag.FlagSet) func([]string) int {
+	var table tableFlags
+	table.define(fs)
+	asJSON := jsonFlag(fs)
+	return func(args []string) int {
+		db, err := outbox.NewDatabase(table.connection, table.names)
+		if len(args) > 0 {
+			err = errors.New("expected only flags")
+		}
+		if err != nil {
+			return p.usageError("%v", err)
+		}
+		b, err := db.Backlog(context.Background())
+		if err != nil {
+			return p.fail(1, err)
+		}
+		text, stalled := "The table is empty.", b.AgeSeconds >= 60
+		if b.FirstID != nil {
+			text = fmt.Sprintf("The table has %s. The first, with id %d, has waited for %v.",
+				prose.Count(b.Rows, "row"), *b.FirstID,
+				time.Duration(b.AgeSeconds*1000)*time.Millisecond)
+		}
+		switch {
+		case *asJSON:
+			err = p.printJSON(b)
+		case !b.Relayed:
+			printLine(p.stdout, "%s No relay is running, or none can reach the brokers.", text)
+		case stalled:
+			printLine(p.stdout, "%s The relay is stalled or behind: see its log.", text)
+		default:
+			printLine(p.stdout, "%s A relay is running.", text)
+		}
+		if err == nil && (stalled || !b.Relayed) {
+			err = errUnhealthy
+		}
+		return p.exit(err)
+	}
+}

@@ -148,7 +148,8 @@ var outside = map[string]string{
 	"tests/faults":    "testbroker",
 	"tests/postgres":  "testbroker twophase",
 	"tests/sim": "server network cluster cluster/raftstore faults tests/workload " +
-		"cluster/quorum survey protocol/report logdir internal/enroll",
+		"cluster/quorum survey protocol/report logdir internal/enroll " +
+		"internal/outbox tools twophase",
 }
 
 // sortingImport stands in for the standard library, so any package may import it.

@@ -26,7 +26,7 @@ type entry struct {
 
 // checkLogs compares the disks of the stopped nodes with each other and with the history.
 func (w *workloads) checkLogs() {
-	logs := map[topicPartition][]entry{}
+	logs, shopLogs := map[topicPartition][]entry{}, map[topicPartition][]entry{}
 	byName := func(a, b topicPartition) int { return cmp.Compare(a.String(), b.String()) }
 	all := slices.SortedFunc(maps.Keys(w.ends), byName)
 	for _, tp := range all {
@@ -36,6 +36,8 @@ func (w *workloads) checkLogs() {
 			for _, r := range w.readers {
 				err = cmp.Or(err, r.check(r.read[tp], logs[tp]))
 			}
+		} else if err == nil && (tp.topic == atomicTopic || tp.topic == relayedTopic) {
+			shopLogs[tp], err = entriesOf(batches)
 		}
 		if err != nil {
 			w.failf("%v: %v", tp, err)
@@ -45,6 +47,9 @@ func (w *workloads) checkLogs() {
 	visible, err := w.history.checkWrites(logs)
 	if err == nil {
 		err = w.history.checkTransactions(logs, visible)
+	}
+	if err == nil && w.shop != nil {
+		err = w.shop.db.check(shopLogs)
 	}
 	if err != nil {
 		w.failf("%v", err)

@@ -36,6 +36,10 @@
 // cordoned, drained and removed by command. One may vanish for good, and removed ones start again.
 // With "lost-majority", two of three disks are lost, and the third is recovered (recovery_test.go).
 //
+// With "database", two instances of package twophase and two outbox relays share a model of
+// PostgreSQL (database_test.go, atomic_test.go). They crash and pause, their commits take effect
+// without a response, both relays get the lock, and InitProducerId arrives late.
+//
 // # Faults
 //
 //   - Network: partitions in one or both directions, ports that drop traffic, delays, names that
@@ -83,6 +87,8 @@
 //   - Each consumer has read exactly the records that its isolation level shows, in order.
 //   - A transaction's records and offsets are visible together or not at all, in accordance with
 //     what its producer was told.
+//   - The committed changes of the database are the visible records, in the order of each account,
+//     and twophase reports each outcome truly.
 //   - An acknowledged group offset is never answered with an older one, or for a later topic of
 //     the same name.
 //   - No node reports that a log ends before an acknowledged record.

@@ -157,7 +157,7 @@ func (m *nemesis) lose(_ *node, d time.Duration) {
 
 func (m *nemesis) duplicate(_ *node, d time.Duration) {
 	m.disturb(d, rule{duplicate: 0.3}, func(r route) bool {
-		return r.port == brokerPort && r.dialer != m.unrepeated
+		return r.port == brokerPort && !slices.Contains(m.unrepeated, r.dialer)
 	})
 	m.disturb(d, rule{duplicate: 0.05}, func(r route) bool { return r.port == controllerPort })
 }

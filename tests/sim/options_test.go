@@ -48,6 +48,7 @@ func options() []option {
 		{"long-polls", 10, nil},    // followers fetch without streams, as earlier releases do
 		{"auto-join", 4, nil},      // of some controllers
 		{"balancer", 2, nil},       // "nodes" happens in a managed cluster
+		{"database", 8, nil},       // an outbox and package twophase
 		{"lost-majority", 30, nil}, // a recovery takes the place of the run
 
 		{"isolate", 2, (*nemesis).isolate}, {"partition", 2, (*nemesis).partition},
@@ -99,6 +100,7 @@ func (s *sim) chooseOptions() {
 		return
 	}
 	s.on["lost-majority"] = false
+	s.on["database"] = s.on["database"] && patched // database/sql holds a mutex during statements
 	s.on["nodes"] = s.on["nodes"] || slices.Contains(named, "balancer")
 	s.on["balancer"] = s.on["balancer"] && s.on["nodes"]
 	s.on["budget"] = s.on["budget"] && !s.on["balancer"] // a node at its budget takes no replicas

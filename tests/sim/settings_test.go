@@ -72,6 +72,9 @@ func (s *sim) configure(rng *rand.Rand) {
 		set("balancer.rebuild.after.ms", pick(rng, 1000, 4000))
 		set("balancer.hold.ms", pick(rng, 0, 2000))
 	}
+	if s.on["database"] {
+		set("transaction.two.phase.commit.enable", true)
+	}
 	if s.on["flush"] {
 		set("log.flush.interval.messages", 1)
 	}
@@ -109,7 +112,7 @@ func (s *sim) configureCleanup(set func(string, any)) {
 // topicConfigs returns the configs with which a topic of the workloads is created.
 func (s *sim) topicConfigs(topic string) []string {
 	switch {
-	case topic == keyedTopic:
+	case topic == keyedTopic, topic == receiptsTopic:
 		return []string{"cleanup.policy=compact"}
 	case topic == rolledTopic:
 		return []string{"cleanup.policy=compact", "segment.ms=1", "delete.retention.ms=0"}
@@ -128,7 +131,7 @@ func internal(tp topicPartition) bool { return strings.HasPrefix(tp.topic, "__")
 
 // compacted reports whether compaction may have removed records.
 func (s *sim) compacted(tp topicPartition) bool {
-	return tp.topic == keyedTopic || tp.topic == rolledTopic ||
+	return tp.topic == keyedTopic || tp.topic == rolledTopic || tp.topic == receiptsTopic ||
 		internal(tp) && (s.on["compaction"] || s.on["days"] || s.on["budget"])
 }
 

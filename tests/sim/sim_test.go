@@ -63,7 +63,7 @@ type sim struct {
 	ctx         context.Context // ends the clients; canceled early by a violation
 	cancel      context.CancelFunc
 	machines    sync.WaitGroup
-	unrepeated  int         // a host whose requests the network does not duplicate
+	unrepeated  []int       // the hosts whose requests the network does not duplicate
 	healthy     bool        // every fault has ended
 	over        atomic.Bool // nodes stay down
 	cycledLost  atomic.Bool // see lossInCycled

@@ -39,6 +39,7 @@ type workloads struct {
 	draining atomic.Bool    // workers start nothing new
 
 	lossyTopics []string // keyedTopic and trimmedTopic, if an option uses them
+	shop        *shop    // nil without the option "database"
 
 	// Set by settle.
 	ends  map[topicPartition]int64 // the high watermarks
@@ -90,7 +91,7 @@ func (w *workloads) start() bool {
 	run("txn-a", func(w *worker) { (&transactor{worker: w}).run() })
 	shared := w.on["shared-epoch"]
 	if shared {
-		w.unrepeated = clientHost + w.hosts
+		w.unrepeated = append(w.unrepeated, clientHost+w.hosts)
 	}
 	run("txn-b", func(w *worker) {
 		old := shared || w.on["old-protocol"]
@@ -100,7 +101,7 @@ func (w *workloads) start() bool {
 	if w.on["groups"] {
 		w.startGroups()
 	}
-	return true
+	return !w.on["database"] || w.startShop()
 }
 
 // spawn runs a client that ends when draining is set.
@@ -134,8 +135,7 @@ func (w *worker) pace(most time.Duration) bool {
 	return sleep(w.ctx, upTo(w.rng, most)) && !w.draining.Load()
 }
 
-func (w *worker) newClient(opts ...kgo.Opt) *kgo.Client {
-	var seeds []string
+func (w *worker) seeds() (seeds []string) {
 	for _, id := range w.shuffledBrokers(w.rng) {
 		seeds = append(seeds, hostAddr(int(id), brokerPort).String())
 	}
@@ -143,8 +143,12 @@ func (w *worker) newClient(opts ...kgo.Opt) *kgo.Client {
 	for id := 1; w.on["nodes"] && id <= maxNodes; id++ {
 		seeds = append(seeds, hostAddr(id, brokerPort).String())
 	}
-	cl, err := kgo.NewClient(append([]kgo.Opt{
-		kgo.SeedBrokers(seeds...), kgo.ClientID(w.name), kgo.WithContext(w.ctx),
+	return seeds
+}
+
+func (w *worker) clientOptions() []kgo.Opt {
+	return []kgo.Opt{
+		kgo.SeedBrokers(w.seeds()...), kgo.ClientID(w.name), kgo.WithContext(w.ctx),
 		kgo.Dialer(w.dial), kgo.DisableClientMetrics(), kgo.AlwaysRetryEOF(),
 		kgo.RequestTimeoutOverhead(time.Second), kgo.ProduceRequestTimeout(2 * time.Second),
 		kgo.RetryTimeout(5 * time.Second), kgo.UnknownTopicRetries(-1),
@@ -154,7 +158,11 @@ func (w *worker) newClient(opts ...kgo.Opt) *kgo.Client {
 		kgo.MetadataMinAge(250 * time.Millisecond), kgo.MetadataMaxAge(5 * time.Second),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.StopProducerOnDataLossDetected(),
-	}, opts...)...)
+	}
+}
+
+func (w *worker) newClient(opts ...kgo.Opt) *kgo.Client {
+	cl, err := kgo.NewClient(append(w.clientOptions(), opts...)...)
 	if err != nil {
 		panic(err)
 	}
@@ -295,6 +303,9 @@ func (w *workloads) settle() {
 		}
 		return nil
 	})
+	if w.shop != nil {
+		w.shop.resume(calm)
+	}
 	w.draining.Store(true)
 	w.eventually("the clients finish", func() error {
 		if n := w.writing.Load(); n > 0 {
@@ -303,6 +314,9 @@ func (w *workloads) settle() {
 		return nil
 	})
 	w.awaitWhole("the ISRs are full")
+	if w.shop != nil {
+		w.shop.drain()
+	}
 	stable := func() (err error) {
 		w.ends, err = w.stableEnds()
 		return err

@@ -1,0 +1,328 @@
+package sim
+
+import (
+	"cmp"
+	"context"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"oncelog/internal/outbox"
+)
+
+// A database stands in for PostgreSQL. It has row locks, and commits that become visible at once.
+type database struct {
+	mu       sync.Mutex
+	locks    map[string]chan struct{} // capacity 1; full while the row is locked
+	versions map[string]int           // of the accounts
+	changes  []*accountChange         // a header of a record holds its index
+	writers  []*writerRow             // the table of package twophase
+
+	rows      []outbox.Row // by id
+	lastID    int64
+	inserting int            // transactions that have drawn an id
+	relay     *outboxSession // has the table's lock
+}
+
+// An accountChange raises the version of an account.
+type accountChange struct {
+	topic, account string
+	version        int
+	committed      bool
+}
+
+type writerRow struct {
+	id     string
+	epoch  int64
+	closed bool
+}
+
+func (d *database) locked(f func()) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	f()
+}
+
+// A transaction is owned by one goroutine at a time.
+type transaction struct {
+	*database
+	held    []chan struct{}
+	effects []func()
+}
+
+func (t *transaction) lock(ctx context.Context, row string) error {
+	var lock chan struct{}
+	t.locked(func() {
+		if t.locks[row] == nil {
+			t.locks[row] = make(chan struct{}, 1)
+		}
+		lock = t.locks[row]
+	})
+	select {
+	case lock <- struct{}{}:
+		t.held = append(t.held, lock)
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (t *transaction) commit() {
+	t.locked(func() {
+		for _, effect := range t.effects {
+			effect()
+		}
+	})
+	t.rollback()
+}
+
+func (t *transaction) rollback() {
+	for _, lock := range t.held {
+		<-lock
+	}
+	t.held, t.effects = nil, nil
+}
+
+// raise returns the index of a new change.
+func (t *transaction) raise(ctx context.Context, topic, account string) (index int, err error) {
+	if err := t.lock(ctx, topic+account); err != nil {
+		return 0, err
+	}
+	c := &accountChange{topic: topic, account: account}
+	t.locked(func() {
+		c.version, index = t.versions[topic+account]+1, len(t.changes)
+		t.changes = append(t.changes, c)
+	})
+	t.effects = append(t.effects, func() {
+		t.versions[topic+account], c.committed = c.version, true
+	})
+	return index, nil
+}
+
+// insert draws an id now, and adds the row to the outbox at the commit.
+func (t *transaction) insert(row outbox.Row, restartIDs bool) {
+	t.locked(func() {
+		if restartIDs && len(t.rows) == 0 && t.inserting == 0 {
+			t.lastID = 0
+		}
+		t.lastID, t.inserting = t.lastID+1, t.inserting+1
+		row.ID, row.Created = t.lastID, time.Now().UnixMicro()
+	})
+	t.effects = append(t.effects, func() {
+		t.rows, t.inserting = append(t.rows, row), t.inserting-1
+		slices.SortFunc(t.rows, func(a, b outbox.Row) int { return cmp.Compare(a.ID, b.ID) })
+	})
+}
+
+// An outboxSession is an outbox.Table.
+type outboxSession struct{ *instance }
+
+func (s *outboxSession) ID() string { return "table" }
+
+// TryLock sometimes grants the lock to a second relay, which fencing must make harmless.
+func (s *outboxSession) TryLock(context.Context) (granted bool, err error) {
+	steal := s.fault(10)
+	err = s.exchange(func() {
+		s.db.locked(func() {
+			if granted = s.db.relay == nil || s.db.relay.ctx.Err() != nil || steal; granted {
+				s.db.relay = s
+			}
+		})
+	})
+	return granted && err == nil, err
+}
+
+func (s *outboxSession) Read(_ context.Context, limit int) (rows []outbox.Row, _ bool, err error) {
+	err = s.exchange(func() {
+		s.db.locked(func() { rows = slices.Clone(s.db.rows[:min(limit, len(s.db.rows))]) })
+	})
+	return rows, false, err
+}
+
+func (s *outboxSession) Delete(_ context.Context, r outbox.Receipt) error {
+	return s.exchange(func() {
+		s.db.locked(func() { s.db.rows = slices.DeleteFunc(s.db.rows, r.Has) })
+	})
+}
+
+func (s *outboxSession) Close() {
+	s.db.locked(func() {
+		if s.db.relay == s {
+			s.db.relay = nil
+		}
+	})
+}
+
+// A sqlSession is a driver.Conn that recognizes the statements of package twophase.
+type sqlSession struct {
+	*instance
+	driver.Conn // unused methods
+	tx          *transaction
+	writer      string // whose epoch tx has stored
+	broken      bool
+}
+
+func (in *instance) Connect(context.Context) (driver.Conn, error) {
+	return &sqlSession{instance: in}, in.exchange(func() {})
+}
+
+func (in *instance) Driver() driver.Driver { return nil }
+func (s *sqlSession) IsValid() bool        { return !s.broken }
+func (s *sqlSession) Close() error         { return s.Rollback() }
+
+func (s *sqlSession) Begin() (driver.Tx, error) {
+	s.tx, s.writer = &transaction{database: s.db}, ""
+	return s, nil
+}
+
+func (s *sqlSession) Rollback() error {
+	if s.tx != nil {
+		s.tx.rollback()
+		s.tx = nil
+	}
+	return nil
+}
+
+// Commit may take effect after its caller has lost the connection.
+func (s *sqlSession) Commit() error {
+	s.deliverLate(s.writer)
+	if tx := s.tx; s.fault(20) {
+		s.tx, s.broken = nil, true
+		s.running.Go(func() {
+			sleep(s.workloads.ctx, s.upTo(2*time.Second))
+			tx.commit()
+		})
+		return errDisconnected
+	}
+	defer s.Rollback()
+	err := s.exchange(s.tx.commit)
+	s.broken = err != nil
+	return err
+}
+
+func (s *sqlSession) ExecContext(
+	ctx context.Context, query string, args []driver.NamedValue,
+) (driver.Result, error) {
+	_, err := s.QueryContext(ctx, query, args)
+	return driver.ResultNoRows, err
+}
+
+func (s *sqlSession) QueryContext(
+	ctx context.Context, query string, named []driver.NamedValue,
+) (driver.Rows, error) {
+	var args []any
+	for _, arg := range named {
+		args = append(args, arg.Value)
+	}
+	var result sqlRows
+	var failed error
+	err := s.exchange(func() {
+		tx := cmp.Or(s.tx, &transaction{database: s.db})
+		if result, failed = s.execute(ctx, tx, query, args); tx != s.tx {
+			tx.commit()
+		}
+	})
+	if err = cmp.Or(err, failed); err != nil {
+		s.broken = true
+		s.Rollback()
+	}
+	return &result, err
+}
+
+func (s *sqlSession) execute(
+	ctx context.Context, tx *transaction, query string, args []any,
+) (result sqlRows, err error) {
+	switch {
+	case strings.HasPrefix(query, "SELECT relnamespace"):
+		return sqlRows{{"writers"}}, nil
+	case query == "RAISE":
+		index, err := tx.raise(ctx, atomicTopic, args[0].(string))
+		return sqlRows{{int64(index)}}, err
+	case strings.HasPrefix(query, "SELECT id, epoch, closed"):
+		tx.locked(func() {
+			for _, w := range tx.writers {
+				result = append(result, []driver.Value{w.id, w.epoch, w.closed, false})
+			}
+		})
+		return result, nil
+	}
+	row := writerRow{id: args[0].(string)}
+	if err := tx.lock(ctx, row.id); err != nil {
+		return nil, err
+	}
+	same, exists, deleted := func(w *writerRow) bool { return w.id == row.id }, false, false
+	tx.locked(func() {
+		if i := slices.IndexFunc(tx.writers, same); i >= 0 {
+			row, exists = *tx.writers[i], true
+		}
+	})
+	switch verb, _, _ := strings.Cut(query, " "); {
+	case verb == "INSERT":
+		if row.closed = strings.Contains(query, "SET closed = true"); !exists {
+			row.epoch = args[3].(int64)
+		}
+	case verb == "UPDATE" && (!exists || row.closed && strings.Contains(query, "NOT closed")):
+		return nil, nil
+	case verb == "UPDATE":
+		row.epoch, s.writer = args[1].(int64), row.id
+	case verb == "DELETE":
+		deleted = true
+	default:
+		s.failf("the database does not know the statement %s", query)
+	}
+	tx.effects = append(tx.effects, func() {
+		if tx.writers = slices.DeleteFunc(tx.writers, same); !deleted {
+			tx.writers = append(tx.writers, &row)
+		}
+	})
+	return sqlRows{{row.epoch, nil}}, nil
+}
+
+type sqlRows [][]driver.Value
+
+func (r *sqlRows) Close() error { return nil }
+
+func (r *sqlRows) Columns() []string {
+	if len(*r) == 0 {
+		return nil
+	}
+	return make([]string, len((*r)[0]))
+}
+
+func (r *sqlRows) Next(row []driver.Value) error {
+	if len(*r) == 0 {
+		return io.EOF
+	}
+	copy(row, (*r)[0])
+	*r = (*r)[1:]
+	return nil
+}
+
+var errDisconnected = errors.New("the connection to the database is lost")
+
+// check returns an error unless the visible records are the committed changes, in their order.
+func (d *database) check(logs map[topicPartition][]entry) error {
+	seen := map[string]int{}
+	for tp, log := range logs {
+		for _, e := range log {
+			c := d.changes[e.write]
+			if key := c.topic + c.account; e.visible {
+				if seen[key]++; !c.committed || c.version != seen[key] {
+					return fmt.Errorf("%v has %+v at offset %d, as record %d of that account",
+						tp, *c, e.offset, seen[key])
+				}
+			}
+		}
+	}
+	for key, version := range d.versions {
+		if seen[key] != version {
+			return fmt.Errorf("%s has version %d and %d records", key, version, seen[key])
+		}
+	}
+	return nil
+}

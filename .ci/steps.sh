@@ -152,8 +152,10 @@ step_alerts() { # unpacks promtool, because installing its package would start a
 }
 
 step_postgres() { # RUNLEVEL keeps the package from starting a server
-  RUNLEVEL=1 install pg_createcluster postgresql && build || return
-  limit "$(size 10m 90m)" env ONCELOG_BROKER="$binary" \
+  RUNLEVEL=1 install pg_createcluster postgresql && install python3 python3 python3-venv &&
+    python3 -m venv "$work/orders" && build &&
+    limit 5m "$work/orders/bin/pip" install -qr examples/orders/requirements.txt || return
+  limit "$(size 10m 90m)" env ONCELOG_BROKER="$binary" PYTHON="$work/orders/bin/python" \
     go test -count=1 -timeout 90m -tags postgres ./tests/postgres -kills "$(size 25 1000)"
 }
 

@@ -144,6 +144,7 @@ var outside = map[string]string{
 	"tests": "protocol topology security/sasl security/tlsconfig internal/testenv tests/ " +
 		"protocol/report",
 	"examples":        "topology testbroker",
+	"examples/orders": "twophase",
 	"tests/assignors": "groupcoordinator/assignor",
 	"tests/faults":    "testbroker",
 	"tests/postgres":  "testbroker twophase",

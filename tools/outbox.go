@@ -147,7 +147,7 @@ func (r *relay) session(ctx context.Context) (err error) {
 		wait, err = r.round(context.WithoutCancel(ctx))
 		bad, blocked := errors.AsType[*badRow](err)
 		if blocked {
-			r.say("Row %d holds up the rows after it: %v. %s", bad.id, bad,
+			r.say("Row %d holds up the rows after it (%v). %s", bad.id, bad,
 				r.Names.Fix(bad.id, bad.column, bad.value))
 			if wait, err, r.limit = badRowPause, nil, 1; r.producer != nil {
 				r.producer.forget()

@@ -66,7 +66,7 @@ func (s *session) inspect(ctx context.Context) error {
 		return err
 	} else if len(rows) == 0 {
 		return s.setupError("does not exist in the database "+database,
-			"run this command with --print-table, and pipe its output into psql")
+			`pipe "oncelog outbox --print-table" into psql, with the same --table and --column`)
 	}
 	table := rows[0]
 	switch s.oid, s.id = table[0], table[1]; {

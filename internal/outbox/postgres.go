@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -114,7 +115,13 @@ func (d *Database) open(ctx context.Context) (s *session, err error) {
 }
 
 func connectError(err error) error {
-	text := strings.Join(strings.Fields(err.Error()), " ") // it has a line for each attempt
+	// The error has a line for each attempt. By default, a host is tried with and without TLS.
+	attempts := strings.Split(cmp.Or(errors.Unwrap(err), err).Error(), "\n")
+	last := attempts[len(attempts)-1]
+	attempts = slices.DeleteFunc(attempts, func(attempt string) bool {
+		return attempt != last && strings.Contains(attempt, "server refused TLS")
+	})
+	text := "cannot connect to the database: " + strings.Join(slices.Compact(attempts), "; ")
 	e, _ := errors.AsType[*pgconn.PgError](err)
 	switch {
 	case e == nil:

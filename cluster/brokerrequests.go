@@ -77,10 +77,13 @@ func (c *Controller) checkRegistration(im *Image, req *kmsg.BrokerRegistrationRe
 	running := c.member.Peer(req.BrokerID).Incarnation
 	nodes := c.member.Nodes()
 	i := slices.IndexFunc(nodes, func(n quorum.Node) bool { return n.ID == req.BrokerID })
+	// A removed node may still answer. A new disk with its id registers once it is in the quorum.
+	removed := slices.ContainsFunc(im.intentions.Retired,
+		func(r retiredDisk) bool { return r.ID == req.BrokerID })
 	switch {
 	case req.ClusterID != im.ClusterID:
 		return kerr.InconsistentClusterID
-	case running.IsZero() && i < 0, i >= 0 && im.retired(nodes[i].Directory()):
+	case i < 0 && (running.IsZero() || removed), i >= 0 && im.retired(nodes[i].Directory()):
 		return kerr.BrokerIDNotRegistered
 	case !running.IsZero() && running != req.IncarnationID:
 		return kerr.DuplicateBrokerRegistration

@@ -100,10 +100,12 @@ func (s *sim) chooseOptions() {
 		return
 	}
 	s.on["lost-majority"] = false
-	s.on["database"] = s.on["database"] && patched // database/sql holds a mutex during statements
 	s.on["nodes"] = s.on["nodes"] || slices.Contains(named, "balancer")
 	s.on["balancer"] = s.on["balancer"] && s.on["nodes"]
 	s.on["budget"] = s.on["budget"] && !s.on["balancer"] // a node at its budget takes no replicas
+	// database/sql holds a mutex during statements. With the budget's large records too, a run
+	// would collect garbage, and then not replay alike.
+	s.on["database"] = s.on["database"] && patched && !s.on["budget"]
 	if s.on["nodes"] && *nodesFlag == 0 && oneIn(s.namedStream("grows"), 3) {
 		s.size = 1
 	}

@@ -17,7 +17,8 @@ copy() { # PART
   local way=$1 id=fe-$RUN-$1 stops=0 checker app next
   "${program[@]}" FlinkEos prepare "$BOOTSTRAP" "$id" 2>"$OUT/$way-prepare" ||
     { record FAIL "$way/prepare"; return; }
-  spawn "$OUT/$way-app0" "${program[@]}" FlinkEos app "$BOOTSTRAP" "$id" "$OUT/$way" "$way"; app=$SPAWNED
+  spawn "$OUT/$way-app0" "${program[@]}" FlinkEos app "$BOOTSTRAP" "$id" "$OUT/$way" "$way"
+  app=$SPAWNED
   "${program[@]}" FlinkEos check "$BOOTSTRAP" "$id" "$seconds" 240 >"$OUT/$way-check" \
     2>"$OUT/$way-check.err" & checker=$!
   echo "$checker" >>"$OUT/processes"; next=$((SECONDS + 12))
@@ -44,7 +45,8 @@ outage() {
   "${job[@]}" >&2 || status=$?
   equal $status 9 || return
   sleep 12 # the outage
-  "${job[@]}" >&2 && "$BROKER" consume "$topic" -b "${ADDRESS[strict]}" >"$OUT/$topic.read" || return
+  "${job[@]}" >&2 || return
+  "$BROKER" consume "$topic" -b "${ADDRESS[strict]}" >"$OUT/$topic.read" || return
   sort -ncu "$OUT/$topic.read" && equal "$(tail -1 "$OUT/$topic.read")" 3000 &&
     echo $((3000 - $(wc -l <"$OUT/$topic.read")))
 }

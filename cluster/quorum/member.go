@@ -116,6 +116,7 @@ type Member struct {
 	running  sync.WaitGroup // added to only until ctx is canceled
 	peers    map[int32]*peer
 	contacts []contact     // parallel to opts.Bootstrap
+	removed  bool          // a peer has answered with ErrRemoved
 	founders []int32       // set at most once
 	lostTerm uint64        // its leader has ended or is isolated, and supervise has not seen that
 	changed  chan struct{} // closed and replaced by notify

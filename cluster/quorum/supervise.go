@@ -87,15 +87,13 @@ func (m *Member) supervise() {
 // that it cannot follow a majority. Until it knows the voters, all bootstrap servers must refuse.
 func (m *Member) refused() error {
 	var refusals []error
-	if slices.ContainsFunc(m.contactList(), func(c contact) bool { return c.err == ErrRemoved }) {
+	if m.wasRemoved() {
 		return ErrRemoved
 	}
 	voters := m.Voters()
 	for _, id := range voters {
 		_, err := m.watched(id)
-		if err == ErrRemoved { // one voter suffices, because it has read that in a committed entry
-			return err
-		} else if _, ok := errors.AsType[refusal](err); !ok {
+		if _, ok := errors.AsType[refusal](err); !ok {
 			continue
 		}
 		refusals = append(refusals, fmt.Errorf("refused by voter %d: %w", id, err))
@@ -117,6 +115,15 @@ func (m *Member) refused() error {
 		}
 	}
 	return first
+}
+
+// wasRemoved reports whether any node has answered so, which it has read in a committed entry. The
+// voters that this node knows may be gone, or may have admitted it before they knew.
+func (m *Member) wasRemoved() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.removed ||
+		slices.ContainsFunc(m.contacts, func(c contact) bool { return c.err == ErrRemoved })
 }
 
 // forgetStaleLeader makes a candidate forget a leader that no longer says that it leads. After

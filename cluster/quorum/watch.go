@@ -140,6 +140,7 @@ func (m *Member) noteStatus(ctx context.Context, p *peer, s status, conn net.Con
 		return
 	}
 	before := p.watch
+	m.removed = m.removed || err == ErrRemoved
 	if p.conn, p.err = conn, err; err == nil {
 		p.last = s
 		p.received++

@@ -156,7 +156,8 @@ step_postgres() { # RUNLEVEL keeps the package from starting a server
     python3 -m venv "$work/orders" && build &&
     limit 5m "$work/orders/bin/pip" install -qr examples/orders/requirements.txt || return
   limit "$(size 10m 90m)" env ONCELOG_BROKER="$binary" PYTHON="$work/orders/bin/python" \
-    go test -count=1 -timeout 90m -tags postgres ./tests/postgres -kills "$(size 25 1000)"
+    go test -count=1 -timeout 90m -parallel 6 -tags postgres ./tests/postgres \
+    -kills "$(size 25 1000)" # most of these tests only wait
 }
 
 step_chart() {

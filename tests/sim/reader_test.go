@@ -44,7 +44,7 @@ func (r *reader) run() {
 	for sleep(r.ctx, upTo(r.rng, 600*time.Millisecond)) {
 		fetches := r.client.PollFetches(r.ctx)
 		fetches.EachError(func(topic string, partition int32, err error) {
-			if _, lost := errors.AsType[*kgo.ErrDataLoss](err); lost {
+			if loss, lost := errors.AsType[*kgo.ErrDataLoss](err); lost && !r.lowersEpoch(loss) {
 				r.failf("%s: %v", r.name, err)
 			}
 			r.tolerate(fmt.Sprint("Fetch of ", topicPartition{topic, partition}), err)
@@ -56,6 +56,16 @@ func (r *reader) run() {
 		})
 		r.mu.Unlock()
 	}
+}
+
+// lowersEpoch reports whether franz-go has taken an older epoch for that of its last record. It
+// adopts the answer of a leader in whose copy compaction has left nothing of the right one.
+func (r *reader) lowersEpoch(loss *kgo.ErrDataLoss) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	read := r.read[topicPartition{loss.Topic, loss.Partition}]
+	return loss.Topic == keyedTopic && len(read) > 0 &&
+		read[len(read)-1].LeaderEpoch > loss.ConsumedToEpoch
 }
 
 // caughtUp returns an error unless the reader has reached the ends. Every log ends with a marker

@@ -249,12 +249,9 @@ func (in *instance) runRelay() {
 
 // patiently is like eventually, but outlasts the timeouts of the relay and of package twophase.
 func (s *shop) patiently(what string, check func() error) {
-	for end := time.Now().Add(maxWait); check() != nil && !passed(end); {
-		if !sleep(s.ctx, 250*time.Millisecond) {
-			return
-		}
+	if s.await(check) != nil {
+		s.eventually(what, check)
 	}
-	s.eventually(what, check)
 }
 
 // resume waits until a call of Do succeeds that began after the faults.

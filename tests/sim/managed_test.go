@@ -236,7 +236,8 @@ func (m *nemesis) vanish(n *node) {
 	m.awaitHealthy()
 	defer m.rest()()
 	sleep(m.ctx, maxLateness) // for the operator's last requests
-	if !m.awaitWhole("the ISRs are full before a node vanishes") || n.removed.Load() {
+	// Copies may still run, one batch a round trip. The end of the run requires full ISRs.
+	if m.await(m.checkHealthy) != nil || n.removed.Load() {
 		return
 	}
 	safe, spare := m.dispensable(n)

@@ -221,16 +221,22 @@ func (s *sim) failf(format string, args ...any) {
 
 // eventually reports a violation unless check succeeds within maxWait.
 func (s *sim) eventually(what string, check func() error) bool {
+	err := s.await(check)
+	if err != nil && s.ctx.Err() == nil {
+		s.failf("not within %v: %s: %v", maxWait, what, err)
+	}
+	return err == nil
+}
+
+// await repeats check until it succeeds or maxWait has passed, and returns its last result.
+func (s *sim) await(check func() error) error {
 	for deadline := time.Now().Add(maxWait); s.ctx.Err() == nil; {
 		err := check()
-		if err == nil {
-			return true
-		}
-		if sleep(s.ctx, 250*time.Millisecond) && passed(deadline) {
-			s.failf("not within %v: %s: %v", maxWait, what, err)
+		if err == nil || sleep(s.ctx, 250*time.Millisecond) && passed(deadline) {
+			return err
 		}
 	}
-	return false
+	return s.ctx.Err()
 }
 
 // stream returns one of the seed's independent random sequences.

@@ -125,7 +125,9 @@ func (m *manager) round(ctx context.Context, im *Image, cfg *config.Broker) time
 	took := m.balance(ctx, im, cfg)
 	settled := m.changeVoters(ctx, m.c.Image(), cfg)
 	if len(im.intentions.Nodes) > 0 {
-		_ = m.c.propose(ctx, func(d *decider) []record { return m.finishNodes(d, settled) })
+		m.c.member.Unchanged(ctx, func() {
+			_ = m.c.propose(ctx, func(d *decider) []record { return m.finishNodes(d, settled) })
+		})
 	}
 	return took
 }

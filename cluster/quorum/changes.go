@@ -182,6 +182,9 @@ func (m *Member) change(ctx context.Context, plan func(*view) (*change, error)) 
 	}
 	if !m.Leads(term) || !slices.Equal(m.config().nodes, v.config.nodes) {
 		return raft.ErrLeadershipLost
+	} else if old, _ := v.config.node(c.node.ID); c.node.Voter && !old.Voter &&
+		m.opts.Retired(c.node.directory) {
+		return fmt.Errorf("%w: it has been removed", ErrUnreachable) // and is about to exit
 	}
 	defer m.notify()
 	if err = m.apply(c, v.config); err == nil && c.event != "" {
@@ -189,6 +192,17 @@ func (m *Member) change(ctx context.Context, plan func(*view) (*change, error)) 
 		m.opts.Logger.Info(c.event, slog.Int(kind, int(c.node.ID)))
 	}
 	return err
+}
+
+// Unchanged calls f while the voters cannot change. The caller retires nodes in it, which then get
+// no vote.
+func (m *Member) Unchanged(ctx context.Context, f func()) {
+	select {
+	case m.changing <- struct{}{}:
+		defer func() { <-m.changing }()
+		f()
+	case <-ctx.Done():
+	}
 }
 
 func (m *Member) apply(c *change, from *configuration) error {

@@ -30,6 +30,7 @@ type testCluster struct {
 	disks   map[int32]*raft.InmemStore
 	failed  map[int32]error
 	log     *fullLog // of the node that started last
+	retired protocol.UUID
 }
 
 func hostOf(id int32) string { return fmt.Sprintf("n%d:1", id) }
@@ -91,6 +92,11 @@ func (c *testCluster) start(id int32, changes ...func(*Membership)) *Member {
 		NodeID: id, ClusterID: func() string { return "c" }, Raft: conf, Machine: &raft.MockFSM{},
 		Log: c.log, Stable: c.disks[id], Snapshots: raft.NewInmemSnapshotStore(),
 		RequestTimeout: 2 * time.Second, Logger: slog.New(slog.DiscardHandler), Membership: ms,
+		Retired: func(directory protocol.UUID) bool {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			return directory == c.retired && directory != protocol.UUID{}
+		},
 		Failed: func(err error) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
@@ -219,6 +225,23 @@ func TestObserversDoNotConfirm(t *testing.T) {
 		wantError(t, leader.Confirm(t.Context(), term), nil)
 		c.kill(2)
 		wantError(t, leader.Confirm(t.Context(), term), raft.ErrNotLeader)
+	})
+}
+
+// A removed node exits, so its vote would count against the quorum.
+func TestRemovedObserverGetsNoVote(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t)
+		leader := c.start(1, founder)
+		removed := c.start(2)
+		c.want(1, []int32{1}, []int32{2})
+		leader.Unchanged(t.Context(), func() {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			c.retired = removed.self.Directory
+		})
+		wantError(t, leader.AddVoter(t.Context(), 2, protocol.UUID{2}), ErrUnreachable)
+		c.want(1, []int32{1}, []int32{2})
 	})
 }
 

@@ -182,7 +182,7 @@ func (resp *Response) UpdateSession() {
 		}
 		p.Topic = e.Topic // the topic ID may have been resolved
 		e.omit = !resp.full && !p.changedBy(e)
-		if e.ErrorCode != 0 {
+		if e.ErrorCode != 0 || e.Result.Diverging != nil { // the client ignores the offsets
 			p.hw = -1
 			continue
 		}

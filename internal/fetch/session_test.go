@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"oncelog/partition"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -216,5 +218,22 @@ func TestRelistedPartitionGetsTheHighWatermarkAgain(t *testing.T) {
 			t.Errorf("response %d omits the partition", epoch)
 		}
 		req.SessionID, req.SessionEpoch = resp.SessionID, epoch+1
+	}
+}
+
+func TestTruncatedFollowerGetsTheHighWatermark(t *testing.T) {
+	sessions, req := NewSessions(80), request(0, 1)
+	req.ReplicaID, req.Topics[0].Partitions[0].FetchOffset = 2, 9
+	for epoch, diverging := range []*partition.EpochEnd{{EndOffset: 7}, nil} {
+		resp := &Response{}
+		if err := sessions.Begin(resp, req, time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		resp.Entries[0].Result.HW, resp.Entries[0].Result.Diverging = 7, diverging
+		if resp.UpdateSession(); resp.Entries[0].omit {
+			t.Errorf("response %d omits the partition", epoch)
+		}
+		req.SessionID, req.SessionEpoch = resp.SessionID, int32(epoch)+1
+		req.Topics[0].Partitions[0].FetchOffset = 7
 	}
 }

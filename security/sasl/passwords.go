@@ -3,6 +3,7 @@ package sasl
 import (
 	"context"
 	"crypto/hmac"
+	"crypto/pbkdf2"
 	"crypto/rand"
 	"strings"
 	"sync"
@@ -99,12 +100,9 @@ func (h *hasher) derive(
 		return Credential{}, err
 	}
 	defer release()
-	client, err := hash.new.NewClientUnprepped("", password, "")
-	if err != nil {
-		return Credential{}, err
-	}
-	keys, err := client.GetStoredCredentialsWithError(c.stored().KeyFactors)
-	c.StoredKey, c.ServerKey = keys.StoredKey, keys.ServerKey
+	salted, err := pbkdf2.Key(hash.new, password, c.Salt, int(c.Iterations), hash.new().Size())
+	c.StoredKey = hash.digest(hash.sign(salted, "Client Key"))
+	c.ServerKey = hash.sign(salted, "Server Key")
 	return c, err
 }
 

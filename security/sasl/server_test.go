@@ -267,6 +267,13 @@ func TestScramWithChangedMessages(t *testing.T) {
 	}{
 		{3, `r=(.*)(.{26}),p`, "r=$1$1$2,p", "wrong password"},
 		{3, `,p=.*`, ",p=AAAA", "malformed"},
+		{3, `.,p`, "!,p", "malformed"},
+		{3, `c=biws`, "c=eSws", "malformed"},
+		{3, `.*,p=`, "p=", "malformed"},
+		{3, `,p=`, ",a=b,p=", "wrong password"},
+		{1, `n=alice`, "n=ali=ce", "malformed"},
+		{1, `n=alice`, "m=a,n=alice", "malformed"},
+		{1, `^n,,`, "n,x,", "malformed"},
 		{1, `$`, ",a=b", "wrong password"},
 		{1, `$`, strings.Repeat("a", maxScramMessage), "malformed"},
 		{4, `v=.{8}`, "v=AAAAAAAA", ""},

@@ -23,6 +23,8 @@ func (c *Controller) Command(
 	cmd, err := report.CommandOf(req)
 	if cmd == nil {
 		err = reject(kerr.InvalidRequest, "There is no command: %v", err)
+	} else if cmd.Op == report.OpMirror {
+		result, err = c.changeMirror(ctx, report.Payload(&req.UnknownTags))
 	} else {
 		result, err = c.voting.command(ctx, cmd)
 	}

@@ -191,9 +191,13 @@ func (d *decider) alterConfig(a *alteration) ([]record, error) {
 		before, had := old[key]
 		if value == nil && had || value != nil && (!had || before != *value) {
 			records = append(records, configRecord{a.kind, a.name, key, value})
+			if a.kind == kmsg.ConfigResourceTypeGroupConfig ||
+				a.kind == kmsg.ConfigResourceTypeTopic && !IsLocalSetting(key) {
+				err = d.checkNotMirror()
+			}
 		}
 	}
-	return records, nil
+	return records, err
 }
 
 // checkOps rejects operations that are invalid for every resource type.

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -61,7 +62,7 @@ func (d *decider) createPartitions(
 			continue
 		}
 		rec, err := d.addPartitions(t)
-		if err == nil {
+		if err = cmp.Or(err, d.checkNotMirror()); err == nil {
 			err = growth.addPartitions(len(rec.(partitionsRecord).partitions))
 		}
 		if err == nil {

@@ -66,6 +66,9 @@ func (d *decider) createTopics(
 				reject(kerr.InvalidRequest, "Creation of internal topic %s is prohibited.",
 					clusterMetadata)))
 			continue
+		case d.im.Mirroring() && d.im.Topic(t.Topic) == nil:
+			forbidden = append(forbidden, createTopicFailure(t.Topic, d.checkNotMirror()))
+			continue
 		case req.TimeoutMillis <= 0:
 			return failCreateTopics(req, kerr.RequestTimedOut), nil
 		}

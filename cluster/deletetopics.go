@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -80,7 +81,7 @@ func (d *decider) deleteTopics(
 		if t != nil {
 			result.Topic, result.TopicID = kmsg.StringPtr(t.Name), t.ID
 		}
-		if err == nil {
+		if err = cmp.Or(err, d.checkNotMirror()); err == nil {
 			err = d.takeMutations(len(t.Partitions))
 		}
 		if err == nil {

@@ -45,6 +45,8 @@
 // which is decided again. Its timers are in memory, so a new controller starts them anew.
 // recover.go revives a cluster from one stopped member.
 //
+// mirror.go holds the state of a cluster that copies another. Its director runs on a broker.
+//
 // # On disk
 //
 // Package raftstore stores and verifies raft's log and snapshots. This package defines their

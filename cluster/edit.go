@@ -80,6 +80,8 @@ func (e *edit) replay(rec record) error {
 		e.im.level = rec.level
 	case intentions:
 		e.im.intentions = rec
+	case Mirror:
+		e.im.mirror = rec
 	case featureRecord:
 		e.replayFeature(rec)
 	case brokerRecord:
@@ -260,6 +262,9 @@ func (im *Image) records() []record {
 	}
 	if im.level >= quorum.ManagedLevel {
 		rs = append(rs, im.intentions)
+	}
+	if im.mirror.Phase != NoMirror {
+		rs = append(rs, im.mirror)
 	}
 	for _, name := range slices.Sorted(maps.Keys(im.features)) {
 		rs = append(rs, featureRecord{name, im.features[name]})

@@ -33,6 +33,7 @@ type Image struct {
 	brokers        []*Broker // sorted by ID
 	level          int16     // see level.go
 	intentions     intentions
+	mirror         Mirror
 	features       map[string]int16
 	disabled       []string // sorted names of the features that were set to level 0
 	nextProducerID int64    // first id of the next block to allocate

@@ -56,13 +56,14 @@ func (in intentions) encode(w *writer) {
 	w.plain(keyIntentions, func() { w.Text(string(data)) })
 }
 
-func (r *reader) intentions() (in intentions) {
+// readJSON decodes a record that is JSON. An unknown field is that of a later release.
+func readJSON[T any](r *reader, what string) (rec T) {
 	d := json.NewDecoder(bytes.NewReader([]byte(r.Text())))
 	d.DisallowUnknownFields()
-	if err := d.Decode(&in); err != nil {
-		r.failNewer("intentions:", err)
+	if err := d.Decode(&rec); err != nil {
+		r.failNewer(what, err)
 	}
-	return in
+	return rec
 }
 
 // node returns the state of a node, which is "" for most.

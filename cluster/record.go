@@ -37,6 +37,7 @@ const (
 	keyRestart    recordKey = 10001
 	keyLevel      recordKey = 10002
 	keyIntentions recordKey = 10003
+	keyMirror     recordKey = 10004
 )
 
 // The payload versions that are not 0.
@@ -102,7 +103,9 @@ func (r *reader) payload(key recordKey) (rec record) {
 	case keyLevel:
 		rec = r.level()
 	case keyIntentions:
-		rec = r.intentions()
+		rec = readJSON[intentions](r, "intentions:")
+	case keyMirror:
+		rec = readJSON[Mirror](r, "mirror:")
 	default:
 		r.failNewer("record type", key)
 	}

@@ -37,6 +37,7 @@ var ownTable = []Def{
 	{Name: "max.topics", Type: Long, Default: "1000000", check: atLeast(1), Scope: ClusterWide, Own: true, Use: Used, Doc: "Maximum number of topics; internal topics are always created."},
 	{Name: "max.transactional.ids", Type: Long, Default: "10000000", check: atLeast(1), Scope: ClusterWide, Own: true, Use: Used, Doc: "Maximum number of transactional ids that this broker coordinates."},
 	{Name: "max.unauthenticated.connections", Type: Int, Default: "4096", check: atLeast(1), ReadOnly: true, Own: true, Use: Used, Doc: "Maximum number of connections that have not finished the TLS handshake and the login."},
+	{Name: "mirror.source.config", Type: String, ReadOnly: true, Own: true, Use: Used, Doc: "File with the client properties of a cluster to mirror; the mirror must begin empty, and accepts no writes until it is promoted."},
 	{Name: "sasl.oauthbearer.allow.unsecured", Type: Boolean, Default: "false", ReadOnly: true, Own: true, Use: Used, Doc: "Accept unsigned OAUTHBEARER tokens, with which anyone can claim any name."},
 	{Name: "sasl.oauthbearer.required.scope", Type: List, check: listOf(), ReadOnly: true, Own: true, Use: Used, Doc: "Scopes that an OAUTHBEARER token must all have."},
 	{Name: "slow.request.ms", Type: Int, Default: "500", check: atLeast(0), ReadOnly: true, Own: true, Use: Used, Doc: "Duration at which a request is counted and traced as slow, excluding the wait of a long poll or a rebalance."},

@@ -37,6 +37,8 @@ type Topic struct {
 	// of the log, so that the cleaner keeps the log short. No setting controls it: the server sets
 	// it, on a copy, for the coordinators' topics.
 	RollEarly bool
+	// Mirrored, which the server sets likewise, limits compaction; see partition.Mirror.
+	Mirrored bool
 }
 
 // Topic resolves the settings of a topic with the given overrides. It ignores invalid and unknown

@@ -35,6 +35,8 @@ type Options[M Machine] struct {
 	// Withdrawn, if not nil, reports that another node has taken over a partition that is still
 	// loaded here. It must not block.
 	Withdrawn func(topic string, partition int32) bool
+	// Suspended, if not nil, reports that the cluster has no coordinators. It must not block.
+	Suspended func() bool
 
 	Clock      *clock.Clock   // nil: real time
 	Codec      protocol.Codec // compression of appended batches
@@ -230,6 +232,8 @@ func (h *Host[M]) changedLocked() {
 func (h *Host[M]) Get(partition int32) (*Shard[M], error) {
 	if o := &h.options; o.Withdrawn != nil && o.Withdrawn(o.Topic, partition) {
 		return nil, kerr.NotCoordinator
+	} else if o.Suspended != nil && o.Suspended() {
+		return nil, kerr.CoordinatorNotAvailable
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()

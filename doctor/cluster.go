@@ -3,6 +3,7 @@ package doctor
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"oncelog/internal/prose"
 	"oncelog/protocol/report"
@@ -80,5 +81,23 @@ func judgeBalancer(v reporter, m *report.Management) {
 	}
 	if m.Managed && !blocked {
 		v.ok("The balancer is on: " + survey.Activity(m) + ".")
+	}
+}
+
+// judgeMirror has no finding after a promotion that has left no problem.
+func judgeMirror(v reporter, m *report.Mirror) {
+	problems := survey.MirrorProblems(m)
+	for _, text := range problems {
+		v.add(Failure, "The mirror has a problem: "+text+".",
+			"Run oncelog mirror, and see docs/migration.md#when-the-copy-stops")
+	}
+	if m.Phase != report.MirrorCopying {
+		return
+	}
+	for _, note := range m.NotCopied {
+		v.add(Warning, "Not copied: "+note.String()+".", "Set that up before the promotion.")
+	}
+	if summary := survey.MirrorSummary(m); problems == nil {
+		v.ok(strings.Join(summary[:min(2, len(summary))], " "))
 	}
 }

@@ -35,6 +35,7 @@ type Facts struct {
 	NoController bool
 	Moves        survey.Moves
 	Management   report.Management
+	Mirror       report.Mirror
 	// ControllerOnly goes with Stopped. Such a node may be running, but it serves no client.
 	ControllerOnly bool
 }
@@ -75,6 +76,7 @@ func Gather(ctx context.Context, c survey.Cluster, n Network) (f Facts, err erro
 	wg.Go(func() { f.Suspects = survey.Suspects(ctx, c) })
 	wg.Go(func() { f.Fragile, _ = health.Warnings(ctx, c, len(brokers)) })
 	wg.Go(func() { f.askController(ctx, c) })
+	wg.Go(func() { f.Mirror, _ = survey.DescribeMirror(ctx, c) })
 	others := map[int32]survey.Node{}
 	for _, b := range brokers {
 		if b.ID != entry.Node {

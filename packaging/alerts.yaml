@@ -421,6 +421,34 @@ groups:
             in "Restart one by one".
           runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogleadersunbalanced
 
+  - name: oncelog-mirror
+    rules:
+      - alert: OncelogMirrorBehind
+        expr: >-
+          max by (job) (oncelog_mirror_problems) > 0
+          or max by (job) (oncelog_mirror_lag_seconds) > 60
+          or max by (job) (oncelog_mirror_cut_age_seconds) > 60
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The mirror {{ $labels.job }} does not keep up with its source"
+          description: >-
+            A forced promotion would lose more than a minute, or a part of the source is not being
+            copied. "oncelog mirror" names the cause.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogmirrorbehind
+
+      - alert: OncelogMirrorMissedRecords
+        expr: >-
+          sum by (job) (increase(oncelog_mirror_lost_offsets_total[1h])) > 0
+          or max by (job) (oncelog_mirror_late_partitions) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The source of {{ $labels.job }} has had records that were not copied"
+          description: >-
+            It deleted them before the mirror fetched them, or a client has written to it after the
+            move. "oncelog mirror" says which.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogmirrormissedrecords
+
   - name: oncelog-outbox
     rules:
       - alert: OncelogOutboxStalled

@@ -341,3 +341,21 @@ tests:
       - expr: count by (job) (ALERTS{alertname="OncelogOutboxStalled",alertstate="firing"})
         eval_time: 10m
         exp_samples: *bad
+  - interval: 1m
+    input_series:
+      - {series: 'oncelog_mirror_cut_age_seconds{job="bad"}', values: 0+60x10}
+      - {series: 'oncelog_mirror_problems{job="good"}', values: 0x8 1 0}
+      - {series: 'oncelog_mirror_lag_seconds{job="good"}', values: 0x8 90 0}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="OncelogMirrorBehind",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: *bad
+  - interval: 1m
+    input_series:
+      - {series: 'oncelog_mirror_lost_offsets_total{job="bad"}', values: 0x5 7x5}
+      - {series: 'oncelog_mirror_lost_offsets_total{job="good"}', values: 7x10}
+      - {series: 'oncelog_mirror_late_partitions{job="good"}', values: 0x10}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="OncelogMirrorMissedRecords",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: *bad

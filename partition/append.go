@@ -110,7 +110,9 @@ func (p *Partition) commit(op *appendOp, a *Appended) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	o, err := p.view.checkLeader(op.req.ExpectEpoch)
-	if err == nil {
+	if err == nil && p.mirror.at(o.LeaderEpoch) {
+		err = errMirrored
+	} else if err == nil {
 		err = p.loadProducersLocked()
 	}
 	if err != nil {

@@ -75,6 +75,9 @@ func (p *Partition) findDirty(now time.Time) (d dirtyRange, recheck time.Duratio
 		return d, recheck, nil
 	}
 	stable := p.Offsets().LSO
+	if cfg.Mirrored {
+		to = min(to, p.mirror.keepFrom.Load())
+	}
 	d = measureDirty(segments, from, min(to, stable))
 	d.overdue, d.urgent = overdue, upperBound.urgent
 	p.enqueueWhenStable(segments, stable)

@@ -22,6 +22,7 @@ type Follower struct {
 	// leaderHW is the high watermark of the last response, or unknownOffset before the first.
 	leaderHW int64
 	behind   writeBehind
+	leads    bool // in a mirrored epoch; see mirror.go
 }
 
 // followerState is the part of a replica that outlives a Follower. It is guarded by Partition.mu.
@@ -58,7 +59,7 @@ func (f *Follower) checkEpochLocked() error {
 	v := &f.p.view
 	v.Lock()
 	defer v.Unlock()
-	if v.err == nil && (v.leading || v.offsets.LeaderEpoch != f.epoch) {
+	if v.err == nil && (v.leading != f.leads || v.offsets.LeaderEpoch != f.epoch) {
 		return fmt.Errorf("no longer following at epoch %d: %w", f.epoch, kerr.FencedLeaderEpoch)
 	}
 	return v.err
@@ -168,7 +169,7 @@ func (f *Follower) Append(r Fetched, now time.Time) (end int64, err error) {
 		return f.end, err
 	}
 	run, err := f.verify(r.Records)
-	if r.Removals.Version == 0 {
+	if r.Removals.Version == 0 && !f.leads {
 		r.Removals.Horizon = run.gapEnd // the best estimate for a leader of an earlier release
 	}
 	if err == nil && len(run.batches) > 0 {

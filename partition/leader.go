@@ -91,7 +91,9 @@ func (l Leader) Assign(a Assignment, now time.Time) (err error) {
 	if err := p.horizon.Extend(end, 0); err != nil { // it changes only in an unclean election
 		return p.storageErrorLocked(err)
 	}
-	p.epochs.begin(a.LeaderEpoch, end)
+	if !p.mirror.at(a.LeaderEpoch) {
+		p.epochs.begin(a.LeaderEpoch, end)
+	}
 	v.lead(&a, p.env.nodeID, end, now)
 	p.publishLocked()
 	p.syncs.requestForBacklog()

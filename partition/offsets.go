@@ -2,6 +2,7 @@ package partition
 
 import (
 	"fmt"
+	"math"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -78,7 +79,11 @@ func (p *Partition) EndOffsetForEpoch(currentLeaderEpoch, epoch int32) (EpochEnd
 	if err != nil {
 		return EpochEnd{Epoch: -1, EndOffset: -1}, err
 	}
-	return p.epochs.get().end(epoch, o.End), nil
+	known := p.epochs.get()
+	if p.mirror.at(o.LeaderEpoch) && epoch >= max(known.latest(), 0) {
+		return EpochEnd{epoch, math.MaxInt64}, nil
+	}
+	return known.end(epoch, o.End), nil
 }
 
 // LastEpoch returns the log end offset and the epoch of the last batch, or -1, in any role.

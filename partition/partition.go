@@ -27,6 +27,7 @@ type Partition struct {
 	horizon   horizon.Horizon
 	syncs     syncScheduler
 	cleaning  cleanerState
+	mirror    mirrorState
 
 	syncMu sync.Mutex // serializes syncs; acquired before mu
 	mu     struct {

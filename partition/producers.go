@@ -24,6 +24,7 @@ type producerState struct {
 	// unstableFloor is the base offset of the batch that contains the log start offset. As in
 	// Kafka, it replaces the first offset of an open transaction that started below that.
 	unstableFloor int64
+	txnEnd        int64 // see History
 }
 
 // open registers the snapshots and transaction indexes among names, and removes orphaned ones.
@@ -53,7 +54,7 @@ func (s *producerState) install(table *idempotence.Table, highWatermark int64) e
 		}
 	}
 	table.StartJournal(s.log.End())
-	s.table = table
+	s.table, s.txnEnd = table, s.log.End()
 	s.loaded.Store(true)
 	return nil
 }
@@ -103,6 +104,9 @@ func (s *producerState) check(op *appendOp) (idempotence.Verdict, error) {
 func (s *producerState) apply(op *appendOp, segment int64) error {
 	if op.header.ProducerID < 0 {
 		return nil
+	}
+	if op.header.Transactional() {
+		s.txnEnd = op.header.LastOffset() + 1
 	}
 	now := op.req.Now.UnixMilli()
 	if !op.isMarker {

@@ -51,7 +51,8 @@ func (p *Partition) read(r *ReadRequest) (res ReadResult, err error) {
 			return res, err
 		}
 	}
-	if r.Offset < o.Start || r.Offset > o.End {
+	mayBeAhead := r.Isolation != ReadLogEnd && p.mirror.at(o.LeaderEpoch)
+	if r.Offset < o.Start || r.Offset > o.End && !mayBeAhead {
 		return res, fmt.Errorf("offset %d, the log has [%d, %d): %w",
 			r.Offset, o.Start, o.End, kerr.OffsetOutOfRange)
 	}

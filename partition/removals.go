@@ -68,7 +68,7 @@ func (f *Follower) missedRemovals(r protocol.Removals) (bool, error) {
 	p := f.p
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err := f.checkLocked(); err != nil {
+	if err := f.checkLocked(); err != nil || f.leads {
 		return false, err
 	}
 	if err := p.loadProducersLocked(); err != nil {

@@ -48,6 +48,7 @@
 //	BrokerHeartbeat                10001  log ends                     cluster/longestlog.go
 //	BrokerHeartbeat                10002  sizes and traffic            cluster/load.go
 //	DescribeCluster and response   100    a query and its report       protocol/report/report.go
+//	DescribeCluster                102    a node's payload             protocol/report/report.go
 //	DescribeCluster and response   120    a fault event and its error  faults/node.go
 //	EndTxn                         100    start of the transaction     abortstart.go
 //	Envelope                       10000  SASL mechanism               membership/envelope.go
@@ -57,6 +58,7 @@
 //	ShareAcknowledge and response  100    queue counts                 queuecounts.go
 //	UnregisterBroker               100    give up last copies          forced.go
 //	UnregisterBroker and response  101    a command and its result     report/management.go
+//	UnregisterBroker               102    a node's payload             protocol/report/report.go
 //	WriteTxnMarkers                100    sender and generation        markerstamp.go
 //	WriteTxnMarkers, topic         100    leader epochs                markerstamp.go
 //	WriteTxnMarkers, topic         101    topic id                     markerstamp.go

@@ -10,6 +10,8 @@
 //   - A replica that was reassigned resigns, loses its coordinator and is deleted, in that order.
 //     The first image must include this process's registration: an older one may lack a replica
 //     that has been added since. See reassign.go.
+//   - A mirror loads no coordinator, which would expire transactions and groups. At its promotion,
+//     a leader truncates its log before it leads.
 //   - Images may be skipped. Only the difference between two of them counts.
 //
 // A [Reconciler] is safe for concurrent use. Reconciler.mu is a leaf. It has one goroutine, and up

@@ -151,7 +151,7 @@ func (r *Reconciler) run(ctx context.Context) {
 func (r *Reconciler) apply(im *cluster.Image) {
 	old := r.image
 	delta, known := im.Since(old)
-	if !known {
+	if !known || old.Mirror().Phase != im.Mirror().Phase {
 		delta.Topics = append(topicNames(old), topicNames(im)...)
 		delta.Configs = allConfigs(im)
 	}
@@ -296,10 +296,11 @@ func (r *Reconciler) brokerChanged(old, im *cluster.Image) bool {
 }
 
 // applyTopics reconciles the replicas of the named topics. names must be sorted. It skips the
-// partitions that have not changed since old, unless old is im.
+// partitions that have not changed since old, unless old is im or in another phase of a mirror.
 func (r *Reconciler) applyTopics(old, im *cluster.Image, names []string) {
 	var deleted []string
 	var work, left []replicaWork
+	skips := old != nil && old != im && old.Mirror().Phase == im.Mirror().Phase
 	for _, name := range names {
 		var before *cluster.Topic
 		if old != nil {
@@ -319,7 +320,7 @@ func (r *Reconciler) applyTopics(old, im *cluster.Image, names []string) {
 		for i := range now.Partitions {
 			p := &now.Partitions[i]
 			offline := im.Offline(p, r.nodeID)
-			unchanged := old != im && before != nil && i < len(before.Partitions) &&
+			unchanged := skips && before != nil && i < len(before.Partitions) &&
 				before.Partitions[i].PartitionEpoch == p.PartitionEpoch &&
 				old.Offline(&before.Partitions[i], r.nodeID) == offline
 			switch {
@@ -336,7 +337,7 @@ func (r *Reconciler) applyTopics(old, im *cluster.Image, names []string) {
 	if len(deleted) > 0 {
 		r.hooks.TopicsDeleted(deleted)
 	}
-	r.applyReplicas(work)
+	r.applyReplicas(im, work)
 	for _, w := range left { // last, because it may wait for the disk
 		r.release(w.topic, w.index)
 	}

@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"math"
 	"runtime"
 	"slices"
 	"sync"
@@ -23,13 +24,13 @@ type replicaWork struct {
 
 // applyReplicas reconciles replicas in parallel, because each may wait for its disk. It then loads
 // or unloads their coordinators. A follower fetches, and so truncates, only after that.
-func (r *Reconciler) applyReplicas(work []replicaWork) {
+func (r *Reconciler) applyReplicas(im *cluster.Image, work []replicaWork) {
 	next := make(chan *replicaWork)
 	var workers sync.WaitGroup
 	for range min(len(work), 4*runtime.GOMAXPROCS(0)) {
 		workers.Go(func() {
 			for w := range next {
-				w.replica, w.err = r.applyReplica(w)
+				w.replica, w.err = r.applyReplica(im, w)
 			}
 		})
 	}
@@ -48,7 +49,7 @@ func (r *Reconciler) applyReplicas(work []replicaWork) {
 				r.log.Error("cannot bring replica online",
 					"topic", w.topic.Name, "partition", w.index, "error", w.err)
 			}
-		case w.replica == nil || !w.topic.Internal:
+		case w.replica == nil || !w.topic.Internal || im.Mirroring():
 		case p.Leader == r.nodeID:
 			r.hooks.Load(w.topic.Name, w.index, p.LeaderEpoch, w.replica)
 		default:
@@ -68,7 +69,7 @@ func (r *Reconciler) applyReplicas(work []replicaWork) {
 
 // applyReplica creates a replica if necessary and sets its leadership. It returns nil if the
 // replica is missing and its directory cannot be used.
-func (r *Reconciler) applyReplica(w *replicaWork) (*partition.Partition, error) {
+func (r *Reconciler) applyReplica(im *cluster.Image, w *replicaWork) (*partition.Partition, error) {
 	t, index := w.topic, w.index
 	p := &t.Partitions[index]
 	replica := r.replicas.Get(t.Name, index)
@@ -93,8 +94,30 @@ func (r *Reconciler) applyReplica(w *replicaWork) (*partition.Partition, error) 
 			return nil, err
 		}
 	}
-	if p.Leader != r.nodeID {
+	if err := r.applyMirror(im.Mirror(), t, index, replica.Mirror()); err != nil {
+		return replica, err
+	} else if p.Leader != r.nodeID {
 		return replica, r.roles.resign(replica, p)
 	}
 	return replica, r.roles.lead(replica, p)
+}
+
+// applyMirror prepares a replica for its role in a cluster that copies another, or has done so. One
+// outside the ISR may still have records beyond the cut. It is not compacted, and it drops them
+// before an election can prefer it for them.
+func (r *Reconciler) applyMirror(
+	m cluster.Mirror, t *cluster.Topic, index int32, replica partition.Mirror,
+) error {
+	p, cuts := &t.Partitions[index], m.Cuts[t.Name]
+	switch inSync := slices.Contains(p.ISR, r.nodeID); {
+	case t.Name == cluster.MirrorSamples:
+	case m.Phase == cluster.Copying:
+		replica.Mark(p.LeaderEpoch)
+	case m.Phase == cluster.Promoted && inSync:
+		replica.KeepFrom(math.MaxInt64)
+	case int(index) >= len(cuts) || p.LeaderEpoch <= cuts[index].Epoch: // a later topic
+	case p.Leader == r.nodeID, m.Phase == cluster.Promoted && !replica.Empty():
+		return replica.Cut(cuts[index].End, cuts[index].Epoch, p.LeaderEpoch, time.Now())
+	}
+	return nil
 }

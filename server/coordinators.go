@@ -115,6 +115,7 @@ func (c *coordinators) openGroups(r *role) {
 		Effects:       effects.Run,
 		CommitTimeout: r.commitTimeout,
 		Withdrawn:     n.Withdrawn,
+		Suspended:     n.Mirroring,
 		Clock:         n.Clock,
 		Codec:         c.codec("offsets.topic.compression.codec"),
 		Logger:        log,
@@ -135,6 +136,7 @@ func (c *coordinators) openGroups(r *role) {
 func (c *coordinators) openTransactions(r *role, replicas *partition.LogDirs) {
 	n, log, reg := c.node, c.loggers.Logger(loglevel.Transactions), c.opts.Registry
 	c.producerIDs = txnapi.NewProducerIDs(r.allocateProducerIDs, log)
+	c.producerIDs.First = func() int64 { return n.Image().FirstProducerID() }
 	c.markers = txnapi.MarkerWriter{Node: n, Replicas: replicas, Coordinators: &c.Coordinators}
 	metrics := txncoordinator.NewMetrics(reg)
 	c.sender = txncoordinator.NewSender(txncoordinator.SenderOptions{
@@ -180,6 +182,7 @@ func (c *coordinators) openTransactions(r *role, replicas *partition.LogDirs) {
 		LoadFailed:    kerr.CoordinatorLoadInProgress,
 		CommitTimeout: r.commitTimeout,
 		Withdrawn:     n.Withdrawn,
+		Suspended:     n.Mirroring,
 		Clock:         n.Clock,
 		Logger:        log,
 		Registerer:    reg,

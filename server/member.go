@@ -67,6 +67,7 @@ func (s *Server) memberRole() role {
 			{"coordinators", always(s.openCoordinators), always(s.coordinators.close)},
 			{"registration", s.register, always(m.endHeartbeats)},
 			{"users", s.provision, nil},
+			{"mirror", s.beginMirror, nil},
 			{"replication", always(m.startReplication), always(m.stopReplication)},
 			{"partitions", s.startReconciler, always(s.stopReconciler)},
 			{"load", always(func() { m.meter.start(s.replicas) }), always(m.meter.stop)},
@@ -75,6 +76,7 @@ func (s *Server) memberRole() role {
 			{"create.topics", s.createInitialTopics, nil},
 			{"disk budget", always(s.budget.Start), always(s.budget.Stop)},
 			{"connections", always(s.serve), s.stopServing},
+			{"copying", always(s.startMirror), always(s.stopMirror)},
 			{"watchdog", always(m.startWatchdog), always(m.watchdog.Stop)},
 			{"inter-broker listener", m.awaitAcceptance, nil},
 			{"controlled shutdown", nil, m.handOver},
@@ -312,7 +314,7 @@ func (m *member) awaitBrokers(ctx context.Context) error {
 		changed := m.link.Controller.Changed()
 		im, cfg, needed := m.Image(), m.Config(), 0
 		for _, t := range cfg.InitialTopics() {
-			if im.Topic(t.Name) != nil {
+			if im.Topic(t.Name) != nil || im.Mirroring() {
 				continue
 			} else if t.Replicas < 0 {
 				needed = max(needed, int(cfg.Int("default.replication.factor")))

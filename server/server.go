@@ -31,6 +31,7 @@ import (
 	"oncelog/server/internal/adminapi"
 	"oncelog/server/internal/dataapi"
 	"oncelog/server/internal/handler"
+	"oncelog/server/internal/mirror"
 	"oncelog/telemetry"
 )
 
@@ -88,6 +89,7 @@ type Server struct {
 
 	// Set by Start.
 	reconciler   *reconcile.Reconciler
+	mirror       *mirror.Mirror
 	assigning    context.Context // of assignDirectories; canceled when the reconciler stops
 	endAssigning context.CancelFunc
 	started      []step // owned by Start, then by Stop

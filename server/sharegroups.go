@@ -43,6 +43,7 @@ func (c *coordinators) openShareState(replicas *partition.LogDirs, creator *admi
 		},
 		CommitTimeout: n.Duration("share.coordinator.write.timeout.ms"),
 		Withdrawn:     n.Withdrawn,
+		Suspended:     n.Mirroring,
 		Clock:         n.Clock,
 		Codec:         c.codec("share.coordinator.state.topic.compression.codec"),
 		Logger:        log,

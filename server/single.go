@@ -35,10 +35,12 @@ func (s *Server) singleRole() role {
 			{"coordinators", always(s.openCoordinators), always(s.coordinators.close)},
 			{"registration", s.register, nil},
 			{"security", s.secureListeners, always(s.closeLogins)},
+			{"mirror", s.beginMirror, nil},
 			{"partitions", s.startReconciler, always(s.stopReconciler)},
 			{"create.topics", s.createInitialTopics, nil},
 			{"disk budget", always(s.budget.Start), always(s.budget.Stop)},
 			{"connections", always(s.serve), s.stopServing},
+			{"copying", always(s.startMirror), always(s.stopMirror)},
 		},
 		replicaOptions: func(o *partition.Options) (err error) {
 			o.ClusterID, err = s.dirs.lostClusterID(o.Logger)

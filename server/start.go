@@ -150,6 +150,10 @@ func (s *Server) stopReconciler() {
 	s.coordinators.producerIDs.Close()
 }
 
+func (s *Server) beginMirror(ctx context.Context) error { return s.mirror.Begin(ctx) }
+func (s *Server) startMirror()                          { s.mirror.Start() }
+func (s *Server) stopMirror()                           { s.mirror.Stop() }
+
 func (s *Server) createInitialTopics(ctx context.Context) error {
 	return s.creator.CreateInitialTopics(ctx, s.opts.Config.InitialTopics())
 }

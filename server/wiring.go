@@ -17,6 +17,7 @@ import (
 	"oncelog/server/internal/adminapi"
 	"oncelog/server/internal/dataapi"
 	"oncelog/server/internal/groupapi"
+	"oncelog/server/internal/mirror"
 	"oncelog/server/internal/shareapi"
 	"oncelog/server/internal/txnapi"
 )
@@ -48,6 +49,12 @@ func (s *Server) openCoordinators() {
 		Cordon:      s.role.reportCordons,
 	}, s.loggers.Logger(loglevel.StateChanges))
 	s.controller.Reconciler = s.reconciler
+	s.mirror = mirror.New(mirror.Options{
+		Node: s.node, Replicas: s.replicas, Dial: s.opts.Dial, Applied: s.reconciler.Progress,
+		Send: s.controller.Send, AdmitCopy: s.budget.AdmitCopy,
+		Logger: s.loggers.Logger(loglevel.Replicas), Registerer: s.opts.Registry,
+	})
+	s.handlers.admin.Promote = s.mirror.Promote
 	s.wireHandlers()
 }
 
@@ -96,6 +103,8 @@ func (s *Server) reports() map[report.Kind]adminapi.Reporter {
 		report.KindHost:         node.Host,
 		report.KindSuspects:     node.Suspects,
 		report.KindManagement:   s.handlers.admin.Management,
+		report.KindMirror:       s.mirror.Status,
+		report.KindMirrorCall:   s.mirror.Answer,
 		report.KindGroup:        s.handlers.groups.Report,
 		report.KindTimeout:      s.handlers.txns.ReportTimeout,
 		report.OpenTransactions: s.handlers.txns.ReportOpen,

@@ -21,10 +21,17 @@ func DescribeManagement(ctx context.Context, c Cluster, name string) (report.Man
 
 // Command has the active controller run a command. A refusal is the controller's own sentence.
 func Command(ctx context.Context, c Cluster, cmd report.Command) error {
+	return command(ctx, c, cmd, nil)
+}
+
+// command also decodes the result, unless that is nil.
+func command(ctx context.Context, c Cluster, cmd report.Command, result any) error {
 	resp, err := cmd.Request().RequestWith(ctx, At(c, AnyNode))
 	switch {
 	case err != nil:
 		return err
+	case resp.ErrorCode == 0 && result != nil:
+		return report.ReadResult(resp, result)
 	case resp.ErrorCode == kerr.BrokerIDNotRegistered.Code &&
 		report.ReadResult(resp, new(json.RawMessage)) != nil:
 		return errors.New("the cluster runs Apache Kafka or an earlier release of Oncelog")

@@ -105,6 +105,7 @@ const (
 	OpScale    = "scale"    // removes the nodes from Node on
 	OpInvite   = "invite"
 	OpRevoke   = "revoke"
+	OpPromote  = "promote" // returns a Promotion; a broker handles it
 )
 
 // The operations that only nodes send.
@@ -112,6 +113,7 @@ const (
 	OpDescribe  = "describe"  // returns KindManagement for Name
 	OpAdmit     = "admit"     // returns the id for a node that joins
 	OpProvision = "provision" // stores Access
+	OpMirror    = "mirror"    // applies the cluster.MirrorChange in Payload
 )
 
 // A Command is a request to the active controller. It travels in an UnregisterBroker for the id -1,
@@ -129,6 +131,9 @@ type Command struct {
 	Access []byte `json:"access,omitempty"` // users, as cluster.Access encodes them
 	// Revoke, if not empty, is a user to remove, along with the logins of an open cluster.
 	Revoke string `json:"revoke,omitempty"`
+
+	Promote Promote `json:"promote,omitzero"`
+	Payload []byte  `json:"-"` // see PutPayload
 }
 
 const commandTag = 101
@@ -137,7 +142,9 @@ const commandTag = 101
 func (c Command) Request() *kmsg.UnregisterBrokerRequest {
 	req := &kmsg.UnregisterBrokerRequest{BrokerID: -1}
 	data, _ := json.Marshal(c) // a time beyond the year 9999 makes the command malformed
-	req.UnknownTags.Set(commandTag, data)
+	if req.UnknownTags.Set(commandTag, data); c.Payload != nil {
+		PutPayload(&req.UnknownTags, c.Payload)
+	}
 	return req
 }
 

@@ -90,6 +90,18 @@ func Read(resp *kmsg.DescribeClusterResponse, answer any) error {
 	return nil
 }
 
+const payloadTag = 102
+
+// PutPayload adds the argument of a query or a command that only nodes send. It may be larger than
+// MaxQueryBytes.
+func PutPayload(tags *kmsg.Tags, payload []byte) { tags.Set(payloadTag, payload) }
+
+// Payload returns what PutPayload has added, or nil.
+func Payload(tags *kmsg.Tags) []byte {
+	payload, _ := field(tags, payloadTag)
+	return payload
+}
+
 func field(tags *kmsg.Tags, tag uint32) (value []byte, ok bool) {
 	tags.Each(func(key uint32, b []byte) {
 		if key == tag {

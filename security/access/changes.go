@@ -425,6 +425,9 @@ func auditUnregisterBroker(
 	switch cmd, _ := report.CommandOf(req); {
 	case cmd == nil:
 		t.add(resp.ErrorCode, "broker", strconv.Itoa(int(req.BrokerID)))
+	case cmd.Op == report.OpPromote:
+		t.add(resp.ErrorCode, "command", cmd.Op, "force", cmd.Promote.Force,
+			"keepAll", cmd.Promote.KeepAll, "dryRun", cmd.Promote.DryRun)
 	case cmd.Invitation.ID != "":
 		t.add(resp.ErrorCode, "invitation", cmd.Invitation.ID, "command", cmd.Op)
 	default:

@@ -39,6 +39,9 @@ server/internal/shareapi -> server/internal/handler network sharecoordinator sha
 server/internal/handler  -> network coordinator txncoordinator groupcoordinator sharecoordinator
                       partition cluster peer quota security security/access config protocol
                       internal/clock server/internal/container replication
+server/internal/mirror   -> server/internal/handler network cluster partition controlmarkers config
+                      protocol protocol/report security security/sasl security/tlsconfig
+                      internal/prose
 server/internal/container -> network protocol/report
 server/internal/watchdog -> server/internal/handler cluster cluster/quorum peer internal/diskwatch
                       internal/vfs

@@ -25,6 +25,7 @@ var metricGroups = []struct{ title, pattern, note string }{
 		"balancer|replication|" +
 			"controller_(suspect|voters|\\w+_brokers|offline|preferred|moving|blocked)",
 		"These exist only on the nodes of a cluster."},
+	{"Mirror", "mirror", "These are 0 unless the cluster is [a mirror](migration.md)."},
 	{"Security and quotas", "auth|tls|http|quota",
 		"The metrics for logins, TLS and authorization exist only where that feature is enabled."},
 	{"Console", "console", ""},

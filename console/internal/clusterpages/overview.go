@@ -50,6 +50,8 @@ type overview struct {
 	OpenTransactions int       `json:"openTransactions"`
 	Disks            []disk    `json:"disks"`
 	Moving           int       `json:"movingPartitions"`
+
+	Mirror *report.Mirror `json:"mirror,omitempty"` // until its promotion
 }
 
 // A concern is a problem in the overview, with the page that shows it.
@@ -109,6 +111,14 @@ func loadOverview(r *ui.Request) (o overview, err error) {
 	}
 	add := func(page, format string, args ...any) {
 		o.Concerns = append(o.Concerns, concern{Text: fmt.Sprintf(format, args...), Page: page})
+	}
+	if m, err := survey.DescribeMirror(r.Context(), r.Cluster); err == nil {
+		for _, text := range survey.MirrorProblems(&m) {
+			add(ui.Root, "the mirror has a problem: %s", text)
+		}
+		if m.Phase != "" && m.Phase != report.MirrorPromoted {
+			o.Mirror = &m
+		}
 	}
 	for _, s := range silent {
 		add(nodesPath, "the counts lack node %d: %s", s.Node, s.Reason)
@@ -217,6 +227,7 @@ func renderOverview(r *ui.Request, o overview) ui.View {
 		Lead:  g.Group{g.Text("Cluster "), h.Code(ui.Name(o.ClusterID))},
 		Body: g.Group{
 			verdict(o.Concerns),
+			renderMirror(o.Mirror),
 			ui.Stats(
 				count("Nodes up", nodesPath, o.NodesUp, ui.Muted(fmt.Sprint(" of ", o.Nodes))),
 				count("Topics", "/ui/topics", o.Topics),
@@ -229,6 +240,16 @@ func renderOverview(r *ui.Request, o overview) ui.View {
 			ui.Section("Disks", diskTable.Of(o.Disks)),
 		},
 	}
+}
+
+func renderMirror(m *report.Mirror) g.Node {
+	if m == nil {
+		return nil
+	}
+	return ui.Section("Mirror",
+		g.Map(survey.MirrorSummary(m), func(text string) g.Node { return h.P(g.Text(text)) }),
+		h.P(g.Text("It accepts no writes until "), h.Code(g.Text("oncelog mirror promote")),
+			g.Text(".")))
 }
 
 func verdict(concerns []concern) g.Node {

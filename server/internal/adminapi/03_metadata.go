@@ -124,7 +124,7 @@ func metadataNames(req *kmsg.MetadataRequest) []string {
 func (h *Discovery) creatable(
 	r *network.Request, im *cluster.Image, req *kmsg.MetadataRequest, names []string,
 ) []string {
-	if req.Version >= 4 && !req.AllowAutoTopicCreation ||
+	if req.Version >= 4 && !req.AllowAutoTopicCreation || im.Mirroring() ||
 		!h.Config().Bool("auto.create.topics.enable") {
 		return nil
 	}

@@ -23,7 +23,7 @@ import (
 //   - A group ID hashes to a partition of __consumer_offsets, a transactional ID to one of
 //     __transaction_state, and a share key to one of __share_group_state. That partition's leader,
 //     if any, is the coordinator. Every string is a valid ID, including "".
-//   - The first request that needs a topic creates it.
+//   - The first request that needs a topic creates it. A mirror has no coordinators.
 //   - An error has node -1, host "" and port -1.
 //
 // Version notes: v1 adds the key type and the error message, which is NONE on success. v3 is
@@ -55,7 +55,7 @@ func (h *Discovery) FindCoordinator(
 	}
 	malformed := req.CoordinatorType == shareKey &&
 		(req.Version < 6 || !slices.ContainsFunc(keys, validShareKey))
-	if malformed || h.coordinatorsReady(req.CoordinatorType, keys) {
+	if malformed || h.Mirroring() || h.coordinatorsReady(req.CoordinatorType, keys) {
 		return network.Respond(h.findCoordinators(r, req, keys))
 	}
 	return network.Await(func(ctx context.Context) kmsg.Response {
@@ -151,7 +151,7 @@ func (h *Discovery) findCoordinator(
 	}
 	im := h.Image()
 	t := im.Topic(coordinatorTopic(req.CoordinatorType))
-	if t == nil {
+	if t == nil || im.Mirroring() {
 		return fail(kerr.CoordinatorNotAvailable)
 	}
 	index := protocol.CoordinatorPartition(key, int32(len(t.Partitions)))

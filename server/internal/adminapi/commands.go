@@ -52,9 +52,17 @@ func (h *Handler) serveCommand(
 	switch {
 	case r.Session.IsForwarded():
 		return network.Respond(h.Controller.Command(ctx, req))
-	case cmd != nil && (cmd.Op == report.OpAdmit || cmd.Op == report.OpProvision):
+	case cmd == nil:
+	case cmd.Op == report.OpAdmit, cmd.Op == report.OpProvision, cmd.Op == report.OpMirror:
 		return network.Respond(
 			&kmsg.UnregisterBrokerResponse{ErrorCode: kerr.ClusterAuthorizationFailed.Code})
+	case cmd.Op == report.OpPromote && h.Promote != nil:
+		result, err := h.Promote(ctx, r, cmd.Promote)
+		resp := &kmsg.UnregisterBrokerResponse{
+			ErrorCode: handler.ErrorCode(err), ErrorMessage: handler.ErrorMessage(err),
+		}
+		report.PutResult(resp, result)
+		return network.Respond(resp)
 	}
 	return network.Respond(h.Controller.command(ctx, senderOf(r), req))
 }

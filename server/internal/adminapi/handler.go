@@ -1,6 +1,8 @@
 package adminapi
 
 import (
+	"context"
+
 	"oncelog/cluster"
 	"oncelog/internal/loglevel"
 	"oncelog/network"
@@ -15,6 +17,8 @@ type Handler struct {
 	*handler.Node
 	Controller *ControllerClient
 	Loggers    *loglevel.Registry
+	// Promote serves report.OpPromote. It is nil on a node without a broker.
+	Promote func(context.Context, *network.Request, report.Promote) (any, error)
 }
 
 // A Discovery serves the APIs with which clients find brokers, leaders and coordinators.

@@ -132,7 +132,7 @@ func (c *TopicCreator) CreateInitialTopics(
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.SetVersion(7)
 	for _, initial := range topics {
-		if c.Image().Topic(initial.Name) != nil {
+		if c.Image().Topic(initial.Name) != nil || c.Mirroring() {
 			continue
 		}
 		t := kmsg.CreateTopicsRequestTopic{Topic: initial.Name}

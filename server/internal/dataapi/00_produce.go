@@ -32,6 +32,7 @@ import (
 //     flush.messages requires. The waits of pipelined requests overlap.
 //   - acks=0 has no response, so an error closes the connection.
 //   - Clients cannot write to internal topics.
+//   - A mirror returns NOT_ENOUGH_REPLICAS, which clients retry until its promotion.
 //   - Near log.disk.budget the response has a throttle time, and at it KAFKA_STORAGE_ERROR.
 //
 // Version notes: v5 adds the log start offset, v8 per-record errors (KIP-467), v9 flexible
@@ -85,6 +86,11 @@ func (h *Handler) Produce(r *network.Request, req *kmsg.ProduceRequest) network.
 	p.resp.Version = req.Version
 	if err := p.prepare(); err != nil {
 		p.rejectAll(err)
+		return p.respond()
+	}
+	if h.Mirroring() {
+		p.rejectAll(handler.WithMessage(kerr.NotEnoughReplicas,
+			"This cluster is a mirror, and accepts no writes until it is promoted."))
 		return p.respond()
 	}
 	if err := p.verify(r.Context()); err != nil {

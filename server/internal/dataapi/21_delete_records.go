@@ -20,8 +20,8 @@ import (
 //   - Advances the log start offset to the given offset, or to the high watermark for -1. The
 //     response waits until every live replica has done the same, and has their lowest log start
 //     offset. A timeout does not undo the deletion.
-//   - Internal topics get INVALID_TOPIC_EXCEPTION, and compact-only topics POLICY_VIOLATION. An
-//     error has low watermark -1.
+//   - Internal topics get INVALID_TOPIC_EXCEPTION, and compact-only topics and those of a mirror
+//     POLICY_VIOLATION. An error has low watermark -1.
 //   - If a partition is listed twice, its last entry wins.
 //
 // Version notes: v2 is flexible.
@@ -91,6 +91,8 @@ func (h *Handler) deleteRecords(
 		return -1, h.NoReplicaError(d.topic, d.result.Partition)
 	case cluster.IsInternal(d.topic):
 		return -1, kerr.InvalidTopicException
+	case h.Mirroring():
+		return -1, kerr.PolicyViolation
 	}
 	epoch := d.replica.Offsets().LeaderEpoch
 	if low, err = d.replica.DeleteRecords(d.offset); d.offset == -1 {

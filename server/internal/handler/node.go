@@ -69,6 +69,9 @@ type Leaders interface {
 // Image returns this node's current view of the cluster metadata.
 func (n *Node) Image() *cluster.Image { return n.Metadata.Load().Image() }
 
+// Mirroring reports whether the cluster is a mirror that accepts no writes yet.
+func (n *Node) Mirroring() bool { return n.Image().Mirroring() }
+
 // Config returns the node's configuration, including dynamic configs.
 func (n *Node) Config() *config.Broker { return n.Settings.Load() }
 
@@ -96,6 +99,12 @@ func (n *Node) TopicConfig(topic string) *config.Topic {
 		}
 	}
 	cfg := n.Config().Topic(overrides)
+	if n.Synced.Load() && n.Image().Mirror().Phase != cluster.NoMirror {
+		cfg = new(*cfg)
+		if cfg.Mirrored = true; n.Mirroring() { // it follows the source's log start offset instead
+			cfg.RetentionMs, cfg.RetentionBytes = -1, -1
+		}
+	}
 	if cluster.IsInternal(topic) {
 		cfg = new(*cfg) // the original may be shared
 		cfg.RollEarly = true

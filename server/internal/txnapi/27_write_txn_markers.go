@@ -53,6 +53,9 @@ type MarkerWriter struct {
 func (mw *MarkerWriter) WriteTxnMarkers(
 	r *network.Request, req *kmsg.WriteTxnMarkersRequest,
 ) network.Pending {
+	if mw.Mirroring() {
+		return network.Respond(handler.ErrorResponse(req, kerr.NotEnoughReplicas.Code))
+	}
 	origin := partition.OriginClient
 	if len(mw.Image().Brokers()) > 1 && mw.IsBroker(r) {
 		origin = partition.OriginCoordinator // it may be another broker's, and would retry forever

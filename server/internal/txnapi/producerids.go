@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"sync"
 	"time"
 
@@ -25,6 +26,8 @@ const producerIDTimeout = time.Second
 //
 // The next block is prefetched when 90% of the current one is used, so requests rarely wait.
 type ProducerIDs struct {
+	First func() int64 // see cluster.Image.FirstProducerID; set before the first use
+
 	allocate func(ctx context.Context) (first int64, n int32, err error)
 	log      *slog.Logger
 
@@ -49,6 +52,7 @@ func NewProducerIDs(
 	allocate func(ctx context.Context) (int64, int32, error), log *slog.Logger,
 ) *ProducerIDs {
 	p := &ProducerIDs{allocate: allocate, log: log, filled: make(chan struct{})}
+	p.First = func() int64 { return 0 }
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	return p
 }
@@ -58,10 +62,15 @@ func NewProducerIDs(
 func (p *ProducerIDs) TryNext() (int64, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.current.remaining() == 0 {
+	first := p.First()
+	if first == math.MaxInt64 {
+		return -1, fmt.Errorf("the cluster is a mirror: %w", kerr.CoordinatorLoadInProgress)
+	}
+	if p.current.remaining() == 0 || p.current.next < first {
 		p.current, p.spare = p.spare, idBlock{}
 	}
-	if p.current.remaining() == 0 {
+	if p.current.remaining() == 0 || p.current.next < first {
+		p.current = idBlock{}
 		p.fetchLocked()
 		return -1, fmt.Errorf("no producer ID available: %w", kerr.CoordinatorLoadInProgress)
 	}

@@ -1,0 +1,298 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"math"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// MirrorSamples is the topic in which a mirror keeps its own state.
+const MirrorSamples = "__mirror_samples"
+
+// mirrorEpochLead is how far a mirror's leader epochs start above those of its source. Clients
+// ignore metadata with an older epoch, and partitions the markers of an older coordinator.
+const mirrorEpochLead = 100_000
+
+// A MirrorPhase is a stage in the life of a cluster that begins as the copy of another. Each
+// follows the previous one.
+type MirrorPhase int8
+
+// The phases.
+const (
+	NoMirror MirrorPhase = iota
+	Copying
+	Sealing // the leaders apply the cuts
+	Promoted
+)
+
+// Mirror is the state of a cluster that copies another, or has done so. It is immutable.
+type Mirror struct {
+	Version  int64       `json:"version"` // counts the changes
+	Phase    MirrorPhase `json:"phase"`
+	Began    time.Time   `json:"began"`
+	SourceID string      `json:"sourceId,omitempty"` // the cluster id; "" before the first contact
+	// Access holds the ACLs and quotas that were copied, as Access.Encode returns them. Others are
+	// local.
+	Access []byte `json:"access,omitempty"`
+
+	// From Sealing on.
+	Cuts            map[string][]MirrorCut `json:"cuts,omitempty"` // by topic name and partition
+	Plan            json.RawMessage        `json:"plan,omitempty"` // opaque to this package
+	FirstProducerID int64                  `json:"firstProducerId,omitempty"`
+}
+
+// A MirrorCut is where the copied records of a partition end.
+type MirrorCut struct {
+	End    int64   `json:"end"`
+	Commit []int64 `json:"commit,omitempty"` // the producers whose open transactions commit
+	Epoch  int32   `json:"epoch"`            // the last mirrored one; the controller sets it
+}
+
+// Mirror returns the state of the mirror, which is zero for most clusters.
+func (im *Image) Mirror() Mirror { return im.mirror }
+
+// Mirroring reports whether the cluster is a mirror that accepts no writes yet.
+func (im *Image) Mirroring() bool {
+	return im.mirror.Phase == Copying || im.mirror.Phase == Sealing
+}
+
+// FirstProducerID returns the lowest producer id that may be issued. A broker's block may be below
+// it, and so hold ids of a mirror's source.
+func (im *Image) FirstProducerID() int64 {
+	if im.Mirroring() {
+		return math.MaxInt64
+	}
+	return im.mirror.FirstProducerID
+}
+
+func (m Mirror) encode(w *writer) {
+	data, _ := json.Marshal(m) // it was decoded from JSON
+	w.plain(keyMirror, func() { w.Text(string(data)) })
+}
+
+// IsLocalSetting reports whether a mirror has its own value for a setting of a topic.
+func IsLocalSetting(key string) bool {
+	return key == minInsyncReplicas || strings.HasSuffix(key, ".throttled.replicas") ||
+		strings.HasPrefix(key, "balancer.")
+}
+
+// checkNotMirror rejects a client's change of what a mirror copies.
+func (d *decider) checkNotMirror() error {
+	if !d.im.Mirroring() {
+		return nil
+	}
+	return reject(kerr.PolicyViolation,
+		`This cluster is a mirror. Change its source, or run "oncelog mirror promote".`)
+}
+
+// A MirrorChange is the payload of report.OpMirror.
+type MirrorChange struct {
+	Next Mirror // its version must follow the current one
+	// Director is the leader epoch of MirrorSamples. Only a promotion needs it: a later director
+	// may have let the logs be compacted beyond the cuts.
+	Director int32
+	Delete   [][16]byte // topic ids; a change with any has no Topics
+	Topics   []MirroredTopic
+	Groups   map[string]map[string]string // the complete settings of the groups that differ
+}
+
+// A MirroredTopic is a topic that is missing or differs.
+type MirroredTopic struct {
+	Name     string
+	ID       [16]byte // zero for a local topic
+	Epochs   []int32  // the source's leader epoch of each partition
+	Replicas int16    // of a new topic; -1 for the default
+	// Configs are all its settings. The local ones count only for a new topic.
+	Configs map[string]string
+}
+
+// changeMirror returns the reasons for the topics that it has refused, by name.
+func (c *Controller) changeMirror(ctx context.Context, payload []byte) (map[string]string, error) {
+	var change MirrorChange
+	if err := json.Unmarshal(payload, &change); err != nil {
+		return nil, reject(kerr.InvalidRequest, "The change is malformed: %v", err)
+	}
+	refused := map[string]string{}
+	err := c.proposeOrReject(ctx, func(d *decider) ([]record, error) {
+		return d.changeMirror(&change, refused)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return refused, nil
+}
+
+func (d *decider) changeMirror(c *MirrorChange, refused map[string]string) ([]record, error) {
+	old, next := d.im.mirror, c.Next
+	switch {
+	case next.Version != old.Version+1, next.Phase < max(old.Phase, Copying),
+		next.Phase > min(old.Phase+1, Promoted):
+		return nil, reject(kerr.InvalidRequest, "The mirror has changed meanwhile.")
+	case old.Phase == NoMirror && d.im.NumTopics() > 0:
+		return nil, reject(kerr.InvalidRequest, "A mirror must begin empty.")
+	case len(c.Topics) > 0 && len(c.Delete) > 0:
+		return nil, reject(kerr.InvalidRequest, "A change may either delete or create topics.")
+	}
+	records, err := changeAccess(old.Access, next.Access)
+	if err != nil {
+		return nil, reject(kerr.InvalidRequest, "%v", err)
+	}
+	for t := range d.im.Topics() {
+		if slices.Contains(c.Delete, t.ID) && (old.Phase == Copying || t.Name == MirrorSamples) {
+			records = append(records, removeTopicRecord{t.ID})
+		}
+	}
+	if old.Phase == Copying {
+		records = append(records, d.mirrorSettings(c, refused)...)
+	}
+	if old.Phase == Copying && next.Phase == Sealing {
+		if len(c.Delete) > 0 || len(refused) > 0 {
+			return nil, reject(kerr.InvalidRequest, "The topics cannot be set up: %v", refused)
+		} else if t := d.im.Topic(MirrorSamples); t == nil ||
+			t.Partitions[0].LeaderEpoch != c.Director {
+			return nil, reject(kerr.InvalidRequest, "Another node directs the mirror.")
+		}
+		next.FirstProducerID = max(next.FirstProducerID, d.im.nextProducerID+1)
+		records = append(records, producerIDsRecord{-1, -1, next.FirstProducerID})
+		records = append(records, d.endMirroredEpochs(next.Cuts)...)
+	}
+	if old.Version++; len(records) == 0 && reflect.DeepEqual(old, next) {
+		return nil, nil
+	}
+	return append(records, next), nil
+}
+
+// endMirroredEpochs raises the leader epochs of the copied topics, and notes the old ones in cuts.
+func (d *decider) endMirroredEpochs(cuts map[string][]MirrorCut) (records []record) {
+	for t := range d.im.Topics() {
+		for i := 0; i < len(t.Partitions) && t.Name != MirrorSamples; i++ {
+			p := &t.Partitions[i]
+			if i < len(cuts[t.Name]) {
+				cuts[t.Name][i].Epoch = p.LeaderEpoch
+			}
+			records = append(records, partitionChangeRecord{
+				topicID: t.ID, index: int32(i), leader: p.Leader, recovery: sameRecovery,
+			})
+		}
+	}
+	return records
+}
+
+// mirrorSettings returns the records for the topics and groups of a change.
+func (d *decider) mirrorSettings(c *MirrorChange, refused map[string]string) (records []record) {
+	growth, names, ids := d.newGrowth(), map[string]bool{}, map[[16]byte]bool{}
+	for i := range c.Topics {
+		t := &c.Topics[i]
+		more, err := []record(nil), errors.New("another topic has its name or its id")
+		if !names[t.Name] && !ids[t.ID] {
+			more, err = d.mirrorTopic(t, growth)
+		}
+		if names[t.Name], ids[t.ID] = true, true; err != nil {
+			refused[t.Name] = err.Error()
+			if _, message := codeAndMessage(err); message != nil {
+				refused[t.Name] = *message
+			}
+		}
+		records = append(records, more...)
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Groups)) {
+		records = append(records,
+			d.replaceConfig(kmsg.ConfigResourceTypeGroupConfig, name, c.Groups[name])...)
+	}
+	return d.withElections(records)
+}
+
+func (d *decider) mirrorTopic(t *MirroredTopic, growth *growth) (records []record, err error) {
+	old := d.im.Topic(t.Name)
+	if old != d.im.TopicByID(t.ID) {
+		return nil, errors.New("another topic has its name or its id")
+	}
+	var added []Partition
+	if old == nil {
+		req := kmsg.CreateTopicsRequestTopic{
+			Topic: t.Name, NumPartitions: int32(len(t.Epochs)), ReplicationFactor: t.Replicas,
+		}
+		for _, key := range slices.Sorted(maps.Keys(t.Configs)) {
+			req.Configs = append(req.Configs,
+				kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: new(t.Configs[key])})
+		}
+		if t.ID != [16]byte{} {
+			defer func(newID func() [16]byte) { d.newID = newID }(d.newID)
+			d.newID = func() [16]byte { return t.ID }
+		}
+		records, err = d.createTopic(&req, new(kmsg.CreateTopicsResponseTopic), 0, growth)
+		if err != nil {
+			return nil, err
+		}
+		added = records[0].(topicRecord).partitions
+	} else if err := checkTopicValues(slices.Sorted(maps.Keys(t.Configs)), t.Configs); err != nil {
+		return nil, err
+	} else if len(t.Epochs) > len(old.Partitions) {
+		rec, err := d.addPartitions(
+			&kmsg.CreatePartitionsRequestTopic{Topic: t.Name, Count: int32(len(t.Epochs))})
+		if err != nil {
+			return nil, err
+		}
+		records, added = []record{rec}, rec.(partitionsRecord).partitions
+		if err := growth.addPartitions(len(added)); err != nil {
+			return nil, err
+		}
+	}
+	if old != nil {
+		records = append(records,
+			d.replaceConfig(kmsg.ConfigResourceTypeTopic, t.Name, t.Configs)...)
+	}
+	for i, epoch := range t.Epochs[len(t.Epochs)-len(added):] {
+		added[i].LeaderEpoch = min(max(epoch, 0), math.MaxInt32/2) + mirrorEpochLead
+	}
+	return records, nil
+}
+
+// replaceConfig returns the records that give a resource these settings, apart from local ones.
+func (d *decider) replaceConfig(
+	kind kmsg.ConfigResourceType, name string, values map[string]string,
+) (records []record) {
+	old := d.im.Config(kind, name)
+	for _, key := range slices.Sorted(maps.Keys(old)) {
+		if _, kept := values[key]; !kept && !IsLocalSetting(key) {
+			records = append(records, configRecord{kind, name, key, nil})
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		if before, had := old[key]; (!had || before != values[key]) && !IsLocalSetting(key) {
+			records = append(records, configRecord{kind, name, key, new(values[key])})
+		}
+	}
+	return records
+}
+
+// changeAccess returns the records that replace one copy of ACLs and quotas with another.
+func changeAccess(old, next []byte) (records []record, err error) {
+	if bytes.Equal(old, next) {
+		return nil, nil
+	}
+	was, _ := DecodeAccess(old) // it was checked when it was stored
+	is, err := DecodeAccess(next)
+	if err != nil {
+		return nil, err
+	}
+	for _, acl := range was.ACLs {
+		records = append(records, removeACLRecord{aclID(acl)})
+	}
+	for _, q := range was.Quotas {
+		for _, key := range slices.Sorted(maps.Keys(q.Limits)) {
+			records = append(records, quotaRecord{q.Entity, key, nil})
+		}
+	}
+	return append(records, is.records()...), is.Check()
+}

@@ -1,0 +1,189 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"oncelog/internal/prose"
+	"oncelog/protocol/report"
+	"oncelog/survey"
+	"oncelog/tools"
+)
+
+func mirrorCommands() []command {
+	return []command{{
+		name:    "mirror",
+		usage:   "[flags]",
+		summary: "show how far a mirror has copied its source",
+		details: `A mirror is a new cluster that copies a running Kafka or Oncelog, byte for byte.
+Start each of its nodes with mirror.source.config, a file of client properties
+for the source. It accepts no writes until "PROGRAM mirror promote".
+
+The exit code is 1 if the mirror has a problem, or the cluster is none.
+
+Examples:
+    echo bootstrap.servers=old-1:9092 > source.properties
+    PROGRAM serve --set mirror.source.config=source.properties
+    PROGRAM mirror`,
+		setup: setupMirror,
+	}, {
+		name:    "mirror promote",
+		usage:   "[flags]",
+		summary: "end the copying, and let the mirror serve its source's clients",
+		details: `First point the clients at the mirror, and close their connections to the
+source. The command waits until that stands still and is wholly copied. Offsets,
+groups, producers and open transactions then continue here. Nothing is lost.
+
+If the source is gone, --force returns to a moment shortly before the last one
+that was copied. Each transaction is whole or absent, with its offsets.
+Transactional producers must be restarted.
+
+Examples:
+    PROGRAM mirror promote --dry-run
+    PROGRAM mirror promote
+    PROGRAM mirror promote --force`,
+		setup: setupMirrorPromote,
+	}}
+}
+
+func setupMirror(p *process, fs *flag.FlagSet) func([]string) int {
+	var t target
+	t.define(fs)
+	asJSON := jsonFlag(fs)
+	return func(args []string) int {
+		if len(args) > 0 && (len(args) > 1 || args[0] != "status") {
+			return p.usageError("expected promote, or only flags")
+		}
+		return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
+			m, err := survey.DescribeMirror(ctx, admin.Cluster())
+			if err != nil {
+				return err
+			}
+			problems := survey.MirrorProblems(&m)
+			err = p.show(*asJSON, m, func(w io.Writer) {
+				printLines(w, "", survey.MirrorSummary(&m))
+				printLines(w, "Problem: ", problems)
+			})
+			if err == nil && (m.Phase == "" || problems != nil) {
+				return errUnhealthy
+			}
+			return err
+		}))
+	}
+}
+
+func printLines(w io.Writer, prefix string, lines []string) {
+	for _, line := range lines {
+		printLine(w, "%s%s", prefix, line)
+	}
+}
+
+func setupMirrorPromote(p *process, fs *flag.FlagSet) func([]string) int {
+	var t target
+	var how report.Promote
+	t.defineDestructive(fs)
+	fs.BoolVar(&how.Force, "force", false, "do without the source, and lose its latest records")
+	fs.BoolVar(&how.KeepAll, "keep-all", false,
+		"with --force, keep every record although transactions may be torn")
+	fs.BoolVar(&how.DryRun, "dry-run", false, "only print the plan")
+	still := fs.Duration("still", time.Second,
+		"the source must not have changed for this `TIME` (default 1s)")
+	timeout := fs.Duration("timeout", time.Minute, "give up after this `TIME` (default 1m)")
+	asJSON := jsonFlag(fs)
+	return func(args []string) int {
+		switch how.StillMillis, t.changes = still.Milliseconds(), !how.DryRun; {
+		case len(args) > 0:
+			return p.usageError("expected only flags")
+		case how.KeepAll && !how.Force:
+			return p.usageError("--keep-all needs --force")
+		case *still < 0 || *timeout <= *still && !how.Force:
+			return p.usageError("--timeout must be longer than --still, which cannot be negative")
+		case how.DryRun && !given(fs, "timeout"):
+			*timeout = *still
+		}
+		return p.untilSignal(&t, func(ctx context.Context, admin tools.Admin) error {
+			c := admin.Cluster()
+			if err := p.confirmPromotion(ctx, &t, c, how); err != nil {
+				return err
+			}
+			result, err := p.promote(ctx, c, how, time.Now().Add(*timeout))
+			if err != nil && result.Phase == "" {
+				return err
+			}
+			return errors.Join(err, p.show(*asJSON, result, func(w io.Writer) {
+				if err == nil {
+					printLines(w, "", survey.PromotionSummary(&result))
+				}
+			}))
+		})
+	}
+}
+
+// confirmPromotion states what will be lost or weaker, before anything changes.
+func (p *process) confirmPromotion(
+	ctx context.Context, t *target, c survey.Cluster, how report.Promote,
+) error {
+	m, err := survey.DescribeMirror(ctx, c)
+	if err != nil || m.Phase != report.MirrorCopying {
+		return err
+	}
+	for _, note := range m.Weaker {
+		p.notef("%s", note.String())
+	}
+	for _, note := range m.NotCopied {
+		p.notef("Not copied: %s.", note.String())
+	}
+	if how.DryRun || !how.Force && len(m.Weaker) == 0 || *t.yes || !p.interactive() {
+		return nil
+	}
+	if how.DryRun = true; how.Force {
+		plan, err := survey.Promote(ctx, c, how)
+		if err != nil {
+			return err
+		} else if len(plan.Waiting) == 0 {
+			printLines(p.stderr, "", survey.PromotionSummary(&plan))
+		}
+	}
+	return t.confirm(p, "Promote the mirror? That cannot be undone.")
+}
+
+// promote repeats its attempts until one succeeds, and begins none after the deadline.
+func (p *process) promote(
+	ctx context.Context, c survey.Cluster, how report.Promote, deadline time.Time,
+) (result report.Promotion, err error) {
+	for shown := ""; ; {
+		began := time.Now()
+		if result, err = survey.Promote(ctx, c, how); err != nil || len(result.Waiting) == 0 {
+			return result, err
+		}
+		var reasons []string
+		for _, note := range result.Waiting {
+			reasons = append(reasons, note.String())
+		}
+		text := strings.Join(reasons[:min(len(reasons), 3)], "; ")
+		if len(reasons) > 3 {
+			text += "; " + prose.Count(len(reasons)-3, "more reason")
+		}
+		switch text = strings.TrimSuffix(text, "."); {
+		case time.Now().Before(deadline):
+		case result.Phase == report.MirrorPromoting:
+			return result, fmt.Errorf("the promotion is decided, and goes on by itself: %s", text)
+		default:
+			return result, fmt.Errorf("not promoted, and nothing has changed: %s", text)
+		}
+		if text != shown {
+			shown = text
+			p.notef("Waiting: %s.", text)
+		}
+		select {
+		case <-time.After(100*time.Millisecond - time.Since(began)):
+		case <-ctx.Done():
+			return result, ctx.Err()
+		}
+	}
+}

@@ -1,0 +1,142 @@
+package partition
+
+import (
+	"fmt"
+	"math"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// In a mirrored leader epoch, the leader appends the batches of another cluster instead of those of
+// clients. They keep that cluster's epochs, which are lower, so the local epoch never enters the
+// log. The followers replicate as usual.
+//
+// A consumer may arrive from the other cluster with a position that the mirror has not reached. So
+// in such an epoch, neither the log nor its last epoch has an end that a consumer can exceed.
+
+// errMirrored rejects an append in a mirrored epoch. Producers retry it.
+var errMirrored = fmt.Errorf("the partition is a mirror: %w", kerr.NotEnoughReplicas)
+
+type mirrorState struct {
+	until atomic.Int32 // the leader epochs below it are mirrored
+	// keepFrom bounds compaction if config.Topic.Mirrored is set. It only grows.
+	keepFrom atomic.Int64
+}
+
+func (s *mirrorState) at(epoch int32) bool { return epoch >= 0 && epoch < s.until.Load() }
+
+// Mirror is the interface of a replica in a cluster that copies another. It is safe for concurrent
+// use.
+type Mirror struct{ p *Partition }
+
+// Mirror returns the Mirror of p.
+func (p *Partition) Mirror() Mirror { return Mirror{p} }
+
+// Mark makes the leader epochs up to epoch mirrored. It must precede the replica's role in that
+// one.
+func (m Mirror) Mark(epoch int32) { m.p.mirror.until.Store(epoch + 1) }
+
+// Follower returns the Follower through which the leader of a mirrored epoch appends. It uses only
+// the records and the removal horizon of a response.
+func (m Mirror) Follower(epoch int32) *Follower {
+	f := NewFollower(m.p, epoch)
+	f.leads = true
+	return f
+}
+
+// KeepFrom allows compaction below offset. A record at or above it may still be truncated, so it
+// must not supersede any other.
+func (m Mirror) KeepFrom(offset int64) {
+	p := m.p
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	old := p.mirror.keepFrom.Load()
+	if offset <= old {
+		return
+	}
+	p.mirror.keepFrom.Store(offset)
+	if p.Err() == nil && p.cfg.Load().CleanupCompact &&
+		(offset == math.MaxInt64 || floorBase(p.log, offset) > old) {
+		p.env.cleaner.enqueue(p)
+	}
+}
+
+// Trim raises the leader's log start offset, at most to the high watermark.
+func (m Mirror) Trim(offset int64) (err error) {
+	p := m.p
+	defer p.failOnPanic(&err)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	o, err := p.view.checkLeader(-1)
+	if offset = min(offset, o.HW); err != nil || offset <= o.Start || !p.mirror.at(o.LeaderEpoch) {
+		return err
+	}
+	if err := p.log.TrimTo(offset); err != nil {
+		return p.storageErrorLocked(err)
+	}
+	return p.afterTrimLocked()
+}
+
+// History describes a log without reading it.
+type History struct {
+	Horizon   int64 // the removal horizon; see removals.go
+	TxnEnd    int64 // no batch at or above it belongs to a transaction
+	Compacted bool  // the log may lack records
+}
+
+// History returns the history of the replica's log.
+func (m Mirror) History() History {
+	p := m.p
+	_ = p.loadProducers() // a failure takes the replica offline
+	_, compacted := p.cleaning.checkpoint()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return History{
+		p.horizon.Since(0).Horizon, p.producers.txnEnd, compacted || p.cfg.Load().CleanupCompact,
+	}
+}
+
+// Empty reports whether the log has no batch.
+func (m Mirror) Empty() bool { return LastEpoch(m.p).Epoch < 0 }
+
+// Cut truncates the log to end before the replica leads or follows at epoch. A log with a batch of
+// an epoch above lastMirrored has been cut already.
+func (m Mirror) Cut(end int64, lastMirrored, epoch int32, now time.Time) error {
+	p := m.p
+	if _, err := p.view.checkLeader(epoch); err == nil {
+		return nil
+	} else if err := p.Follow(epoch); err != nil {
+		return err
+	}
+	f := NewFollower(p, epoch)
+	at, err := f.Position()
+	if err != nil || at.End <= end || at.LastEpoch > lastMirrored {
+		return err
+	}
+	return f.Truncate(end, now)
+}
+
+// Settled reports whether the replica leads at epoch, and enough followers have confirmed in that
+// epoch that their logs equal its own. No replica that may be elected then has a longer one.
+func (m Mirror) Settled(epoch int32) bool {
+	v := &m.p.view
+	v.Lock()
+	defer v.Unlock()
+	o := &v.offsets
+	return v.leading && o.LeaderEpoch == epoch && o.HW == o.End &&
+		v.replicas.replicated(m.p.cfg.Load().MinInsyncReplicas) >= o.End
+}
+
+// Recopy is like Restart, for the leader of a mirrored epoch whose source has removed tombstones or
+// markers below horizon. The followers then discard their logs too.
+func (f *Follower) Recopy(start, horizon int64, now time.Time) error {
+	return f.cut(true, func() error {
+		defer f.p.horizon.EndRemoval()
+		if err := f.p.horizon.BeginRemoval(horizon); err != nil {
+			return err
+		}
+		return f.restartLocked(start, now)
+	})
+}

@@ -1,0 +1,97 @@
+package report
+
+import (
+	"fmt"
+	"time"
+)
+
+// KindMirror describes the copy of another cluster as [Mirror]. It takes no name, and any broker
+// has it.
+const KindMirror Kind = "mirror"
+
+// KindMirrorCall carries the calls between the nodes of a mirror; see [PutPayload].
+const KindMirrorCall Kind = "mirror-call"
+
+// The phases of a mirror, and the outcomes of a [Promote].
+const (
+	MirrorCopying   = "copying"
+	MirrorPromoting = "promoting" // the decision is final
+	MirrorPromoted  = "promoted"
+)
+
+// Mirror is the state of a cluster that copies another, or has done so.
+type Mirror struct {
+	Phase  string `json:"phase"`           // "" if the cluster has never been a mirror
+	Source string `json:"sourceClusterId"` // "" before the first contact
+
+	Topics     int `json:"topics"` // without the internal ones
+	Partitions int `json:"partitions"`
+	Groups     int `json:"groups"`
+	ACLs       int `json:"acls"`
+
+	LagMillis   int64 `json:"lagMs"`       // since the slowest partition last had every record
+	LagOffsets  int64 `json:"lagOffsets"`  // of all partitions
+	LostOffsets int64 `json:"lostOffsets"` // deleted before their copy, since the nodes started
+
+	// Cut is the time to which a forced promotion would return, or zero. NoCut is why it does not
+	// advance, if that is so.
+	Cut          time.Time `json:"cut,omitzero"`
+	CutAgeMillis int64     `json:"cutAgeMs"`
+	NoCut        string    `json:"noCut,omitempty"`
+
+	Problems  []MirrorNote `json:"problems"`
+	NotCopied []MirrorNote `json:"notCopied"`
+	Weaker    []MirrorNote `json:"weaker"` // the guarantees that this source does not allow
+
+	Promotion *Promotion `json:"promotion,omitempty"`
+}
+
+// A MirrorNote is one or more sentences about a mirror.
+type MirrorNote struct {
+	Topic      string  `json:"topic,omitempty"`
+	Partitions []int32 `json:"partitions,omitempty"`
+	Text       string  `json:"text"`
+}
+
+// String returns the text after its subject.
+func (n MirrorNote) String() string {
+	switch len(n.Partitions) {
+	case 0:
+		if n.Topic == "" {
+			return n.Text
+		}
+		return n.Topic + ": " + n.Text
+	case 1:
+		return fmt.Sprintf("%s-%d: %s", n.Topic, n.Partitions[0], n.Text)
+	}
+	return fmt.Sprintf("%s, %d partitions: %s", n.Topic, len(n.Partitions), n.Text)
+}
+
+// Promote holds the arguments of [OpPromote]. One command is one attempt of a few seconds.
+type Promote struct {
+	Force   bool `json:"force,omitempty"`   // do without the source
+	KeepAll bool `json:"keepAll,omitempty"` // with Force: do without a cut
+	DryRun  bool `json:"dryRun,omitempty"`
+	// StillMillis is how long the source must have been unchanged, unless Force is set.
+	StillMillis int64 `json:"stillMs,omitempty"`
+}
+
+// A Promotion is the result of [OpPromote].
+type Promotion struct {
+	Phase   string       `json:"phase"`
+	Waiting []MirrorNote `json:"waiting,omitempty"` // why the attempt has not completed it
+	Time    time.Time    `json:"time,omitzero"`     // of the decision
+	Weaker  []MirrorNote `json:"weaker,omitempty"`
+
+	// After a move.
+	OpenTransactions int          `json:"openTransactions"`
+	Groups           int          `json:"groups"`
+	Late             []MirrorNote `json:"late,omitempty"` // written on the source since
+
+	// After a forced promotion. Without a Cut, transactions may be torn.
+	Forced         bool      `json:"forced"`
+	Cut            time.Time `json:"cut,omitzero"`
+	RemovedOffsets int64     `json:"removedOffsets"`
+	Completed      int       `json:"completed"` // transactions
+	Aborted        int       `json:"aborted"`
+}

@@ -1,0 +1,266 @@
+package mirror
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"math"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/cluster"
+	"oncelog/network"
+	"oncelog/partition"
+	"oncelog/protocol/report"
+	"oncelog/server/internal/handler"
+)
+
+const (
+	pollTimeout = 2 * time.Second
+	scanTimeout = 5 * time.Second
+)
+
+// A call is a request between two brokers. The director sends the first three kinds, and receives
+// the others.
+type call struct {
+	Poll    *poll           `json:"poll,omitempty"`
+	Scan    *scan           `json:"scan,omitempty"`
+	Seal    int64           `json:"seal,omitempty"` // the index of an image with the cuts
+	Status  bool            `json:"status,omitempty"`
+	Promote *report.Promote `json:"promote,omitempty"`
+}
+
+// A poll asks for the states of the partitions that a node leads.
+type poll struct {
+	Floor    offsets   `json:"floor,omitempty"` // see ledger.limits
+	Starts   offsets   `json:"starts,omitempty"`
+	Complete time.Time `json:"complete"` // see copier.complete
+}
+
+// An answer has the fields for its kind of call.
+type answer struct {
+	States   []*state `json:"states,omitempty"`
+	Problem  string   `json:"problem,omitempty"` // of the node's link to the source
+	Lost     int64    `json:"lost,omitempty"`
+	Excerpts []*excerpt
+	Failure  *report.MirrorNote `json:"failure,omitempty"` // why there are no excerpts
+
+	Status    *report.Mirror    `json:"status,omitempty"`
+	Promotion *report.Promotion `json:"promotion,omitempty"`
+}
+
+// A state describes a partition at its leader.
+type state struct {
+	Key         key           `json:"k"`
+	Intact      int64         `json:"s"` // the log can be cut from this offset on
+	HW          int64         `json:"hw"`
+	SourceStart int64         `json:"start,omitempty"`
+	SourceEnd   int64         `json:"end"`
+	Reached     bool          `json:"reached"` // it has had the source's end in this leader epoch
+	Lag         time.Duration `json:"lag"`
+	Problem     string        `json:"problem,omitempty"`
+	Stopped     bool          `json:"stopped,omitempty"`
+	Open        []*run        `json:"open,omitempty"`
+	Sealed      bool          `json:"sealed,omitempty"`
+
+	node int32 // set by callAll
+}
+
+// call sends c to a broker, which may be this one.
+func (m *Mirror) call(ctx context.Context, node int32, c *call) (*answer, error) {
+	if node == m.NodeID {
+		return m.answer(ctx, c)
+	}
+	req := report.Query{Kind: report.KindMirrorCall}.Request()
+	payload, err := json.Marshal(c)
+	if err != nil {
+		return nil, err
+	}
+	report.PutPayload(&req.UnknownTags, payload)
+	untyped, err := m.Peers.Request(ctx, node, req)
+	if err != nil {
+		return nil, handler.WithMessage(kerr.BrokerNotAvailable, "%v", err)
+	}
+	resp, a := untyped.(*kmsg.DescribeClusterResponse), new(answer)
+	if resp.ErrorCode != 0 && resp.ErrorMessage != nil {
+		code := kerr.TypedErrorForCode(resp.ErrorCode)
+		return nil, handler.WithMessage(code, "%s", *resp.ErrorMessage)
+	}
+	return a, report.Read(resp, a)
+}
+
+// Answer serves report.KindMirrorCall.
+func (m *Mirror) Answer(ctx context.Context, r *network.Request, _ string) (any, error) {
+	var c call
+	if !m.IsBroker(r) {
+		return nil, kerr.ClusterAuthorizationFailed
+	}
+	payload := report.Payload(&r.Body.(*kmsg.DescribeClusterRequest).UnknownTags)
+	if err := json.Unmarshal(payload, &c); err != nil {
+		return nil, handler.WithMessage(kerr.InvalidRequest, "The call is malformed: %v", err)
+	}
+	return m.answer(ctx, &c)
+}
+
+var errNoDirector = handler.WithMessage(kerr.LeaderNotAvailable,
+	"No node directs the mirror, because %s has no leader with enough replicas.",
+	cluster.MirrorSamples)
+
+func (m *Mirror) answer(ctx context.Context, c *call) (a *answer, err error) {
+	a = new(answer)
+	switch d := m.director.Load(); {
+	case c.Poll != nil:
+		m.poll(c.Poll, a)
+	case c.Scan != nil:
+		m.scan(ctx, c.Scan, a)
+	case c.Seal > 0:
+		m.seal(ctx, c.Seal, a)
+	case d == nil:
+		err = errNoDirector
+	case c.Promote != nil:
+		a.Promotion, err = d.promote(ctx, *c.Promote)
+	default:
+		a.Status = d.status(ctx)
+	}
+	return a, err
+}
+
+// callDirector sends c to the leader of the samples.
+func (m *Mirror) callDirector(ctx context.Context, c *call) (*answer, error) {
+	if leader, _ := m.LeaderOf(cluster.MirrorSamples, 0); leader >= 0 {
+		return m.call(ctx, leader, c)
+	} else if problem := m.problem.Load(); problem != nil &&
+		m.Image().Topic(cluster.MirrorSamples) == nil {
+		return nil, handler.WithMessage(kerr.LeaderNotAvailable, "%s", *problem)
+	}
+	return nil, errNoDirector
+}
+
+func (m *Mirror) poll(p *poll, a *answer) {
+	im, c := m.Image(), m.copier
+	if im.Mirror().Phase != cluster.Copying {
+		return
+	}
+	for replica := range m.Replicas.All() {
+		if floor := p.Floor.of(keyOf(replica.TopicID(), replica.Index())); floor > 0 {
+			replica.Mirror().KeepFrom(floor - 1) // a reader can reach the end only through a batch
+		}
+	}
+	m.eachLed(im, func(_ *cluster.Topic, k key, replica *partition.Partition, epoch int32) {
+		s := &state{Key: k, Lag: time.Since(im.Mirror().Began)}
+		c.mu.Lock()
+		if copy := c.copies[k]; copy != nil && copy.epoch == epoch {
+			s.SourceStart, s.SourceEnd = copy.sourceStart, copy.sourceEnd
+			s.Lag, s.Reached = time.Since(copy.caughtUp), copy.horizon < 0
+			s.Problem, s.Stopped = copy.problem, copy.stopped
+		}
+		c.mu.Unlock()
+		if start := min(p.Starts.of(k), p.Floor.of(k)); start > 0 {
+			_ = replica.Mirror().Trim(start) // the next poll repeats it
+		}
+		o := replica.Offsets()
+		s.HW, s.Intact = o.HW, max(o.Start, replica.Mirror().History().Horizon)
+		if open, err := openProducers(replica); err == nil {
+			for _, p := range open {
+				s.Open = append(s.Open, openRun(p.ProducerID, p.Epoch, p.TxnStartOffset))
+			}
+			a.States = append(a.States, s)
+		}
+	})
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if a.Problem, a.Lost = c.problem, m.lost.Load(); p.Complete.After(c.complete) {
+		c.complete = p.Complete
+	}
+}
+
+// openProducers returns the producers with an open transaction.
+func openProducers(replica *partition.Partition) (open []partition.ProducerState, err error) {
+	if n, _ := replica.OpenTransactions(time.Now()); n == 0 {
+		return nil, replica.Err()
+	}
+	all, err := replica.Producers()
+	for _, p := range all {
+		if p.TxnStartOffset >= 0 {
+			open = append(open, p)
+		}
+	}
+	return open, err
+}
+
+// scan lists in States the partitions that it has read.
+func (m *Mirror) scan(ctx context.Context, request *scan, a *answer) {
+	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
+	defer cancel()
+	s := &scanner{scan: *request, ctx: ctx, im: m.Image()}
+	m.eachLed(s.im, func(t *cluster.Topic, k key, replica *partition.Partition, _ int32) {
+		if a.Failure != nil || replica.Offsets().End < request.To.of(k) {
+			return
+		}
+		e, err := s.read(k, replica)
+		if errors.Is(err, context.DeadlineExceeded) {
+			err = errors.New("there are too many records between two samples")
+		}
+		if a.States = append(a.States, &state{Key: k}); err != nil {
+			a.Failure = new(noteOf(topicError{t.Name, k.Index, err}))
+		} else if e != nil {
+			a.Excerpts = append(a.Excerpts, e)
+		}
+	})
+}
+
+// seal completes the logs that the reconciler has cut, and reports which are done.
+func (m *Mirror) seal(ctx context.Context, index int64, a *answer) {
+	for applied, changed := m.Applied(); applied < index; applied, changed = m.Applied() {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+	m.sealing.Lock()
+	defer m.sealing.Unlock()
+	im := m.Image()
+	mirror, plan := im.Mirror(), planOf(im)
+	if mirror.Phase != cluster.Sealing {
+		return
+	}
+	m.eachLed(im, func(t *cluster.Topic, k key, replica *partition.Partition, epoch int32) {
+		var err error
+		if cuts := mirror.Cuts[t.Name]; int(k.Index) >= len(cuts) {
+			err = appendOffsets(replica, epoch, int32(len(t.Partitions)), plan.Offsets)
+		} else if plan.Forced {
+			err = endTransactions(replica, epoch, cuts[k.Index].Commit, mirror.FirstProducerID)
+		}
+		a.States = append(a.States,
+			&state{Key: k, Sealed: err == nil && replica.Mirror().Settled(epoch)})
+	})
+}
+
+// endTransactions writes a marker for each open transaction of the source. Its higher epoch fences
+// the producer.
+func endTransactions(
+	replica *partition.Partition, epoch int32, commit []int64, firstOwn int64,
+) error {
+	replica.Offsets() // loads the producers
+	open, err := openProducers(replica)
+	kept := map[int64]bool{}
+	for _, producer := range commit {
+		kept[producer] = true
+	}
+	for _, p := range open {
+		if err == nil && p.ProducerID < firstOwn { // the others are new, and this call is late
+			_, err = replica.WriteMarker(partition.MarkerRequest{
+				ProducerID: p.ProducerID, Epoch: min(p.Epoch, math.MaxInt16-1) + 1,
+				CoordinatorEpoch: max(p.CoordinatorEpoch, 0), Commit: kept[p.ProducerID],
+				ExpectEpoch: epoch, Now: time.Now(),
+			})
+		}
+	}
+	if err == nil && open != nil {
+		return replica.Sync() // no coordinator would repeat the markers
+	}
+	return err
+}

@@ -1,0 +1,176 @@
+package mirror
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"oncelog/cluster"
+	"oncelog/partition"
+)
+
+const (
+	// The copier asks for the source's leaders at these intervals: with errors, and without.
+	minRefresh, maxRefresh = 100 * time.Millisecond, 2 * time.Second
+)
+
+// A copier copies the partitions that this node leads. It has a fetcher for each broker of the
+// source that leads some of them.
+type copier struct {
+	*Mirror
+	stale chan struct{} // capacity 1; a fetcher signals that the layout may be outdated
+
+	mu     sync.Mutex
+	copies map[key]*progress
+	// complete is a time as of which the director has found everything copied. It is zero before
+	// its first call.
+	complete time.Time
+	problem  string // why the layout is unknown
+}
+
+// progress is the state of one copy during a local leader epoch.
+type progress struct {
+	// Immutable.
+	replica *partition.Partition
+	epoch   int32
+
+	// Guarded by copier.mu.
+	sourceStart, sourceEnd int64
+	caughtUp               time.Time // when it last had every record, or else when it began
+	// current is when it was last caught up or empty. Later tombstones are the first that it can
+	// miss. It is zero if that is unknown.
+	current time.Time
+	// horizon is the end of the last gap in a log that is copied anew, and -1 once it has caught
+	// up. A follower may have older records, whose tombstones were in that gap.
+	horizon int64
+	problem string
+	stopped bool // the problem does not end by itself, and the log may differ from the source's
+}
+
+// A target is a partition and its leader on the source.
+type target struct {
+	*progress
+	sourceEpoch int32
+}
+
+// run copies until ctx is done.
+func (c *copier) run(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer c.assign(new(layout))      // the partitions are no longer copied
+	layouts := make(chan *layout, 1) // the sender blocks
+	running.Go(func() { c.watchLayout(ctx, layouts) })
+	fetchers := map[string]*fetcher{}
+	for l := new(layout); ctx.Err() == nil; {
+		_, applied := c.Applied()
+		targets := c.assign(l)
+		for address, f := range fetchers {
+			if targets[address] == nil {
+				f.stop()
+				delete(fetchers, address)
+			}
+		}
+		for address, list := range targets {
+			if fetchers[address] == nil {
+				f := &fetcher{copier: c, address: address, targets: make(chan []target, 1)}
+				fetching, stop := context.WithCancel(ctx)
+				fetchers[address], f.stop = f, stop
+				running.Go(func() { f.run(fetching) })
+			}
+			fetchers[address].setTargets(list)
+		}
+		select {
+		case <-applied:
+			c.refresh() // there may be a new topic
+		case next := <-layouts:
+			if next != nil {
+				l = next
+			}
+		case <-ctx.Done():
+		}
+	}
+}
+
+// refresh asks for a new layout. It does not block.
+func (c *copier) refresh() {
+	select {
+	case c.stale <- struct{}{}:
+	default:
+	}
+}
+
+// watchLayout sends the source's layouts, or nil after a failure. It spends at most a tenth of its
+// time on them, and less while nothing fails.
+func (c *copier) watchLayout(ctx context.Context, layouts chan<- *layout) {
+	for delay := minRefresh; ctx.Err() == nil; {
+		began := time.Now()
+		l, err := c.source.describe(ctx)
+		took := min(time.Since(began), hedgeDelay)
+		c.mu.Lock()
+		if c.problem = ""; err != nil {
+			c.problem = err.Error()
+		}
+		c.mu.Unlock()
+		select {
+		case layouts <- l:
+		case <-ctx.Done():
+		}
+		sleep(ctx, max(delay, min(10*took, maxRefresh/2)))
+		select {
+		case <-c.stale:
+			delay = min(delay+delay/4, maxRefresh/2)
+		case <-time.After(max(maxRefresh, 20*took)):
+			delay = minRefresh
+		case <-ctx.Done():
+		}
+	}
+}
+
+// assign updates copies, and returns them by the address of their leader in l.
+func (c *copier) assign(l *layout) map[string][]target {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	targets, copies := map[string][]target{}, make(map[key]*progress, len(c.copies))
+	im := c.Image()
+	c.eachLed(im, func(t *cluster.Topic, k key, replica *partition.Partition, epoch int32) {
+		if im.Mirror().Phase != cluster.Copying {
+			return
+		}
+		p := c.copies[k]
+		if p == nil || p.replica != replica || p.epoch != epoch {
+			p = &progress{replica: replica, epoch: epoch, caughtUp: time.Now()}
+		}
+		copies[k] = p
+		from := l.topics[t.Name]
+		if from.id == t.ID && int(k.Index) < len(from.leaders) {
+			if address := l.brokers[from.leaders[k.Index]]; address != "" {
+				targets[address] = append(targets[address], target{p, from.epochs[k.Index]})
+			}
+		}
+	})
+	c.copies = copies
+	return targets
+}
+
+// setTargets replaces the fetcher's partitions before its next request.
+func (f *fetcher) setTargets(list []target) {
+	if slices.Equal(list, f.assigned) {
+		return
+	}
+	select {
+	case <-f.targets:
+	default:
+	}
+	f.assigned = list
+	f.targets <- list
+}
+
+// sleep reports whether d has passed before ctx is done.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}

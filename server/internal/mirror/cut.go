@@ -1,0 +1,136 @@
+package mirror
+
+import (
+	"errors"
+	"slices"
+	"time"
+)
+
+// A cut is an end for each log at which no transaction is torn. It is immutable.
+type cut struct {
+	Time     time.Time // nothing before it is lost
+	Ends     offsets
+	Starts   offsets    // see sample
+	Unstable []position // the start of each run that is open at the cut
+	// Commit has the runs that are open at the cut and belong to kept transactions. The others are
+	// aborted.
+	Commit             []position // the offset is the producer id
+	Completed, Aborted int        // numbers of producers
+}
+
+// A cutter raises the offsets of a sample until these rules hold:
+//
+//  1. A transaction with a commit marker below the cut is kept. All its records are below the cut,
+//     and the earlier transactions of its producer are kept too.
+//  2. If an offset of a group is committed, the records below it are below the cut, and so are the
+//     markers of the transactions that began there.
+//
+// The source's real state between the two samples satisfies both, so the result is below the next
+// sample.
+type cutter struct {
+	*window
+	ends    map[key]int64
+	passed  map[key]int   // the number of runs whose marker is below the cut
+	read    map[key]int64 // the highest committed offset
+	overrun bool          // a kept transaction may have records beyond the window
+}
+
+// cut returns the cut of the window's first sample.
+func (w *window) cut() (*cut, error) {
+	if err := w.identify(); err != nil {
+		return nil, err
+	}
+	c := &cutter{window: w, ends: map[key]int64{}, passed: map[key]int{}, read: map[key]int64{}}
+	// These include all that have a marker below the sample.
+	for _, commit := range w.commits {
+		if commit.Prepared < w.from.Ends.of(key{w.to.Log, commit.Shard}) {
+			c.keep(commit)
+		}
+	}
+	if c.overrun {
+		return nil, errors.New("a group has committed offsets beyond open transactions")
+	}
+	return c.result(), nil
+}
+
+func (c *cutter) end(k key) int64 { return max(c.ends[k], c.from.Ends.of(k)) }
+
+func (c *cutter) keep(commit *commit) {
+	for ; commit != nil && !commit.kept; commit = commit.previous {
+		commit.kept = true
+		c.overrun = c.overrun || !c.to.precedes(commit.Shard, commit.Prepared)
+		for _, r := range commit.runs {
+			c.raise(r.key, r.End)
+			c.consume(r.Offsets)
+		}
+	}
+}
+
+// raise moves the cut of a partition up to end, and applies rule 1.
+func (c *cutter) raise(k key, end int64) {
+	c.ends[k] = max(c.ends[k], end)
+	for runs := c.runs[k]; c.passed[k] < len(runs); {
+		r := runs[c.passed[k]]
+		if r.Marker == none || r.Marker >= c.ends[k] {
+			return
+		}
+		if c.passed[k]++; r.Producer == none {
+			c.consume(r.Offsets)
+		} else if r.Commits && r.First != none {
+			c.keep(r.commit)
+		}
+	}
+}
+
+// consume applies rule 2. An offset beyond the next sample was ahead on the source too.
+func (c *cutter) consume(offsets []position) {
+	for _, p := range offsets {
+		if p.Offset <= c.read[p.Key] || p.Offset > c.to.Ends.of(p.Key) {
+			continue
+		}
+		end := p.Offset
+		for _, r := range c.runs[p.Key][c.passed[p.Key]:] {
+			if r.First != none && r.First < p.Offset {
+				end = max(end, r.Marker+1)
+			}
+		}
+		c.read[p.Key] = p.Offset
+		c.raise(p.Key, end)
+	}
+}
+
+// result extends the cut of the data up to the first commit that is not kept. That saves records
+// outside transactions, among them the output of a group that has committed below the cut.
+func (c *cutter) result() *cut {
+	result := &cut{Time: c.from.Time, Ends: offsets{}, Starts: c.from.Starts}
+	completed, aborted := map[int64]bool{}, map[int64]bool{}
+	for topic, ends := range c.to.Ends {
+		result.Ends[topic] = slices.Clone(ends)
+		for i := range ends {
+			k, end := key{topic, int32(i)}, &result.Ends[topic][i]
+			if slices.Contains(c.to.Internal, topic) {
+				*end = c.end(k)
+			}
+			for _, r := range c.runs[k] {
+				if r.Commits && r.First != none && !r.commit.kept {
+					*end = min(*end, r.Marker)
+				}
+			}
+			for _, r := range c.runs[k] {
+				if r.Producer == none || r.First == none || r.First >= *end ||
+					r.Marker != none && r.Marker < *end {
+					continue
+				}
+				result.Unstable = append(result.Unstable, position{k, r.First})
+				if r.commit != nil && r.commit.kept {
+					completed[r.Producer] = true
+					result.Commit = append(result.Commit, position{k, r.Producer})
+				} else {
+					aborted[r.Producer] = true
+				}
+			}
+		}
+	}
+	result.Completed, result.Aborted = len(completed), len(aborted)
+	return result
+}

@@ -1,0 +1,374 @@
+package mirror
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"oncelog/cluster"
+	"oncelog/partition"
+	"oncelog/protocol"
+	"oncelog/protocol/report"
+)
+
+const (
+	// The intervals are longer for a source that is slow to describe.
+	sampleInterval, settingsInterval = time.Second, 5 * time.Second
+	// sampleTimeout is when a sample that is not copied gives way to a newer one.
+	sampleTimeout = time.Minute
+)
+
+// A director samples the source, has its settings copied, and promotes the mirror. It lives for one
+// leader epoch of cluster.MirrorSamples.
+type director struct {
+	*Mirror
+	term
+	ctx       context.Context // ends with the term
+	interrupt atomic.Pointer[context.CancelFunc]
+
+	// turn has capacity 1. Its holder owns the fields below.
+	turn        chan struct{}
+	ledger      *ledger
+	next        *sample // not copied yet; may be nil
+	nextOffsets []groupOffset
+	inventory   *inventory
+	// last is the latest sample, and still is when the first one that equals it was complete.
+	last                   *sample
+	still                  time.Time
+	offsetsStill           time.Time // likewise for the offsets of the inventory
+	sampleDue, settingsDue time.Time
+	sampleErr, settingsErr error
+
+	needsStable bool // see kmsg.OffsetFetchRequest.RequireStable
+
+	// For the status and the metrics.
+	view      atomic.Pointer[view]
+	sealWaits atomic.Pointer[[]report.MirrorNote]
+	problems  atomic.Int64
+}
+
+// direct runs the director of a term until ctx is done.
+func (m *Mirror) direct(ctx context.Context, t term) {
+	d := &director{Mirror: m, term: t, ctx: ctx, turn: make(chan struct{}, 1)}
+	d.inventory = new(inventory)
+	for d.load(ctx) != nil {
+		if !sleep(ctx, time.Second) {
+			return
+		}
+	}
+	d.publish()
+	m.director.Store(d)
+	defer m.director.CompareAndSwap(d, nil)
+	for wait := time.Duration(0); ; <-d.turn {
+		sleep(ctx, wait)
+		if d.turn <- (struct{}{}); ctx.Err() != nil {
+			return // with the turn, so that no promotion outlives the term
+		}
+		round, interrupt := context.WithCancel(ctx)
+		d.interrupt.Store(&interrupt)
+		wait = d.round(round)
+		interrupt()
+	}
+}
+
+// round does what is due, and returns the time until the next.
+func (d *director) round(ctx context.Context) time.Duration {
+	switch d.Image().Mirror().Phase {
+	case cluster.Sealing:
+		d.completeSeal(ctx)
+		return minRefresh
+	case cluster.Promoted:
+		return d.watch(ctx)
+	}
+	polled := d.record(ctx)
+	d.summarize(polled)
+	if began := time.Now(); !began.Before(d.settingsDue) {
+		d.settingsErr = d.copySettings(ctx)
+		d.settingsDue = began.Add(max(settingsInterval, min(20*time.Since(began), time.Minute)))
+		if d.settingsErr != nil {
+			d.settingsDue = time.Now().Add(sampleInterval)
+		}
+		d.publish()
+	}
+	if began := time.Now(); d.settingsErr == nil && !began.Before(d.sampleDue) &&
+		(d.next == nil || began.Sub(d.next.Time) > sampleTimeout) {
+		s, err := d.sample(ctx, asConsumer)
+		if err == nil {
+			s.Starts, d.next, d.nextOffsets = polled.sourceStarts(), s, d.inventory.offsets
+			d.sampleDue = began.Add(max(sampleInterval, 2*time.Since(began)))
+		} else {
+			d.sampleDue = time.Now().Add(sampleInterval / 4)
+		}
+		d.sampleErr = err
+		d.publish()
+	}
+	if d.next != nil {
+		return min(max(time.Since(d.next.Time)/2, 50*time.Millisecond), sampleInterval)
+	} else if d.settingsErr != nil {
+		return sampleInterval
+	}
+	return min(time.Until(d.sampleDue), sampleInterval)
+}
+
+// sample reads the ends of the source's logs. The mirror must have every topic of the source.
+func (d *director) sample(ctx context.Context, as int32) (*sample, error) {
+	l, err := d.source.describe(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := d.compareTopics(l); err != nil {
+		if time.Since(d.inventory.time) > sampleInterval/2 {
+			d.settingsDue = time.Time{}
+		}
+		return nil, err
+	}
+	s := &sample{Time: time.Now(), Ends: offsets{}}
+	var log, internal, data []string
+	for _, name := range slices.Sorted(maps.Keys(l.topics)) {
+		switch id := l.topics[name].id.String(); {
+		case d.inventory.hidden[name]:
+		case name == cluster.TransactionState:
+			log, s.Log, s.Internal = []string{name}, id, append(s.Internal, id)
+		case cluster.IsInternal(name):
+			internal, s.Internal = append(internal, name), append(s.Internal, id)
+		default:
+			data = append(data, name)
+		}
+	}
+	for i, names := range [][]string{log, internal, data, log} {
+		if err := d.source.readEnds(ctx, l, names, as, s.Ends); err != nil {
+			return nil, err
+		} else if i == 0 {
+			s.Before = s.Ends[s.Log]
+		}
+	}
+	if err := d.source.confirm(ctx, l); err != nil {
+		return nil, err
+	}
+	if d.last == nil || !slices.Equal(s.Before, s.Ends[s.Log]) ||
+		!maps.EqualFunc(d.last.Ends, s.Ends, slices.Equal) {
+		d.still = time.Now()
+	}
+	d.last = s
+	return s, d.checkGrowth(s)
+}
+
+// compareTopics returns an error unless the mirror has exactly the topics of l.
+func (d *director) compareTopics(l *layout) error {
+	im := d.Image()
+	for t := range im.Topics() {
+		if _, listed := l.topics[t.Name]; !listed && t.Name != cluster.MirrorSamples {
+			return topicError{t.Name, -1, errors.New("the source does not list it")}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(l.topics)) {
+		from, t := l.topics[name], im.Topic(name)
+		if !d.inventory.hidden[name] &&
+			(t == nil || t.ID != from.id || len(t.Partitions) != len(from.leaders)) {
+			return topicError{name, -1, errors.New("it is not set up on the mirror yet")}
+		}
+	}
+	return nil
+}
+
+// checkGrowth returns an error if a partition of the source has shrunk.
+func (d *director) checkGrowth(s *sample) (err error) {
+	eachPartition(d.Image(), func(t *cluster.Topic, k key) {
+		if before := d.ledger.Sample; before != nil && s.Ends.of(k) < before.Ends.of(k) {
+			err = topicError{t.Name, k.Index, diverged(before.Ends.of(k))}
+		}
+	})
+	return err
+}
+
+// A census is the merged answers of the brokers to one call.
+type census struct {
+	im     *cluster.Image
+	states map[key]*state
+	nodes  map[int32]*answer // one that has failed has only a Problem
+}
+
+// callAll sends c to the live brokers.
+func (m *Mirror) callAll(ctx context.Context, c *call, timeout time.Duration) *census {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	all := &census{im: m.Image(), states: map[key]*state{}, nodes: map[int32]*answer{}}
+	var mu sync.Mutex
+	_ = each(all.im.Brokers(), func(b *cluster.Broker) error {
+		if b.Fenced {
+			return nil
+		}
+		a, err := m.call(ctx, b.ID, c)
+		if err != nil {
+			a = &answer{Problem: fmt.Sprint("the node does not respond to the director: ", err)}
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		all.nodes[b.ID] = a
+		return nil
+	})
+	for id, a := range all.nodes { // a deposed leader may have answered too
+		for _, s := range a.States {
+			topicID, _ := protocol.ParseUUID(s.Key.Topic)
+			if t := all.im.TopicByID(topicID); t != nil &&
+				uint(s.Key.Index) < uint(len(t.Partitions)) &&
+				t.Partitions[s.Key.Index].Leader == id {
+				all.states[s.Key], s.node = s, id
+			}
+		}
+	}
+	return all
+}
+
+// unless returns a note about each topic with partitions whose leader has not answered, or whose
+// state is not ok.
+func (c *census) unless(ok func(*state) bool, text string) []report.MirrorNote {
+	var list notes
+	eachPartition(c.im, func(t *cluster.Topic, k key) {
+		switch s := c.states[k]; {
+		case s == nil:
+			list.add(t.Name, k.Index, "it has no leader on the mirror")
+		case !ok(s) && s.Problem != "":
+			list.add(t.Name, k.Index, s.Problem)
+		case !ok(s):
+			list.add(t.Name, k.Index, text)
+		}
+	})
+	return list
+}
+
+func (c *census) lacks(s *sample) []report.MirrorNote {
+	return c.unless(func(p *state) bool { return !p.Stopped && p.HW >= s.Ends.of(p.Key) },
+		"it is not copied and replicated yet")
+}
+
+func (c *census) open() (open []*excerpt) {
+	eachPartition(c.im, func(_ *cluster.Topic, k key) {
+		if s := c.states[k]; s != nil && s.Open != nil {
+			open = append(open, &excerpt{Key: k, Runs: s.Open})
+		}
+	})
+	return open
+}
+
+// sourceStarts omits the topics whose logs all start at 0.
+func (c *census) sourceStarts() offsets {
+	starts := offsets{}
+	eachPartition(c.im, func(t *cluster.Topic, k key) {
+		if s := c.states[k]; s != nil && s.SourceStart > 0 {
+			if starts[k.Topic] == nil {
+				starts[k.Topic] = make([]int64, len(t.Partitions))
+			}
+			starts[k.Topic][k.Index] = s.SourceStart
+		}
+	})
+	return starts
+}
+
+func (d *director) pollAll(ctx context.Context, l *ledger) *census {
+	p := &poll{Complete: d.Image().Mirror().Began}
+	if p.Floor, p.Starts = l.limits(); l.Sample != nil {
+		p.Complete = l.Sample.Time
+	}
+	return d.callAll(ctx, &call{Poll: p}, pollTimeout)
+}
+
+// record polls the brokers, and advances the ledger if they have the next sample.
+func (d *director) record(ctx context.Context) *census {
+	polled := d.pollAll(ctx, d.ledger)
+	if d.next == nil || polled.lacks(d.next) != nil {
+		return polled
+	}
+	next := d.ledger.restart(d.next, polled.open(), d.ledger.NoCut)
+	if old := d.ledger; old.Sample != nil {
+		request := &scan{From: old.Sample.Ends, To: d.next.Ends, Cold: !old.Warm}
+		scanned := d.callAll(ctx, &call{Scan: request}, scanTimeout+pollTimeout)
+		var excerpts []*excerpt
+		var failure *report.MirrorNote
+		for _, id := range slices.Sorted(maps.Keys(scanned.nodes)) {
+			if a := scanned.nodes[id]; a.Failure != nil {
+				failure = a.Failure
+			}
+			for _, e := range scanned.nodes[id].Excerpts {
+				if s := scanned.states[e.Key]; s != nil && s.node == id {
+					excerpts = append(excerpts, e)
+				}
+			}
+		}
+		switch {
+		case ctx.Err() != nil:
+			return polled
+		case failure != nil:
+			next.NoCut = "in one partition, " + failure.Text
+		case scanned.unless(func(*state) bool { return true }, "") != nil:
+			return polled
+		default:
+			next = old.advance(d.next, excerpts)
+		}
+	}
+	if next.Offsets = d.nextOffsets; d.weaker(next) != nil {
+		next.Cut, next.NoCut = nil, "the source hides its internal topics"
+	}
+	if err := d.store(ctx, next); err == nil {
+		d.ledger, d.next = next, nil
+		d.publish()
+	}
+	return polled
+}
+
+// store commits a ledger, and deletes the earlier ones.
+func (d *director) store(ctx context.Context, l *ledger) error {
+	data, err := json.Marshal(l)
+	if err != nil {
+		return err
+	}
+	now := d.Clock.Now()
+	b, err := protocol.AppendBatch(nil, protocol.BatchSpec{
+		Codec: protocol.CodecLZ4, BaseTimestamp: now.UnixMilli(),
+		ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1,
+	}, []protocol.Record{{Value: data}})
+	if err != nil {
+		return err
+	}
+	offset, err := d.samples.CoordinatorLog(d.epoch).Append(b, 0, 0, now)
+	if err == nil {
+		err = d.awaitSamples(ctx, offset+1)
+	}
+	if err == nil && offset%64 == 0 {
+		_, _ = d.samples.DeleteRecords(offset) // a later call makes up for it
+	}
+	return err
+}
+
+func (d *director) awaitSamples(ctx context.Context, end int64) error {
+	return d.samples.Leader().Await(ctx, partition.Wait{
+		LeaderEpoch: d.epoch, Offset: end, Deadline: time.Now().Add(pollTimeout),
+	})
+}
+
+// load reads the last ledger, once that is committed. If it is unusable, sampling begins anew.
+func (d *director) load(ctx context.Context) error {
+	o := d.samples.Offsets()
+	d.ledger = new(ledger)
+	if err := d.awaitSamples(ctx, o.End); err != nil || o.End == o.Start {
+		return err
+	}
+	for b, err := range d.samples.Batches(o.End - 1) {
+		if err != nil {
+			return err
+		}
+		if eachRecord(b, func(_ int64, rec protocol.Record) error {
+			return json.Unmarshal(rec.Value, d.ledger)
+		}) != nil {
+			d.ledger = new(ledger)
+		}
+		break
+	}
+	return nil
+}

@@ -1,0 +1,49 @@
+// Package mirror makes a new cluster a copy of another, the source, and promotes it. The copy has
+// the source's bytes, including the coordinators' topics. So a promotion is a restart: no offset or
+// producer id is translated. Nothing is ever written to the source.
+//
+// # Copying
+//
+// The local leader of each partition fetches from the source's leader, and the local followers
+// replicate as usual (copier.go, fetcher.go, append.go; partition/mirror.go). One broker directs
+// the mirror: the leader of cluster.MirrorSamples. It has the controller copy topics, settings and
+// ACLs (settings.go), and calls the other brokers (calls.go). Each change names the version of
+// cluster.Mirror that it was made for, so a deposed director cannot undo its successor's.
+//
+// # Samples and cuts
+//
+// Partitions are copied independently, so one may hold a commit marker while another lacks that
+// transaction's records. Each second, the director takes a sample of the source's high watermarks
+// (director.go). Once the mirror has committed it, the leaders read what lies between it and the
+// previous one (excerpt.go). The ledger matches those records and markers with the commits of the
+// transaction log (ledger.go), and finds a cut between the two samples at which every transaction
+// is whole or absent (cut.go). Both steps are pure. The director appends each ledger to
+// cluster.MirrorSamples, and takes the next sample only after that.
+//
+// # Promotion
+//
+// A move waits until the source stands still and is wholly copied. Its cut is that state. A forced
+// promotion takes the ledger's cut, and empties the transaction log. Either way (promote.go):
+//
+//  1. One metadata entry holds the cut and raises the leader epochs. This is the commit point.
+//  2. Each leader truncates its log before it leads, and the followers truncate by divergence.
+//     After a forced promotion, the leader ends each open transaction with a marker.
+//  3. Once every ISR has done so, a second entry admits clients and loads the coordinators.
+//
+// A new leader or director repeats step 2.
+//
+// # Invariants
+//
+//   - Until the promotion, each log is a prefix of the source's committed log, apart from
+//     compaction and deletion.
+//   - No replica compacts or deletes at or above the floor of a committed ledger, because the cut
+//     may remove the records that would justify it.
+//   - Every producer id that was copied is below those that the promoted cluster issues.
+//
+// # Concurrency
+//
+// A node has one goroutine that starts and stops the others: two for the copier, one per fetcher,
+// and one for the director. director.turn is held across calls to other nodes, which it exists to
+// serialize. Mirror.sealing and copier.mu are acquired before the locks of a partition. The other
+// locks are leaves.
+package mirror

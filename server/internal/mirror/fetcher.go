@@ -1,0 +1,316 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/partition"
+)
+
+const (
+	// pollTime is how long the source may hold a fetch, and so how long a new partition waits.
+	pollTime = 200 * time.Millisecond
+	// A failure is retried after a quarter of the time that it has lasted, within these bounds.
+	minBackoff, maxBackoff = 20 * time.Millisecond, time.Second
+	// graceTime is how long a failure that may end by itself is not reported. A partition that has
+	// stopped is tried again at that interval.
+	graceTime = 5 * time.Second
+	// Up to sharers partitions that are behind share a response. An append of largeAppend bytes
+	// gets a goroutine.
+	sharers, largeAppend = 4, 256 << 10
+)
+
+// A fetcher copies partitions from one broker of the source, as a consumer at read_uncommitted
+// with a fetch session (KIP-227).
+type fetcher struct {
+	*copier
+	address string
+	targets chan []target // capacity 1; holds the latest list
+
+	// Owned by the copier's goroutine.
+	assigned []target
+	stop     context.CancelFunc
+
+	// Owned by the fetcher's goroutine.
+	conn         *conn
+	slots        []*slot
+	byID         map[slotKey]*slot
+	moved        []*slot // since the last request
+	session      int32
+	sessionEpoch int32     // 0 if the next request lists all partitions
+	nextRetry    time.Time // of any slot; zero if none waits
+	noted        time.Time // when idle slots were last noted as caught up
+	turn         int
+	behind       int // the partitions for which the last response had more
+}
+
+// A slotKey identifies a partition in a response. Before version 13, that has names instead of ids.
+type slotKey struct {
+	id    [16]byte
+	name  string
+	index int32
+}
+
+// A slot is a partition in a fetcher.
+type slot struct {
+	target
+	follower  *partition.Follower // nil until the position is known
+	end       int64
+	lastEpoch int32 // of the last batch
+	// unchecked omits lastEpoch from requests, until the next batch shows whether the logs differ.
+	unchecked bool
+	atEnd     bool      // the last response had nothing beyond end
+	failing   time.Time // since when; zero if it is not
+	retryAt   time.Time // zero unless it is out of the session
+
+	// Of the response that is being applied, which might list it twice.
+	applied bool
+	err     error
+}
+
+func (f *fetcher) run(ctx context.Context) {
+	defer func() { f.conn.close() }()
+	for failing := (time.Time{}); ctx.Err() == nil; {
+		select {
+		case list := <-f.targets:
+			f.adopt(list)
+		default:
+		}
+		err := f.fetch(ctx)
+		if err == nil || ctx.Err() != nil {
+			failing = time.Time{}
+			continue
+		} else if failing.IsZero() {
+			failing = time.Now()
+		}
+		f.sessionEpoch = 0
+		f.refresh()
+		for _, x := range f.slots {
+			x.atEnd = false
+			f.report(x, failing, err)
+		}
+		sleep(ctx, backoff(failing))
+	}
+}
+
+func backoff(since time.Time) time.Duration {
+	return min(max(time.Since(since)/4, minBackoff), maxBackoff)
+}
+
+func (f *fetcher) adopt(list []target) {
+	old := f.byID
+	f.slots, f.byID, f.sessionEpoch = nil, map[slotKey]*slot{}, 0
+	for _, t := range list {
+		k := slotKey{id: t.replica.TopicID(), index: t.replica.Index()}
+		x := old[k]
+		if x == nil || x.target != t {
+			x = &slot{target: t}
+		}
+		f.slots = append(f.slots, x)
+		f.byID[k], f.byID[slotKey{name: t.replica.Topic(), index: k.index}] = x, x
+	}
+}
+
+// fetch sends one request and applies its response. An error concerns all partitions.
+func (f *fetcher) fetch(ctx context.Context) (err error) {
+	if !f.conn.usable() {
+		f.conn.close()
+		if f.conn, err = f.source.connect(ctx, f.address); err != nil {
+			return err
+		}
+		f.conn.reuse = true
+	}
+	req := f.request(time.Now())
+	if f.sessionEpoch == 0 && len(req.Topics) == 0 {
+		sleep(ctx, min(time.Until(f.nextRetry), pollTime))
+		return nil
+	}
+	resp, err := req.RequestWith(ctx, f.conn)
+	if err == nil {
+		err = kerr.ErrorForCode(resp.ErrorCode)
+	}
+	if err != nil {
+		return err
+	}
+	if f.session, f.sessionEpoch = resp.SessionID, f.sessionEpoch%math.MaxInt32+1; f.session == 0 {
+		f.sessionEpoch = 0
+	}
+	now := time.Now()
+	outOfRange := f.applyAll(resp, now)
+	if resp.ThrottleMillis > 0 { // the response is empty, and the broker reads no request meanwhile
+		sleep(ctx, min(time.Duration(resp.ThrottleMillis)*time.Millisecond, time.Minute))
+	} else {
+		f.noteIdle(now)
+	}
+	return f.realign(ctx, outOfRange)
+}
+
+// applyAll applies a response, except to the partitions that are out of range. Large appends run
+// concurrently, because writing takes most of a copy's time.
+func (f *fetcher) applyAll(resp *kmsg.FetchResponse, now time.Time) (outOfRange []*slot) {
+	var appending sync.WaitGroup
+	var applied []*slot
+	for _, t := range resp.Topics {
+		for i := range t.Partitions {
+			p := &t.Partitions[i]
+			x := f.byID[slotKey{t.TopicID, t.Topic, p.Partition}]
+			switch {
+			case x == nil || x.applied || x.follower == nil:
+				continue
+			case p.ErrorCode == kerr.OffsetOutOfRange.Code:
+				x.atEnd, outOfRange = false, append(outOfRange, x)
+				continue
+			case len(p.RecordBatches) >= largeAppend:
+				appending.Go(func() { x.err = f.apply(x, p, now) })
+			default:
+				x.err = f.apply(x, p, now)
+			}
+			x.applied, applied = true, append(applied, x)
+		}
+	}
+	appending.Wait()
+	f.behind = 0
+	for _, x := range applied {
+		if f.finish(x, x.err, now); x.err == nil && !x.atEnd {
+			f.behind++
+		}
+		x.applied = false
+	}
+	return outOfRange
+}
+
+// request lists the partitions that have moved, or all if the session lacks or has a wrong one.
+func (f *fetcher) request(now time.Time) *kmsg.FetchRequest {
+	if !f.nextRetry.IsZero() && !now.Before(f.nextRetry) {
+		f.sessionEpoch = 0
+	}
+	req := kmsg.NewPtrFetchRequest()
+	req.SessionID, req.SessionEpoch = f.session, f.sessionEpoch
+	req.MinBytes, req.MaxWaitMillis = 1, int32(pollTime.Milliseconds())
+	req.MaxBytes = int32(min(f.Limit("replica.fetch.response.max.bytes"), maxResponseBytes/2))
+	listed := f.moved
+	if f.sessionEpoch == 0 && len(f.slots) > 0 {
+		// Without a session, the first partitions could starve the others.
+		f.turn, f.nextRetry = (f.turn+1)%len(f.slots), time.Time{}
+		listed = slices.Concat(f.slots[f.turn:], f.slots[:f.turn])
+	}
+	for _, x := range listed {
+		if !f.resume(x, now) {
+			continue
+		}
+		if n := len(req.Topics); n == 0 || req.Topics[n-1].TopicID != x.replica.TopicID() {
+			req.Topics = append(req.Topics,
+				kmsg.FetchRequestTopic{Topic: x.replica.Topic(), TopicID: x.replica.TopicID()})
+		}
+		p := kmsg.NewFetchRequestTopicPartition()
+		p.Partition, p.CurrentLeaderEpoch = x.replica.Index(), x.sourceEpoch
+		p.PartitionMaxBytes = req.MaxBytes / int32(min(max(f.behind, 1), sharers))
+		if p.FetchOffset = x.end; !x.unchecked {
+			p.LastFetchedEpoch = x.lastEpoch
+		}
+		t := &req.Topics[len(req.Topics)-1]
+		t.Partitions = append(t.Partitions, p)
+	}
+	f.moved = f.moved[:0]
+	return req
+}
+
+// resume reports whether a partition is to be fetched, and finds its position if necessary.
+func (f *fetcher) resume(x *slot, now time.Time) bool {
+	if x.follower == nil && !now.Before(x.retryAt) {
+		follower := x.replica.Mirror().Follower(x.epoch)
+		at, err := follower.Position()
+		if err == nil {
+			x.follower, x.end, x.lastEpoch, x.retryAt = follower, at.End, at.LastEpoch, time.Time{}
+		} else {
+			f.finish(x, err, now)
+		}
+	}
+	if x.follower == nil && (f.nextRetry.IsZero() || x.retryAt.Before(f.nextRetry)) {
+		f.nextRetry = x.retryAt
+	}
+	return x.follower != nil
+}
+
+// finish records the outcome of a partition. After an error it leaves the session for a while.
+func (f *fetcher) finish(x *slot, err error, now time.Time) {
+	if err == nil {
+		x.failing, f.moved = time.Time{}, append(f.moved, x)
+		return
+	} else if x.failing.IsZero() {
+		x.failing = now
+	}
+	x.follower, x.atEnd, x.retryAt = nil, false, now.Add(backoff(x.failing))
+	if f.sessionEpoch = 0; errors.As(err, new(stopError)) {
+		x.retryAt = now.Add(graceTime)
+	} else {
+		f.refresh()
+	}
+	f.report(x, x.failing, err)
+}
+
+// report makes an error the problem of a partition, unless it is recent and may end by itself.
+func (f *fetcher) report(x *slot, since time.Time, err error) {
+	stopped := errors.As(err, new(stopError))
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !stopped && (x.stopped || time.Since(since) < graceTime) {
+		return
+	} else if stopped && !x.stopped {
+		f.log.Error("the copy of a partition has stopped",
+			"topic", x.replica.Topic(), "partition", x.replica.Index(), "err", err)
+	}
+	x.problem, x.stopped = err.Error(), stopped
+}
+
+// noteIdle notes that the partitions which an incremental response has left out are caught up.
+func (f *fetcher) noteIdle(now time.Time) {
+	if now.Sub(f.noted) < pollTime/2 {
+		return
+	}
+	f.noted = now
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, x := range f.slots {
+		if x.atEnd {
+			x.caughtUp, x.current = now, now
+		}
+	}
+}
+
+// realign handles OFFSET_OUT_OF_RANGE. A log restarts at the source's start if that has passed it.
+func (f *fetcher) realign(ctx context.Context, slots []*slot) error {
+	if len(slots) == 0 {
+		return nil
+	}
+	req := &kmsg.ListOffsetsRequest{ReplicaID: asConsumer}
+	for _, x := range slots {
+		addLookup(req, x.replica.Topic(), x.replica.Index(), x.sourceEpoch, earliest)
+	}
+	resp, err := req.RequestWith(ctx, f.conn)
+	if err != nil {
+		return err
+	}
+	now := time.Now()
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			x := f.byID[slotKey{name: t.Topic, index: p.Partition}]
+			if x == nil || x.follower == nil {
+				continue
+			}
+			err := kerr.ErrorForCode(p.ErrorCode)
+			if err == nil {
+				err = f.skipTo(x, p.Offset, now)
+			}
+			f.finish(x, err, now)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,33 @@
+package mirror
+
+import (
+	"testing"
+	"time"
+
+	"oncelog/cluster"
+	"oncelog/protocol"
+)
+
+// FuzzBatches gives the copier and the scanner whatever a source may send.
+func FuzzBatches(f *testing.F) {
+	key, value := []byte{0, 0, 0, 1, 'a'}, make([]byte, 40)
+	batch, err := protocol.AppendBatch(nil, protocol.BatchSpec{ProducerID: 1},
+		[]protocol.Record{{Key: key, Value: value}})
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Add(append([]byte(batch), batch[:30]...))
+	f.Fuzz(func(t *testing.T, records []byte) {
+		n, _, _ := inspect(records, 0, -1, 100_000, time.Unix(1<<31, 0))
+		s, e := &scanner{im: new(cluster.Image)}, new(excerpt)
+		for rest := records[:n]; len(rest) > 0; {
+			var b protocol.Batch
+			var err error
+			if b, rest, err = protocol.SplitBatch(rest); err != nil {
+				t.Fatalf("a part of a batch is accepted: %v", err)
+			}
+			_ = s.addRun(e, map[int64]*run{}, b, true)
+			_ = s.addEvents(e, map[string]event{}, b, 0)
+		}
+	})
+}

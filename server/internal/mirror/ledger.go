@@ -1,0 +1,323 @@
+package mirror
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"oncelog/internal/sorting"
+)
+
+// maxCutAge is how long a cut is kept while later samples yield none. It holds back retention and
+// compaction.
+const maxCutAge = 10 * time.Minute
+
+// A sample is the source's high watermarks, read in four passes: the transaction log, the other
+// internal topics, the data, and the transaction log again. It is immutable.
+type sample struct {
+	Time     time.Time
+	Log      string   // the id of the transaction log; "" if there is none
+	Internal []string // the ids of all internal topics
+	Before   []int64  // the first pass
+	Ends     offsets  // the others
+	Starts   offsets  // of the source's logs, as they were before the first pass
+}
+
+// precedes reports whether an offset in the transaction log is below the first pass.
+func (s *sample) precedes(shard int32, offset int64) bool {
+	return offset != none && int(shard) < len(s.Before) && offset < s.Before[shard]
+}
+
+// A commit is a transaction that has a PrepareCommit record.
+type commit struct {
+	Producer int64 `json:"p"`
+	Epoch    int16 `json:"e"` // of its markers
+	// Counted means transaction version 1, in which the transactions of a producer share an epoch.
+	// Its marker is then the next one in each of the Unmarked partitions, unless it is Doubtful.
+	Counted  bool  `json:"c,omitempty"`
+	Unmarked []key `json:"u,omitempty"`
+	Doubtful bool  `json:"d,omitempty"`
+
+	// Set by window.addCommits.
+	ID                  []byte `json:"id,omitempty"`
+	Shard               int32  `json:"s,omitempty"`
+	Prepared, Completed int64  `json:",omitempty"` // offsets of its records; the second may be none
+
+	previous *commit // of its transactional id
+	runs     []placedRun
+	kept     bool
+}
+
+type placedRun struct {
+	*run
+	key key
+}
+
+// A ledger is all that the director keeps of the samples. It is immutable.
+type ledger struct {
+	Sample *sample // the latest that is wholly copied; nil before the first
+
+	// Warm means that nothing is missing between Sample and the one before, which was copied before
+	// Sample began. So the source has compacted nothing that was copied because of a later record.
+	// Only then are Commits known.
+	Warm    bool
+	Commits []*commit // those that were not complete before Sample
+	// Open has the runs that are open at Sample. If the ledger is not warm, it has those that were
+	// open at some point between Sample and the next.
+	Open []*excerpt
+
+	Cut   *cut   // the latest; may be nil
+	NoCut string // why the latest window has none
+
+	Transactional bool          // the source has had transactions
+	Offsets       []groupOffset // as of Sample, if the source hides them
+}
+
+// restart returns the ledger that begins anew at a sample.
+func (l *ledger) restart(next *sample, open []*excerpt, reason string) *ledger {
+	return &ledger{
+		Sample: next, Open: open, Cut: l.cutAt(next), NoCut: reason,
+		Transactional: l.Transactional || open != nil,
+	}
+}
+
+func (l *ledger) cutAt(next *sample) *cut {
+	if l.Cut == nil || next.Time.Sub(l.Cut.Time) > maxCutAge {
+		return nil
+	}
+	return l.Cut
+}
+
+// limits returns how far the logs may be compacted and trimmed. A cut may remove the record or the
+// commit that supersedes another, and the offset of a group that has justified a deletion.
+func (l *ledger) limits() (floor, starts offsets) {
+	if l.Sample == nil {
+		return nil, nil
+	}
+	floor, starts = offsets{}, l.Sample.Starts
+	for topic, ends := range l.Sample.Ends {
+		floor[topic] = slices.Clone(ends)
+		if l.Cut != nil && topic != l.Sample.Log {
+			copy(floor[topic], l.Cut.Ends[topic]) // it is never beyond the sample
+		}
+	}
+	lower := func(k key, offset int64) {
+		if offset < floor.of(k) {
+			floor[k.Topic][k.Index] = offset
+		}
+	}
+	for _, e := range l.Open {
+		for _, r := range e.Runs {
+			lower(e.Key, r.First)
+		}
+	}
+	if l.Cut != nil {
+		starts = l.Cut.Starts
+		for _, at := range l.Cut.Unstable {
+			lower(at.Key, at.Offset)
+		}
+	}
+	return floor, starts
+}
+
+// advance returns the ledger at the next sample. It takes ownership of the excerpts in between.
+func (l *ledger) advance(next *sample, excerpts []*excerpt) *ledger {
+	w := &window{from: l.Sample, to: next, runs: map[key][]*run{}, doubts: map[epoch]bool{}}
+	for _, c := range l.Commits {
+		own := *c
+		own.Unmarked = slices.Clone(c.Unmarked)
+		w.commits = append(w.commits, &own)
+	}
+	for _, e := range excerpts {
+		w.runs[e.Key] = e.Runs
+		w.addCommits(e)
+	}
+	for _, e := range l.Open {
+		w.addOpen(e)
+	}
+	result := l.restart(next, nil, l.NoCut)
+	if result.Warm = true; l.Warm {
+		c, err := w.cut()
+		if result.NoCut = ""; err != nil {
+			result.NoCut = err.Error()
+		} else {
+			result.Cut = c
+		}
+	}
+	// A commit that was complete before the sample has all its markers below it. So a producer
+	// without any other is anchored: counting starts anew.
+	for _, c := range w.commits {
+		if !next.precedes(c.Shard, c.Completed) {
+			c.Doubtful = c.Counted && (!l.Warm || w.doubts[epoch{c.Producer, c.Epoch}])
+			c.previous, c.runs, c.kept = nil, nil, false
+			result.Commits = append(result.Commits, c)
+		}
+	}
+	for _, k := range w.keys() {
+		e := &excerpt{Key: k}
+		for _, r := range w.runs[k] {
+			if result.Transactional = result.Transactional || r.Producer != none; r.Marker == none {
+				e.Runs = append(e.Runs, openRun(r.Producer, r.Epoch, r.First))
+			}
+		}
+		if e.Runs != nil {
+			result.Open = append(result.Open, e)
+		}
+	}
+	return result
+}
+
+func openRun(producer int64, epoch int16, first int64) *run {
+	return &run{Producer: producer, Epoch: epoch, First: first, Marker: none}
+}
+
+// A window is the transactions between two samples.
+type window struct {
+	from, to *sample
+	commits  []*commit // those of each producer in order
+	runs     map[key][]*run
+	doubts   map[epoch]bool
+}
+
+// An epoch is one epoch of one producer.
+type epoch struct {
+	producer int64
+	epoch    int16
+}
+
+func (w *window) keys() []key {
+	return sorting.SortedFunc(maps.Keys(w.runs), func(a, b key) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
+	})
+}
+
+// addCommits applies the records of a partition of the transaction log.
+func (w *window) addCommits(e *excerpt) {
+	pending, void := map[string]*commit{}, map[*commit]bool{}
+	for i := 0; i < len(w.commits) && len(e.Events) > 0; i++ {
+		if c := w.commits[i]; c.Shard == e.Key.Index && c.Completed == none {
+			pending[string(c.ID)] = c
+		}
+	}
+	for _, ev := range e.Events {
+		// Kafka sends no markers if its append has timed out, and may then decide again.
+		if c := pending[string(ev.ID)]; c != nil && (ev.Aborts || ev.Commit != nil) {
+			void[c] = true
+		} else if c != nil {
+			c.Completed = ev.Offset
+		}
+		if pending[string(ev.ID)] = ev.Commit; ev.Commit != nil {
+			c := ev.Commit
+			c.ID, c.Shard, c.Prepared, c.Completed = ev.ID, e.Key.Index, ev.Offset, none
+			w.commits = append(w.commits, c)
+		}
+	}
+	if len(void) > 0 {
+		w.commits = slices.DeleteFunc(w.commits, func(c *commit) bool { return void[c] })
+	}
+}
+
+// addOpen joins the runs that began earlier with their parts in the window.
+func (w *window) addOpen(e *excerpt) {
+	for _, open := range e.Runs {
+		runs := w.runs[e.Key]
+		i := slices.IndexFunc(runs, func(r *run) bool {
+			return r.Producer == open.Producer && (r.Marker == none || r.Marker > open.First)
+		})
+		switch {
+		case !w.to.Ends.has(e.Key): // its topic is deleted
+		case i < 0:
+			w.runs[e.Key] = append(runs, openRun(open.Producer, open.Epoch, open.First))
+		case runs[i].First == none:
+			runs[i].First, runs[i].Epoch = open.First, open.Epoch
+		default:
+			runs[i].First = min(runs[i].First, open.First)
+		}
+	}
+}
+
+// identify finds the commit of each run that has one. It fails if that of any is in doubt.
+func (w *window) identify() (err error) {
+	type series struct {
+		epoch
+		key key
+	}
+	first, last := map[epoch]*commit{}, map[string]*commit{}
+	commits, markers := map[series][]*commit{}, map[series][]*run{}
+	for _, c := range w.commits {
+		e := epoch{c.Producer, c.Epoch}
+		c.previous, last[string(c.ID)], first[e] = last[string(c.ID)], c, cmp.Or(first[e], c)
+		if c.Doubtful {
+			w.doubts[e] = true
+		}
+		for _, k := range c.Unmarked {
+			commits[series{e, k}] = append(commits[series{e, k}], c)
+		}
+	}
+	for k, runs := range w.runs {
+		for _, r := range runs {
+			if e := (epoch{r.Producer, r.MarkerEpoch}); r.Commits && r.First != none &&
+				r.MarkerEpoch > r.Epoch { // in version 2, the epoch names the transaction
+				if r.commit = first[e]; r.commit == nil {
+					w.doubts[e] = true
+				}
+			} else if r.Commits {
+				markers[series{e, k}] = append(markers[series{e, k}], r)
+			}
+		}
+	}
+	for s := range commits {
+		markers[s] = markers[s]
+	}
+	for s, list := range markers {
+		n, ok := w.count(list, commits[s], s.key)
+		if commits[s] = commits[s][n:]; !ok && w.to.Ends.has(s.key) {
+			w.doubts[s.epoch] = true
+		}
+	}
+	for k, runs := range w.runs {
+		for _, r := range runs {
+			unmarked := commits[series{epoch{r.Producer, r.Epoch}, k}]
+			if c := first[epoch{r.Producer, r.Epoch + 1}]; r.Marker == none && len(unmarked) > 0 {
+				r.commit = unmarked[0]
+			} else if r.Marker == none && c != nil && !c.Counted {
+				r.commit = c
+			}
+			if r.commit != nil {
+				r.commit.runs = append(r.commit.runs, placedRun{r, k})
+			}
+		}
+	}
+	for e := range w.doubts {
+		return fmt.Errorf("the markers of producer %d cannot be matched with its transactions; if "+
+			"that lasts, restart it or give it transaction version 2", e.producer)
+	}
+	return nil
+}
+
+// count gives the n-th commit marker of an epoch in a partition to the n-th commit that lists the
+// partition, and returns how many it has matched. A marker without records is either a repetition
+// or that of a commit without records here. It counts only if the numbers leave no choice.
+func (w *window) count(markers []*run, commits []*commit, k key) (n int, ok bool) {
+	due := 0
+	for _, c := range commits {
+		if w.to.precedes(c.Shard, c.Completed) {
+			due++
+		}
+	}
+	full := slices.DeleteFunc(slices.Clone(markers), func(r *run) bool { return r.First == none })
+	switch {
+	case len(markers) > len(full) && len(markers) > due && len(full) != len(commits),
+		len(full) > len(commits), len(markers) < due:
+		return 0, false
+	case len(markers) > due:
+		markers = full
+	}
+	for i, r := range markers {
+		r.commit = commits[i]
+		r.commit.Unmarked = slices.DeleteFunc(r.commit.Unmarked, func(o key) bool { return o == k })
+	}
+	return len(markers), true
+}

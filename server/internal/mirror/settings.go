@@ -1,0 +1,441 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/cluster"
+	"oncelog/config"
+	"oncelog/internal/prose"
+	"oncelog/internal/sorting"
+	"oncelog/security"
+)
+
+const (
+	maxChangePartitions = 10_000 // that one metadata entry adds, unless one topic has more
+	maxDescribed        = 500    // resources in one DescribeConfigs
+)
+
+var internalTopics = []string{
+	cluster.ConsumerOffsets, cluster.TransactionState, cluster.ShareGroupState,
+}
+
+// An inventory is what the last copy of the settings has found. It is immutable afterwards.
+type inventory struct {
+	time      time.Time
+	groups    int
+	acls      int
+	hidden    map[string]bool // the internal topics that cannot be copied
+	offsets   []groupOffset   // if the source hides their topic
+	unstable  bool            // a transaction has pending ones
+	problems  notes
+	notCopied notes
+}
+
+// A settingsCopy is one pass over the source's topics, groups, ACLs and quotas.
+type settingsCopy struct {
+	*director
+	ctx    context.Context
+	layout *layout
+	found  inventory
+}
+
+// copySettings brings the metadata in line with the source's.
+func (d *director) copySettings(ctx context.Context) error {
+	l, err := d.source.describe(ctx)
+	if err != nil {
+		return err
+	}
+	c := &settingsCopy{director: d, ctx: ctx, layout: l}
+	c.found.time, c.found.hidden = time.Now(), map[string]bool{}
+	change := cluster.MirrorChange{Next: d.Image().Mirror()}
+	change.Next.SourceID = l.clusterID
+	if change.Delete, err = c.deletedTopics(); err == nil && change.Delete != nil {
+		_, err = d.change(ctx, change)
+		change.Next, change.Delete = d.Image().Mirror(), nil
+	}
+	if err == nil {
+		err = c.findHidden()
+	}
+	if err == nil {
+		change.Topics, err = c.changedTopics()
+	}
+	if err == nil {
+		change.Groups, err = c.changedGroups()
+	}
+	if err == nil {
+		change.Next.Access, err = c.access(change.Next.Access)
+	}
+	if err != nil {
+		return err
+	}
+	if old := d.Image().Mirror(); len(change.Topics)+len(change.Groups) > 0 ||
+		old.SourceID == "" || !slices.Equal(old.Access, change.Next.Access) {
+		refused, err := d.change(ctx, change)
+		if err != nil {
+			return err
+		}
+		for _, name := range slices.Sorted(maps.Keys(refused)) {
+			c.found.problems.add(name, -1, "it cannot be set up on the mirror: "+refused[name])
+		}
+	}
+	if !reflect.DeepEqual(d.inventory.offsets, c.found.offsets) {
+		d.offsetsStill = time.Now()
+	}
+	d.inventory = &c.found
+	return nil
+}
+
+// lookUp asks a broker for topics by name, which tells a missing topic from a hidden one.
+func (c *settingsCopy) lookUp(
+	address string, names []string,
+) (map[string]kmsg.MetadataResponseTopic, error) {
+	req := &kmsg.MetadataRequest{IncludeTopicAuthorizedOperations: true}
+	for _, name := range names {
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+	}
+	resp, err := ask[*kmsg.MetadataResponse](c.ctx, c.source, address, req)
+	if err != nil {
+		return nil, err
+	}
+	found := map[string]kmsg.MetadataResponseTopic{}
+	for _, t := range resp.Topics {
+		found[*cmp.Or(t.Topic, new(""))] = t
+	}
+	return found, nil
+}
+
+// deletedTopics returns the local topics that every broker of the source has deleted or replaced.
+func (c *settingsCopy) deletedTopics() (ids [][16]byte, err error) {
+	var names []string
+	im := c.Image()
+	for t := range im.Topics() {
+		if t.Name != cluster.MirrorSamples && c.layout.topics[t.Name].id != t.ID {
+			names = append(names, t.Name)
+		}
+	}
+	for _, address := range c.layout.addresses() {
+		if len(names) == 0 {
+			break
+		}
+		found, err := c.lookUp(address, names)
+		if err != nil {
+			return nil, err
+		}
+		names = slices.DeleteFunc(names, func(name string) bool {
+			t, listed := found[name]
+			if t.ErrorCode == kerr.TopicAuthorizationFailed.Code {
+				c.found.problems.add(name, -1, "the login may no longer describe it; it is kept")
+			}
+			return !listed || t.ErrorCode != kerr.UnknownTopicOrPartition.Code &&
+				(t.ErrorCode != 0 || t.TopicID == im.Topic(name).ID)
+		})
+	}
+	for _, name := range names {
+		if ids = append(ids, im.Topic(name).ID); cluster.IsInternal(name) {
+			return nil, fmt.Errorf("its %s is not the one that was copied, so it has been set up "+
+				"anew; the mirror keeps all topics", name)
+		}
+	}
+	return ids, nil
+}
+
+// findHidden finds the internal topics that the source does not show, and counts its groups.
+func (c *settingsCopy) findHidden() error {
+	groups, err := c.listGroups() // first, because a group implies the topic
+	if err != nil {
+		return err
+	}
+	found, err := c.lookUp(c.layout.from, internalTopics)
+	if err != nil {
+		return err
+	}
+	const needed = 1<<kmsg.ACLOperationRead | 1<<kmsg.ACLOperationDescribeConfigs
+	for _, name := range internalTopics {
+		t := found[name]
+		c.found.hidden[name] = c.Image().Topic(name) == nil &&
+			(t.ErrorCode == kerr.TopicAuthorizationFailed.Code ||
+				t.ErrorCode != 0 && name == cluster.ConsumerOffsets && len(groups) > 0 ||
+				t.ErrorCode == 0 && t.AuthorizedOperations != math.MinInt32 &&
+					t.AuthorizedOperations&needed != needed)
+	}
+	if c.found.groups = len(groups); c.found.hidden[cluster.ConsumerOffsets] {
+		return c.fetchOffsets(groups)
+	}
+	return nil
+}
+
+// describeConfigs calls use with the result for each resource.
+func (c *settingsCopy) describeConfigs(
+	kind kmsg.ConfigResourceType, names []string, use func(*kmsg.DescribeConfigsResponseResource),
+) error {
+	for chunk := range slices.Chunk(names, maxDescribed) {
+		req := new(kmsg.DescribeConfigsRequest)
+		for _, name := range chunk {
+			req.Resources = append(req.Resources,
+				kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name})
+		}
+		resp, err := ask[*kmsg.DescribeConfigsResponse](c.ctx, c.source, c.layout.from, req)
+		if err != nil {
+			return err
+		}
+		for i := range resp.Resources {
+			use(&resp.Resources[i])
+		}
+	}
+	return nil
+}
+
+// changedTopics returns the topics that the mirror lacks or has with other settings.
+func (c *settingsCopy) changedTopics() (changed []cluster.MirroredTopic, err error) {
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(c.layout.topics)),
+		func(name string) bool { return c.found.hidden[name] })
+	im, added := c.Image(), 0
+	err = c.describeConfigs(kmsg.ConfigResourceTypeTopic, names,
+		func(r *kmsg.DescribeConfigsResponseResource) {
+			name := r.ResourceName
+			from, listed := c.layout.topics[name]
+			if r.ErrorCode == kerr.TopicAuthorizationFailed.Code {
+				c.found.problems.add(name, -1, "the login lacks DESCRIBE_CONFIGS on it")
+			}
+			if !listed || r.ErrorCode != 0 || added >= maxChangePartitions {
+				return
+			}
+			t := cluster.MirroredTopic{
+				Name: name, ID: from.id, Epochs: from.epochs, Replicas: -1,
+				Configs: c.topicConfigs(r),
+			}
+			own := maps.Clone(im.Config(kmsg.ConfigResourceTypeTopic, name))
+			maps.DeleteFunc(own, func(key, _ string) bool { return cluster.IsLocalSetting(key) })
+			if old := im.Topic(name); old == nil {
+				added += len(from.epochs)
+				c.placeInternal(&t)
+			} else if old.ID != from.id ||
+				len(old.Partitions) >= len(from.epochs) && maps.Equal(own, t.Configs) {
+				return
+			}
+			changed = append(changed, t)
+		})
+	return changed, err
+}
+
+// placeInternal gives an internal topic the replicas and the minimum of this cluster.
+func (m *Mirror) placeInternal(t *cluster.MirroredTopic) {
+	if !cluster.IsInternal(t.Name) {
+		return
+	}
+	own := m.InternalTopic(t.Name)
+	for _, c := range own.Configs {
+		if _, set := t.Configs[c.Name]; !set &&
+			(cluster.IsLocalSetting(c.Name) || t.ID == [16]byte{}) {
+			t.Configs[c.Name] = *c.Value
+		}
+	}
+	t.Replicas = own.ReplicationFactor
+}
+
+// topicConfigs returns the overrides that give a topic its settings on the source. A default that
+// differs becomes one too, unless it concerns only this cluster's disks and elections.
+func (c *settingsCopy) topicConfigs(r *kmsg.DescribeConfigsResponseResource) map[string]string {
+	values := map[string]string{}
+	for _, e := range r.Configs {
+		own, known := c.Config().DescribeTopic(e.Name, nil)
+		family, _, _ := strings.Cut(e.Name, ".")
+		explicit := e.Source == kmsg.ConfigSourceDynamicTopicConfig
+		switch {
+		case e.Value == nil, cluster.IsLocalSetting(e.Name), family == "remote", family == "local":
+		case !explicit && (!known || own.Value == *e.Value ||
+			slices.Contains([]string{"flush", "file", "preallocate", "unclean"}, family)):
+		case !known || config.CheckTopic(e.Name, *e.Value) != nil:
+			c.found.notCopied.add(r.ResourceName, -1,
+				fmt.Sprintf("the setting %.100s, which Oncelog does not support as it is", e.Name))
+		default:
+			values[e.Name] = *e.Value
+		}
+	}
+	return values
+}
+
+// changedGroups returns the settings of the groups that differ. Kafka lists them from 4.1 on.
+func (c *settingsCopy) changedGroups() (map[string]map[string]string, error) {
+	const kind = kmsg.ConfigResourceTypeGroupConfig
+	resp, err := ask[*kmsg.ListConfigResourcesResponse](c.ctx, c.source, c.layout.from,
+		&kmsg.ListConfigResourcesRequest{ResourceTypes: []int8{int8(kind)}})
+	if errors.Is(err, errTooOld) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	} else if resp.ErrorCode != 0 {
+		c.lacksRight("the settings of groups", resp.ErrorCode, "DESCRIBE_CONFIGS on the cluster")
+		return nil, nil
+	}
+	im, changed := c.Image(), map[string]map[string]string{}
+	for name := range im.ConfigNames(kind) {
+		changed[name] = nil
+	}
+	var names []string
+	for _, r := range resp.ConfigResources {
+		names = append(names, r.Name)
+	}
+	return changed, c.describeConfigs(kind, names, func(r *kmsg.DescribeConfigsResponseResource) {
+		values := map[string]string{}
+		for _, e := range r.Configs {
+			if config.Source(e.Source) != config.DynamicGroup || e.Value == nil {
+				continue
+			} else if config.CheckGroup(e.Name, *e.Value) == nil {
+				values[e.Name] = *e.Value
+			} else {
+				c.found.notCopied.add("", -1, fmt.Sprintf("the setting %.100s of a group", e.Name))
+			}
+		}
+		if r.ErrorCode != 0 {
+			c.lacksRight("the settings of a group", r.ErrorCode, "DESCRIBE_CONFIGS on it")
+		}
+		if changed[r.ResourceName] = values; r.ErrorCode != 0 ||
+			maps.Equal(values, im.Config(kind, r.ResourceName)) {
+			delete(changed, r.ResourceName)
+		}
+	})
+}
+
+func (c *settingsCopy) lacksRight(what string, code int16, right string) {
+	reason := kerr.TypedErrorForCode(code).Message
+	if strings.HasSuffix(reason, "AUTHORIZATION_FAILED") {
+		reason = "the login lacks " + right
+	}
+	c.found.notCopied.add("", -1, what+": "+reason)
+}
+
+// access returns the encoded ACLs and quotas. What cannot be read stays as it was copied.
+func (c *settingsCopy) access(copied []byte) ([]byte, error) {
+	a, err := cluster.DecodeAccess(copied)
+	if err == nil {
+		err = c.readACLs(&a)
+	}
+	if err == nil {
+		err = c.readQuotas(&a)
+	}
+	if err == nil {
+		err = c.noteUsers()
+	}
+	if c.found.acls = len(a.ACLs); len(a.ACLs) > 0 && !c.Config().AuthorizerEnabled() {
+		c.found.notCopied.add("", -1, "the authorizer: the ACLs have no effect until this cluster "+
+			"has one")
+	}
+	if a.Empty() {
+		return nil, err
+	}
+	return a.Encode(), err
+}
+
+func (c *settingsCopy) readACLs(a *cluster.Access) error {
+	resp, err := ask[*kmsg.DescribeACLsResponse](c.ctx, c.source, c.layout.from,
+		&kmsg.DescribeACLsRequest{
+			ResourceType:        kmsg.ACLResourceTypeAny,
+			ResourcePatternType: kmsg.ACLResourcePatternTypeAny,
+			Operation:           kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny,
+		})
+	switch {
+	case err != nil:
+		return err
+	case resp.ErrorCode == kerr.SecurityDisabled.Code:
+		return nil
+	case resp.ErrorCode != 0:
+		c.lacksRight("the ACLs", resp.ErrorCode, "DESCRIBE on the cluster")
+		return nil
+	}
+	byText := map[string]security.ACL{}
+	for _, r := range resp.Resources {
+		for _, e := range r.ACLs {
+			acl := security.ACL{
+				Resource: security.Resource{Type: r.ResourceType, Name: r.ResourceName},
+				Pattern:  r.ResourcePatternType, Principal: e.Principal, Host: e.Host,
+				Operation: e.Operation, Permission: e.PermissionType,
+			}
+			if err := (cluster.Access{ACLs: []security.ACL{acl}}).Check(); err != nil {
+				c.found.notCopied.add("", -1, fmt.Sprintf("an %.300v", err))
+			} else {
+				byText[acl.String()] = acl
+			}
+		}
+	}
+	a.ACLs = nil
+	for _, text := range slices.Sorted(maps.Keys(byText)) {
+		a.ACLs = append(a.ACLs, byText[text])
+	}
+	return nil
+}
+
+func (c *settingsCopy) readQuotas(a *cluster.Access) error {
+	resp, err := ask[*kmsg.DescribeClientQuotasResponse](c.ctx, c.source, c.layout.from,
+		new(kmsg.DescribeClientQuotasRequest))
+	if err != nil && !errors.Is(err, errTooOld) {
+		return err
+	} else if err != nil {
+		return nil
+	} else if resp.ErrorCode != 0 {
+		c.lacksRight("the quotas", resp.ErrorCode, "DESCRIBE_CONFIGS on the cluster")
+		return nil
+	}
+	byText := map[string]*cluster.ClientQuota{}
+	for _, e := range resp.Entries {
+		q, text := &cluster.ClientQuota{Limits: map[string]float64{}}, ""
+		sorting.SortFunc(e.Entity, func(a, b kmsg.DescribeClientQuotasResponseEntryEntity) int {
+			return cmp.Compare(a.Type, b.Type)
+		})
+		for _, part := range e.Entity {
+			q.Entity = append(q.Entity, cluster.QuotaPart{Type: part.Type, Name: part.Name})
+			text += fmt.Sprintf("%q%q", part.Type, *cmp.Or(part.Name, new("")))
+		}
+		for _, v := range e.Values {
+			if v.Value > 0 && !math.IsInf(v.Value, 0) {
+				q.Limits[v.Key] = v.Value
+			}
+		}
+		if err := (cluster.Access{Quotas: []*cluster.ClientQuota{q}}).Check(); err != nil {
+			c.found.notCopied.add("", -1, fmt.Sprintf("a quota: %.300v", err))
+		} else if len(q.Limits) > 0 {
+			byText[text] = q
+		}
+	}
+	a.Quotas = nil
+	for _, text := range slices.Sorted(maps.Keys(byText)) {
+		a.Quotas = append(a.Quotas, byText[text])
+	}
+	return nil
+}
+
+// noteUsers notes the SCRAM users that the mirror lacks. No API reveals their credentials.
+func (c *settingsCopy) noteUsers() error {
+	resp, err := ask[*kmsg.DescribeUserSCRAMCredentialsResponse](c.ctx, c.source, c.layout.from,
+		new(kmsg.DescribeUserSCRAMCredentialsRequest))
+	if errors.Is(err, errTooOld) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	missing := map[string]bool{}
+	for _, r := range resp.Results {
+		missing[r.User] = true
+	}
+	for u := range c.Image().ScramUsers() {
+		delete(missing, u.Name)
+	}
+	if len(missing) > 0 {
+		c.found.notCopied.add("", -1, fmt.Sprintf(`the passwords of %s (%.500s). Add them with `+
+			`"oncelog user add"`, prose.Count(len(missing), "user"),
+			prose.Abridge(slices.Sorted(maps.Keys(missing)))))
+	}
+	return nil
+}

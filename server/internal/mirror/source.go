@@ -1,0 +1,354 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/cluster"
+	"oncelog/protocol"
+)
+
+// hedgeDelay is how long a request for metadata waits for one broker before it also asks the next.
+const hedgeDelay = 500 * time.Millisecond
+
+// A source is a node's client of the other cluster. It is safe for concurrent use.
+type source struct {
+	path  string // of the login; "" if the node lacks the setting
+	dial  func(ctx context.Context, network, address string) (net.Conn, error)
+	image func() *cluster.Image
+
+	mu        sync.Mutex
+	login     *login // nil after a failure, so that a corrected file needs no restart
+	idle      map[string]*conn
+	addresses []string // of the brokers in the latest layout
+	turn      int
+}
+
+func (s *source) currentLogin() (l *login, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.path == "" {
+		return nil, errors.New("the node lacks the setting " + setting)
+	} else if s.login == nil {
+		s.login, err = readLogin(s.path)
+	}
+	return s.login, err
+}
+
+// connect returns a connection that the caller owns. An address may lead elsewhere, above all while
+// the clients' address moves, so it checks which cluster has answered.
+func (s *source) connect(ctx context.Context, address string) (c *conn, err error) {
+	l, err := s.currentLogin()
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*stallTimeout)
+	defer cancel()
+	socket, err := s.dial(ctx, "tcp", address)
+	if err == nil {
+		c, err = l.open(ctx, socket, address)
+	}
+	if err == nil {
+		err = s.checkCluster(ctx, c)
+	}
+	if err != nil {
+		c.close()
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.login = nil
+		return nil, fmt.Errorf("%s: %w", address, err)
+	}
+	return c, nil
+}
+
+func (s *source) checkCluster(ctx context.Context, c *conn) error {
+	resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, c)
+	if c.failed {
+		return fmt.Errorf("it has closed the connection, and may require a login: %w", err)
+	} else if err != nil {
+		return err
+	}
+	return s.checkID(resp.ClusterID)
+}
+
+func (s *source) checkID(id *string) error {
+	switch im := s.image(); {
+	case id == nil || *id == "":
+		return errors.New("it has no cluster id")
+	case *id == im.ClusterID:
+		return errors.New("it has the cluster id of this mirror, which cannot be its own source")
+	case im.Mirror().SourceID != "" && *id != im.Mirror().SourceID:
+		return fmt.Errorf("it belongs to cluster %.100q, not to %s", *id, im.Mirror().SourceID)
+	}
+	return nil
+}
+
+// ask sends a request on a pooled connection. The broker may have closed an idle one, and every
+// request only reads, so it is then repeated on a new one.
+func ask[Resp kmsg.Response](
+	ctx context.Context, s *source, address string, req kmsg.Request,
+) (typed Resp, err error) {
+	resp, err := s.request(ctx, address, req)
+	typed, _ = resp.(Resp)
+	return typed, err
+}
+
+func (s *source) request(
+	ctx context.Context, address string, req kmsg.Request,
+) (resp kmsg.Response, err error) {
+	s.mu.Lock()
+	c := s.idle[address]
+	delete(s.idle, address)
+	s.mu.Unlock()
+	if c.usable() {
+		resp, err = c.Request(ctx, req)
+	}
+	if timeout, ok := errors.AsType[net.Error](err); resp == nil && !c.usable() &&
+		!(ok && timeout.Timeout()) {
+		c.close()
+		if c, err = s.connect(ctx, address); err != nil {
+			return nil, err
+		}
+		resp, err = c.Request(ctx, req)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.idle[address].close()
+	if s.idle[address] = c; err != nil {
+		return nil, fmt.Errorf("%s: %w", address, err)
+	}
+	return resp, nil
+}
+
+// closeIdle closes the pooled connections, except those to the given addresses.
+func (s *source) closeIdle(except []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for address, c := range s.idle {
+		if !slices.Contains(except, address) {
+			c.close()
+			delete(s.idle, address)
+		}
+	}
+}
+
+// A layout is the source's metadata as one broker has it. It is immutable.
+type layout struct {
+	from      string // that broker's address
+	clusterID string
+	brokers   map[int32]string // addresses
+	topics    map[string]sourceTopic
+}
+
+type sourceTopic struct {
+	id      protocol.UUID
+	leaders []int32 // by partition; -1 for none
+	epochs  []int32
+}
+
+func (l *layout) addresses() []string { return slices.Sorted(maps.Values(l.brokers)) }
+
+// describe returns the layout of the first broker that responds. The brokers take turns, so that
+// one with stale metadata cannot mislead the mirror for long.
+func (s *source) describe(ctx context.Context) (*layout, error) {
+	l, err := s.currentLogin()
+	if err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	s.turn++
+	first := s.turn % max(len(s.addresses), 1)
+	addresses := slices.Concat(s.addresses[first:], s.addresses[:first], l.bootstrap)
+	s.mu.Unlock()
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	type result struct {
+		layout *layout
+		err    error
+	}
+	results := make(chan result, len(addresses)) // never full
+	for started, failed := 0, 0; failed < len(addresses); {
+		if started < len(addresses) {
+			address := addresses[started]
+			started++
+			asking.Go(func() {
+				l, err := s.describeAt(ctx, address)
+				results <- result{l, err}
+			})
+		}
+		select {
+		case r := <-results:
+			if r.err == nil {
+				s.adopt(r.layout)
+				return r.layout, nil
+			}
+			failed, err = failed+1, cmp.Or(err, r.err)
+		case <-time.After(hedgeDelay):
+		}
+	}
+	return nil, err
+}
+
+func (s *source) adopt(l *layout) {
+	addresses := l.addresses()
+	s.closeIdle(append(l.addresses(), l.from))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.addresses = addresses
+}
+
+func (s *source) describeAt(ctx context.Context, address string) (*layout, error) {
+	resp, err := ask[*kmsg.MetadataResponse](ctx, s, address, new(kmsg.MetadataRequest))
+	if err != nil {
+		return nil, err
+	}
+	l, err := parseLayout(resp)
+	if err = cmp.Or(s.checkID(resp.ClusterID), err); err != nil {
+		return nil, fmt.Errorf("%s: %w", address, err)
+	}
+	l.from, l.clusterID = address, *resp.ClusterID
+	return l, nil
+}
+
+func parseLayout(resp *kmsg.MetadataResponse) (*layout, error) {
+	l := &layout{brokers: map[int32]string{}, topics: map[string]sourceTopic{}}
+	for _, b := range resp.Brokers {
+		l.brokers[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+	}
+	if len(l.brokers) == 0 {
+		return nil, errors.New("it lists no brokers")
+	}
+	ids := map[[16]byte]bool{}
+	for _, t := range resp.Topics {
+		n := len(t.Partitions)
+		switch {
+		case t.Topic == nil || *t.Topic == cluster.MirrorSamples || n == 0:
+			continue
+		case t.TopicID == [16]byte{}:
+			return nil, fmt.Errorf("its topics have no ids: %w, also as "+
+				"inter.broker.protocol.version", errTooOld)
+		case ids[t.TopicID]:
+			return nil, errors.New("it lists two topics with one id")
+		}
+		ids[t.TopicID] = true
+		topic := sourceTopic{t.TopicID, slices.Repeat([]int32{-1}, n), make([]int32, n)}
+		for _, p := range t.Partitions {
+			if p.Partition < 0 || int(p.Partition) >= n {
+				return nil, errors.New("it lists a topic with some partitions missing")
+			}
+			topic.leaders[p.Partition], topic.epochs[p.Partition] = p.Leader, p.LeaderEpoch
+		}
+		l.topics[*t.Topic] = topic
+	}
+	return l, nil
+}
+
+// errUnsettled means that the source has changed during a sample.
+var errUnsettled = errors.New("its topics or leaders are changing")
+
+// confirm returns nil if every broker has the topics and leader epochs of l. A new leader knows its
+// epoch before it appends, so what the leaders of l have said before was current.
+func (s *source) confirm(ctx context.Context, l *layout) error {
+	return each(l.addresses(), func(address string) error {
+		other, err := s.describeAt(ctx, address)
+		if err == nil && !maps.EqualFunc(l.topics, other.topics, func(a, b sourceTopic) bool {
+			return a.id == b.id && slices.Equal(a.epochs, b.epochs)
+		}) {
+			err = errUnsettled
+		}
+		return err
+	})
+}
+
+// each calls f concurrently for the elements, and returns the first error.
+func each[E any](list []E, f func(E) error) error {
+	errs := make([]error, len(list))
+	var calls sync.WaitGroup
+	for i, e := range list {
+		calls.Go(func() { errs[i] = f(e) })
+	}
+	calls.Wait()
+	return cmp.Or(errs...)
+}
+
+// The replica ids for which ListOffsets returns the high watermark and the log end offset.
+const asConsumer, asDebugger = -1, -2
+
+// readEnds reads the ends of the named topics into ends.
+func (s *source) readEnds(
+	ctx context.Context, l *layout, names []string, as int32, ends offsets,
+) error {
+	requests := map[string]*kmsg.ListOffsetsRequest{}
+	for _, name := range names {
+		t := l.topics[name]
+		ends[t.id.String()] = slices.Repeat([]int64{-1}, len(t.leaders))
+		for i, leader := range t.leaders {
+			address := l.brokers[leader]
+			if address == "" {
+				return topicError{name, int32(i), errors.New("it has no leader on the source")}
+			} else if requests[address] == nil {
+				requests[address] = &kmsg.ListOffsetsRequest{ReplicaID: as}
+			}
+			addLookup(requests[address], name, int32(i), t.epochs[i], latest)
+		}
+	}
+	err := each(slices.Sorted(maps.Keys(requests)), func(address string) error {
+		resp, err := ask[*kmsg.ListOffsetsResponse](ctx, s, address, requests[address])
+		if err != nil {
+			return err
+		}
+		for _, rt := range resp.Topics {
+			t := l.topics[rt.Topic]
+			found := ends[t.id.String()]
+			for _, p := range rt.Partitions {
+				if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
+					return topicError{rt.Topic, p.Partition, err}
+				} else if uint(p.Partition) < uint(len(found)) &&
+					l.brokers[t.leaders[p.Partition]] == address {
+					found[p.Partition] = p.Offset
+				}
+			}
+		}
+		return nil
+	})
+	for _, name := range names {
+		if i := slices.Index(ends[l.topics[name].id.String()], -1); i >= 0 && err == nil {
+			err = topicError{name, int32(i), errors.New("the source reports no high watermark")}
+		}
+	}
+	return err
+}
+
+// The timestamps of ListOffsets.
+const latest, earliest = -1, -2
+
+func addLookup(req *kmsg.ListOffsetsRequest, topic string, index, epoch int32, timestamp int64) {
+	if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != topic {
+		req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: topic})
+	}
+	t := &req.Topics[len(req.Topics)-1]
+	t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{
+		Partition: index, CurrentLeaderEpoch: epoch, Timestamp: timestamp,
+	})
+}
+
+// A topicError concerns a partition, or a whole topic if index is -1. Its text lacks the name,
+// which some readers may not see.
+type topicError struct {
+	topic string
+	index int32
+	error
+}

@@ -1,0 +1,259 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"oncelog/cluster"
+	"oncelog/network"
+	"oncelog/protocol/report"
+	"oncelog/server/internal/handler"
+)
+
+// maxNotes bounds a list of notes.
+const maxNotes = 100
+
+// notes is a list in which the partitions of a topic share a note.
+type notes []report.MirrorNote
+
+// add adds a note about a partition, a topic if index is negative, or the mirror if topic is "".
+func (l *notes) add(topic string, index int32, text string) {
+	i := slices.IndexFunc(*l, func(n report.MirrorNote) bool {
+		return n.Topic == topic && n.Text == text
+	})
+	if i < 0 && len(*l) >= maxNotes {
+		return
+	} else if i < 0 {
+		i, *l = len(*l), append(*l, report.MirrorNote{Topic: topic, Text: text})
+	}
+	if index >= 0 {
+		(*l)[i].Partitions = append((*l)[i].Partitions, index)
+	}
+}
+
+func (l notes) partitions() (n int) {
+	for _, note := range l {
+		n += len(note.Partitions)
+	}
+	return n
+}
+
+// noteOf returns the note for an error of the source or of another node.
+func noteOf(err error) report.MirrorNote {
+	var l notes
+	if t, ok := errors.AsType[topicError](err); ok {
+		l.add(t.topic, t.index, t.Error())
+	} else if m, ok := errors.AsType[*handler.MessageError](err); ok {
+		l.add("", -1, m.Message)
+	} else {
+		l.add("", -1, fmt.Sprintf("the source cannot be copied: %.1000v", err))
+	}
+	return l[0]
+}
+
+// A view is the director's state as of its latest step. It is immutable.
+type view struct {
+	ledger      *ledger
+	inventory   *inventory
+	settingsErr error
+	sampleErr   error
+}
+
+func (d *director) publish() {
+	d.view.Store(&view{d.ledger, d.inventory, d.settingsErr, d.sampleErr})
+}
+
+func (d *director) weaker(l *ledger) notes { return d.inventory.weaker(l, d.Image()) }
+
+// weaker returns what cannot be guaranteed because the source hides internal topics.
+func (i *inventory) weaker(l *ledger, im *cluster.Image) (list notes) {
+	if i.hidden[cluster.ConsumerOffsets] {
+		list.add("", -1, "The source hides "+cluster.ConsumerOffsets+", so only the offsets of "+
+			"groups are copied, and their members must join again.")
+	}
+	if i.hidden[cluster.TransactionState] ||
+		l.Transactional && im.Topic(cluster.TransactionState) == nil {
+		list.add("", -1, "The source hides "+cluster.TransactionState+", so transactional "+
+			"producers must be restarted.")
+	}
+	if list != nil {
+		list.add("", -1, "A move waits until no transaction is open, and a forced promotion may "+
+			"tear transactions.")
+	}
+	return list
+}
+
+func (l *ledger) noCut() string {
+	if l.NoCut == "" && l.Cut == nil {
+		return "the first samples of the source are not copied yet"
+	}
+	return l.NoCut
+}
+
+func (d *director) status(ctx context.Context) *report.Mirror {
+	return d.summarize(d.pollAll(ctx, d.view.Load().ledger))
+}
+
+// summarize returns the status after a poll, and updates the metrics.
+func (d *director) summarize(polled *census) *report.Mirror {
+	v, s := d.view.Load(), outline(polled.im)
+	if waiting := d.sealWaits.Load(); s.Phase != report.MirrorCopying {
+		if waiting != nil && s.Promotion != nil {
+			s.Promotion.Waiting = *waiting
+		}
+		return s
+	}
+	s.Groups, s.ACLs, s.NotCopied = v.inventory.groups, v.inventory.acls, v.inventory.notCopied
+	s.Weaker, s.NoCut = v.inventory.weaker(v.ledger, polled.im), v.ledger.noCut()
+	if v.inventory.hidden[cluster.ShareGroupState] {
+		s.NotCopied = append(slices.Clip(s.NotCopied),
+			report.MirrorNote{Text: "the state of share groups: the source hides it"})
+	}
+	if c := v.ledger.Cut; c != nil {
+		s.Cut, s.CutAgeMillis = c.Time, time.Since(c.Time).Milliseconds()
+	}
+	problems := slices.Clone(v.inventory.problems)
+	if stale := v.ledger.Sample == nil || time.Since(v.ledger.Sample.Time) > graceTime; stale &&
+		v.settingsErr != nil {
+		problems = append(problems, noteOf(v.settingsErr))
+	} else if stale && v.sampleErr != nil && problems == nil {
+		problems = append(problems, noteOf(v.sampleErr))
+	}
+	for _, id := range slices.Sorted(maps.Keys(polled.nodes)) {
+		a := polled.nodes[id]
+		if s.LostOffsets += a.Lost; a.Problem != "" && v.settingsErr == nil && v.sampleErr == nil {
+			problems.add("", -1, fmt.Sprintf("node %d: %s", id, a.Problem))
+		}
+	}
+	for _, note := range polled.unless(func(p *state) bool {
+		s.LagMillis = max(s.LagMillis, p.Lag.Milliseconds())
+		return p.Problem == "" || !p.Stopped && v.settingsErr != nil // that is reported once
+	}, "") {
+		if len(problems) < maxNotes {
+			problems = append(problems, note)
+		}
+	}
+	for _, p := range polled.states {
+		s.LagOffsets += max(p.SourceEnd-p.HW, 0)
+	}
+	s.Problems = problems
+	d.problems.Store(int64(len(problems)))
+	return s
+}
+
+// outline returns the part of the status that is in the metadata.
+func outline(im *cluster.Image) *report.Mirror {
+	p := planOf(im).Promotion
+	s := &report.Mirror{Phase: p.Phase, Source: im.Mirror().SourceID}
+	if im.Mirror().Phase >= cluster.Sealing {
+		s.Promotion = &p
+	} else if im.Mirroring() {
+		for t := range im.Topics() {
+			if !t.Internal && t.Name != cluster.MirrorSamples {
+				s.Topics, s.Partitions = s.Topics+1, s.Partitions+len(t.Partitions)
+			}
+		}
+	}
+	return s
+}
+
+// Status serves report.KindMirror.
+func (m *Mirror) Status(ctx context.Context, r *network.Request, _ string) (any, error) {
+	s := outline(m.Image())
+	if m.Mirroring() {
+		ctx, cancel := context.WithTimeout(ctx, 2*pollTimeout)
+		defer cancel()
+		if a, err := m.callDirector(ctx, &call{Status: true}); err == nil && a.Status != nil {
+			s = a.Status
+		} else if err != nil {
+			s.Problems = notes{noteOf(err)}
+		}
+	}
+	for _, list := range []*[]report.MirrorNote{&s.Problems, &s.NotCopied, &s.Weaker} {
+		*list = m.visible(r, *list)
+	}
+	if p := s.Promotion; p != nil {
+		p.Waiting, p.Late = m.visible(r, p.Waiting), m.visible(r, p.Late)
+	}
+	return s, nil
+}
+
+// visible returns a copy of notes without the names of the topics that a client may not describe.
+func (m *Mirror) visible(r *network.Request, list []report.MirrorNote) []report.MirrorNote {
+	list = append([]report.MirrorNote{}, list...)
+	for i, note := range list {
+		if note.Topic != "" && m.Guard.Hides(r, note.Topic) {
+			list[i] = report.MirrorNote{Text: "a topic that you may not describe: " + note.Text}
+		}
+	}
+	return list
+}
+
+type metrics struct{ bytes prometheus.Counter }
+
+func (x *metrics) register(m *Mirror) {
+	x.bytes = prometheus.NewCounter(prometheus.CounterOpts{
+		Name: "oncelog_mirror_copied_bytes_total",
+		Help: "Bytes of records that this node has copied from the mirror's source.",
+	})
+	gauge := func(name, help string, value func() float64) prometheus.Collector {
+		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value)
+	}
+	ofDirector := func(value func(*director) float64) func() float64 {
+		return func() float64 {
+			if d := m.director.Load(); d != nil && m.Image().Mirror().Phase == cluster.Copying {
+				return value(d)
+			}
+			return 0
+		}
+	}
+	m.Registerer.MustRegister(x.bytes,
+		prometheus.NewCounterFunc(prometheus.CounterOpts{
+			Name: "oncelog_mirror_lost_offsets_total",
+			Help: "Offsets that the mirror's source has deleted before this node copied them.",
+		}, func() float64 { return float64(m.lost.Load()) }),
+		gauge("oncelog_mirror_lag_seconds",
+			"Time since the slowest partition that this node copies last had every record.",
+			m.copier.lag),
+		gauge("oncelog_mirror_problems",
+			"Problems in the mirror's status; only the node that directs it has them.",
+			ofDirector(func(d *director) float64 { return float64(d.problems.Load()) })),
+		gauge("oncelog_mirror_cut_age_seconds",
+			"How far a forced promotion would go back, or the mirror's age without a cut; only "+
+				"on the node that directs it.", ofDirector((*director).cutAge)),
+		gauge("oncelog_mirror_late_partitions",
+			"Partitions of the source that were written in the ten minutes after a move.",
+			func() float64 {
+				p := planOf(m.Image())
+				if m.director.Load() == nil || time.Since(p.Time) > watchTime {
+					return 0
+				}
+				return float64(notes(p.Late).partitions())
+			}))
+}
+
+// cutAge is 0 for a source that allows no cut, which the status says.
+func (d *director) cutAge() float64 {
+	switch v := d.view.Load(); {
+	case v.ledger.Cut != nil:
+		return time.Since(v.ledger.Cut.Time).Seconds()
+	case v.inventory.weaker(v.ledger, d.Image()) != nil:
+		return 0
+	}
+	return time.Since(d.Image().Mirror().Began).Seconds()
+}
+
+func (c *copier) lag() (seconds float64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, p := range c.copies {
+		seconds = max(seconds, time.Since(p.caughtUp).Seconds())
+	}
+	return seconds
+}

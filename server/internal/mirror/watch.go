@@ -1,0 +1,96 @@
+package mirror
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/cluster"
+	"oncelog/protocol"
+)
+
+// watchTime is how long the source is watched after a move.
+const watchTime = 10 * time.Minute
+
+// watch records the partitions of the source that a forgotten client has written to since the move.
+// In the end it removes what only a mirror needs, and with that the director.
+func (d *director) watch(ctx context.Context) time.Duration {
+	im := d.Image()
+	change, p := cluster.MirrorChange{Next: im.Mirror()}, planOf(im)
+	if t := im.Topic(cluster.MirrorSamples); t == nil {
+		return settingsInterval
+	} else if p.Forced || time.Since(p.Time) > watchTime {
+		if !inSync(im) {
+			return settingsInterval // a replica that is away may still need its cut
+		}
+		change.Delete, change.Next.Cuts = [][16]byte{t.ID}, nil
+	} else if late := d.findLate(ctx, change.Next.Cuts); late.partitions() >
+		notes(p.Late).partitions() {
+		d.log.Error("the source has been written since the promotion; those records are not here",
+			"first", late[0].String(), "partitions", late.partitions())
+		p.Late = late
+		change.Next.Plan, _ = json.Marshal(p) // it was decoded from JSON
+	} else {
+		return settingsInterval
+	}
+	_, _ = d.change(ctx, change) // the next round repeats it
+	return sampleInterval
+}
+
+func inSync(im *cluster.Image) bool {
+	all := true
+	eachPartition(im, func(t *cluster.Topic, k key) {
+		p := &t.Partitions[k.Index]
+		all = all && len(p.ISR) == len(p.Replicas)
+	})
+	return all
+}
+
+// findLate ignores errors, because the source may have been shut down. It also ignores markers: the
+// source aborts the transactions that have continued here.
+func (d *director) findLate(ctx context.Context, cuts map[string][]cluster.MirrorCut) (late notes) {
+	l, err := d.source.describe(ctx)
+	if err != nil {
+		return nil
+	}
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(l.topics)), cluster.IsInternal)
+	ends := offsets{}
+	_ = d.source.readEnds(ctx, l, names, asConsumer, ends)
+	for _, name := range names {
+		t := l.topics[name]
+		for i, end := range ends[t.id.String()] {
+			p := kmsg.NewFetchRequestTopicPartition()
+			if p.Partition, p.PartitionMaxBytes = int32(i), 1<<20; i < len(cuts[name]) {
+				p.FetchOffset = cuts[name][i].End
+			}
+			if end <= p.FetchOffset {
+				continue
+			}
+			req := kmsg.NewPtrFetchRequest()
+			req.Topics = []kmsg.FetchRequestTopic{
+				{Topic: name, TopicID: t.id, Partitions: []kmsg.FetchRequestTopicPartition{p}},
+			}
+			resp, err := ask[*kmsg.FetchResponse](ctx, d.source, l.brokers[t.leaders[i]], req)
+			if err == nil && len(resp.Topics) == 1 && len(resp.Topics[0].Partitions) == 1 &&
+				hasData(resp.Topics[0].Partitions[0].RecordBatches) {
+				late.add(name, int32(i), "it was written on the source after the promotion")
+			}
+		}
+	}
+	return late
+}
+
+func hasData(batches []byte) bool {
+	for {
+		b, rest, err := protocol.SplitBatch(batches)
+		if err != nil {
+			return false
+		} else if batches = rest; !b.Header().Control() {
+			return true
+		}
+	}
+}

@@ -1,0 +1,108 @@
+package survey
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"oncelog/internal/prose"
+	"oncelog/protocol/report"
+)
+
+// DescribeMirror returns the state of the cluster's copy of another.
+func DescribeMirror(ctx context.Context, c Cluster) (report.Mirror, error) {
+	return Report[report.Mirror](ctx, c, AnyNode, report.KindMirror, "")
+}
+
+// Promote makes one attempt to promote a mirror. A refusal is the cluster's own sentence.
+func Promote(ctx context.Context, c Cluster, how report.Promote) (p report.Promotion, err error) {
+	err = command(ctx, c, report.Command{Op: report.OpPromote, Promote: how}, &p)
+	return p, err
+}
+
+// MirrorSummary returns what a mirror copies and how far it is, as sentences.
+func MirrorSummary(m *report.Mirror) []string {
+	switch {
+	case m.Phase == "":
+		return []string{"This cluster is not a mirror."}
+	case m.Promotion != nil:
+		return append([]string{"This cluster began as a mirror of " + m.Source + "."},
+			PromotionSummary(m.Promotion)...)
+	case m.Source == "":
+		return []string{"This cluster is a mirror that has not reached its source yet."}
+	}
+	lag := fmt.Sprintf("It is %s behind", seconds(m.LagMillis))
+	if m.LagOffsets > 0 {
+		lag += ", by " + prose.Count(m.LagOffsets, "offset")
+	}
+	cut := "A forced promotion has no cut"
+	if !m.Cut.IsZero() {
+		cut = fmt.Sprintf("A forced promotion would return to %s, %s ago", clockTime(m.Cut),
+			seconds(m.CutAgeMillis))
+	}
+	if m.NoCut != "" && (m.Cut.IsZero() || m.CutAgeMillis > 5000) {
+		cut += ", because " + m.NoCut
+	}
+	lines := []string{
+		fmt.Sprintf("Mirror of cluster %s: %s, %s, %s, %s.", m.Source,
+			prose.Count(m.Topics, "topic"), prose.Count(m.Partitions, "partition"),
+			prose.Count(m.Groups, "group"), prose.Count(m.ACLs, "ACL")),
+		lag + ". " + cut + ".",
+	}
+	if m.LostOffsets > 0 {
+		lines = append(lines, "The source has deleted "+prose.Count(m.LostOffsets, "offset")+
+			" before they were copied.")
+	}
+	for _, note := range m.NotCopied {
+		lines = append(lines, "Not copied: "+note.String()+".")
+	}
+	return append(lines, texts(m.Weaker)...)
+}
+
+// PromotionSummary returns the result of a promotion, or its plan, as sentences.
+func PromotionSummary(p *report.Promotion) []string {
+	done := p.Phase != report.MirrorCopying
+	tense := func(past, planned string) string {
+		return map[bool]string{true: past, false: planned}[done]
+	}
+	promoted := tense("Promoted", "It would be promoted")
+	text := fmt.Sprintf("%s without loss. %s and %s %s here.", promoted,
+		prose.Count(p.OpenTransactions, "open transaction"), prose.Count(p.Groups, "group"),
+		tense("continue", "would continue"))
+	if p.Forced && p.Cut.IsZero() {
+		text = fmt.Sprintf("%s with every copied record, and %s %s. Transactions may be torn.",
+			promoted, tense("aborted", "abort"), prose.Count(p.Aborted, "transaction"))
+	} else if p.Forced {
+		text = fmt.Sprintf("%s at %s. %s %s, %s %s and %s %d.", tense("Cut", "It would be cut"),
+			clockTime(p.Cut), tense("Removed", "That would remove"),
+			prose.Count(p.RemovedOffsets, "later offset"), tense("completed", "complete"),
+			prose.Count(p.Completed, "transaction"), tense("aborted", "abort"), p.Aborted)
+	}
+	if p.Phase == report.MirrorPromoting {
+		return []string{"Its promotion is decided, and ends once every partition has been sealed."}
+	}
+	return []string{text}
+}
+
+// MirrorProblems returns what is wrong with a mirror or its promotion.
+func MirrorProblems(m *report.Mirror) []string {
+	p := cmp.Or(m.Promotion, new(report.Promotion))
+	return append(append(texts(m.Problems), texts(p.Waiting)...), texts(p.Late)...)
+}
+
+func texts(notes []report.MirrorNote) (list []string) {
+	for _, note := range notes {
+		list = append(list, note.String())
+	}
+	return list
+}
+
+func seconds(millis int64) string {
+	if d := time.Duration(millis) * time.Millisecond; d >= time.Minute {
+		return d.Round(time.Second).String()
+	}
+	return fmt.Sprintf("%.1f s", float64(millis)/1000)
+}
+
+func clockTime(t time.Time) string { return t.Local().Format("2006-01-02 15:04:05.0 MST") }

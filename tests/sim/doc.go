@@ -40,6 +40,12 @@
 // PostgreSQL (database_test.go, atomic_test.go). They crash and pause, their commits take effect
 // without a response, both relays get the lock, and InitProducerId arrives late.
 //
+// # A mirror
+//
+// With "mirror", the cluster copies a second one over a slow link (mirror_test.go), while both have
+// the faults below and a workload.Chain runs on the source. Then the clients move, or the source
+// dies and the promotion is forced. Only that may lose acknowledged records: those after its cut.
+//
 // # Faults
 //
 //   - Network: partitions in one or both directions, ports that drop traffic, delays, names that

@@ -25,16 +25,16 @@ func (n *node) has(role string) bool {
 }
 
 // addresses formats the ids and controller addresses of the first nodes.
-func addresses(count int, format string) string {
+func addresses(first, count int, format string) string {
 	var all []string
-	for id := 1; id <= count; id++ {
+	for id := first + 1; id <= first+count; id++ {
 		all = append(all, fmt.Sprintf(format, id, hostAddr(id, controllerPort)))
 	}
 	return strings.Join(all, ",")
 }
 
 func bootstrapServers(count int) string {
-	return "controller.quorum.bootstrap.servers=" + addresses(count, "%[2]s")
+	return "controller.quorum.bootstrap.servers=" + addresses(0, count, "%[2]s")
 }
 
 // quorumSettings returns the roles of a node, and how it finds the others.
@@ -43,8 +43,10 @@ func (s *sim) quorumSettings(id int) []string {
 	if s.on["observers"] {
 		founders = firstVoters
 	}
-	roles, quorum := "broker,controller", "controller.quorum.voters="+addresses(founders, "%d@%s")
+	roles := "broker,controller"
+	quorum := "controller.quorum.voters=" + addresses(s.first, founders, "%d@%s")
 	switch {
+	case s.first > 0:
 	case id > s.size:
 		roles, quorum = pick(rng, roles, roles, "broker", "controller"), bootstrapServers(maxNodes)
 	case id > founders && s.on["nodes"]:

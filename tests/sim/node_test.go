@@ -107,7 +107,7 @@ func (s *sim) brokers() []*node {
 	return slices.DeleteFunc(s.nodes(), func(n *node) bool { return !n.has("broker") })
 }
 
-func (s *sim) node(id int32) *node { return (*s.started.Load())[id-1] }
+func (s *sim) node(id int32) *node { return (*s.started.Load())[int(id)-s.first-1] }
 
 func (s *sim) firstBroker() int { return s.brokers()[0].id }
 
@@ -123,7 +123,7 @@ func (s *sim) next(n *node) *node {
 // nodes.
 func (s *sim) addNode() {
 	started := *s.started.Load()
-	id := len(started) + 1
+	id := s.first + len(started) + 1
 	n := &node{sim: s, id: id}
 	n.configure()
 	if rng := s.namedStream(fmt.Sprint("clock ", id)); s.on["skew"] {
@@ -195,7 +195,7 @@ func (p *process) serve(cfg *config.Broker) (how ending, next *config.Broker) {
 	s, restart := p.node.sim, make(chan *config.Broker, 1)
 	how.downtime = func() { sleep(context.Background(), time.Second) }
 	state, _ := vfs.ReadFile(p.disk, cfg.QuorumFile(), 1<<10)
-	p.raft.single = s.size == 1 && p.node.id == 1 && !cfg.Clustered() &&
+	p.raft.single = s.size == 1 && p.node.id == s.first+1 && !cfg.Clustered() &&
 		!config.ParseQuorumState(state).Member
 	p.metrics.Store(prometheus.NewRegistry())
 	o := server.Options{

@@ -50,6 +50,7 @@ func options() []option {
 		{"balancer", 2, nil},       // "nodes" happens in a managed cluster
 		{"database", 8, nil},       // an outbox and package twophase
 		{"lost-majority", 30, nil}, // a recovery takes the place of the run
+		{"mirror", 12, nil},        // so does the move from a second cluster, or its death
 
 		{"isolate", 2, (*nemesis).isolate}, {"partition", 2, (*nemesis).partition},
 		{"delay", 3, (*nemesis).delay}, {"lose", 3, (*nemesis).lose},
@@ -92,7 +93,7 @@ func (s *sim) chooseOptions() {
 			s.t.Fatalf("there is no feature or fault %q", name)
 		}
 	}
-	if s.on["lost-majority"] && *nodesFlag == 0 {
+	if s.on["lost-majority"] && *nodesFlag == 0 && !slices.Contains(named, "mirror") {
 		s.size, s.on = 3, map[string]bool{
 			"lost-majority": true, "balancer": true, "flush": true,
 			"dynamic": s.on["dynamic"], "snapshots": s.on["snapshots"],
@@ -100,6 +101,9 @@ func (s *sim) chooseOptions() {
 		return
 	}
 	s.on["lost-majority"] = false
+	if s.on["mirror"] = s.on["mirror"] && !slices.Contains(named, "balancer"); s.on["mirror"] {
+		s.limitToMirror()
+	}
 	s.on["nodes"] = s.on["nodes"] || slices.Contains(named, "balancer")
 	s.on["balancer"] = s.on["balancer"] && s.on["nodes"]
 	s.on["budget"] = s.on["budget"] && !s.on["balancer"] // a node at its budget takes no replicas

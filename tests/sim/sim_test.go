@@ -52,11 +52,12 @@ type sim struct {
 	t        *testing.T
 	seed     uint64
 	size     int             // the nodes of the first start
+	first    int             // the node ids begin above it
 	on       map[string]bool // the options
 	settings []string
 	maxLag   time.Duration // replica.lag.time.max.ms
 	tempDir  string
-	trace    trace
+	trace    *trace
 	net      *fabric
 	operator *stack
 
@@ -79,8 +80,8 @@ type sim struct {
 	aged        atomic.Int64 // see now
 }
 
-func simulate(t *testing.T, seed uint64, body func(*sim)) {
-	s := &sim{seed: seed, tempDir: t.TempDir(), history: history{
+func newSim(seed uint64, tempDir string, trace *trace) *sim {
+	s := &sim{seed: seed, tempDir: tempDir, trace: trace, history: history{
 		inits:        map[string]int{},
 		acknowledged: map[topicPartition]int64{}, deleted: map[topicPartition]int64{},
 		beforeMove: map[topicPartition]int64{}, targets: map[topicPartition][]int32{},
@@ -88,6 +89,11 @@ func simulate(t *testing.T, seed uint64, body func(*sim)) {
 	}}
 	s.started.Store(new([]*node))
 	s.raft.entries = map[[2]uint64]time.Time{}
+	return s
+}
+
+func simulate(t *testing.T, seed uint64, body func(*sim)) {
+	s := newSim(seed, t.TempDir(), new(trace))
 	// With more processors, the nodes would tune the scheduler by sleeping in real time.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	if patched {
@@ -141,7 +147,10 @@ func (s *sim) run() {
 	// A replica that starts over does not recognize the retry of a deleted batch (durability.md).
 	s.net.promptWrites = s.on["delete-records"]
 	w := &workloads{sim: s}
-	if s.on["lost-majority"] {
+	if s.on["mirror"] {
+		w.runMirror()
+		return
+	} else if s.on["lost-majority"] {
 		if s.startNodes() {
 			(&nemesis{sim: s, rng: s.stream(2)}).loseMajority()
 		}

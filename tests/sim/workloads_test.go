@@ -147,8 +147,12 @@ func (w *worker) seeds() (seeds []string) {
 }
 
 func (w *worker) clientOptions() []kgo.Opt {
+	return append(w.commonOptions(),
+		kgo.SeedBrokers(w.seeds()...), kgo.ClientID(w.name), kgo.WithContext(w.ctx))
+}
+
+func (w *worker) commonOptions() []kgo.Opt {
 	return []kgo.Opt{
-		kgo.SeedBrokers(w.seeds()...), kgo.ClientID(w.name), kgo.WithContext(w.ctx),
 		kgo.Dialer(w.dial), kgo.DisableClientMetrics(), kgo.AlwaysRetryEOF(),
 		kgo.RequestTimeoutOverhead(time.Second), kgo.ProduceRequestTimeout(2 * time.Second),
 		kgo.RetryTimeout(5 * time.Second), kgo.UnknownTopicRetries(-1),

@@ -13,4 +13,6 @@
 // [Groups] adds a consumer, a streams and a share group. It checks that no acknowledged offset is
 // lost, that a member cannot commit once another has its partition, and that every committed record
 // is processed and not delivered again after its acceptance.
+//
+// A [Chain] is for a cluster that takes over from another, and may have lost its latest state.
 package workload

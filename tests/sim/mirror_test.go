@@ -1,0 +1,391 @@
+package sim
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/cluster"
+	"oncelog/protocol"
+	"oncelog/protocol/report"
+	"oncelog/tests/workload"
+)
+
+const (
+	sourceHosts     = 10 // the ids of the source's nodes begin above it
+	mirrorFaultTime = 12 * time.Second
+)
+
+// limitToMirror keeps the options that need neither the other workloads nor the operator.
+func (s *sim) limitToMirror() {
+	kept := []string{"mirror", "flush", "compaction", "tombstones", "snapshots", "long-polls"}
+	for _, o := range options() {
+		s.on[o.name] = s.on[o.name] && (o.inject != nil || slices.Contains(kept, o.name))
+	}
+	s.size = cmp.Or(*nodesFlag, pick(s.namedStream(fmt.Sprint("size ", s.first)), 3, 3, 3, 1))
+}
+
+// A takeover is a run in which the cluster mirrors a source and then takes over its clients.
+type takeover struct {
+	*workloads
+	source    *sim
+	endSource context.CancelFunc // ends the source's faults
+	rng       *rand.Rand
+	chain     *workload.Chain
+	faults    sync.WaitGroup
+	pause     atomic.Int64 // see workload.ChainOptions
+	filling   context.CancelFunc
+}
+
+func (w *workloads) runMirror() {
+	x := &takeover{workloads: w, rng: w.namedStream("takeover")}
+	x.newSource()
+	x.net.singleMarkers = oneIn(x.rng, 2) // for transaction version 1
+	if x.startSource() {
+		sleep(x.ctx, upTo(x.rng, pick(x.rng, 0, 4*time.Second)))
+		if x.startNodes() {
+			x.healthy = x.takeOver()
+		}
+		x.chain.Close()
+	}
+	x.cancel()
+	x.faults.Wait()
+	x.running.Wait()
+	x.running.Go(x.source.shutDown)
+	x.shutDown()
+	x.running.Wait()
+	for tp, end := range x.ends {
+		if _, err := x.agreedLog(tp, partitionOf(x.final, tp).Replicas, end); err != nil {
+			x.failf("%v: %v", tp, err)
+		}
+	}
+}
+
+func (x *takeover) newSource() {
+	s := newSim(x.seed, filepath.Join(x.tempDir, "source"), x.trace)
+	s.t, s.net, s.operator, s.cancel, s.first = x.t, x.net, x.operator, x.cancel, sourceHosts
+	s.ctx, x.endSource = context.WithCancel(x.ctx)
+	s.configure(x.namedStream("source"))
+	file := filepath.Join(x.tempDir, "source.properties")
+	text := "bootstrap.servers=" + strings.Join(s.addresses(), ",")
+	err := cmp.Or(os.Mkdir(s.tempDir, 0o700), os.WriteFile(file, []byte(text), 0o600))
+	if err != nil {
+		panic(err)
+	}
+	x.source, x.settings = s, append(x.settings, "mirror.source.config="+file,
+		fmt.Sprint("default.replication.factor=", x.replicas()),
+		// The usual 300 bytes for each round trip of the link are less than the clients write.
+		fmt.Sprint("replica.fetch.response.max.bytes=", pick(x.rng, 4000, 10<<20)))
+}
+
+func (s *sim) addresses() (list []string) {
+	for id := s.first + 1; id <= s.first+s.size; id++ {
+		list = append(list, hostAddr(id, brokerPort).String())
+	}
+	return list
+}
+
+func onSource(host int) bool { return host > sourceHosts && host < operatorHost }
+
+func onLink(r route) bool { return r.dialer < sourceHosts && (onSource(r.from) || onSource(r.to)) }
+
+func (x *takeover) startSource() bool {
+	s := x.source
+	if !s.startNodes() {
+		return false
+	}
+	for _, topic := range append(workload.ChainTopics(), keyedTopic) {
+		create := func() error { return s.createTopic(topic, s.firstBroker()) }
+		if !s.eventually("a topic is created", create) {
+			return false
+		}
+	}
+	distance := pick(x.rng, 0, 0, 5*time.Millisecond, 40*time.Millisecond)
+	x.net.add(rule{matches: onLink, until: time.Now().Add(forever), distance: distance})
+	x.pause.Store(int64(time.Second))
+	x.chain = workload.StartChain(x.ctx, workload.ChainOptions{
+		Brokers: s.addresses(), Seed: x.seed, Writers: 4, Timeout: transactionTimeout,
+		Pause: func() time.Duration { return time.Duration(x.pause.Load()) },
+		Mixed: x.net.singleMarkers, Client: x.clientFor, Log: x.trace.notef,
+	})
+	var filling context.Context
+	filling, x.filling = context.WithCancel(s.ctx)
+	x.running.Go(func() { x.fillKeyed(filling) })
+	return true
+}
+
+func (x *takeover) clientFor(name string, oldProtocol bool) []kgo.Opt {
+	w := x.newWorker(name)
+	if oldProtocol {
+		x.unrepeated = append(x.unrepeated, w.stack.host)
+		x.source.unrepeated = x.unrepeated
+	}
+	return append(w.commonOptions(), kgo.FetchMaxWait(time.Second))
+}
+
+// fillKeyed writes values and tombstones to the source's compacted topic.
+func (x *takeover) fillKeyed(ctx context.Context) {
+	for rng := x.namedStream("keys"); sleep(ctx, upTo(rng, 300*time.Millisecond)); {
+		tp := topicPartition{keyedTopic, rng.Int32N(partitions)}
+		r := protocol.Record{
+			Key: fmt.Append(nil, rng.IntN(8)), Value: pick(rng, nil, fmt.Append(nil, rng.Int())),
+		}
+		attempt, cancel := context.WithTimeout(ctx, time.Second)
+		if p := partitionOf(x.source.image(), tp); p != nil && p.Leader >= 0 {
+			produceAt(attempt, x.operator, int(p.Leader), produceRequest(tp, nil, x.now(), r))
+		}
+		cancel()
+	}
+}
+
+// disturbLink stalls the link, or leads it to the mirror itself.
+func (x *takeover) disturbLink(d time.Duration) {
+	rng := x.namedStream("link")
+	for end := time.Now().Add(d); sleep(x.source.ctx, upTo(rng, d)) && !passed(end); {
+		r, node := rule{stall: true}, pick(rng, x.source.nodes()...).id
+		if oneIn(rng, 3) {
+			r = rule{redirect: x.anyBroker(rng)}
+			x.net.reset(node)
+		}
+		all, lasts := oneIn(rng, 2), upTo(rng, 4*time.Second)
+		r.matches = func(r route) bool { return onLink(r) && (all || r.touches(node)) }
+		r.until = time.Now().Add(lasts)
+		x.trace.notef("fault: the link (all: %t, node %d, redirect %d), %v", all, node, r.redirect,
+			lasts)
+		x.net.add(r)
+		sleep(x.source.ctx, lasts)
+	}
+}
+
+// hurry lets the clients commit often, until that shows in the cut. One coordinator answers late
+// meanwhile, so that a pass of a sample sees the brokers at different times.
+func (x *takeover) hurry() {
+	const most = 5 * time.Second
+	began := time.Now()
+	x.pause.Store(int64(pick(x.rng, 50*time.Millisecond, 100*time.Millisecond)))
+	defer x.pause.Store(int64(time.Second))
+	shard := topicPartition{cluster.TransactionState, x.rng.Int32N(coordinators)}
+	if far := partitionOf(x.source.image(), shard); far != nil && !oneIn(x.rng, 4) {
+		x.net.add(rule{
+			matches: func(r route) bool {
+				return onLink(r) && r.to == int(far.Leader) && r.key == kmsg.ListOffsets
+			},
+			until: began.Add(most), distance: 220 * time.Millisecond,
+		})
+	}
+	for sleep(x.ctx, upTo(x.rng, time.Second/2)) && time.Since(began) < most {
+		if m, _ := x.status(); m.Cut.After(began) {
+			return
+		}
+	}
+}
+
+// takeOver reports whether the promoted mirror has settled.
+func (x *takeover) takeOver() bool {
+	dies, calm := !oneIn(x.rng, 3), oneIn(x.rng, 2)
+	x.trace.notef("the source dies: %t; after the faults: %t", dies, calm)
+	known := !oneIn(x.rng, 6) && x.eventually("a cut is known", x.checkCut)
+	x.faults.Go(func() { (&nemesis{sim: x.source, rng: x.stream(3)}).run(mirrorFaultTime) })
+	x.faults.Go(func() { (&nemesis{sim: x.sim, rng: x.stream(2)}).run(mirrorFaultTime) })
+	x.faults.Go(func() { x.disturbLink(mirrorFaultTime) })
+	if sleep(x.ctx, upTo(x.rng, mirrorFaultTime-4*time.Second)); calm {
+		x.faults.Wait()
+		x.eventually("a recent cut is known", x.checkCut)
+	}
+	if dies {
+		x.hurry()
+	}
+	x.filling()
+	if calm && oneIn(x.rng, 2) { // faults hit the promotion
+		x.faults.Go(func() { (&nemesis{sim: x.sim, rng: x.stream(4)}).run(4 * time.Second) })
+	}
+	var p report.Promotion
+	if dies {
+		p = x.force((calm || known) && !x.on["tombstones"]) // a log that is copied anew has no cut
+	} else {
+		x.moveClients()
+		p, _ = x.promote(report.Promote{StillMillis: 1000})
+	}
+	promoted := time.Now()
+	x.faults.Wait()
+	if x.ctx.Err() != nil || p.Phase != report.MirrorPromoted {
+		return false
+	} else if p.Forced && p.Cut.IsZero() { // transactions may be torn
+		x.chain.Close()
+		return x.settleReplicas()
+	} else if p.Forced {
+		return x.settleChain(workload.Loss{From: p.Cut, To: promoted}) && x.settleReplicas()
+	}
+	return x.settleChain(workload.Loss{}) && x.settleReplicas() && x.compareWithSource()
+}
+
+func (x *takeover) status() (m report.Mirror, err error) {
+	req := report.Query{Kind: report.KindMirror}.Request()
+	resp, err := ask[*kmsg.DescribeClusterResponse](x.sim, x.anyBroker(x.rng), req)
+	if err == nil {
+		err = report.Read(resp, &m)
+	}
+	return m, err
+}
+
+func (x *takeover) checkCut() error {
+	m, err := x.status()
+	if err == nil && (m.Cut.IsZero() || m.CutAgeMillis > 3000 || len(m.Problems) > 0) {
+		return fmt.Errorf("%+v", m)
+	}
+	return err
+}
+
+// moveClients points the source's addresses at the mirror, for the clients alone.
+func (x *takeover) moveClients() {
+	x.trace.notef("the clients move")
+	for i, n := range x.source.nodes() {
+		x.net.add(rule{
+			matches:  func(r route) bool { return r.dialer >= clientHost && r.to == n.id },
+			redirect: i%x.size + 1, until: time.Now().Add(forever),
+		})
+	}
+	for host := clientHost; host < clientHost+x.hosts; host++ {
+		x.net.reset(host)
+	}
+}
+
+// force ends the source for good, and promotes the mirror. The clients may keep their state.
+func (x *takeover) force(hasCut bool) report.Promotion {
+	x.trace.notef("the source dies")
+	x.source.over.Store(true)
+	x.endSource()
+	powerLoss, restarts := oneIn(x.rng, 2), oneIn(x.rng, 2)
+	for _, n := range x.source.nodes() {
+		n.process.Load().end(ending{powerLoss: powerLoss, downtime: func() {}})
+	}
+	died := time.Now()
+	if !restarts {
+		x.moveClients()
+	}
+	sleep(x.ctx, upTo(x.rng, pick(x.rng, 0, 4*time.Second))) // the mirror compacts meanwhile
+	p, refusal := x.promote(report.Promote{Force: true})
+	if refusal != nil && !hasCut {
+		x.trace.notef("the promotion is refused: %v", refusal)
+		p, refusal = x.promote(report.Promote{Force: true, KeepAll: true})
+	}
+	if refusal != nil {
+		x.failf("the promotion is refused: %v", refusal)
+	}
+	x.trace.notef("the cut is %v old", died.Sub(p.Cut))
+	if restarts {
+		x.chain.Restart()
+		x.moveClients()
+	}
+	return p
+}
+
+// promote repeats its attempts while faults last, and for maxWait afterwards.
+func (x *takeover) promote(how report.Promote) (p report.Promotion, refusal error) {
+	attempt := func() error {
+		ctx, cancel := context.WithTimeout(x.ctx, 10*time.Second)
+		defer cancel()
+		resp, err := request[*kmsg.UnregisterBrokerResponse](ctx, x.operator, x.anyBroker(x.rng),
+			report.Command{Op: report.OpPromote, Promote: how}.Request())
+		if err = failure(resp, err); err == kerr.InvalidRequest {
+			refusal = errors.New(*resp.ErrorMessage)
+			return nil
+		} else if p = (report.Promotion{}); err == nil {
+			err = report.ReadResult(resp, &p)
+		}
+		x.trace.notef("promote: %+v, %v", p, err)
+		if err == nil && p.Phase != report.MirrorPromoted {
+			err = fmt.Errorf("%v", p.Waiting)
+		}
+		return err
+	}
+	if x.await(attempt) != nil {
+		x.faults.Wait()
+		x.eventually("the mirror is promoted", attempt)
+	}
+	return p, refusal
+}
+
+func (x *takeover) settleChain(loss workload.Loss) bool {
+	calm := time.Now()
+	if !x.eventually("every client makes progress", func() error { return x.chain.Stalled(calm) }) {
+		return false
+	}
+	x.chain.Drain()
+	opts := append(x.clientFor("checker", false), kgo.SeedBrokers(x.addresses()...))
+	check := func() error { return x.chain.Check(x.ctx, loss, opts...) }
+	sleep(x.ctx, 3*time.Second) // for the copiers
+	return x.eventually("the chain is exact", check)
+}
+
+func (x *takeover) settleReplicas() bool {
+	x.chain.Close()
+	return x.awaitWhole("the ISRs are full") &&
+		x.eventually("all replicas serve the same", func() (err error) {
+			if x.views, err = x.compareReplicas(); err == nil {
+				x.ends, err = x.stableEnds()
+			}
+			delete(x.ends, topicPartition{cluster.MirrorSamples, 0}) // it is trimmed and deleted
+			x.final = x.image()
+			return err
+		})
+}
+
+// compareWithSource compares the mirror's copied batches with those that the source still has, and
+// the last value of each key.
+func (x *takeover) compareWithSource() bool {
+	s := x.source
+	return s.awaitWhole("the source recovers") && x.eventually("the copy is equal", func() error {
+		for name, cuts := range x.final.Mirror().Cuts {
+			for i, cut := range cuts {
+				if err := x.compareCopy(topicPartition{name, int32(i)}, cut.End); err != nil {
+					return fmt.Errorf("%s-%d: %w", name, i, err)
+				}
+			}
+		}
+		return nil
+	})
+}
+
+func (x *takeover) compareCopy(tp topicPartition, end int64) error {
+	var logs [2][]byte
+	var values [2]map[string]string
+	for i, s := range []*sim{x.source, x.sim} {
+		disk := s.node(partitionOf(s.image(), tp).Leader).process.Load().disk
+		batches, _ := s.readLog(disk, tp)
+		values[i] = map[string]string{}
+		for _, b := range batches {
+			if b.Header().BaseOffset >= end {
+				break
+			}
+			logs[i] = append(logs[i], b...)
+			for records := b.Records(1 << 20); tp.topic == keyedTopic && records.Next(); {
+				r := records.Record()
+				if values[i][string(r.Key)] = string(r.Value); r.Value == nil {
+					delete(values[i], string(r.Key))
+				}
+			}
+		}
+	}
+	switch {
+	case !x.compacted(tp) && !bytes.Equal(logs[0], logs[1]):
+		return errors.New("the bytes differ")
+	case fmt.Sprint(values[0]) != fmt.Sprint(values[1]):
+		return fmt.Errorf("the source has %v, and the mirror %v", values[0], values[1])
+	}
+	return nil
+}

@@ -48,6 +48,8 @@ step_crash() {
     go test -count=1 -timeout 30m -v ./tests/crash
 }
 
+step_standby() { limit 60m go test -count=1 -timeout 60m ./tests/mirror -run Standby -kills 200; }
+
 step_torture() {
   limit "$(size 10m 20m)" go test -tags torture -timeout 20m ./tests/torture \
     -duration "$(size 45s 10m)"

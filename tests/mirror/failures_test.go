@@ -1,0 +1,330 @@
+package mirror
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/testenv"
+)
+
+// startPair returns a source whose topic orders has two records, and a mirror that has copied them
+// through the proxy.
+func startPair(t *testing.T, settings ...string) (source, mirror *site) {
+	t.Parallel() // these tests mostly wait
+	source = startOncelog(t, 1, settings...)
+	source.run("topic create orders", 0)
+	source.run("produce orders <a <b", 0)
+	mirror = startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.cluster.Nodes[0].AllowErrors()
+	mirror.awaitCut(1)
+	return source, mirror
+}
+
+func (s *site) wantOrders(values ...string) {
+	s.t.Helper()
+	s.await("consume orders", 0, "^"+strings.Join(values, "\n")+"\n$")
+}
+
+func (s *site) trimOrders(start int64) {
+	var offsets kadm.Offsets
+	offsets.AddOffset("orders", 0, start, -1)
+	deleted, err := kadm.NewClient(s.client()).DeleteRecords(s.t.Context(), offsets)
+	must(s.t, cmp.Or(err, deleted.Error()))
+}
+
+func (s *site) wantPage(path string, texts ...string) {
+	s.t.Helper()
+	testenv.Eventually(s.t, timeout, func() error {
+		resp, err := http.Get(s.cluster.Nodes[0].URL() + path)
+		must(s.t, err)
+		defer resp.Body.Close()
+		page, _ := io.ReadAll(resp.Body)
+		for _, text := range texts {
+			if !strings.Contains(string(page), text) {
+				return errors.New(path + " lacks " + text)
+			}
+		}
+		return nil
+	})
+}
+
+func TestTopicsAndSettingsFollowTheSource(t *testing.T) {
+	source, mirror := startPair(t, "log.retention.hours=9999")
+	for _, line := range []string{
+		"topic create doomed", "topic create replaced", "produce replaced <old",
+		"kafka-topics --alter --topic orders --partitions 2",
+		"kafka-configs --alter --topic orders --add-config max.message.bytes=5000",
+		"kafka-configs --alter --group g --add-config share.auto.offset.reset=earliest",
+		"kafka-configs --alter --client etl --add-config producer_byte_rate=1024",
+	} {
+		source.run(line, 0)
+	}
+	mirror.await("consume replaced", 0, "^old\n$")
+	mirror.await("kafka-configs --describe --client etl", 0, "producer_byte_rate=1024")
+	mirror.await("kafka-configs --describe --group g", 0, "share.auto.offset.reset=earliest")
+	id := strings.Fields(source.run("kafka-topics --describe --topic orders", 0))[3]
+	mirror.await("kafka-topics --describe --topic orders", 0, "TopicId: "+id, "PartitionCount: 2",
+		"max.message.bytes=5000", "retention.ms=35996400000")
+	for _, line := range []string{
+		"kafka-topics --delete --topic doomed", "kafka-topics --delete --topic replaced",
+		"topic create replaced", "produce replaced <new",
+		"kafka-configs --alter --client etl --delete-config producer_byte_rate",
+	} {
+		source.run(line, 0)
+	}
+	source.trimOrders(1)
+	mirror.await("consume replaced", 0, "^new\n$")
+	mirror.awaitCut(2)
+	mirror.await("kafka-configs --describe --client etl", 0, "^$")
+	mirror.wantOrders("b")
+	mirror.wantPage("/ui/", "Mirror of cluster", "2 topics")
+	mirror.wantPage("/metrics", "oncelog_mirror_problems 0", "oncelog_mirror_lag_seconds 0")
+}
+
+func TestMirrorAcceptsNoChanges(t *testing.T) {
+	source, mirror := startPair(t)
+	source.run("mirror", 1, "not a mirror")
+	source.run("mirror promote", 1, "not a mirror")
+	for _, line := range []string{
+		"topic create other", "kafka-topics --delete --topic orders",
+		"kafka-topics --alter --topic orders --partitions 2",
+		"kafka-configs --alter --topic orders --add-config retention.ms=1",
+	} {
+		mirror.run(line, 1, "This cluster is a mirror")
+	}
+	mirror.run("kafka-configs --alter --topic orders --add-config min.insync.replicas=1", 0)
+	node := mirror.client().SeedBrokers()[0]
+	found, err := (&kmsg.FindCoordinatorRequest{CoordinatorKeys: []string{"g"}}).
+		RequestWith(t.Context(), node)
+	must(t, err)
+	if found.Coordinators[0].ErrorCode != kerr.CoordinatorNotAvailable.Code {
+		t.Errorf("FindCoordinator: %+v", found)
+	}
+	err = mirror.client(kgo.DisableIdempotentWrite(), kgo.RecordRetries(1)).
+		ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr()
+	if !errors.Is(err, kerr.NotEnoughReplicas) {
+		t.Errorf("Produce: %v", err)
+	}
+	mirror.wantOrders("a", "b")
+}
+
+func TestBadSetting(t *testing.T) {
+	t.Parallel()
+	s := startOncelog(t, 1)
+	s.run("topic create orders", 0)
+	n := s.cluster.Nodes[0]
+	n.Stop()
+	for setting, want := range map[string]string{
+		mirrorOf(t, []string{"127.0.0.1:1"}):                        "a mirror must begin empty",
+		mirrorOf(t, []string{"old-1"}):                              "not HOST:PORT",
+		mirrorOf(t, nil):                                            "add bootstrap.servers",
+		mirrorOf(t, []string{"127.0.0.1:1"}, "security.protocol=x"): "security.protocol must be",
+		"mirror.source.config=" + filepath.Join(t.TempDir(), "x"):   "no such file",
+	} {
+		n.Set(setting)
+		if n.Launch(); !strings.Contains(n.WaitRefused(), want) {
+			t.Errorf("no %q in %s", want, n.Log())
+		}
+	}
+}
+
+func TestUnusableSource(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1)
+	source.run("topic create orders", 0)
+	source.rewrite(func(resp kmsg.Response) {
+		if r, ok := resp.(*kmsg.ApiVersionsResponse); ok {
+			for i := range r.ApiKeys {
+				r.ApiKeys[i].MaxVersion = min(r.ApiKeys[i].MaxVersion, 9)
+			}
+		}
+	})
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("mirror", 1, "has not reached its source", "needs Kafka 2.8 or later")
+	mirror.run("mirror promote --force", 1, "There is no cut", "--keep-all")
+	source.pointAt(mirror)
+	mirror.await("mirror", 1, "cannot be its own source")
+	source.pointAt(source)
+	mirror.awaitCut(1)
+}
+
+func TestUnreachableOrForeignSource(t *testing.T) {
+	source, mirror := startPair(t)
+	source.pointAt(nil)
+	source.run("produce orders <c", 0)
+	mirror.run("mirror promote --still 0s --timeout 1s", 1, "has changed: .*cannot be copied")
+	mirror.await("mirror", 1, "Problem: the source cannot be copied: "+source.fronts[0].addr)
+	mirror.run("doctor", 1, "The mirror has a problem")
+	mirror.wantPage("/ui/", "The mirror has a problem")
+	mirror.wantPage("/metrics", "oncelog_mirror_problems 1")
+	source.pointAt(startOncelog(t, 1))
+	mirror.await("mirror", 1, "it belongs to cluster")
+	mirror.cluster.Kill()
+	mirror.cluster.Start()
+	mirror.wantOrders("a", "b")
+	source.pointAt(source)
+	mirror.wantOrders("a", "b", "c")
+}
+
+func TestSourceDiverges(t *testing.T) {
+	source, mirror := startPair(t)
+	segment := filepath.Join(source.dirs[0], "orders-0", "00000000000000000000.log")
+	before, err := os.Stat(segment)
+	must(t, err)
+	source.run("produce orders <c", 0)
+	mirror.wantOrders("a", "b", "c")
+	source.pointAt(nil)
+	source.kill()
+	must(t, os.Truncate(segment, before.Size()))
+	source.cluster.Start()
+	source.cluster.Nodes[0].AllowErrors()
+	source.run("produce orders <x <y", 0)
+	source.pointAt(source)
+	mirror.await("mirror", 1, "orders-0: the source no longer has what was copied below offset 3")
+	mirror.run("mirror promote --still 0s --timeout 1s", 1, "no longer has what was copied")
+	mirror.run("mirror promote --force --keep-all", 0, "may be torn")
+	mirror.wantOrders("a", "b", "c")
+}
+
+func TestBadBatchStopsItsPartition(t *testing.T) {
+	for want, damage := range map[string]func([]byte){
+		"offset 2 has message format 0 or 1": func(b []byte) { b[16] = 1 },
+		"damaged batch at offset 2":          func(b []byte) { b[len(b)-1]++ },
+		"offset 2 has the producer id": func(b []byte) {
+			binary.BigEndian.PutUint64(b[43:], uint64(time.Now().Add(time.Hour).UnixMicro()))
+			crc := crc32.Checksum(b[21:], crc32.MakeTable(crc32.Castagnoli))
+			binary.BigEndian.PutUint32(b[17:], crc)
+		},
+	} {
+		t.Run(want, func(t *testing.T) {
+			source, mirror := startPair(t)
+			source.rewrite(func(resp kmsg.Response) {
+				if r, ok := resp.(*kmsg.FetchResponse); ok && len(r.Topics) > 0 {
+					if b := r.Topics[0].Partitions[0].RecordBatches; len(b) > 0 {
+						damage(b)
+					}
+				}
+			})
+			source.run("produce orders <c", 0)
+			mirror.await("mirror", 1, "orders-0: .*"+want)
+			mirror.wantOrders("a", "b")
+			source.pointAt(source)
+			mirror.wantOrders("a", "b", "c")
+		})
+	}
+}
+
+func TestSourceDeletesRecordsFirst(t *testing.T) {
+	source, mirror := startPair(t)
+	source.pointAt(nil)
+	source.run("produce orders <c <d <e", 0)
+	source.trimOrders(4)
+	source.pointAt(source)
+	mirror.await("mirror", 0, "The source has deleted 2 offsets before they were copied")
+	mirror.wantOrders("e")
+}
+
+// A cut may return a group to records that it has since consumed and deleted, like Kafka Streams.
+func TestDeletionAfterTheCutIsNotCopied(t *testing.T) {
+	source, mirror := startPair(t)
+	source.rewrite(func(resp kmsg.Response) { // no further sample succeeds
+		if r, ok := resp.(*kmsg.ListOffsetsResponse); ok {
+			r.Topics = nil
+		}
+	})
+	source.trimOrders(2)
+	source.run("produce orders <c", 0)
+	mirror.await("mirror", 1, "no high watermark")
+	mirror.run("mirror promote --force", 0, "Removed 1 later offset")
+	mirror.wantOrders("a", "b")
+}
+
+func TestLaggingCompactedPartitionIsCopiedAnew(t *testing.T) {
+	source, mirror := startPair(t, "log.cleaner.backoff.ms=50")
+	source.run("kafka-topics --create --topic state --config cleanup.policy=compact "+
+		"--config segment.ms=1 --config delete.retention.ms=1 "+
+		"--config min.cleanable.dirty.ratio=0", 0)
+	cl := source.client(kgo.DefaultProduceTopic("state"))
+	write := func(key string, value []byte) {
+		must(t, cl.ProduceSync(t.Context(), &kgo.Record{Key: []byte(key), Value: value}).FirstErr())
+	}
+	write("gone", []byte("value"))
+	mirror.await("consume state", 0, "value")
+	source.pointAt(nil)
+	write("gone", nil)
+	mirror.await("mirror", 1, "cannot be copied")
+	testenv.Eventually(t, timeout, func() error {
+		write("kept", []byte("last"))
+		_, err := source.try("consume state", 0, "^(last\n)+$")
+		return err
+	})
+	source.pointAt(source)
+	mirror.await("consume state", 0, "^(last\n)+$")
+	mirror.cluster.Nodes[0].WaitLog("copying a compacted partition again")
+}
+
+func TestSourceHidesItsInternalTopics(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1)
+	source.rewrite(func(resp kmsg.Response) {
+		if r, ok := resp.(*kmsg.MetadataResponse); ok {
+			r.Topics = slices.DeleteFunc(r.Topics, func(t kmsg.MetadataResponseTopic) bool {
+				return t.IsInternal && len(r.Topics) != 3 // a lookup names three
+			})
+			for i, t := range r.Topics {
+				if t.IsInternal {
+					r.Topics[i] = kmsg.MetadataResponseTopic{
+						Topic: t.Topic, ErrorCode: kerr.UnknownTopicOrPartition.Code,
+					}
+				}
+			}
+		}
+	})
+	source.run("topic create orders", 0)
+	source.run("produce orders <a <b", 0)
+	source.run("kafka-consumer-groups --group g --topic orders --reset-offsets --to-offset 1 "+
+		"--execute", 0)
+	cl := source.client(kgo.TransactionalID("shop"), kgo.DefaultProduceTopic("orders"))
+	must(t, cl.BeginTransaction())
+	must(t, cl.ProduceSync(t.Context(), kgo.StringRecord("c")).FirstErr())
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("mirror", 0, "hides __consumer_offsets", "hides __transaction_state", "may tear")
+	mirror.run("mirror promote --force", 1, "hides its internal topics", "--keep-all")
+	mirror.run("mirror promote --still 0s --timeout 1s", 1, "a transaction is open")
+	must(t, cl.EndTransaction(t.Context(), kgo.TryCommit))
+	mirror.run("mirror promote", 0, "(?s)must be restarted.*Promoted without loss")
+	mirror.await("kafka-consumer-groups --describe --group g", 0, `orders +0 +1 +4`)
+	mirror.run("produce orders --transaction <d", 0)
+	mirror.wantOrders("a", "b", "c", "d")
+}
+
+// With too few replicas, a source acknowledges acks=1 but shows consumers nothing new.
+func TestMoveWaitsForUncommittedRecords(t *testing.T) {
+	takeTurn(t)
+	source := startOncelog(t, 3)
+	source.run("kafka-topics --create --topic orders --replica-assignment 1:2", 0)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.direct))
+	mirror.awaitCut(1)
+	source.cluster.Node(2).Stop()
+	must(t, source.client(kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck())).
+		ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte("a")}).FirstErr())
+	mirror.await("mirror promote --still 0s --timeout 1s", 1, "orders-0: .*uncommitted")
+	source.cluster.Node(2).Restart()
+	mirror.run("mirror promote", 0)
+	mirror.wantOrders("a")
+}

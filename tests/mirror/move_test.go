@@ -1,0 +1,206 @@
+package mirror
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"oncelog/internal/testenv"
+	"oncelog/protocol/report"
+	"oncelog/tests/workload"
+)
+
+var kills = flag.Int("kills", 1, "how often TestStandby kills a source")
+
+// move is the manual's procedure. If kill is set, the node that directs the mirror dies during it.
+// It returns the directories of the other nodes.
+func move(source, mirror *site, kill bool) (dirs []string) {
+	director := regexp.MustCompile(`Leader: (\d)`).FindStringSubmatch(
+		mirror.await("kafka-topics --describe --topic __mirror_samples", 0, `Isr: \d,\d,\d`))[1]
+	victim, _ := strconv.Atoi(director)
+	mirror.await("mirror", 0, `It is 0\.\d s behind`)
+	source.pointAt(mirror)
+	promoted := make(chan error, 1)
+	go func() {
+		_, err := mirror.try("mirror promote", 0, "Promoted without loss")
+		promoted <- err
+	}()
+	if dirs = slices.Clone(mirror.dirs); kill {
+		workload.Wait(mirror.t.Context(), rand.N(1500*time.Millisecond))
+		mirror.cluster.Node(int32(victim)).Kill()
+		dirs = slices.Delete(dirs, victim-1, victim)
+	}
+	must(mirror.t, <-promoted)
+	return dirs
+}
+
+func newLoad(t *testing.T, source *site, prefix string) *workload.Load {
+	l := workload.New(t.Context(), workload.Options{
+		Brokers: source.clients(), Prefix: prefix, Seed: rand.Uint64(), Strict: true,
+		Timeout: timeout, SessionTimeout: 20 * time.Second, Pause: 50 * time.Millisecond,
+		// With the load's short backoff, the default number would last for less than a second.
+		Login: []kgo.Opt{kgo.RequestRetries(1000)},
+	})
+	t.Cleanup(l.Close)
+	source.createTopics(workload.Partitions, l.Topics()...)
+	return l
+}
+
+func awaitProgress(t *testing.T, l *workload.Load) {
+	t.Helper()
+	stalled := l.Progress()
+	testenv.Eventually(t, 2*timeout, func() error {
+		if names := stalled(); len(names) > 0 {
+			return fmt.Errorf("%v make no progress", names)
+		}
+		return nil
+	})
+}
+
+func TestMove(t *testing.T) {
+	takeTurn(t)
+	source := startSource(t, 3)
+	l := newLoad(t, source, "")
+	l.Start()
+	mirror := startOncelog(t, 3, mirrorOf(t, source.direct))
+	awaitProgress(t, l)
+	mirror.awaitCut(3)
+	mirror.run("mirror promote --dry-run", 1, "nothing has changed: .*it is still written")
+	l.LongestPause()
+	dirs := move(source, mirror, true)
+	awaitProgress(t, l)
+	t.Logf("the longest pause is %v", l.LongestPause())
+	l.Finish(t)
+	wantSameBytes(t, source, dirs...)
+	mirror.run("mirror", 0, "began as a mirror", "Promoted without loss")
+}
+
+func TestOpenTransactionCommitsOnTheMirror(t *testing.T) {
+	t.Parallel()
+	source := startSource(t, 1)
+	source.createTopics(1, "orders")
+	cl := source.clients().NewClient(kgo.TransactionalID("shop"), kgo.DefaultProduceTopic("orders"))
+	defer cl.Close()
+	must(t, cl.BeginTransaction())
+	must(t, cl.ProduceSync(t.Context(), kgo.StringRecord("before")).FirstErr())
+	mirror := startOncelog(t, 1, mirrorOf(t, source.direct))
+	mirror.awaitCut(1)
+	mirror.await("mirror promote --dry-run", 0, "would be promoted without loss. 1 open")
+	mirror.run("mirror", 0, "It is .* behind")
+
+	source.pointAt(mirror)
+	mirror.run("mirror promote", 0, "1 open transaction")
+	must(t, cl.ProduceSync(t.Context(), kgo.StringRecord("after")).FirstErr())
+	must(t, cl.EndTransaction(t.Context(), kgo.TryCommit))
+	mirror.await("consume orders", 0, "^before\nafter\n$")
+
+	source.run("produce orders <forgotten", 0)
+	mirror.await("mirror", 1, "orders-0: it was written on the source after the promotion")
+	mirror.cluster.Nodes[0].AllowErrors()
+	mirror.cluster.Stop()
+	mirror.cluster.Start()
+	mirror.cluster.Nodes[0].WaitLog("mirror.source.config is ignored")
+	mirror.run("produce orders --transaction <later", 0)
+	mirror.await("consume orders", 0, "^before\nafter\nlater\n$")
+}
+
+func startChain(t *testing.T, source *site) *workload.Chain {
+	source.createTopics(workload.ChainPartitions, workload.ChainTopics()...)
+	c := workload.StartChain(t.Context(), workload.ChainOptions{
+		Brokers: source.clients(), Seed: rand.Uint64(), Writers: 4, Mixed: true,
+		Timeout: timeout, Log: t.Logf,
+		Pause:  func() time.Duration { return 20 * time.Millisecond },
+		Client: func(string, bool) []kgo.Opt { return nil },
+	})
+	t.Cleanup(c.Close)
+	awaitChain(t, c)
+	return c
+}
+
+func awaitChain(t *testing.T, c *workload.Chain) {
+	t.Helper()
+	now := time.Now()
+	testenv.Eventually(t, timeout, func() error { return c.Stalled(now) })
+}
+
+func finishChain(t *testing.T, c *workload.Chain, loss workload.Loss) {
+	t.Helper()
+	awaitChain(t, c)
+	c.Drain()
+	testenv.Eventually(t, timeout, func() error { return c.Check(t.Context(), loss) })
+}
+
+func TestStandby(t *testing.T) {
+	for i := range *kills {
+		t.Run(fmt.Sprint(i), func(t *testing.T) {
+			takeTurn(t)
+			source := startSource(t, []int{3, 1}[i%2])
+			mirror := startOncelog(t, []int{1, 1, 3}[i%3], mirrorOf(t, source.direct))
+			c := startChain(t, source)
+			began := time.Now()
+			testenv.Eventually(t, timeout, func() error {
+				var m report.Mirror
+				workload.Wait(t.Context(), rand.N(time.Second))
+				out, err := mirror.try("mirror --json", 0)
+				if json.Unmarshal([]byte(out), &m); !m.Cut.After(began) {
+					return fmt.Errorf("no cut in %s: %v", out, err)
+				}
+				return nil
+			})
+			died := time.Now()
+			source.kill()
+
+			var p report.Promotion
+			must(t, json.Unmarshal([]byte(mirror.run("mirror promote --force --json", 0)), &p))
+			t.Logf("the cut is %.1f s old: %d offsets removed, %d completed, %d aborted",
+				died.Sub(p.Cut).Seconds(), p.RemovedOffsets, p.Completed, p.Aborted)
+			c.Restart()
+			loss := workload.Loss{From: p.Cut, To: time.Now()}
+			source.pointAt(mirror)
+			finishChain(t, c, loss)
+		})
+	}
+}
+
+func TestGoBackBeforeTheFirstWrite(t *testing.T) {
+	takeTurn(t)
+	source := startSource(t, 1)
+	c := startChain(t, source)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.direct))
+	source.pointAt(nil)
+	mirror.run("mirror promote", 0, "Promoted without loss")
+	source.pointAt(source)
+	c.Restart()
+	finishChain(t, c, workload.Loss{})
+}
+
+func TestGoBackLater(t *testing.T) {
+	takeTurn(t)
+	first := startOncelog(t, 1)
+	c := startChain(t, first)
+	second := startOncelog(t, 1, mirrorOf(t, first.direct))
+	second.awaitCut(4)
+	first.pointAt(second)
+	second.run("mirror promote", 0, "Promoted without loss")
+	awaitChain(t, c)
+
+	n := first.cluster.Nodes[0]
+	n.Stop()
+	n.Wipe()
+	n.Set(mirrorOf(t, second.direct))
+	n.Restart()
+	first.awaitCut(4)
+	first.pointAt(first)
+	second.pointAt(first)
+	first.run("mirror promote", 0, "Promoted without loss")
+	second.cluster.Stop()
+	finishChain(t, c, workload.Loss{})
+}

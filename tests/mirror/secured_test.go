@@ -1,0 +1,70 @@
+package mirror
+
+import (
+	"crypto/x509/pkix"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"oncelog/security/tlsconfig"
+)
+
+func TestSecuredSource(t *testing.T) {
+	t.Parallel()
+	ca, err := tlsconfig.NewAuthority("ca", time.Hour)
+	must(t, err)
+	id, err := ca.Issue(pkix.Name{CommonName: "source"}, []string{"127.0.0.1"}, time.Hour)
+	must(t, err)
+	const module = "org.apache.kafka.common.security.scram.ScramLoginModule required"
+	authorizer := []string{
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"super.users=User:ANONYMOUS",
+	}
+	source := startSource(t, 1, append(authorizer,
+		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CLIENT:SASL_SSL,CONTROLLER:PLAINTEXT",
+		"listener.name.client.sasl.enabled.mechanisms=SCRAM-SHA-256",
+		"listener.name.client.scram-sha-256.sasl.jaas.config="+module+";",
+		"ssl.keystore.type=PEM",
+		"ssl.keystore.location="+writeFile(t, string(id.KeyPEM()), string(id.CertPEM())))...)
+	const (
+		acl    = "kafka-acls --force --allow-principal User:mirror --operation DescribeConfigs "
+		topics = acl + "--operation Read --topic * "
+	)
+	for _, line := range []string{
+		"kafka-configs --alter --user mirror --add-config SCRAM-SHA-256=[password=secret]",
+		"kafka-configs --alter --user mirror --add-config consumer_byte_rate=100000000",
+		topics + "--add", acl + "--operation Describe --group * --cluster --add",
+		"topic create orders", "produce orders --transaction <a <b",
+	} {
+		source.run(line, 0)
+	}
+	login := func(password string) []string {
+		return []string{
+			"security.protocol=SASL_SSL", "sasl.mechanism=SCRAM-SHA-256", "ssl.truststore.type=PEM",
+			"ssl.truststore.location=" + writeFile(t, string(ca.CertPEM())),
+			"sasl.jaas.config=" + module + ` username="mirror" password="` + password + `";`,
+		}
+	}
+	setting := mirrorOf(t, source.clients(), login("wrong")...)
+	mirror := startOncelog(t, 1, append(authorizer, setting)...)
+	mirror.cluster.Nodes[0].AllowErrors()
+	mirror.await("mirror", 1, "the login has failed")
+	_, file, _ := strings.Cut(setting, "=")
+	_, right, _ := strings.Cut(mirrorOf(t, source.clients(), login("secret")...), "=")
+	must(t, os.Rename(right, file))
+	mirror.awaitCut(1)
+	mirror.run("mirror", 0, "6 ACLs", `Not copied: the passwords of 1 user \(mirror\)`)
+	mirror.run("kafka-acls --list --topic *", 0, "User:mirror.*READ")
+	mirror.run("kafka-configs --describe --user mirror", 0, "consumer_byte_rate=1")
+
+	// A lost right hides a topic like a deletion.
+	source.run(topics+"--remove", 0)
+	mirror.await("mirror", 1, "orders: the login may no longer describe it; it is kept")
+	mirror.run("mirror promote --still 0s --timeout 1s", 1, "nothing has changed")
+	mirror.wantOrders("a", "b")
+	source.run(topics+"--add", 0)
+	source.run("produce orders <c", 0)
+	mirror.run("mirror promote", 0, "Not copied: the passwords", "Promoted without loss")
+	mirror.wantOrders("a", "b", "c")
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"hash/crc32"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -20,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/testenv"
+	"oncelog/protocol"
 )
 
 // startPair returns a source whose topic orders has two records, and a mirror that has copied them
@@ -121,6 +123,31 @@ func TestMirrorAcceptsNoChanges(t *testing.T) {
 		t.Errorf("Produce: %v", err)
 	}
 	mirror.wantOrders("a", "b")
+}
+
+func TestMirrorStandsInForItsSource(t *testing.T) {
+	source, mirror := startPair(t)
+	about, err := new(kmsg.MetadataRequest).RequestWith(t.Context(), source.client())
+	must(t, err)
+	for _, c := range []struct {
+		cluster, software string
+		want              error
+	}{
+		{*about.ClusterID, "apache-kafka-java", nil},
+		{*about.ClusterID, "oncelog", kerr.RebootstrapRequired},
+		{"other", "apache-kafka-java", kerr.RebootstrapRequired},
+	} {
+		conn, err := net.Dial("tcp", mirror.direct[0])
+		must(t, err)
+		defer conn.Close()
+		resp, err := (&kmsg.ApiVersionsRequest{
+			Version: 5, ClientSoftwareName: c.software, ClientSoftwareVersion: "1",
+			ClusterID: &c.cluster, NodeID: 1,
+		}).RequestWith(t.Context(), protocol.Lockstep(conn, "test"))
+		if must(t, err); kerr.ErrorForCode(resp.ErrorCode) != c.want {
+			t.Errorf("%+v: error code %d", c, resp.ErrorCode)
+		}
+	}
 }
 
 func TestBadSetting(t *testing.T) {

@@ -26,7 +26,8 @@ import (
 //     software name and version (KIP-511). A malformed name or version is INVALID_REQUEST.
 //   - v4 also lists features with minimum level 0, which break v3 clients (KAFKA-17011).
 //   - v5 adds the expected cluster and node. A mismatch is REBOOTSTRAP_REQUIRED (KIP-1242).
-//     A voter whose image is still empty compares only the node.
+//     A voter whose image is still empty compares only the node. Unlike in Kafka, a mirror also
+//     accepts the id of its source.
 
 // A Versions serves ApiVersions.
 type Versions struct {
@@ -45,7 +46,8 @@ func (h *Versions) ApiVersions(r *network.Request, req *kmsg.ApiVersionsRequest)
 		resp.ErrorCode = kerr.InvalidRequest.Code
 		return network.Respond(resp)
 	case req.Version >= 5 && req.ClusterID != nil &&
-		(im.ClusterID != "" && *req.ClusterID != im.ClusterID || req.NodeID != h.NodeID):
+		(im.ClusterID != "" && *req.ClusterID != im.ClusterID || req.NodeID != h.NodeID) &&
+		!h.standsIn(im, req):
 		resp.ErrorCode = kerr.RebootstrapRequired.Code
 		return network.Respond(resp)
 	}
@@ -92,4 +94,13 @@ func validSoftwareLabel(s string) bool {
 		}
 	}
 	return s != ""
+}
+
+// standsIn reports whether a client of a mirror's source may take this node for the one it expects.
+// A Java 4.4 client crashes if two connections tell it at once to rebootstrap, as after a move. The
+// source's own nodes must notice the difference.
+func (h *Versions) standsIn(im *cluster.Image, req *kmsg.ApiVersionsRequest) bool {
+	source := im.Mirror().SourceID
+	return source != "" && *req.ClusterID == source && req.ClientSoftwareName != "oncelog" &&
+		(req.NodeID == h.NodeID || im.Broker(req.NodeID) == nil)
 }

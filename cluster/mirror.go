@@ -14,6 +14,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/security"
 )
 
 // MirrorSamples is the topic in which a mirror keeps its own state.
@@ -143,7 +145,7 @@ func (d *decider) changeMirror(c *MirrorChange, refused map[string]string) ([]re
 	case len(c.Topics) > 0 && len(c.Delete) > 0:
 		return nil, reject(kerr.InvalidRequest, "A change may either delete or create topics.")
 	}
-	records, err := changeAccess(old.Access, next.Access)
+	records, err := d.changeAccess(old.Access, next.Access)
 	if err != nil {
 		return nil, reject(kerr.InvalidRequest, "%v", err)
 	}
@@ -276,12 +278,19 @@ func (d *decider) replaceConfig(
 	return records
 }
 
+// LacksCopiedACL reports whether a mirror's operator has removed an ACL of the source.
+func (im *Image) LacksCopiedACL() bool {
+	copied, _ := DecodeAccess(im.mirror.Access) // it was checked when it was stored
+	lacks := func(acl security.ACL) bool { return !im.acls.Contains(acl) }
+	return im.mirror.Phase == Copying && slices.ContainsFunc(copied.ACLs, lacks)
+}
+
 // changeAccess returns the records that replace one copy of ACLs and quotas with another.
-func changeAccess(old, next []byte) (records []record, err error) {
-	if bytes.Equal(old, next) {
+func (d *decider) changeAccess(old, next []byte) (records []record, err error) {
+	if bytes.Equal(old, next) && !d.im.LacksCopiedACL() {
 		return nil, nil
 	}
-	was, _ := DecodeAccess(old) // it was checked when it was stored
+	was, _ := DecodeAccess(old)
 	is, err := DecodeAccess(next)
 	if err != nil {
 		return nil, err

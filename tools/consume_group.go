@@ -87,7 +87,7 @@ func (r *topicReader) noteSlowJoin() {
 		r.unjoined = 0
 	} else if r.unjoined == 5 {
 		r.Notef("Still waiting to join the group. A member that was killed keeps its partitions " +
-			"until its session ends, usually after 45 seconds.")
+			"until its session ends, usually after 45 seconds. A mirror has no groups.")
 	}
 }
 

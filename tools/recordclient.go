@@ -170,7 +170,7 @@ func (k *recordClient) connectError() error {
 var (
 	errNoResponse      = failf("the broker has not completed the request")
 	errNotAcknowledged = failf("no acknowledgement; the partition may have no leader, or fewer " +
-		"in-sync replicas than min.insync.replicas")
+		"in-sync replicas than min.insync.replicas, or be that of a mirror")
 )
 
 // close leaves the group, if there is one, and closes the connections.

@@ -77,6 +77,20 @@ func setupMirror(p *process, fs *flag.FlagSet) func([]string) int {
 	}
 }
 
+// noteMirror explains why a command that needs coordinators will find none.
+func (p *process) noteMirror(ctx context.Context, c survey.Cluster) {
+	switch name, _, _ := strings.Cut(p.command, " "); name {
+	case "explain", "groups", "queue", "transactions":
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		m, _ := survey.DescribeMirror(ctx, c)
+		if m.Phase != "" && m.Phase != report.MirrorPromoted {
+			p.notef("This cluster is a mirror. Until its promotion it accepts no writes, and " +
+				"shows neither groups nor transactions.")
+		}
+	}
+}
+
 func printLines(w io.Writer, prefix string, lines []string) {
 	for _, line := range lines {
 		printLine(w, "%s%s", prefix, line)
@@ -112,7 +126,9 @@ func setupMirrorPromote(p *process, fs *flag.FlagSet) func([]string) int {
 				return err
 			}
 			result, err := p.promote(ctx, c, how, time.Now().Add(*timeout))
-			if err != nil && result.Phase == "" {
+			if ctx.Err() != nil {
+				return fmt.Errorf(`interrupted; "%s mirror" shows whether it is promoted`, p.name)
+			} else if err != nil && result.Phase == "" {
 				return err
 			}
 			return errors.Join(err, p.show(*asJSON, result, func(w io.Writer) {
@@ -129,6 +145,11 @@ func (p *process) confirmPromotion(
 	ctx context.Context, t *target, c survey.Cluster, how report.Promote,
 ) error {
 	m, err := survey.DescribeMirror(ctx, c)
+	if err == nil && m.Phase == report.MirrorPromoted {
+		p.notef("Nothing changes: the mirror has been promoted already, at %s.",
+			m.Promotion.Time.Local().Format(time.DateTime))
+		printLines(p.stderr, "Problem: ", survey.MirrorProblems(&m))
+	}
 	if err != nil || m.Phase != report.MirrorCopying {
 		return err
 	}

@@ -187,6 +187,7 @@ func (t *target) withAdmin(p *process, use func(context.Context, tools.Admin) er
 	if !ok {
 		return errors.New("the broker is not running")
 	}
+	p.noteMirror(ctx, admin.Cluster())
 	return use(ctx, admin)
 }
 

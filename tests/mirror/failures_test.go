@@ -110,6 +110,7 @@ func TestMirrorAcceptsNoChanges(t *testing.T) {
 		mirror.run(line, 1, "This cluster is a mirror")
 	}
 	mirror.run("kafka-configs --alter --topic orders --add-config min.insync.replicas=1", 0)
+	mirror.run("groups", 0, "This cluster is a mirror")
 	node := mirror.client().SeedBrokers()[0]
 	found, err := (&kmsg.FindCoordinatorRequest{CoordinatorKeys: []string{"g"}}).
 		RequestWith(t.Context(), node)
@@ -183,7 +184,7 @@ func TestUnusableSource(t *testing.T) {
 	})
 	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
 	mirror.await("mirror", 1, "has not reached its source", "needs Kafka 2.8 or later")
-	mirror.run("mirror promote --force", 1, "There is no cut", "--keep-all")
+	mirror.run("mirror promote --force --keep-all", 1, "has never reached its source")
 	source.pointAt(mirror)
 	mirror.await("mirror", 1, "cannot be its own source")
 	source.pointAt(source)
@@ -203,6 +204,7 @@ func TestUnreachableOrForeignSource(t *testing.T) {
 	mirror.await("mirror", 1, "it belongs to cluster")
 	mirror.cluster.Kill()
 	mirror.cluster.Start()
+	mirror.await("mirror", 1, `It is (\d\d|[5-9])\.\d s behind`)
 	mirror.wantOrders("a", "b")
 	source.pointAt(source)
 	mirror.wantOrders("a", "b", "c")
@@ -311,7 +313,7 @@ func TestSourceHidesItsInternalTopics(t *testing.T) {
 	source.rewrite(func(resp kmsg.Response) {
 		if r, ok := resp.(*kmsg.MetadataResponse); ok {
 			r.Topics = slices.DeleteFunc(r.Topics, func(t kmsg.MetadataResponseTopic) bool {
-				return t.IsInternal && len(r.Topics) != 3 // a lookup names three
+				return t.IsInternal && len(r.Topics) != 4 // a lookup names four
 			})
 			for i, t := range r.Topics {
 				if t.IsInternal {

@@ -103,7 +103,11 @@ func TestOpenTransactionCommitsOnTheMirror(t *testing.T) {
 	mirror.await("consume orders", 0, "^before\nafter\n$")
 
 	source.run("produce orders <forgotten", 0)
-	mirror.await("mirror", 1, "orders-0: it was written on the source after the promotion")
+	source.await("kafka-consumer-groups --group g --topic orders --reset-offsets --to-offset 1 "+
+		"--execute", 0)
+	mirror.await("mirror", 1, "orders-0: it was written on the source after the promotion",
+		`__consumer_offsets-\d: it was written`)
+	mirror.run("mirror promote --force", 0, "promoted already")
 	mirror.cluster.Nodes[0].AllowErrors()
 	mirror.cluster.Stop()
 	mirror.cluster.Start()

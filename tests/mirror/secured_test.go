@@ -58,9 +58,13 @@ func TestSecuredSource(t *testing.T) {
 	mirror.run("kafka-acls --list --topic *", 0, "User:mirror.*READ")
 	mirror.run("kafka-configs --describe --user mirror", 0, "consumer_byte_rate=1")
 
+	mirror.run(topics+"--remove", 0)
+	mirror.await("kafka-acls --list --topic *", 0, "User:mirror.*READ")
+
 	// A lost right hides a topic like a deletion.
 	source.run(topics+"--remove", 0)
-	mirror.await("mirror", 1, "orders: the login may no longer describe it; it is kept")
+	mirror.await("mirror", 1, "orders: the login may no longer describe it; it is kept",
+		"the login may not see every topic")
 	mirror.run("mirror promote --still 0s --timeout 1s", 1, "nothing has changed")
 	mirror.wantOrders("a", "b")
 	source.run(topics+"--add", 0)

@@ -143,6 +143,11 @@ func (m *Mirror) poll(p *poll, a *answer) {
 	if im.Mirror().Phase != cluster.Copying {
 		return
 	}
+	c.mu.Lock()
+	if a.Problem, a.Lost = c.problem, m.lost.Load(); p.Complete.After(c.complete) {
+		c.complete = p.Complete
+	}
+	c.mu.Unlock()
 	for replica := range m.Replicas.All() {
 		if floor := p.Floor.of(keyOf(replica.TopicID(), replica.Index())); floor > 0 {
 			replica.Mirror().KeepFrom(floor - 1) // a reader can reach the end only through a batch
@@ -153,7 +158,7 @@ func (m *Mirror) poll(p *poll, a *answer) {
 		c.mu.Lock()
 		if copy := c.copies[k]; copy != nil && copy.epoch == epoch {
 			s.SourceStart, s.SourceEnd = copy.sourceStart, copy.sourceEnd
-			s.Lag, s.Reached = time.Since(copy.caughtUp), copy.horizon < 0
+			s.Lag, s.Reached = c.lagLocked(copy), copy.horizon < 0
 			s.Problem, s.Stopped = copy.problem, copy.stopped
 		}
 		c.mu.Unlock()
@@ -169,11 +174,6 @@ func (m *Mirror) poll(p *poll, a *answer) {
 			a.States = append(a.States, s)
 		}
 	})
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if a.Problem, a.Lost = c.problem, m.lost.Load(); p.Complete.After(c.complete) {
-		c.complete = p.Complete
-	}
 }
 
 // openProducers returns the producers with an open transaction.

@@ -56,6 +56,7 @@ type target struct {
 
 // run copies until ctx is done.
 func (c *copier) run(ctx context.Context) {
+	c.log.Info("this cluster is a mirror, and accepts no writes", "file", c.source.path)
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer c.assign(new(layout))      // the partitions are no longer copied

@@ -312,6 +312,7 @@ func (d *director) record(ctx context.Context) *census {
 			next = old.advance(d.next, excerpts)
 		}
 	}
+	next.Groups = d.inventory.groups
 	if next.Offsets = d.nextOffsets; d.weaker(next) != nil {
 		next.Cut, next.NoCut = nil, "the source hides its internal topics"
 	}

@@ -186,9 +186,8 @@ func (s *scanner) addRun(e *excerpt, open map[int64]*run, b protocol.Batch, ofGr
 		return nil
 	}
 	return eachRecord(b, func(_ int64, rec protocol.Record) error {
-		// The versions 0 and 1 of a key are offsets. Every version of a value begins with one.
 		var k kmsg.OffsetCommitKey
-		if len(rec.Value) < 10 || len(rec.Key) < 2 || binary.BigEndian.Uint16(rec.Key) > 1 {
+		if !commitsOffset(rec) {
 			return nil
 		} else if err := k.ReadFrom(rec.Key); err != nil {
 			return err
@@ -200,6 +199,12 @@ func (s *scanner) addRun(e *excerpt, open map[int64]*run, b protocol.Batch, ofGr
 		}
 		return nil
 	})
+}
+
+// commitsOffset reports whether a record of a group is a committed offset. Those have the key
+// versions 0 and 1, and every version of their value begins with the offset.
+func commitsOffset(rec protocol.Record) bool {
+	return len(rec.Value) >= 10 && len(rec.Key) >= 2 && binary.BigEndian.Uint16(rec.Key) <= 1
 }
 
 // addEvents adds the records from an offset on to e, and keeps track of the earlier ones.

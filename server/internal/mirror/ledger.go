@@ -71,7 +71,8 @@ type ledger struct {
 	Cut   *cut   // the latest; may be nil
 	NoCut string // why the latest window has none
 
-	Transactional bool          // the source has had transactions
+	Transactional bool // the source has had transactions
+	Groups        int
 	Offsets       []groupOffset // as of Sample, if the source hides them
 }
 

@@ -193,7 +193,9 @@ func (d *director) awaitStill(
 			d.settingsDue = time.Now().Add(settingsInterval)
 		}
 		s, err := d.sample(ctx, asConsumer)
-		if d.sampleErr = err; err != nil {
+		if d.sampleErr = err; err != nil && d.inventory.problems != nil {
+			waiting = d.inventory.problems
+		} else if err != nil {
 			waiting = notes{noteOf(err)}
 		} else if s.Time.Sub(d.still) >= still {
 			return s, nil
@@ -229,7 +231,9 @@ func (d *director) planForced(
 	}
 	const instead = ` "--force --keep-all" keeps every record and aborts what is open, which may ` +
 		`tear transactions.`
-	if c == nil && !how.KeepAll {
+	if polled.im.Mirror().SourceID == "" {
+		return p, decision{}, refusef("The mirror has never reached its source, and has nothing.")
+	} else if c == nil && !how.KeepAll {
 		return p, decision{}, refusef("There is no cut, because %s.%s", d.ledger.noCut(), instead)
 	}
 	var broken error
@@ -300,8 +304,8 @@ func (d *director) completeSeal(ctx context.Context) (waiting []report.MirrorNot
 			if _, err := d.change(ctx, cluster.MirrorChange{Next: next}); err != nil {
 				waiting = notes{noteOf(err)}
 			} else {
-				d.log.Info("the mirror is promoted", "forced", p.Forced, "cut", p.Cut,
-					"topics", len(next.Cuts))
+				d.log.Info("the mirror is promoted", "forced", p.Forced,
+					"removed", p.RemovedOffsets)
 			}
 		}
 		if waiting == nil || time.Since(began) > attemptTime || !sleep(ctx, pollInterval) {

@@ -25,6 +25,10 @@ import (
 const (
 	maxChangePartitions = 10_000 // that one metadata entry adds, unless one topic has more
 	maxDescribed        = 500    // resources in one DescribeConfigs
+
+	// anyTopic is a name that only an ACL for all topics covers. A source lists no topic that
+	// the login may not describe.
+	anyTopic = "0-oncelog-mirror-probe"
 )
 
 var internalTopics = []string{
@@ -81,7 +85,8 @@ func (d *director) copySettings(ctx context.Context) error {
 		return err
 	}
 	if old := d.Image().Mirror(); len(change.Topics)+len(change.Groups) > 0 ||
-		old.SourceID == "" || !slices.Equal(old.Access, change.Next.Access) {
+		old.SourceID == "" || !slices.Equal(old.Access, change.Next.Access) ||
+		d.Image().LacksCopiedACL() {
 		refused, err := d.change(ctx, change)
 		if err != nil {
 			return err
@@ -157,9 +162,12 @@ func (c *settingsCopy) findHidden() error {
 	if err != nil {
 		return err
 	}
-	found, err := c.lookUp(c.layout.from, internalTopics)
+	found, err := c.lookUp(c.layout.from, slices.Concat(internalTopics, []string{anyTopic}))
 	if err != nil {
 		return err
+	} else if found[anyTopic].ErrorCode == kerr.TopicAuthorizationFailed.Code {
+		c.found.problems.add("", -1, "the login may not see every topic: allow it READ and "+
+			"DESCRIBE_CONFIGS on the topic *")
 	}
 	const needed = 1<<kmsg.ACLOperationRead | 1<<kmsg.ACLOperationDescribeConfigs
 	for _, name := range internalTopics {

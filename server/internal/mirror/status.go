@@ -110,6 +110,9 @@ func (d *director) summarize(polled *census) *report.Mirror {
 		return s
 	}
 	s.Groups, s.ACLs, s.NotCopied = v.inventory.groups, v.inventory.acls, v.inventory.notCopied
+	if v.inventory.time.IsZero() {
+		s.Groups = v.ledger.Groups
+	}
 	s.Weaker, s.NoCut = v.inventory.weaker(v.ledger, polled.im), v.ledger.noCut()
 	if v.inventory.hidden[cluster.ShareGroupState] {
 		s.NotCopied = append(slices.Clip(s.NotCopied),
@@ -143,7 +146,9 @@ func (d *director) summarize(polled *census) *report.Mirror {
 		s.LagOffsets += max(p.SourceEnd-p.HW, 0)
 	}
 	s.Problems = problems
-	d.problems.Store(int64(len(problems)))
+	if d.problems.Swap(int64(len(problems))) == 0 && len(problems) > 0 {
+		d.log.Warn("the mirror has a problem", "first", problems[0].String())
+	}
 	return s
 }
 
@@ -253,7 +258,15 @@ func (c *copier) lag() (seconds float64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, p := range c.copies {
-		seconds = max(seconds, time.Since(p.caughtUp).Seconds())
+		seconds = max(seconds, c.lagLocked(p).Seconds())
 	}
 	return seconds
+}
+
+// lagLocked counts from the director's last sample while a new leader has not caught up.
+func (c *copier) lagLocked(p *progress) time.Duration {
+	if p.horizon >= 0 && !c.complete.IsZero() {
+		return time.Since(c.complete)
+	}
+	return time.Since(p.caughtUp)
 }

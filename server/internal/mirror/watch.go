@@ -57,7 +57,10 @@ func (d *director) findLate(ctx context.Context, cuts map[string][]cluster.Mirro
 	if err != nil {
 		return nil
 	}
-	names := slices.DeleteFunc(slices.Sorted(maps.Keys(l.topics)), cluster.IsInternal)
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(l.topics)), func(name string) bool {
+		return cluster.IsInternal(name) &&
+			(name != cluster.ConsumerOffsets || d.inventory.hidden[name])
+	})
 	ends := offsets{}
 	_ = d.source.readEnds(ctx, l, names, asConsumer, ends)
 	for _, name := range names {
@@ -76,7 +79,7 @@ func (d *director) findLate(ctx context.Context, cuts map[string][]cluster.Mirro
 			}
 			resp, err := ask[*kmsg.FetchResponse](ctx, d.source, l.brokers[t.leaders[i]], req)
 			if err == nil && len(resp.Topics) == 1 && len(resp.Topics[0].Partitions) == 1 &&
-				hasData(resp.Topics[0].Partitions[0].RecordBatches) {
+				hasData(resp.Topics[0].Partitions[0].RecordBatches, cluster.IsInternal(name)) {
 				late.add(name, int32(i), "it was written on the source after the promotion")
 			}
 		}
@@ -84,13 +87,17 @@ func (d *director) findLate(ctx context.Context, cuts map[string][]cluster.Mirro
 	return late
 }
 
-func hasData(batches []byte) bool {
-	for {
-		b, rest, err := protocol.SplitBatch(batches)
-		if err != nil {
-			return false
-		} else if batches = rest; !b.Header().Control() {
-			return true
+// hasData reports whether batches have records of a client. In the topic of groups, those are the
+// commits of offsets.
+func hasData(batches []byte, ofGroups bool) (found bool) {
+	for b, rest, err := protocol.SplitBatch(batches); err == nil && !found; {
+		if found = !b.Header().Control() && !ofGroups; ofGroups {
+			_ = eachRecord(b, func(_ int64, rec protocol.Record) error {
+				found = found || commitsOffset(rec)
+				return nil
+			})
 		}
+		b, rest, err = protocol.SplitBatch(rest)
 	}
+	return found
 }

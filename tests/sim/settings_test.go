@@ -52,8 +52,14 @@ func (s *sim) configure(rng *rand.Rand) {
 	set("replica.lag.time.max.ms", lag)
 	s.maxLag = time.Duration(lag) * time.Millisecond
 	set("replica.fetch.backoff.ms", pick(rng, 100, 1000))
-	set("replica.fetch.max.bytes", pick(rng, 200, 1<<20, 1<<20))
-	set("replica.fetch.response.max.bytes", pick(rng, 300, 10<<20, 10<<20))
+	// The balancer may copy a log several times in a row. At one batch for each slow round trip,
+	// that alone would take maxWait.
+	batches := 1
+	if s.on["balancer"] && s.net.latency > time.Millisecond {
+		batches = 4
+	}
+	set("replica.fetch.max.bytes", pick(rng, 200*batches, 1<<20, 1<<20))
+	set("replica.fetch.response.max.bytes", pick(rng, 300*batches, 10<<20, 10<<20))
 	if s.on["long-polls"] {
 		set("replica.fetch.min.bytes", 2)
 	}

@@ -293,6 +293,9 @@ func wantSameBytes(t *testing.T, source *site, dirs ...string) {
 	size := 0
 	for _, from := range partitions {
 		name, original := filepath.Base(from), readLog(t, from)
+		if strings.Contains(name, "-repartition-") {
+			continue // Kafka Streams deletes its records
+		}
 		for _, dir := range dirs {
 			copied := slices.DeleteFunc(readLog(t, filepath.Join(dir, name)),
 				func(b protocol.Batch) bool { return b.Header().LeaderEpoch >= firstOwnEpoch })

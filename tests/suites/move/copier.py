@@ -8,7 +8,7 @@ import os
 import sys
 import time
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Producer
+from confluent_kafka import Consumer, KafkaException, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
 mode, boot, name = sys.argv[1:4]
@@ -37,7 +37,7 @@ def app() -> None:
                 producer.send_offsets_to_transaction(
                     consumer.position(consumer.assignment()), consumer.consumer_group_metadata(), 3)
             except KafkaException as e:  # librdkafka#5511
-                if e.args[0].code() != KafkaError._TIMED_OUT:
+                if not e.args[0].retriable():  # as it is after the timeout
                     raise
                 print("restarting:", e, flush=True)
                 consumer.close()

@@ -196,7 +196,7 @@ func BenchmarkPromote(b *testing.B) {
 				began := time.Now()
 				mirror.run("mirror "+line, 0)
 				seconds = append(seconds, time.Since(began).Seconds())
-				mirror.kill()
+				mirror.killAll()
 			}
 			b.Log(name, nodes, seconds)
 			b.ReportMetric(median(seconds), fmt.Sprintf("%s-%d-s", name, nodes))

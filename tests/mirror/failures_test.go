@@ -218,7 +218,7 @@ func TestSourceDiverges(t *testing.T) {
 	source.run("produce orders <c", 0)
 	mirror.wantOrders("a", "b", "c")
 	source.pointAt(nil)
-	source.kill()
+	source.killAll()
 	must(t, os.Truncate(segment, before.Size()))
 	source.cluster.Start()
 	source.cluster.Nodes[0].AllowErrors()

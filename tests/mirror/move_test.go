@@ -116,6 +116,32 @@ func TestOpenTransactionCommitsOnTheMirror(t *testing.T) {
 	mirror.await("consume orders", 0, "^before\nafter\nlater\n$")
 }
 
+func TestCompactedSource(t *testing.T) {
+	takeTurn(t)
+	source := startSource(t, 1, "log.cleaner.backoff.ms=100", "log.initial.task.delay.ms=0")
+	source.run("kafka-topics --create --topic state --config cleanup.policy=compact "+
+		"--config segment.ms=1 --config min.cleanable.dirty.ratio=0", 0)
+	cl := source.client(kgo.TransactionalID("t"), kgo.DefaultProduceTopic("state"))
+	write := func(key, value string, how kgo.TransactionEndTry) {
+		must(t, cl.BeginTransaction())
+		must(t, cl.ProduceSync(t.Context(), kgo.KeyStringRecord(key, value)).FirstErr())
+		must(t, cl.EndTransaction(t.Context(), how))
+	}
+	write("a", "old", kgo.TryCommit)
+	write("a", "new", kgo.TryCommit)
+	write("a", "aborted", kgo.TryAbort)
+	testenv.Eventually(t, timeout, func() (err error) {
+		write("b", "last", kgo.TryCommit)
+		_, err = source.try("consume state", 0, "^new\n(last\n)+$")
+		return err
+	})
+	mirror := startOncelog(t, 3, mirrorOf(t, source.direct))
+	mirror.awaitCut(1)
+	mirror.run("mirror promote", 0, "Promoted without loss")
+	mirror.run("consume state", 0, "^new\n(last\n)+$")
+	mirror.await("cluster verify", 0)
+}
+
 func startChain(t *testing.T, source *site) *workload.Chain {
 	source.createTopics(workload.ChainPartitions, workload.ChainTopics()...)
 	c := workload.StartChain(t.Context(), workload.ChainOptions{
@@ -149,6 +175,10 @@ func TestStandby(t *testing.T) {
 			source := startSource(t, []int{3, 1}[i%2])
 			mirror := startOncelog(t, []int{1, 1, 3}[i%3], mirrorOf(t, source.direct))
 			c := startChain(t, source)
+			if i%4 == 2 { // its leaders and coordinators have just moved
+				source.kill(rand.N(3))
+				awaitChain(t, c)
+			}
 			began := time.Now()
 			testenv.Eventually(t, timeout, func() error {
 				var m report.Mirror
@@ -160,7 +190,7 @@ func TestStandby(t *testing.T) {
 				return nil
 			})
 			died := time.Now()
-			source.kill()
+			source.killAll()
 
 			var p report.Promotion
 			must(t, json.Unmarshal([]byte(mirror.run("mirror promote --force --json", 0)), &p))

@@ -59,7 +59,7 @@ type site struct {
 	fronts        []*proxy
 	dirs          []string
 	cluster       *brokertest.Cluster // nil for Apache Kafka
-	kill          func()
+	kill          func(node int)      // by index
 }
 
 func (s *site) addNode(direct, controller, dir string) []string {
@@ -96,7 +96,7 @@ func commonSettings(nodes int) []string {
 // newOncelog does not start the nodes.
 func newOncelog(t testing.TB, nodes int, settings ...string) *site {
 	c := brokertest.NewCluster(t, nodes, commonSettings(nodes)...)
-	s := &site{t: t, cluster: c, kill: c.Kill}
+	s := &site{t: t, cluster: c, kill: func(i int) { c.Nodes[i].Kill() }}
 	for _, n := range c.Nodes {
 		n.Set(append(s.addNode(n.Addr(), n.ControllerAddr(), n.Dir()), settings...)...)
 	}
@@ -133,11 +133,7 @@ func startSource(t testing.TB, nodes int, settings ...string) *site {
 			`"$0" kafka.tools.StorageTool format -c "$1" -t bWlycm9yLXNvdXJjZS0wMQ &&
 			KAFKA_HEAP=-Xmx768M exec "$0" kafka.Kafka "$1"`, "../suites/kafka/tool", file))
 	}
-	s.kill = func() {
-		for _, p := range started {
-			p.Process.Kill()
-		}
-	}
+	s.kill = func(i int) { started[i].Process.Kill() }
 	testenv.Eventually(t, 2*timeout, func() error {
 		cl := workload.Brokers(s.direct).NewClient()
 		defer cl.Close()
@@ -148,6 +144,16 @@ func startSource(t testing.TB, nodes int, settings ...string) *site {
 		return nil
 	})
 	return s
+}
+
+func (s *site) killAll() {
+	if s.cluster != nil {
+		s.cluster.Kill()
+		return
+	}
+	for i := range s.direct {
+		s.kill(i)
+	}
 }
 
 // A program is killed when its test ends.

@@ -31,7 +31,7 @@ for version in 4.4.0 4.0.0; do
   programs
   from kafka java_jars -Dkafka.version=$version
   KAFKA_JARS=$BUILD "${tests[@]}" -parallel 1 -kills "${KILLS:-4}" \
-    -run "${ONLY:-Clients|OpenTransaction|Standby|GoBackBefore|Secured}" >$version.log 2>&1 ||
+    -run "${ONLY:-Clients|OpenTransaction|CompactedSource|Standby|GoBackBefore|Secured}" >$version.log 2>&1 ||
     record FAIL $version/go_test "see $OUT/$version.log"
   grep -E '^=== RUN .*kill=|longest pause' $version.log >&2
   go_results $version.log | collect $version/ $version.other

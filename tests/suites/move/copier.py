@@ -1,7 +1,7 @@
 """Copies numbers exactly once with librdkafka.
 
 prepare BOOT ID              creates the topics
-app BOOT ID                  copies ID-in to ID-out; any error but one timeout ends it
+app BOOT ID                  copies ID-in to ID-out; a fatal error ends it
 check BOOT ID SECONDS LIMIT  feeds for SECONDS, then waits up to LIMIT for the copy and compares
 """
 import os
@@ -22,10 +22,24 @@ def prepare() -> None:
         created.result()
 
 
+def send_offsets(producer: Producer, consumer: Consumer) -> None:
+    """Restarts the program if the call may hang (librdkafka#5511)."""
+    for _ in range(4):
+        try:
+            return producer.send_offsets_to_transaction(
+                consumer.position(consumer.assignment()), consumer.consumer_group_metadata(), 1)
+        except KafkaException as e:
+            if not e.args[0].retriable():
+                raise
+            print(e, flush=True)
+    print("restarting: no progress", flush=True)
+    os.execv(sys.executable, [sys.executable, *sys.argv])
+
+
 def app() -> None:
     producer = Producer({**common, "transactional.id": name, "metadata.recovery.strategy": "none"})
     producer.init_transactions()
-    consumer = Consumer({**reading, "group.id": name})
+    consumer = Consumer({**reading, "group.id": name, "group.instance.id": name})
     consumer.subscribe([name + "-in"])
     while True:
         records = [r for r in consumer.consume(500, 0.1) if not r.error()]
@@ -33,15 +47,7 @@ def app() -> None:
             producer.begin_transaction()
             for r in records:
                 producer.produce(name + "-out", r.value())
-            try:
-                producer.send_offsets_to_transaction(
-                    consumer.position(consumer.assignment()), consumer.consumer_group_metadata(), 3)
-            except KafkaException as e:  # librdkafka#5511
-                if not e.args[0].retriable():  # as it is after the timeout
-                    raise
-                print("restarting:", e, flush=True)
-                consumer.close()
-                os.execv(sys.executable, [sys.executable, *sys.argv])
+            send_offsets(producer, consumer)
             producer.commit_transaction()
 
 

@@ -210,6 +210,22 @@ func TestUnreachableOrForeignSource(t *testing.T) {
 	mirror.wantOrders("a", "b", "c")
 }
 
+func TestAddressOnceLedToAnotherBroker(t *testing.T) {
+	takeTurn(t)
+	source := startOncelog(t, 2)
+	source.run("kafka-topics --create --topic orders --replica-assignment 1", 0)
+	source.run("produce orders <a", 0)
+	front := source.fronts[0]
+	front.point(source.backs[1], nil)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("mirror", 1, "orders-0: .*NOT_LEADER")
+	front.mu.Lock()
+	front.target = source.backs[0] // its connections stay
+	front.mu.Unlock()
+	mirror.awaitCut(1)
+	mirror.wantOrders("a")
+}
+
 func TestSourceDiverges(t *testing.T) {
 	source, mirror := startPair(t)
 	segment := filepath.Join(source.dirs[0], "orders-0", "00000000000000000000.log")

@@ -40,6 +40,8 @@ type fetcher struct {
 
 	// Owned by the fetcher's goroutine.
 	conn         *conn
+	opened       time.Time
+	doubted      bool // errors last, so conn may lead to another broker of the source
 	slots        []*slot
 	byID         map[slotKey]*slot
 	moved        []*slot // since the last request
@@ -120,8 +122,9 @@ func (f *fetcher) adopt(list []target) {
 
 // fetch sends one request and applies its response. An error concerns all partitions.
 func (f *fetcher) fetch(ctx context.Context) (err error) {
-	if !f.conn.usable() {
+	if !f.conn.usable() || f.doubted {
 		f.conn.close()
+		f.doubted, f.opened, f.sessionEpoch = false, time.Now(), 0
 		if f.conn, err = f.source.connect(ctx, f.address); err != nil {
 			return err
 		}
@@ -251,6 +254,7 @@ func (f *fetcher) finish(x *slot, err error, now time.Time) {
 	if f.sessionEpoch = 0; errors.As(err, new(stopError)) {
 		x.retryAt = now.Add(graceTime)
 	} else {
+		f.doubted = f.doubted || min(now.Sub(x.failing), now.Sub(f.opened)) > maxRefresh
 		f.refresh()
 	}
 	f.report(x, x.failing, err)

@@ -67,6 +67,7 @@ func (c *settingsCopy) fetchOffsets(groups map[string]string) error {
 		case kerr.GroupAuthorizationFailed:
 			c.lacksRight("the offsets of some groups", resp.ErrorCode, "DESCRIBE on them")
 		default:
+			c.source.drop(groups[group])
 			return fmt.Errorf("the offsets of a group cannot be read: %w", err)
 		}
 		for _, t := range resp.Topics {

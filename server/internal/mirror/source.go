@@ -131,6 +131,14 @@ func (s *source) request(
 	return resp, nil
 }
 
+// drop closes the pooled connection to an address, which may have led to another broker of the
+// source when it was opened.
+func (s *source) drop(address string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.idle[address].close()
+}
+
 // closeIdle closes the pooled connections, except those to the given addresses.
 func (s *source) closeIdle(except []string) {
 	s.mu.Lock()
@@ -315,6 +323,7 @@ func (s *source) readEnds(
 			found := ends[t.id.String()]
 			for _, p := range rt.Partitions {
 				if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
+					s.drop(address)
 					return topicError{rt.Topic, p.Partition, err}
 				} else if uint(p.Partition) < uint(len(found)) &&
 					l.brokers[t.leaders[p.Partition]] == address {

@@ -268,6 +268,7 @@ func (x *takeover) moveClients() {
 func (x *takeover) force(hasCut bool) report.Promotion {
 	x.trace.notef("the source dies")
 	x.source.over.Store(true)
+	x.returned = true
 	x.endSource()
 	powerLoss, restarts := oneIn(x.rng, 2), oneIn(x.rng, 2)
 	for _, n := range x.source.nodes() {
@@ -283,7 +284,7 @@ func (x *takeover) force(hasCut bool) report.Promotion {
 		x.trace.notef("the promotion is refused: %v", refusal)
 		p, refusal = x.promote(report.Promote{Force: true, KeepAll: true})
 	}
-	if refusal != nil {
+	if refusal != nil && (hasCut || x.image().Mirror().SourceID != "") {
 		x.failf("the promotion is refused: %v", refusal)
 	}
 	x.trace.notef("the cut is %v old", died.Sub(p.Cut))
@@ -310,6 +311,9 @@ func (x *takeover) promote(how report.Promote) (p report.Promotion, refusal erro
 		x.trace.notef("promote: %+v, %v", p, err)
 		if err == nil && p.Phase != report.MirrorPromoted {
 			err = fmt.Errorf("%v", p.Waiting)
+		}
+		if x.on["tombstones"] && strings.Contains(fmt.Sprint(err), "only --keep-all can") {
+			refusal, err = err, nil // the source has died while a log was copied anew
 		}
 		return err
 	}

@@ -120,7 +120,8 @@ func (s *sim) view(node int, tp topicPartition, start int64) (view, error) {
 	if s.lossy(tp) { // a replica may never have had the batches that were removed
 		v.aborted = nil
 	}
-	if tp.trimmed() { // only compaction keeps the last batch of each producer
+	// Only compaction keeps the last batch of each producer, and a cut may remove that one.
+	if tp.trimmed() || s.returned && s.compacted(tp) {
 		return v, nil
 	}
 	producers, err := s.producers(node, tp)

@@ -66,6 +66,7 @@ type sim struct {
 	machines    sync.WaitGroup
 	unrepeated  []int       // the hosts whose requests the network does not duplicate
 	healthy     bool        // every fault has ended
+	returned    bool        // to the cut of a forced promotion
 	over        atomic.Bool // nodes stay down
 	cycledLost  atomic.Bool // see lossInCycled
 	noDeletions atomic.Bool // the admin deletes no records

@@ -1,14 +1,15 @@
 """Copies numbers exactly once with librdkafka.
 
 prepare BOOT ID              creates the topics
-app BOOT ID                  copies ID-in to ID-out; a fatal error ends it
+app BOOT ID                  copies ID-in to ID-out; any error ends it
 check BOOT ID SECONDS LIMIT  feeds for SECONDS, then waits up to LIMIT for the copy and compares
 """
 import os
 import sys
+import threading
 import time
 
-from confluent_kafka import Consumer, KafkaException, Producer
+from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
 mode, boot, name = sys.argv[1:4]
@@ -22,16 +23,7 @@ def prepare() -> None:
         created.result()
 
 
-def send_offsets(producer: Producer, consumer: Consumer) -> None:
-    """Restarts the program if the call may hang (librdkafka#5511)."""
-    for _ in range(4):
-        try:
-            return producer.send_offsets_to_transaction(
-                consumer.position(consumer.assignment()), consumer.consumer_group_metadata(), 1)
-        except KafkaException as e:
-            if not e.args[0].retriable():
-                raise
-            print(e, flush=True)
+def restart() -> None:
     print("restarting: no progress", flush=True)
     os.execv(sys.executable, [sys.executable, *sys.argv])
 
@@ -47,7 +39,11 @@ def app() -> None:
             producer.begin_transaction()
             for r in records:
                 producer.produce(name + "-out", r.value())
-            send_offsets(producer, consumer)
+            watchdog = threading.Timer(4, restart)  # librdkafka#5511
+            watchdog.start()
+            producer.send_offsets_to_transaction(
+                consumer.position(consumer.assignment()), consumer.consumer_group_metadata())
+            watchdog.cancel()
             producer.commit_transaction()
 
 

@@ -169,7 +169,9 @@ func (f *Follower) Append(r Fetched, now time.Time) (end int64, err error) {
 		return f.end, err
 	}
 	run, err := f.verify(r.Records)
-	if r.Removals.Version == 0 && !f.leads {
+	if f.leads {
+		r.Removals.Horizon = max(r.Removals.Horizon, p.mirroredHorizon())
+	} else if r.Removals.Version == 0 {
 		r.Removals.Horizon = run.gapEnd // the best estimate for a leader of an earlier release
 	}
 	if err == nil && len(run.batches) > 0 {

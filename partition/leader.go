@@ -88,10 +88,10 @@ func (l Leader) Assign(a Assignment, now time.Time) (err error) {
 			a.LeaderEpoch, v.offsets.LeaderEpoch, kerr.FencedLeaderEpoch)
 	}
 	end := p.log.End()
-	if err := p.horizon.Extend(end, 0); err != nil { // it changes only in an unclean election
-		return p.storageErrorLocked(err)
-	}
 	if !p.mirror.at(a.LeaderEpoch) {
+		if err := p.horizon.Extend(end, 0); err != nil { // it changes only in an unclean election
+			return p.storageErrorLocked(err)
+		}
 		p.epochs.begin(a.LeaderEpoch, end)
 	}
 	v.lead(&a, p.env.nodeID, end, now)

@@ -27,6 +27,16 @@ type mirrorState struct {
 
 func (s *mirrorState) at(epoch int32) bool { return epoch >= 0 && epoch < s.until.Load() }
 
+// mirroredHorizon returns the removal horizon in a mirror, and otherwise 0. A log that is copied
+// anew lacks records because of later ones, which no other replica may have. So unlike other logs,
+// it is right only if it reaches its own horizon under the same leader.
+func (p *Partition) mirroredHorizon() int64 {
+	if !p.cfg.Load().Mirrored {
+		return 0
+	}
+	return p.horizon.Since(0).Horizon
+}
+
 // Mirror is the interface of a replica in a cluster that copies another. It is safe for concurrent
 // use.
 type Mirror struct{ p *Partition }

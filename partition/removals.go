@@ -79,5 +79,6 @@ func (f *Follower) missedRemovals(r protocol.Removals) (bool, error) {
 		p.mu.following.source = source
 		return false, nil
 	}
-	return f.end < r.Horizon && (!source.valid || source != p.mu.following.source), nil
+	horizon := max(r.Horizon, p.mirroredHorizon())
+	return f.end < horizon && (!source.valid || source != p.mu.following.source), nil
 }

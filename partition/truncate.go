@@ -31,6 +31,9 @@ func (f *Follower) Diverged(leader EpochEnd, now time.Time) error {
 	if own := f.p.epochs.get().end(leader.Epoch, f.end); own.EndOffset >= 0 {
 		offset = min(offset, own.EndOffset)
 	}
+	if offset >= 0 && offset < min(f.end, f.p.mirroredHorizon()) {
+		return f.Restart(min(offset, f.p.log.Start()), now)
+	}
 	return f.Truncate(offset, now)
 }
 

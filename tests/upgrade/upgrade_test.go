@@ -171,7 +171,9 @@ func checkTransactions(t *testing.T, b *brokertest.Broker) {
 		}
 	}
 	got := sortedLines(lines)
-	if got != "0/0 committed\n0/5 behind-open\n1/0 committed\n1/6 new\n" {
+	// After a failover, the next coordinator may repeat the abort marker.
+	if strings.Replace(got, "1/7 ", "1/6 ", 1) !=
+		"0/0 committed\n0/5 behind-open\n1/0 committed\n1/6 new\n" {
 		t.Errorf("committed records:\n%s", got)
 	}
 }

@@ -80,6 +80,8 @@ func (x *takeover) newSource() {
 	s.t, s.net, s.operator, s.cancel, s.first = x.t, x.net, x.operator, x.cancel, sourceHosts
 	s.ctx, x.endSource = context.WithCancel(x.ctx)
 	s.configure(x.namedStream("source"))
+	// The mirror's affects both clusters. With more at once, duplicates of duplicates multiply.
+	s.on["duplicate"] = false
 	file := filepath.Join(x.tempDir, "source.properties")
 	text := "bootstrap.servers=" + strings.Join(s.addresses(), ",")
 	err := cmp.Or(os.Mkdir(s.tempDir, 0o700), os.WriteFile(file, []byte(text), 0o600))
@@ -188,7 +190,10 @@ func (x *takeover) hurry() {
 		})
 	}
 	for sleep(x.ctx, upTo(x.rng, time.Second/2)) && time.Since(began) < most {
-		if m, _ := x.status(); m.Cut.After(began) {
+		x.net.mu.Lock()
+		spent := len(x.net.packets) > maxPackets*2/3
+		x.net.mu.Unlock()
+		if m, _ := x.status(); spent || m.Cut.After(began) {
 			return
 		}
 	}

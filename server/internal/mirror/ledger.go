@@ -270,7 +270,9 @@ func (w *window) identify() (err error) {
 		}
 	}
 	for s := range commits {
-		markers[s] = markers[s]
+		if markers[s] == nil {
+			markers[s] = []*run{} // its markers may be due
+		}
 	}
 	for s, list := range markers {
 		n, ok := w.count(list, commits[s], s.key)

@@ -63,7 +63,7 @@ func (t *Topic) any(match func(*Partition) bool) bool {
 // Partition is the controller's view of one partition.
 type Partition struct {
 	Leader         int32 // -1 if there is none
-	LeaderEpoch    int32 // increases with each leader change, and when a replica is dropped
+	LeaderEpoch    int32 // increases with each leader change, and when a replica is given up
 	PartitionEpoch int32 // increases with each change of any field
 	Replicas       []int32
 	ISR            []int32

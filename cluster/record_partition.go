@@ -150,7 +150,8 @@ func notNil[T any](list []T) []T {
 }
 
 // difference returns the record that turns old into next, and whether they differ. It does not
-// compare epochs. A dropped replica raises the leader epoch; see reassign.go.
+// compare epochs. A dropped replica raises the leader epoch; see reassign.go. So does a discarded
+// one, because a late fetch of the old copy would otherwise admit the empty one to the ISR.
 func difference(topicID [16]byte, index int32, old, next *Partition) (partitionChangeRecord, bool) {
 	c := partitionChangeRecord{
 		topicID: topicID, index: index, leader: sameLeader, recovery: sameRecovery,
@@ -162,7 +163,12 @@ func difference(topicID [16]byte, index int32, old, next *Partition) (partitionC
 		adding:       changedList(old.Adding, next.Adding),
 		removing:     changedList(old.Removing, next.Removing),
 	}
-	if next.Leader != old.Leader || c.replicas != nil && len(except(old.Replicas, c.replicas)) > 0 {
+	discarded := func(id int32) bool {
+		return next.Directory(id) == DiscardedDirectory && old.Directory(id) != DiscardedDirectory
+	}
+	if next.Leader != old.Leader ||
+		c.replicas != nil && len(except(old.Replicas, c.replicas)) > 0 ||
+		c.directories != nil && slices.ContainsFunc(next.Replicas, discarded) {
 		c.leader = next.Leader
 	}
 	if next.Recovering != old.Recovering {

@@ -13,6 +13,7 @@ import (
 	"oncelog/cluster"
 	"oncelog/internal/testenv"
 	"oncelog/internal/vfs"
+	"oncelog/partition"
 	"oncelog/protocol"
 )
 
@@ -274,6 +275,26 @@ func TestIntactReplicaIsDiscardedOnlyIfTwoOthersAreInSync(t *testing.T) {
 		}
 		if c.stop(1); discard(2) || len(c.partition("t", 0).ISR) != 2 {
 			t.Errorf("one of two copies was discarded: %+v", c.partition("t", 0))
+		}
+	})
+}
+
+// The old copy and the new one have the same broker epoch, so only the leader epoch tells their
+// fetches apart.
+func TestLateFetchOfADiscardedReplicaIsFenced(t *testing.T) {
+	withFaultyCluster(t, func(t *testing.T, c *faultyCluster) {
+		c.fill(1, 2, 3)
+		old, before := c.replica(2), c.partition("t", 0)
+		late := partition.Progress{
+			Replica: 2, BrokerEpoch: -1, LeaderEpoch: before.LeaderEpoch, Offset: old.Offsets().End,
+		}
+		err := c.nodes[c.controller()].controller.AssignDirectories(t.Context(), 2,
+			[]cluster.Placement{{TopicID: old.TopicID(), Directory: cluster.DiscardedDirectory}})
+		if time.Sleep(time.Minute); err != nil || c.replica(2) == old {
+			t.Fatalf("the replica was not replaced: %v", err)
+		}
+		if _, err := c.replica(before.Leader).Leader().Fetched(late); err == nil {
+			t.Error("the leader has counted a fetch of the old copy")
 		}
 	})
 }

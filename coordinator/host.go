@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"oncelog/internal/clock"
+	"oncelog/internal/sorting"
 	"oncelog/protocol"
 )
 
@@ -298,7 +299,7 @@ func (h *Host[M]) Shards() (shards []*Shard[M], more bool) {
 		}
 		more = more || errors.Is(err, kerr.CoordinatorLoadInProgress)
 	}
-	slices.SortFunc(shards, func(a, b *Shard[M]) int { return int(a.Partition) - int(b.Partition) })
+	sorting.SortFunc(shards, func(a, b *Shard[M]) int { return int(a.Partition - b.Partition) })
 	return shards, more
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/groupcoordinator/assignor"
+	"oncelog/internal/sorting"
 )
 
 // holdings lists partitions by topic id, in ascending order. It has no empty lists.
@@ -168,7 +169,7 @@ func (g *consumerGroup) dropUnsubscribed(
 			continue
 		}
 		all := slices.Concat(revoking[id], partitions)
-		slices.SortFunc(all, compareHoldings)
+		sorting.SortFunc(all, compareHoldings)
 		revoking.put(id, all)
 	}
 	switch {

@@ -7,6 +7,7 @@ import (
 	"oncelog/coordinator"
 	"oncelog/groupcoordinator/assignor"
 	"oncelog/internal/flex"
+	"oncelog/internal/sorting"
 )
 
 const (
@@ -156,7 +157,7 @@ func readHoldings(r *flex.Reader) (h holdings) {
 				held[i].epoch = epochs[i]
 			}
 		}
-		slices.SortStableFunc(held, compareHoldings)
+		sorting.SortStableFunc(held, compareHoldings)
 		h.put(id, slices.CompactFunc(held, func(a, b holding) bool {
 			return a.partition == b.partition
 		}))

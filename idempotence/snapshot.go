@@ -8,6 +8,8 @@ import (
 	"hash/crc32"
 	"maps"
 	"slices"
+
+	"oncelog/internal/sorting"
 )
 
 // ErrSnapshot indicates a malformed snapshot or window file.
@@ -208,7 +210,7 @@ func (t *Table) Restore(entries []Entry, windows []Window, nowMillis int64) {
 			t.ongoing = append(t.ongoing, openTxn{p.txnFirst, id, p.appended})
 		}
 	}
-	slices.SortFunc(t.ongoing, func(a, b openTxn) int { return cmp.Compare(a.first, b.first) })
+	sorting.SortFunc(t.ongoing, func(a, b openTxn) int { return cmp.Compare(a.first, b.first) })
 }
 
 // putChecksum fills in the CRC field of a snapshot or window file.

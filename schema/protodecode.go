@@ -10,6 +10,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"oncelog/internal/sorting"
+
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
@@ -69,7 +71,7 @@ func (d *protoDecoder) split(
 		}
 		return f.Index()
 	}
-	slices.SortStableFunc(found, func(a, b occurrence) int {
+	sorting.SortStableFunc(found, func(a, b occurrence) int {
 		return cmp.Compare(position(a.field), position(b.field))
 	})
 	return found, unknown, nil

@@ -128,19 +128,38 @@ type Silence struct {
 func Each[W, T any](
 	ctx context.Context, work map[int32]W, ask func(context.Context, int32, W) (T, error),
 ) (answers map[int32]T, silent []Silence) {
+	nodes := make([]int32, 0, len(work))
+	for node := range work {
+		nodes = append(nodes, node)
+	}
+	results := make([]T, len(nodes))
+	answered, silent := askAll(ctx, nodes, func(ctx context.Context, i int) (err error) {
+		results[i], err = ask(ctx, nodes[i], work[nodes[i]])
+		return err
+	})
+	answers = make(map[int32]T, len(answered))
+	for _, i := range answered {
+		answers[nodes[i]] = results[i]
+	}
+	return answers, silent
+}
+
+// askAll is the part of Each that is compiled only once. It knows the nodes by their index.
+func askAll(
+	ctx context.Context, nodes []int32, ask func(context.Context, int) error,
+) (answered []int, silent []Silence) {
 	ctx, cancel := context.WithTimeout(ctx, NodeTimeout)
 	defer cancel()
-	answers = make(map[int32]T, len(work))
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for node, share := range work {
+	for i, node := range nodes {
 		wg.Go(func() {
-			answer, err := ask(ctx, node, share)
+			err := ask(ctx, i)
 			mu.Lock()
 			defer mu.Unlock()
 			switch {
 			case err == nil:
-				answers[node] = answer
+				answered = append(answered, i)
 			case errors.Is(err, context.DeadlineExceeded):
 				silent = append(silent, Silence{node, "it did not answer in time", err})
 			default:
@@ -150,7 +169,7 @@ func Each[W, T any](
 	}
 	wg.Wait()
 	sorting.SortFunc(silent, func(a, b Silence) int { return cmp.Compare(a.Node, b.Node) })
-	return answers, silent
+	return answered, silent
 }
 
 var errFenced = errors.New("it is fenced: stopped, starting or cut off from the controller")

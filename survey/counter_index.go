@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/sorting"
 	"oncelog/protocol"
 )
 
@@ -206,7 +207,7 @@ type abortFilter struct {
 }
 
 func newAbortFilter(list []kmsg.FetchResponseTopicPartitionAbortedTransaction) abortFilter {
-	slices.SortFunc(list, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
+	sorting.SortFunc(list, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
 		return cmp.Compare(a.FirstOffset, b.FirstOffset)
 	})
 	return abortFilter{list, map[int64]bool{}}

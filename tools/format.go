@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"oncelog/internal/sorting"
 )
 
 func joinIDs(ids []int32) string {
@@ -32,7 +34,7 @@ func joinAsHashMap(pairs []string, size int, separator string) string {
 		}
 		return int(h^h>>16) & (buckets - 1)
 	}
-	slices.SortStableFunc(pairs, func(a, b string) int { return bucket(a) - bucket(b) })
+	sorting.SortStableFunc(pairs, func(a, b string) int { return bucket(a) - bucket(b) })
 	return strings.Join(pairs, separator)
 }
 

@@ -7,6 +7,8 @@ import (
 	"math"
 	"slices"
 
+	"oncelog/internal/sorting"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -127,7 +129,9 @@ func decodePartitions(topics []kmsg.TxnMetadataValueTopic) Partitions {
 			p = append(p, Topic{t.Topic, slices.Compact(t.Partitions)})
 		}
 	}
-	slices.SortFunc(p, func(a, b Topic) int { return byName(a, b.Name) })
+	if len(p) > 1 {
+		sorting.SortFunc(p, func(a, b Topic) int { return byName(a, b.Name) })
+	}
 	merged := p[:0]
 	for _, t := range p {
 		if n := len(merged); n > 0 && merged[n-1].Name == t.Name {

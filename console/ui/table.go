@@ -36,15 +36,35 @@ type List[T any] struct {
 // Paginate returns the part of all that the parameters q, sort and page select. Entries that a sort
 // finds equal keep their order. It does not modify all.
 func Paginate[T any](r *Request, all []T, l Listing[T]) List[T] {
-	list := List[T]{
-		Total: len(all), prefix: l.Prefix, searchable: l.Text != nil,
+	byIndex := Listing[int]{nil, map[string]func(a, b int) int{}, l.Default, l.Prefix}
+	if text := l.Text; text != nil {
+		byIndex.Text = func(i int) string { return text(all[i]) }
+	}
+	for key, compare := range l.Sorts {
+		if compare != nil {
+			byIndex.Sorts[key] = func(a, b int) int { return compare(all[a], all[b]) }
+		}
+	}
+	p := paginate(r, len(all), byIndex)
+	items := make([]T, len(p.Items))
+	for row, i := range p.Items {
+		items[row] = all[i]
+	}
+	return List[T]{
+		items, p.Total, p.Matches, p.Page, p.Pages, p.search, p.sort, p.prefix, p.searchable,
+	}
+}
+
+// paginate is Paginate for the indexes below total, which are cheaper to sort than entries.
+func paginate(r *Request, total int, l Listing[int]) paging {
+	list := paging{
+		Total: total, prefix: l.Prefix, searchable: l.Text != nil,
 		search: strings.TrimSpace(r.Param(l.Prefix + "q")), sort: r.Param(l.Prefix + "sort"),
 	}
 	wanted := strings.ToLower(list.search)
-	var found []int // indexes, which are cheaper to sort than entries
-	for i, item := range all {
-		if wanted == "" || l.Text == nil ||
-			strings.Contains(strings.ToLower(l.Text(item)), wanted) {
+	var found []int
+	for i := range total {
+		if wanted == "" || l.Text == nil || strings.Contains(strings.ToLower(l.Text(i)), wanted) {
 			found = append(found, i)
 		}
 	}
@@ -55,18 +75,15 @@ func Paginate[T any](r *Request, all []T, l Listing[T]) List[T] {
 		compare := l.Sorts[key]
 		slices.SortFunc(found, func(a, b int) int {
 			if reversed {
-				return cmp.Or(compare(all[b], all[a]), a-b)
+				return cmp.Or(compare(b, a), a-b)
 			}
-			return cmp.Or(compare(all[a], all[b]), a-b)
+			return cmp.Or(compare(a, b), a-b)
 		})
 	}
 	list.Matches, list.Pages = len(found), max((len(found)+PageSize-1)/PageSize, 1)
 	page, _ := strconv.Atoi(r.Param(l.Prefix + "page"))
 	list.Page = min(max(page, 1), list.Pages)
-	list.Items = []T{}
-	for _, i := range found[(list.Page-1)*PageSize : min(list.Page*PageSize, len(found))] {
-		list.Items = append(list.Items, all[i])
-	}
+	list.Items = found[(list.Page-1)*PageSize : min(list.Page*PageSize, len(found))]
 	return list
 }
 
@@ -96,7 +113,7 @@ func (t Table[T]) Paged(r *Request, l List[T]) g.Node {
 		paging{nil, l.Total, l.Matches, l.Page, l.Pages, l.search, l.sort, l.prefix, l.searchable})
 }
 
-// A grid is a Table whose rows are known by their index, and paging is a List without its items.
+// A grid is a Table whose rows are known by their index, and paging is such a List.
 // As generic code, their methods would add a megabyte to the binary.
 type (
 	grid struct {
@@ -107,12 +124,13 @@ type (
 )
 
 func (t Table[T]) fill(rows []T) grid {
-	filled := grid{Table[int]{Label: t.Label, Empty: t.Empty}, len(rows)}
-	for _, c := range t.Columns {
+	columns := make([]Column[int], len(t.Columns))
+	for i := range columns {
+		c := &t.Columns[i]
 		cell := func(row int) g.Node { return c.Cell(rows[row]) }
-		filled.Columns = append(filled.Columns, Column[int]{c.Title, cell, c.Numeric, c.Sort})
+		columns[i] = Column[int]{c.Title, cell, c.Numeric, c.Sort}
 	}
-	return filled
+	return grid{Table[int]{t.Label, columns, t.Empty}, len(rows)}
 }
 
 func (t grid) render(title func(Column[int]) g.Node) g.Node {

@@ -3,6 +3,8 @@ package assignor
 import (
 	"cmp"
 	"slices"
+
+	"oncelog/internal/sorting"
 )
 
 // Simple assigns the assignable partitions of a share group so that every partition has a member
@@ -11,7 +13,7 @@ import (
 func Simple(g Group) []Assignment {
 	order := g.hashOrder()
 	plans := g.plans(order)
-	slices.SortFunc(plans, func(a, b plan) int { return cmp.Compare(a.Name, b.Name) })
+	sorting.SortFunc(plans, func(a, b plan) int { return cmp.Compare(a.Name, b.Name) })
 	result := make([]Assignment, len(order))
 	if !g.Homogeneous {
 		for i := range plans {

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"maps"
 	"slices"
+
+	"oncelog/internal/sorting"
 )
 
 // A Target is the assignment of a consumer, with the order in which its record lists it. Uniform
@@ -48,7 +50,7 @@ func (t Target) List() []TopicPartitions {
 	for id, partitions := range t.Assignment {
 		listed = append(listed, TopicPartitions{id, partitions})
 	}
-	slices.SortFunc(listed,
+	sorting.SortFunc(listed,
 		func(a, b TopicPartitions) int { return bytes.Compare(a.ID[:], b.ID[:]) })
 	return listed
 }

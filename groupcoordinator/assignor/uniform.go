@@ -1,6 +1,10 @@
 package assignor
 
-import "slices"
+import (
+	"slices"
+
+	"oncelog/internal/sorting"
+)
 
 // Uniform spreads the partitions of all topics evenly over the members, and moves few of them.
 // With equal subscriptions no two members differ by more than one partition.
@@ -81,6 +85,6 @@ func (g Group) sortAsSubscribed(plans []plan, first string) {
 	for i, name := range slices.Backward(names) {
 		place[name] = i
 	}
-	slices.SortFunc(plans, func(a, b plan) int { return place[a.Name] - place[b.Name] })
+	sorting.SortFunc(plans, func(a, b plan) int { return place[a.Name] - place[b.Name] })
 	sortByBucket(plans, copiedTable(len(g.Names)), func(p plan) uint32 { return hashID(p.ID) })
 }

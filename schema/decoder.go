@@ -3,7 +3,6 @@ package schema
 import (
 	"bufio"
 	"cmp"
-	"encoding/gob"
 	"errors"
 	"io"
 	"os"
@@ -12,6 +11,8 @@ import (
 	"runtime/metrics"
 	"sync"
 	"time"
+
+	"github.com/hashicorp/go-msgpack/v2/codec"
 )
 
 // A request is sent to a decoder process, which responds with a reply and then one outcome per job.
@@ -29,6 +30,27 @@ type reply struct {
 	Evicted bool    // the decoder has evicted all other bundles
 }
 
+// wire is MessagePack, which the binary has for raft.
+var wire = &codec.MsgpackHandle{WriteExt: true}
+
+// A sender writes each value in one call.
+type sender struct {
+	w       io.Writer
+	encoder *codec.Encoder
+}
+
+func newSender(w io.Writer) sender { return sender{w, codec.NewEncoderBytes(new([]byte), wire)} }
+
+func (s sender) send(value any) error {
+	var data []byte
+	s.encoder.ResetBytes(&data)
+	if err := s.encoder.Encode(value); err != nil {
+		return err
+	}
+	_, err := s.w.Write(data)
+	return err
+}
+
 // The exit codes of a decoder at its limits.
 const (
 	exitMemory = 10
@@ -41,7 +63,7 @@ func ServeDecoder(in io.Reader, out io.Writer) error {
 	os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0) // Linux kills it before the broker
 	debug.SetGCPercent(400)                                     // the memory limit bounds the heap
 	answers := &lockedWriter{w: bufio.NewWriterSize(out, 64<<10)}
-	requests, replies := gob.NewDecoder(bufio.NewReader(in)), gob.NewEncoder(answers)
+	requests, replies := codec.NewDecoder(bufio.NewReader(in), wire), newSender(answers)
 	d := decoder{bundles: map[digest]*compiled{}, documents: map[digest]*parsed{}}
 	for {
 		var req request
@@ -52,9 +74,9 @@ func ServeDecoder(in io.Reader, out io.Writer) error {
 		}
 		stop := watch(req, answers)
 		c, r := d.load(req)
-		err := replies.Encode(r)
+		err := replies.send(r)
 		for i := 0; i < len(req.Jobs) && err == nil; i++ {
-			err = replies.Encode(c.run(req.Jobs[i]))
+			err = replies.send(c.run(req.Jobs[i]))
 		}
 		stop()
 		if err = cmp.Or(err, answers.flush()); err != nil {

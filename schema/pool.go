@@ -3,7 +3,6 @@ package schema
 import (
 	"bufio"
 	"context"
-	"encoding/gob"
 	"errors"
 	"fmt"
 	"os"
@@ -14,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"oncelog/internal/cgroup"
@@ -161,7 +161,7 @@ func (p *pool) send(deadline time.Time, b *bundle, jobs []job) (*process, error)
 			req.Documents = b.documents
 		}
 		c.in.SetWriteDeadline(deadline)
-		err = c.requests.Encode(req)
+		err = c.requests.send(req)
 		if !errors.Is(err, syscall.EPIPE) || len(c.bundles) == 0 {
 			return c, nil // receive reports a failure
 		}
@@ -172,7 +172,8 @@ func (p *pool) send(deadline time.Time, b *bundle, jobs []job) (*process, error)
 // receive reads the result of the next step. After an error the decoder has ended.
 func (p *pool) receive(c *process, deadline time.Time, result any) error {
 	wait := min(p.step, time.Until(deadline))
-	c.out.SetReadDeadline(time.Now().Add(wait))
+	until := time.Now().Add(wait)
+	c.out.SetReadDeadline(until)
 	err := c.replies.Decode(result)
 	if err == nil {
 		return nil
@@ -182,7 +183,7 @@ func (p *pool) receive(c *process, deadline time.Time, result any) error {
 	case state.ExitCode() == exitMemory:
 		limit.reason = "memory"
 		limit.text = fmt.Sprintf("decoding needs more than %d MiB of memory", p.memory()>>20)
-	case !errors.Is(err, os.ErrDeadlineExceeded):
+	case limit.at.Before(until): // the codec hides the cause
 		limit.reason = "crash"
 		limit.text = fmt.Sprintf("the decoder failed (%v); it may have lacked memory", state)
 	case wait < p.step:
@@ -242,8 +243,8 @@ func (p *pool) close() {
 type process struct {
 	cmd      *exec.Cmd
 	in, out  *os.File // the decoder's standard input and output
-	requests *gob.Encoder
-	replies  *gob.Decoder
+	requests sender
+	replies  *codec.Decoder
 	bundles  map[digest]bool // those that the decoder has
 	timer    *time.Timer     // runs while it is idle
 }
@@ -275,7 +276,7 @@ func start(arg string) (_ *process, err error) {
 		out.Close()
 		return nil, err
 	}
-	c.requests, c.replies = gob.NewEncoder(in), gob.NewDecoder(bufio.NewReader(out))
+	c.requests, c.replies = newSender(in), codec.NewDecoder(bufio.NewReader(out), wire)
 	return c, nil
 }
 

@@ -11,6 +11,8 @@ health_checks=(
   'cub kafka-ready -b localhost:9092 1 3'
   'ub kafka-ready 1 3 -b localhost:9092'
   'nc -z localhost 9092'
+  'nc localhost 9091-9092 -zv 2>&1 | grep "9092 .*succeeded"'
+  'printf "GET /readyz HTTP/1.0\r\n\r\n" | nc localhost 9644 | grep "200 OK"'
   'nc -vz -w 1 $(hostname -i) 9092'
   'timeout 5 bash -c "</dev/tcp/localhost/9092"'
   'cat /proc/net/tcp* | awk "{print \$2}" | grep -i :2384'

@@ -124,6 +124,8 @@ internal/cgroup    ->
 internal/java      ->
 internal/loglevel  ->
 internal/loglimit  ->
+internal/objstore  -> internal/vfs
+internal/objstore/s3 -> internal/objstore
 internal/outbox    ->
 internal/prose     ->
 internal/recordline -> protocol internal/spelling

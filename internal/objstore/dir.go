@@ -1,0 +1,173 @@
+package objstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"iter"
+	"os"
+	"path"
+
+	"oncelog/internal/vfs"
+)
+
+// TempSuffix ends the key of an object that a Dir is writing, or was when its process died.
+const TempSuffix = ".tmp"
+
+// copyStep is the number of bytes between two checks of the context.
+const copyStep = 1 << 20
+
+// A Dir is a Store in a directory. It never creates Root, which may be a missing mount.
+type Dir struct {
+	FS   vfs.FS
+	Root string
+}
+
+func (d Dir) path(key string) (string, error) {
+	if !fs.ValidPath(key) {
+		return "", Corrupt(key, "its key is not a path")
+	}
+	return path.Join(d.Root, key), nil
+}
+
+func (d Dir) checkRoot() error {
+	info, err := d.FS.Stat(d.Root)
+	if errors.Is(err, fs.ErrNotExist) || err == nil && !info.IsDir() {
+		return fmt.Errorf("%s is not a directory: create or mount it", d.Root)
+	}
+	return err
+}
+
+// Put implements Store.
+func (d Dir) Put(ctx context.Context, key string, body *io.SectionReader) error {
+	name, err := d.path(key)
+	if err == nil {
+		err = d.checkRoot()
+	}
+	if err == nil {
+		err = vfs.MakeDir(d.FS, path.Dir(name))
+	}
+	if err != nil {
+		return err
+	}
+	f, err := d.FS.OpenFile(name+TempSuffix, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o640)
+	if err != nil {
+		return err
+	}
+	buf := make([]byte, min(body.Size(), copyStep))
+	for at := int64(0); at < body.Size() && err == nil; at += copyStep {
+		part := buf[:min(body.Size()-at, copyStep)]
+		if n, failed := body.ReadAt(part, at); n < len(part) {
+			err = errors.Join(io.ErrUnexpectedEOF, failed)
+		} else if _, err = f.Write(part); err == nil {
+			err = ctx.Err()
+		}
+	}
+	if err == nil {
+		err = f.Sync()
+	}
+	if err = errors.Join(err, f.Close()); err == nil {
+		err = d.FS.Rename(name+TempSuffix, name)
+	}
+	if err != nil {
+		_ = d.FS.Remove(name + TempSuffix) // List shows what remains
+		return err
+	}
+	return d.FS.SyncDir(path.Dir(name))
+}
+
+// Get implements Store.
+func (d Dir) Get(
+	_ context.Context, key string, offset, length int64,
+) (io.ReadCloser, int64, error) {
+	name, err := d.path(key)
+	if err != nil {
+		return nil, 0, err
+	}
+	f, err := d.FS.OpenFile(name, os.O_RDONLY, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		if err = d.checkRoot(); err == nil {
+			err = fmt.Errorf("%w: %s", ErrMissing, key)
+		}
+	}
+	if err != nil {
+		return nil, 0, err
+	}
+	info, err := f.Stat()
+	if err != nil {
+		return nil, 0, errors.Join(err, f.Close())
+	}
+	size := max(0, info.Size()-offset)
+	if length >= 0 {
+		size = min(size, length)
+	}
+	return struct {
+		io.Reader
+		io.Closer
+	}{io.NewSectionReader(f, offset, size), f}, size, nil
+}
+
+// List implements Store.
+func (d Dir) List(ctx context.Context, dir string) iter.Seq2[string, error] {
+	return func(yield func(string, error) bool) {
+		if err := d.checkRoot(); err != nil {
+			yield("", err)
+		} else {
+			d.walk(ctx, dir, yield)
+		}
+	}
+}
+
+func (d Dir) walk(ctx context.Context, dir string, yield func(string, error) bool) bool {
+	entries, err := d.FS.ReadDir(path.Join(d.Root, dir))
+	if err == nil || errors.Is(err, fs.ErrNotExist) {
+		err = ctx.Err()
+	}
+	if err != nil {
+		yield("", err)
+		return false
+	}
+	for _, e := range entries {
+		if key := dir + e.Name(); e.IsDir() && !d.walk(ctx, key+"/", yield) ||
+			!e.IsDir() && !yield(key, nil) {
+			return false
+		}
+	}
+	return true
+}
+
+// Dirs implements Store.
+func (d Dir) Dirs(context.Context) (names []string, err error) {
+	if err := d.checkRoot(); err != nil {
+		return nil, err
+	}
+	entries, err := d.FS.ReadDir(d.Root)
+	for _, e := range entries {
+		if e.IsDir() && e.Name() != "lost+found" {
+			names = append(names, e.Name())
+		}
+	}
+	return names, err
+}
+
+// Delete implements Store. It also removes the directories that become empty.
+func (d Dir) Delete(_ context.Context, key string) error {
+	name, err := d.path(key)
+	if err != nil {
+		return err
+	} else if err := d.FS.Remove(name); errors.Is(err, fs.ErrNotExist) {
+		return d.checkRoot()
+	} else if err != nil {
+		return err
+	}
+	// A point must not return after a power failure, when its objects may be gone.
+	if err := d.FS.SyncDir(path.Dir(name)); !errors.Is(err, fs.ErrNotExist) && err != nil {
+		return err
+	}
+	for dir := path.Dir(key); dir != "." && d.FS.Remove(path.Join(d.Root, dir)) == nil; {
+		dir = path.Dir(dir)
+	}
+	return nil
+}

@@ -1,0 +1,183 @@
+package s3
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"oncelog/internal/objstore"
+	"oncelog/internal/testenv"
+)
+
+const secret = "very-secret"
+
+// serve runs f with a store whose connections all end at a handler in memory.
+func serve(t *testing.T, query string, h http.HandlerFunc, f func(*testing.T, *Store)) {
+	synctest.Test(t, func(t *testing.T) {
+		l, server := testenv.NewListener("bucket"), &http.Server{Handler: h}
+		go server.Serve(l)
+		defer server.Close()
+		u, err := objstore.ParseURL("s3://logs/prod?endpoint=http://s3.test&region=eu-1" + query)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s, err := Open(u)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		s.transport.Proxy = nil
+		s.transport.DialContext = func(context.Context, string, string) (net.Conn, error) {
+			conn, err := l.Dial()
+			return watchedConn{conn}, err
+		}
+		f(t, s)
+	})
+}
+
+func setKey(t *testing.T) {
+	t.Setenv("AWS_ACCESS_KEY_ID", "key")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", secret)
+}
+
+func refuse(w http.ResponseWriter, r *http.Request, status int, code string) {
+	io.Copy(io.Discard, r.Body)
+	w.WriteHeader(status)
+	fmt.Fprintf(w, "<Error><Code>%s</Code><Message>%s</Message></Error>", code, secret)
+}
+
+func TestRefusals(t *testing.T) {
+	setKey(t)
+	for _, c := range []struct {
+		status     int
+		code, want string
+		damaged    bool
+	}{
+		{404, "NoSuchKey", "an object is missing: a", true},
+		{416, "InvalidRange", "too short", true},
+		{404, "NoSuchBucket", "create it", false},
+		{403, "RequestTimeTooSkewed", "clock", false},
+		{403, "SignatureDoesNotMatch", "refuses the key", false},
+		{400, "ExpiredToken", "refuses the key", false},
+		{301, "PermanentRedirect", "another region", false},
+	} {
+		handle := func(w http.ResponseWriter, r *http.Request) { refuse(w, r, c.status, c.code) }
+		serve(t, "", handle, func(t *testing.T, s *Store) {
+			err := objstore.ReadAt(t.Context(), s, "a", make([]byte, 1), 0)
+			if text := fmt.Sprint(err); !strings.Contains(text, c.want) ||
+				strings.Contains(text, secret) ||
+				errors.Is(err, objstore.ErrDamaged) != c.damaged {
+				t.Errorf("%s: %v", c.code, err)
+			}
+		})
+	}
+}
+
+func TestThrottledPutIsRepeatedWhole(t *testing.T) {
+	setKey(t)
+	for query, want := range map[string]string{
+		"": "s3.test/logs/prod/a", "&addressing=virtual": "logs.s3.test/prod/a",
+	} {
+		var requests atomic.Int32
+		serve(t, query, func(w http.ResponseWriter, r *http.Request) {
+			if requests.Add(1) < attempts {
+				refuse(w, r, 503, "SlowDown")
+			} else if body, _ := io.ReadAll(r.Body); string(body) != "abc" ||
+				r.Host+r.URL.Path != want ||
+				r.Header.Get("Content-MD5") != "kAFQmDzST7DWlj99KOF/cg==" {
+				t.Errorf("%s%s: %q, %v", r.Host, r.URL.Path, body, r.Header)
+			}
+		}, func(t *testing.T, s *Store) {
+			err := objstore.PutBytes(t.Context(), s, "a", []byte("abc"))
+			if err != nil || requests.Load() != attempts {
+				t.Errorf("%d requests: %v", requests.Load(), err)
+			}
+		})
+	}
+}
+
+func TestListingEndsWithAnErrorUnlessItIsWhole(t *testing.T) {
+	setKey(t)
+	var broken atomic.Bool
+	serve(t, "", func(w http.ResponseWriter, r *http.Request) {
+		const page = "<ListBucketResult>%s<Contents><Key>prod/d/%s</Key></Contents></ListBucketResult>"
+		if r.FormValue("continuation-token") == "" {
+			fmt.Fprintf(w, page, "<IsTruncated>true</IsTruncated>"+
+				"<NextContinuationToken>2</NextContinuationToken>", "1")
+		} else if broken.Load() {
+			refuse(w, r, 500, "InternalError")
+		} else {
+			fmt.Fprintf(w, page, "", "2")
+		}
+	}, func(t *testing.T, s *Store) {
+		list := func(afterFirst func(context.CancelFunc)) (keys []string, last error) {
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			for key, err := range s.List(ctx, "d/") {
+				keys, last = append(keys, key), err
+				afterFirst(cancel)
+			}
+			return keys, last
+		}
+		keys, err := list(func(context.CancelFunc) {})
+		if err != nil || !slices.Equal(keys, []string{"d/1", "d/2"}) {
+			t.Errorf("%v, %v", keys, err)
+		}
+		if keys, err := list(func(cancel context.CancelFunc) { cancel() }); err == nil {
+			t.Errorf("a canceled listing ends after %v", keys)
+		}
+		if keys, err := list(func(context.CancelFunc) { broken.Store(true) }); err == nil {
+			t.Errorf("a broken listing ends after %v", keys)
+		}
+	})
+}
+
+func TestServerThatHangs(t *testing.T) {
+	setKey(t)
+	serve(t, "", func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() },
+		func(t *testing.T, s *Store) {
+			began := time.Now()
+			_, err := objstore.ReadAll(t.Context(), s, "a", 1)
+			if took := time.Since(began); err == nil || errors.Is(err, objstore.ErrDamaged) ||
+				took > (attempts+1)*stallTimeout {
+				t.Errorf("after %v: %v", took, err)
+			}
+		})
+}
+
+func TestCredentialsFile(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "credentials")
+	t.Setenv("AWS_ACCESS_KEY_ID", "")
+	t.Setenv("AWS_PROFILE", "")
+	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", name)
+	serve(t, "", func(w http.ResponseWriter, r *http.Request) {
+		if !strings.Contains(r.Header.Get("Authorization"), "Credential=new/") {
+			refuse(w, r, 403, "InvalidAccessKeyId")
+		}
+	}, func(t *testing.T, s *Store) {
+		const file = "\ufeff[default]\r\naws_access_key_id = %s\r\naws_secret_access_key = %s\r\n"
+		for _, c := range [][2]string{
+			{secret, "no credentials"}, {fmt.Sprintf(file, "old", secret), "refuses the key"},
+			{fmt.Sprintf(file, "new", secret), "<nil>"},
+		} {
+			if err := os.WriteFile(name, []byte(c[0]), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			got := fmt.Sprint(objstore.PutBytes(t.Context(), s, "a", nil))
+			if !strings.Contains(got, c[1]) || strings.Contains(got, secret) {
+				t.Errorf("%q: %s", c[0], got)
+			}
+		}
+	})
+}

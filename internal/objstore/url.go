@@ -1,0 +1,100 @@
+package objstore
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// A URL is the address of a bucket. It holds no secret.
+type URL struct {
+	Dir string // of a file: URL, which has no other field
+
+	Bucket     string
+	Prefix     string // "" or ends in a slash
+	Endpoint   string // host and port; "" for Amazon S3
+	Plaintext  bool   // the endpoint has no TLS
+	Region     string // "" to ask the server
+	Addressing string // "path", "virtual", or "" to choose by the endpoint
+	Instance   bool   // the credentials come from the instance's metadata service
+}
+
+var (
+	bucketName = regexp.MustCompile(`^[A-Za-z0-9][\w.-]{1,61}[A-Za-z0-9]$`)
+	regionName = regexp.MustCompile(`^[\w.-]{1,64}$`)
+
+	errSecret = errors.New("it must not hold credentials: put them in AWS_ACCESS_KEY_ID and " +
+		"AWS_SECRET_ACCESS_KEY, or in the file that AWS_SHARED_CREDENTIALS_FILE names")
+	errForm = errors.New("expected s3://BUCKET/PREFIX or file:/DIRECTORY")
+)
+
+// ParseURL parses an s3: or file: URL. An error repeats no part of it that could be a secret.
+func ParseURL(text string) (URL, error) {
+	u, err := url.Parse(strings.TrimSpace(text))
+	switch {
+	case strings.Contains(text, "@") && (err != nil || u.Scheme != "file"):
+		return URL{}, errSecret
+	case err != nil, u.Fragment != "", u.Opaque != "":
+		return URL{}, errForm
+	case u.Scheme == "file" && (u.Host != "" || u.RawQuery != "" || !path.IsAbs(u.Path)):
+		return URL{}, errors.New("expected file: and an absolute path, as in file:/mnt/backup")
+	case u.Scheme == "file":
+		return URL{Dir: path.Clean(u.Path)}, nil
+	case u.Scheme != "s3":
+		return URL{}, errForm
+	case !bucketName.MatchString(u.Host):
+		return URL{}, errors.New("s3:// must be followed by the name of a bucket; a server other " +
+			"than Amazon's goes in a parameter, as in s3://logs?endpoint=https://s3.example.com")
+	}
+	result := URL{Bucket: u.Host, Prefix: strings.TrimPrefix(path.Clean("/"+u.Path)+"/", "/")}
+	result.Prefix = strings.TrimPrefix(result.Prefix, "/")
+	query, err := url.ParseQuery(u.RawQuery)
+	if err != nil {
+		return URL{}, errors.New("its parameters must have the form ?name=value&name=value")
+	}
+	for _, name := range slices.Sorted(maps.Keys(query)) {
+		if err := result.set(name, query.Get(name)); err != nil {
+			return URL{}, err
+		}
+	}
+	return result, nil
+}
+
+func (u *URL) set(name, value string) error {
+	switch name {
+	case "endpoint":
+		e, err := url.Parse(value)
+		if err != nil || e.Scheme != "http" && e.Scheme != "https" || e.Hostname() == "" ||
+			e.User != nil || strings.Trim(e.Path, "/")+e.RawQuery != "" {
+			return errors.New("endpoint must be https://HOST or http://HOST, with an optional port")
+		}
+		u.Endpoint, u.Plaintext = e.Host, e.Scheme == "http"
+	case "region":
+		if u.Region = value; !regionName.MatchString(value) {
+			return errors.New("region must be a name such as eu-west-1")
+		}
+	case "addressing":
+		if u.Addressing = value; value != "path" && value != "virtual" {
+			return errors.New("addressing must be path or virtual")
+		}
+	case "credentials":
+		if u.Instance = value == "instance"; !u.Instance {
+			return errSecret
+		}
+	default:
+		return fmt.Errorf("it has the unknown parameter %.12q: allowed are endpoint, region, "+
+			"addressing and credentials", name)
+	}
+	return nil
+}
+
+// Same reports whether two URLs name the same objects.
+func (u URL) Same(other URL) bool {
+	return u.Dir == other.Dir && u.Bucket == other.Bucket && u.Prefix == other.Prefix &&
+		u.Endpoint == other.Endpoint
+}

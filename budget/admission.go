@@ -135,6 +135,8 @@ func advise(v *Disk, p *Plan) string {
 	case held[report.HeldTransaction] > 0:
 		return "An open transaction keeps the oldest records from being deleted: end it, or " +
 			"raise " + budgetSetting + "."
+	case held[report.HeldUncopied] > 0:
+		return `The oldest records are not copied to the bucket yet: "oncelog backup" says why.`
 	case held[report.HeldUnreplicated] > held[report.HeldYoung]:
 		return "The oldest records are not replicated yet: bring the replicas back in sync, or " +
 			"raise " + budgetSetting + "."

@@ -17,6 +17,7 @@
 //   - Before its retention ends, a segment is deleted only if it is the first of its log, ends by
 //     the last stable offset, is older than the minimum age, and its topic is not kept. The
 //     partition checks the position, the offset and the settings again under its lock.
+//   - A segment of a tiered topic is deleted only if it is copied, and then before all others.
 //   - A segment that cannot be deleted yet counts as freed, so producers are throttled and smaller
 //     topics keep their data.
 //   - Other files cause deletions only after they have held their space for a minute, and never

@@ -244,7 +244,8 @@ func (k *Keeper) delete(v *volume, victim Victim, expired bool) bool {
 	l := victim.Log
 	newest := k.opts.TopicConfig(l.Topic)
 	allow := func(cfg *config.Topic) bool {
-		return !expired && Kept(l.Topic, cfg) == "" && Kept(l.Topic, newest) == ""
+		return !expired && !victim.copied && !newest.Tiered && Kept(l.Topic, cfg) == "" &&
+			Kept(l.Topic, newest) == ""
 	}
 	deleted, err := l.replica.Space().Delete(victim.Base, victim.Next, allow, v.Now)
 	log := k.opts.Logger.With("topic", l.Topic, "partition", l.Partition,
@@ -252,6 +253,8 @@ func (k *Keeper) delete(v *volume, victim Victim, expired bool) bool {
 	switch {
 	case deleted && expired:
 		log.Info("retention removed a segment")
+	case deleted && victim.copied:
+		log.Info("disk budget removed a segment that is tiered")
 	case deleted:
 		k.metrics.deletedSegments.Inc()
 		k.metrics.deletedBytes.Add(float64(victim.Bytes))

@@ -130,7 +130,7 @@ func (k *Keeper) inspect(v *volume, want func(*Log) bool, cached, seen writeTime
 		if err != nil {
 			continue
 		}
-		l.Expired, l.FirstDirty = f.Expired, f.FirstDirty
+		l.Expired, l.Copied, l.FirstDirty = f.Expired, f.Copied, f.FirstDirty
 		l.LastStable, l.HighWatermark = f.LSO, f.HW
 		deletable := Kept(l.Topic, l.Config) == ""
 		for _, s := range f.Segments {

@@ -7,6 +7,7 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/config"
+	"oncelog/internal/sorting"
 	"oncelog/partition"
 	"oncelog/protocol/report"
 )
@@ -30,6 +31,7 @@ type Log struct {
 	// The remaining fields are zero for a replica that is internal, empty or offline.
 	Segments                  []Segment // the last one is active
 	Expired                   int       // the leading segments that retention would remove
+	Copied                    int       // likewise, those that are in the tier
 	LastStable, HighWatermark int64
 	FirstDirty                int64
 
@@ -47,6 +49,8 @@ func Kept(topic string, cfg *config.Topic) string {
 	switch {
 	case cluster.IsInternal(topic):
 		return "internal"
+	case cfg.Tiered: // only what is copied
+		return ""
 	case !cfg.CleanupDelete:
 		return "cleanup.policy without delete"
 	case cfg.DiskBudgetExempt:
@@ -65,8 +69,9 @@ type Victim struct {
 	Due    bool   // it is needed to reach the target
 	Held   string // why it cannot be deleted yet, or ""
 
-	age   time.Time // the latest write up to this segment of its log
-	level int64     // the size of its topic just before it is deleted
+	age    time.Time // the latest write up to this segment of its log
+	copied bool
+	level  int64 // the size of its topic just before it is deleted; more if it is copied
 }
 
 // A Plan lists the actions for one disk, in the order of its fields.
@@ -124,7 +129,8 @@ func Decide(d *Disk) Plan {
 }
 
 // victims returns all deletable segments in deletion order: each is the oldest segment of the topic
-// that is then largest. Within a topic, held segments come last.
+// that is then largest. Within a topic, held segments come last. Segments that are in the tier come
+// first, because nothing is lost with them.
 func (d *Disk) victims() []*Victim {
 	var all []*Victim
 	sizes := map[string]int64{}
@@ -135,7 +141,8 @@ func (d *Disk) victims() []*Victim {
 		v := Victim{Log: l}
 		for i, s := range l.Segments[l.Expired:] {
 			v.Segment, v.Active = s, l.Expired+i == len(l.Segments)-1
-			if v.Active && s.Bytes == 0 {
+			v.copied = l.Expired+i < l.Copied
+			if v.Active && s.Bytes == 0 || l.Config.CopyDisabled && !v.copied {
 				break
 			}
 			if s.Written.After(v.age) {
@@ -152,9 +159,11 @@ func (d *Disk) victims() []*Victim {
 	})
 	for _, v := range all {
 		v.level = sizes[v.Log.Topic]
-		sizes[v.Log.Topic] -= v.Bytes
+		if sizes[v.Log.Topic] -= v.Bytes; v.copied {
+			v.level += d.Used
+		}
 	}
-	slices.SortStableFunc(all, func(a, b *Victim) int {
+	sorting.SortStableFunc(all, func(a, b *Victim) int {
 		return cmp.Or(cmp.Compare(b.level, a.level), cmp.Compare(a.Log.Topic, b.Log.Topic))
 	})
 	return all
@@ -163,10 +172,13 @@ func (d *Disk) victims() []*Victim {
 // holdReason returns why a segment and its successors cannot be deleted yet, or "".
 func (d *Disk) holdReason(v *Victim) string {
 	switch l := v.Log; {
+	case v.copied:
 	case v.Next > l.LastStable && l.LastStable < l.HighWatermark:
 		return report.HeldTransaction
 	case v.Next > l.HighWatermark:
 		return report.HeldUnreplicated
+	case l.Config.Tiered:
+		return report.HeldUncopied
 	case d.Now.Sub(v.age) < d.MinAge:
 		return report.HeldYoung
 	}

@@ -79,6 +79,8 @@ func parseLog(broker *config.Broker, words []string, now time.Time) *Log {
 			l.LastStable, l.HighWatermark = number(value), number(value)
 		case key == "dirty":
 			l.FirstDirty = number(value)
+		case key == "copied":
+			l.Copied = int(number(value))
 		case key == "expired":
 			l.Expired = int(number(value))
 		default:

@@ -88,7 +88,7 @@ func (d *decider) adoptTopic(t *AdoptedTopic) ([]record, error) {
 			"Topic '%s' collides with existing topic: %s", t.Name, other)
 	}
 	keys := slices.Sorted(maps.Keys(t.Configs))
-	if err := checkTopicValues(keys, t.Configs); err != nil {
+	if err := d.checkTopicValues(keys, nil, t.Configs); err != nil {
 		return nil, err
 	}
 	partitions := make([]Partition, len(t.Partitions))

@@ -25,6 +25,8 @@ func (c *Controller) Command(
 		err = reject(kerr.InvalidRequest, "There is no command: %v", err)
 	} else if cmd.Op == report.OpMirror {
 		result, err = c.changeMirror(ctx, report.Payload(&req.UnknownTags))
+	} else if cmd.Op == report.OpBucket {
+		err = c.changeBucket(ctx, report.Payload(&req.UnknownTags))
 	} else {
 		result, err = c.voting.command(ctx, cmd)
 	}

@@ -57,7 +57,9 @@ type topicConfigs struct {
 
 // topicOverrides validates the configs of a topic in a CreateTopics request. As in Kafka, the last
 // value of a duplicate key wins.
-func topicOverrides(configs []kmsg.CreateTopicsRequestTopicConfig) (topicConfigs, error) {
+func (d *decider) topicOverrides(
+	configs []kmsg.CreateTopicsRequestTopicConfig,
+) (topicConfigs, error) {
 	o := topicConfigs{values: make(map[string]string, len(configs))}
 	var null []string
 	for i := range configs {
@@ -75,18 +77,25 @@ func topicOverrides(configs []kmsg.CreateTopicsRequestTopicConfig) (topicConfigs
 		return o, reject(kerr.InvalidConfig, "Null value not supported for topic configs: %s",
 			strings.Join(null, ","))
 	}
-	return o, checkTopicValues(o.order, o.values)
+	return o, d.checkTopicValues(o.order, nil, o.values)
 }
 
-// checkTopicValues validates all configs of a topic. keys lists the newly set ones; the first
-// unknown key is reported.
-func checkTopicValues(keys []string, values map[string]string) error {
+// checkTopicValues validates all configs of a topic that had old. keys lists the newly set ones;
+// the first unknown key is reported.
+func (d *decider) checkTopicValues(keys []string, old, values map[string]string) error {
 	for _, key := range keys {
 		if _, ok := config.TopicDef(key); !ok {
 			return reject(kerr.InvalidConfig, "Unknown topic config name: %s", key)
 		}
 	}
-	return invalidConfig(config.CheckTopicConfigs(values))
+	if !enablesTier(old) && !enablesTier(values) {
+		return invalidConfig(config.CheckTopicConfigs(values))
+	}
+	err := invalidConfig(d.broker().CheckTopicChange(old, values))
+	if err == nil && enablesTier(values) {
+		_, err = d.requireBucketLevel() // the first token raises it
+	}
+	return err
 }
 
 func intValue(values map[string]string, key string, unset int64) (int64, bool) {
@@ -107,8 +116,11 @@ func checkTopicConfigs(
 	if err := CheckTopicName(name); err != nil {
 		return err
 	}
-	if err := checkTopicValues(assignedKeys(changed), merged); err != nil {
+	old := d.im.Config(kmsg.ConfigResourceTypeTopic, name)
+	if err := d.checkTopicValues(assignedKeys(changed), old, merged); err != nil {
 		return err
+	} else if enablesTier(merged) && IsInternal(name) {
+		return reject(kerr.InvalidConfig, "An internal topic cannot have remote log storage.")
 	}
 	if d.im.Topic(name) == nil {
 		return reject(kerr.UnknownTopicOrPartition, "The topic '%s' does not exist.", name)

@@ -129,7 +129,7 @@ func (d *decider) createTopic(
 		return nil, reject(kerr.InvalidTopicException,
 			"Topic '%s' collides with existing topic: %s", t.Topic, other)
 	}
-	overrides, err := topicOverrides(t.Configs)
+	overrides, err := d.topicOverrides(t.Configs)
 	if err != nil {
 		return nil, err
 	}

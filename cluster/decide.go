@@ -30,10 +30,10 @@ type decider struct {
 	brokerVoters []int32
 
 	// Only a member of a cluster has these.
-	now          time.Time
-	members      func() []quorum.Node
-	running      func(id int32) bool
-	unmanageable func() []int32 // the running nodes whose release is below quorum.ManagedLevel
+	now     time.Time
+	members func() []quorum.Node
+	running func(id int32) bool
+	below   func(level int16) []int32 // the running nodes whose release is below a level
 
 	mutations   func(partitions int) error           // see Controller.Metered; may be nil
 	checkConfig func(*config.Broker, []string) error // see Options.CheckConfig; may be nil

@@ -46,6 +46,7 @@
 // recover.go revives a cluster from one stopped member.
 //
 // mirror.go holds the state of a cluster that copies another. Its director runs on a broker.
+// bucket.go records what brokers have uploaded, and backup.go is the metadata of a backup.
 //
 // # On disk
 //

@@ -82,6 +82,10 @@ func (e *edit) replay(rec record) error {
 		e.im.intentions = rec
 	case Mirror:
 		e.im.mirror = rec
+	case Bucket:
+		e.im.bucket = rec
+	case RemoteLog:
+		e.replayRemoteLog(rec)
 	case featureRecord:
 		e.replayFeature(rec)
 	case brokerRecord:
@@ -228,6 +232,7 @@ func (e *edit) replayRemoveTopic(rec removeTopicRecord) error {
 		e.collisions.Delete(key)
 	}
 	e.configs.Delete(configKey(kmsg.ConfigResourceTypeTopic, t.Name))
+	e.removeRemoteLogs(t)
 	e.im.partitions -= len(t.Partitions)
 	return nil
 }
@@ -239,10 +244,14 @@ func (e *edit) replayConfig(rec configRecord) {
 	if v, ok := e.configs.Get(key); ok {
 		values = maps.Clone(v.(map[string]string))
 	}
+	tiered := rec.resource == kmsg.ConfigResourceTypeTopic && enablesTier(values)
 	if rec.value == nil {
 		delete(values, rec.key)
 	} else {
 		values[rec.key] = *rec.value
+	}
+	if tiered && !enablesTier(values) {
+		e.dropTier(rec.name)
 	}
 	if len(values) == 0 {
 		e.configs.Delete(key)
@@ -286,6 +295,12 @@ func (im *Image) records() []record {
 				kmsg.ConfigResourceType(int8(k[0])), string(k[1:]), key, new(values[key]),
 			})
 		}
+	}
+	if im.bucket != (Bucket{}) {
+		rs = append(rs, im.bucket)
+	}
+	for l := range im.RemoteLogs() {
+		rs = append(rs, *l)
 	}
 	rs = append(rs, im.Access().records()...)
 	if im.nextProducerID > 0 {

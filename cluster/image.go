@@ -34,6 +34,8 @@ type Image struct {
 	level          int16     // see level.go
 	intentions     intentions
 	mirror         Mirror
+	bucket         Bucket
+	remote         *iradix.Tree // topic id and partition -> *RemoteLog
 	features       map[string]int16
 	disabled       []string // sorted names of the features that were set to level 0
 	nextProducerID int64    // first id of the next block to allocate
@@ -278,6 +280,7 @@ func emptyImage() *Image {
 		credentials:  iradix.New(),
 		tokens:       iradix.New(),
 		aclsByID:     iradix.New(),
+		remote:       iradix.New(),
 		acls:         new(security.ACLSet),
 		features:     map[string]int16{},
 	}

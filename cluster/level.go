@@ -11,7 +11,8 @@ import (
 
 // A release before level 1 cannot move replicas, and knows only static voters that are brokers. The
 // first operation that needs more writes a level record, which such a release refuses to replay.
-// Until then, a cluster can return to it. Level 2 adds the intentions in the same way.
+// Until then, a cluster can return to it. Level 2 adds the intentions in the same way, and level 3
+// the bucket.
 
 // levelRecord raises the level of the metadata.
 type levelRecord struct{ level int16 }
@@ -20,7 +21,7 @@ func (l levelRecord) encode(w *writer) { w.plain(keyLevel, func() { w.Int16(l.le
 
 func (r *reader) level() record {
 	level := r.Int16()
-	if level < 1 || level > quorum.ManagedLevel {
+	if level < 1 || level > quorum.BucketLevel {
 		r.failNewer("level", level)
 	}
 	return levelRecord{level}
@@ -41,7 +42,15 @@ func (d *decider) requireManagedLevel() ([]record, error) {
 	if d.im.level >= quorum.ManagedLevel {
 		return nil, nil
 	}
-	return raiseLevel(quorum.ManagedLevel, d.unmanageable())
+	return raiseLevel(quorum.ManagedLevel, d.below(quorum.ManagedLevel))
+}
+
+// requireBucketLevel is like requireLevel, for an operation that uses the bucket.
+func (d *decider) requireBucketLevel() ([]record, error) {
+	if d.im.level >= quorum.BucketLevel || !d.clustered {
+		return nil, nil
+	}
+	return raiseLevel(quorum.BucketLevel, d.below(quorum.BucketLevel))
 }
 
 func raiseLevel(level int16, outdated []int32) ([]record, error) {

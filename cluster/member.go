@@ -108,7 +108,7 @@ func (c memberVoter) committed(term, index uint64) { c.member.Announce(term, ind
 func (c memberVoter) prepare(d *decider) {
 	d.clustered, d.sessions, d.suspects = true, &c.sessions, c.member.Suspects()
 	d.outdated, d.brokerVoters = c.member.Outdated(), c.member.BrokerVoters()
-	d.now, d.members, d.unmanageable = time.Now(), c.member.Nodes, c.member.Unmanageable
+	d.now, d.members, d.below = time.Now(), c.member.Nodes, c.member.Below
 	d.running = func(id int32) bool { return c.member.Peer(id).Reachable }
 }
 

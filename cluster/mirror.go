@@ -220,11 +220,12 @@ func (d *decider) mirrorTopic(t *MirroredTopic, growth *growth) (records []recor
 		return nil, errors.New("another topic has its name or its id")
 	}
 	var added []Partition
+	keys := slices.Sorted(maps.Keys(t.Configs))
 	if old == nil {
 		req := kmsg.CreateTopicsRequestTopic{
 			Topic: t.Name, NumPartitions: int32(len(t.Epochs)), ReplicationFactor: t.Replicas,
 		}
-		for _, key := range slices.Sorted(maps.Keys(t.Configs)) {
+		for _, key := range keys {
 			req.Configs = append(req.Configs,
 				kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: new(t.Configs[key])})
 		}
@@ -237,7 +238,7 @@ func (d *decider) mirrorTopic(t *MirroredTopic, growth *growth) (records []recor
 			return nil, err
 		}
 		added = records[0].(topicRecord).partitions
-	} else if err := checkTopicValues(slices.Sorted(maps.Keys(t.Configs)), t.Configs); err != nil {
+	} else if err := d.checkTopicValues(keys, nil, t.Configs); err != nil {
 		return nil, err
 	} else if len(t.Epochs) > len(old.Partitions) {
 		rec, err := d.addPartitions(

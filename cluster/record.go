@@ -38,6 +38,8 @@ const (
 	keyLevel      recordKey = 10002
 	keyIntentions recordKey = 10003
 	keyMirror     recordKey = 10004
+	keyBucket     recordKey = 10005
+	keyRemoteLog  recordKey = 10006
 )
 
 // The payload versions that are not 0.
@@ -106,6 +108,10 @@ func (r *reader) payload(key recordKey) (rec record) {
 		rec = readJSON[intentions](r, "intentions:")
 	case keyMirror:
 		rec = readJSON[Mirror](r, "mirror:")
+	case keyBucket:
+		rec = readJSON[Bucket](r, "bucket:")
+	case keyRemoteLog:
+		rec = r.remoteLog()
 	default:
 		r.failNewer("record type", key)
 	}

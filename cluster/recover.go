@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"time"
 
 	"oncelog/cluster/quorum"
 )
@@ -162,7 +163,11 @@ func (r *Recovery) plan(im *Image, nodes []quorum.Node) (records []record) {
 			records = append(records, rec)
 		}
 	}
-	return append(records, levelRecord{quorum.ManagedLevel}, featureRecord{KRaftVersion, 1}, in,
+	if im.usesBucket() {
+		records = append(records, im.afterBreak(time.Now()))
+	}
+	level := levelRecord{max(im.level, quorum.ManagedLevel)}
+	return append(records, level, featureRecord{KRaftVersion, 1}, in,
 		producerIDsRecord{-1, -1, im.nextProducerID + skippedProducerIDs})
 }
 

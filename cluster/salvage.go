@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -59,7 +60,12 @@ func Rebuild(ctx context.Context, o Options, salvaged *Image, a Adoption) (kept 
 			if salvaged.ClusterID == "" {
 				records = d.format(a.ClusterID)
 			}
-			return append(records, slices.DeleteFunc(salvaged.records(), isTopicOrBrokerRecord)...)
+			records = slices.Concat(records,
+				slices.DeleteFunc(salvaged.records(), isTopicOrBrokerRecord))
+			if salvaged.usesBucket() {
+				records = append(records, salvaged.afterBreak(time.Now()))
+			}
+			return records
 		})
 		if err == nil {
 			err = c.Adopt(ctx, a)

@@ -34,8 +34,16 @@ func CheckTopic(name, value string) error {
 }
 
 // CheckTopicConfigs validates all settings of a topic in Kafka's order: the names, each value, and
-// then conflicts between values.
+// then conflicts between values. Like CheckTopic, it rejects tiered storage.
 func CheckTopicConfigs(overrides map[string]string) error {
+	err := checkTopicValues(overrides)
+	if s, ok := overrides["remote.storage.enable"]; ok && err == nil {
+		return CheckTopic("remote.storage.enable", s)
+	}
+	return err
+}
+
+func checkTopicValues(overrides map[string]string) error {
 	for _, name := range slices.Sorted(maps.Keys(overrides)) {
 		if topicKeys().find(name) == nil {
 			return fmt.Errorf("Unknown topic config name: %s", name)
@@ -59,9 +67,6 @@ func CheckTopicConfigs(overrides map[string]string) error {
 	if low, high := numbers["min.compaction.lag.ms"], numbers["max.compaction.lag.ms"]; low > high {
 		return fmt.Errorf("conflict topic config setting min.compaction.lag.ms (%d) > "+
 			"max.compaction.lag.ms (%d)", low, high)
-	}
-	if s, ok := overrides["remote.storage.enable"]; ok {
-		return CheckTopic("remote.storage.enable", s)
 	}
 	return nil
 }

@@ -111,9 +111,10 @@ func (r rule) matchCase(s string) string {
 
 const hidden = "[hidden]"
 
-// redact returns value, or a placeholder if the key is sensitive or a private key is misplaced.
+// redact returns value, or a placeholder if the key is sensitive or a secret may be misplaced.
 func (d *Def) redact(value string) string {
-	if d.Sensitive || strings.Contains(value, "PRIVATE KEY") {
+	if d.Sensitive || strings.Contains(value, "PRIVATE KEY") ||
+		d.Name == bucketKey && checkBucketURL(value) != nil {
 		return hidden
 	}
 	return value

@@ -7,7 +7,7 @@ import (
 )
 
 // Supported returns an *Error if the configuration needs a feature that is not implemented and is
-// unsafe to ignore: plugins or tiered storage. It also checks the node's part in the quorum.
+// unsafe to ignore, such as a plugin. It also checks the node's part in the quorum.
 func (b *Broker) Supported() error { return withOrigin(b.checkSupported(), b.entries) }
 
 func (b *Broker) checkSupported() error {
@@ -15,13 +15,10 @@ func (b *Broker) checkSupported() error {
 	if s := b.String("authorizer.class.name"); s != "" && s != standard {
 		return b.reject("authorizer.class.name", "Java classes cannot be loaded", standard)
 	}
-	if key := "remote.log.storage.system.enable"; b.Bool(key) {
-		return b.reject(key, "tiered storage is not supported yet", "false")
-	}
 	if b.CheckCordons() != nil {
 		return b.reject(cordonedLogDirs, "not a log directory", "*, or entries of log.dirs")
 	}
-	return cmp.Or(b.checkSecurity(), b.checkQuorum())
+	return cmp.Or(b.checkBucket(), b.checkSecurity(), b.checkQuorum())
 }
 
 // checkQuorum rejects a node that can neither be a member nor run alone.

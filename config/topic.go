@@ -33,6 +33,11 @@ type Topic struct {
 	DiskBudgetExempt                             bool
 	ThrottledLeaders, ThrottledFollowers         *ReplicaList
 
+	// Tiered is remote.storage.enable. The fields after it are zero without it. The local limits
+	// never exceed the total ones.
+	Tiered, CopyDisabled                  bool
+	LocalRetentionMs, LocalRetentionBytes int64 // -1: no limit
+
 	// RollEarly makes a compacted topic roll its active segment as soon as that segment holds most
 	// of the log, so that the cleaner keeps the log short. No setting controls it: the server sets
 	// it, on a copy, for the coordinators' topics.
@@ -93,6 +98,9 @@ func (b *Broker) topic(overrides map[string]string) *Topic {
 	policies := get("cleanup.policy").list
 	t.CleanupCompact = slices.Contains(policies, "compact")
 	t.CleanupDelete = slices.Contains(policies, "delete")
+	if get("remote.storage.enable").i != 0 {
+		t.setTiering(get)
+	}
 	if v, null := b.topicSetting(topicKeys().find("internal.segment.bytes"), overrides); !null {
 		t.SegmentBytes = max(int32(v.i), 1)
 	}

@@ -51,7 +51,7 @@ func LimitIDs[M CountingMachine](
 	var logged atomic.Pointer[time.Time]
 	return func(id string) bool {
 		limit := value(setting)
-		if Sum(h, countIDs)+idWeight(id) <= limit {
+		if Sum(h, CountIDs)+idWeight(id) <= limit {
 			return true
 		}
 		refused.Inc()
@@ -64,7 +64,8 @@ func LimitIDs[M CountingMachine](
 	}
 }
 
-func countIDs[M CountingMachine](m M) int64 { return m.IDCount().n.Load() }
+// CountIDs returns the ids of a machine, for Sum. A very long one counts several times.
+func CountIDs[M CountingMachine](m M) int64 { return m.IDCount().n.Load() }
 
 // Sum returns the sum of count over the loaded machines. count runs concurrently with their
 // operations, so it may read only an atomic value.

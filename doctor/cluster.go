@@ -101,3 +101,15 @@ func judgeMirror(v reporter, m *report.Mirror) {
 		v.ok(strings.Join(summary[:min(2, len(summary))], " "))
 	}
 }
+
+// judgeBucket has no finding in a cluster without a bucket.
+func judgeBucket(v reporter, b *report.BucketStatus) {
+	problems := survey.BucketProblems(b)
+	for _, text := range problems {
+		v.add(Failure, "The bucket has a problem: "+text+".",
+			"Run oncelog backup, and see docs/backup.md#when-the-bucket-fails")
+	}
+	if b.URL != "" && problems == nil {
+		v.ok(strings.Join(survey.BucketSummary(b)[1:], " "))
+	}
+}

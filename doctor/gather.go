@@ -36,6 +36,7 @@ type Facts struct {
 	Moves        survey.Moves
 	Management   report.Management
 	Mirror       report.Mirror
+	Bucket       report.BucketStatus
 	// ControllerOnly goes with Stopped. Such a node may be running, but it serves no client.
 	ControllerOnly bool
 }
@@ -77,6 +78,7 @@ func Gather(ctx context.Context, c survey.Cluster, n Network) (f Facts, err erro
 	wg.Go(func() { f.Fragile, _ = health.Warnings(ctx, c, len(brokers)) })
 	wg.Go(func() { f.askController(ctx, c) })
 	wg.Go(func() { f.Mirror, _ = survey.DescribeMirror(ctx, c) })
+	wg.Go(func() { f.Bucket, _ = survey.DescribeBucket(ctx, c) })
 	others := map[int32]survey.Node{}
 	for _, b := range brokers {
 		if b.ID != entry.Node {

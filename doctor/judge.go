@@ -38,7 +38,7 @@ type Finding struct {
 // checks are in the order of the output.
 var checks = []string{
 	"nodes", "quorum", "address", "links", "disk", "budget", "fsync", "clock", "files", "cpu",
-	"memory", "versions", "features", "clients", "topics", "moves", "mirror",
+	"memory", "versions", "features", "clients", "topics", "moves", "mirror", "backup",
 }
 
 // A Result has the findings, the worst first.
@@ -96,6 +96,7 @@ func Judge(f Facts) Result {
 	judgeMoves(r.on("moves", AllNodes), f)
 	judgeBalancer(r.on("balancer", AllNodes), &f.Management)
 	judgeMirror(r.on("mirror", AllNodes), &f.Mirror)
+	judgeBucket(r.on("backup", AllNodes), &f.Bucket)
 	for _, w := range f.Fragile {
 		check := "topics"
 		if w.Reason == health.LeftoverThrottle {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"sync"
 
 	"oncelog/internal/vfs"
@@ -172,6 +173,22 @@ func (l *segmentList) read(from int64, maxBytes int, minOne bool, upTo int64) (S
 	if end := l.end.Load(); from > end || from < l.start.Load() {
 		return Slice{}, l.outOfRange(from)
 	}
+	return l.readAny(from, maxBytes, minOne, upTo)
+}
+
+// ReadSegment is like Read without a size limit, but from may be below the log start.
+func ReadSegment(l *Log, from, upTo int64) (s Slice, err error) {
+	if l.dir.closed.Load() {
+		return Slice{}, fmt.Errorf("%s: %w", l.dir, ErrClosed)
+	}
+	err = l.retryStale(func() (err error) {
+		s, err = l.readAny(from, math.MaxInt32, true, upTo)
+		return err
+	})
+	return s, err
+}
+
+func (l *segmentList) readAny(from int64, maxBytes int, minOne bool, upTo int64) (Slice, error) {
 	if from >= upTo {
 		return Slice{}, nil
 	}

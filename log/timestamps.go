@@ -171,7 +171,7 @@ func (s *segment) search(e extent, from, ts, minOffset int64) (TimestampOffset, 
 		if s.removed.Load() {
 			return TimestampOffset{}, false, errStale
 		}
-		if found, ok, err := searchBatch(b, ts, minOffset); ok || err != nil {
+		if found, ok, err := SearchBatch(b, ts, minOffset); ok || err != nil {
 			return found, ok, err
 		}
 	}
@@ -179,7 +179,9 @@ func (s *segment) search(e extent, from, ts, minOffset int64) (TimestampOffset, 
 
 var errFound = errors.New("found")
 
-func searchBatch(
+// SearchBatch returns the first record of b with at least the timestamp ts and the offset
+// minOffset.
+func SearchBatch(
 	b protocol.Batch, ts, minOffset int64,
 ) (found TimestampOffset, ok bool, err error) {
 	hdr := b.Header()

@@ -449,6 +449,32 @@ groups:
             move. "oncelog mirror" says which.
           runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogmirrormissedrecords
 
+  - name: oncelog-bucket
+    rules:
+      - alert: OncelogBackupOld
+        expr: >-
+          min by (job) (oncelog_backup_age_seconds)
+          > 2 * max by (job) (oncelog_backup_interval_seconds > 0) + 300
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The last backup point of {{ $labels.job }} is too old"
+          description: >-
+            A restore would lose more than two intervals. "oncelog backup" names the cause, and the
+            partition if one is in the way.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogbackupold
+
+      - alert: OncelogBucketFailing
+        expr: oncelog_bucket_problems > 0 or oncelog_tiered_waiting_seconds > 600
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use its bucket"
+          description: >-
+            Segments are not copied, or tiered records cannot be read. Tiered topics stay on the disk
+            meanwhile. "oncelog backup" names the cause.
+          runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogbucketfailing
+
   - name: oncelog-outbox
     rules:
       - alert: OncelogOutboxStalled

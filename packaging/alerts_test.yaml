@@ -359,3 +359,22 @@ tests:
       - expr: count by (job) (ALERTS{alertname="OncelogMirrorMissedRecords",alertstate="firing"})
         eval_time: 10m
         exp_samples: *bad
+  - interval: 1m
+    input_series:
+      - {series: 'oncelog_backup_age_seconds{job="bad"}', values: 0+60x12}
+      - {series: 'oncelog_backup_interval_seconds{job="bad"}', values: 60x12}
+      - {series: 'oncelog_backup_age_seconds{job="good"}', values: 0+60x12}
+      - {series: 'oncelog_backup_interval_seconds{job="good"}', values: 0x12}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="OncelogBackupOld",alertstate="firing"})
+        eval_time: 12m
+        exp_samples: *bad
+  - interval: 1m
+    input_series:
+      - {series: 'oncelog_bucket_problems{job="bad"}', values: 0x5 1x5}
+      - {series: 'oncelog_bucket_problems{job="good"}', values: 0x8 1 0}
+      - {series: 'oncelog_tiered_waiting_seconds{job="good"}', values: 30x10}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="OncelogBucketFailing",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: *bad

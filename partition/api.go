@@ -115,7 +115,8 @@ type MarkerRequest struct {
 	Now                time.Time
 }
 
-// Offsets is a consistent snapshot of a partition's offsets.
+// Offsets is a consistent snapshot of a partition's offsets. Start is that of the local log; see
+// [Partition.LogStart].
 //
 // Invariant: Start <= LSO <= HW <= End. As in Kafka, LSO is below Start if DeleteRecords has moved
 // Start into a batch of an open transaction.
@@ -146,6 +147,9 @@ type ReadResult struct {
 	Diverging   *EpochEnd    // if not nil, where the reader's log diverges; Slice is then empty
 
 	Removals protocol.Removals // set for ReadLogEnd if Slice is not empty
+	// Tiered means that the offset is below the local log. Pending then means that Slice is empty
+	// because the records are being downloaded.
+	Tiered, Pending bool
 
 	p           *Partition // nil if Slice is empty
 	truncations int64      // of its log, before the read

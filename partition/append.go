@@ -72,6 +72,7 @@ func (p *Partition) Append(r AppendRequest) (a Appended, err error) {
 	}
 	if err == nil || showsLogStart(err) {
 		a.LogStart = p.log.Start()
+		a.LogStart = p.tierRange().logStart(a.LogStart)
 	}
 	return a, err
 }

@@ -75,6 +75,7 @@ func (p *Partition) findDirty(now time.Time) (d dirtyRange, recheck time.Duratio
 		return d, recheck, nil
 	}
 	stable := p.Offsets().LSO
+	to = min(to, p.pin.compactionLimit()) // read second, so that a later pin is beyond stable
 	if cfg.Mirrored {
 		to = min(to, p.mirror.keepFrom.Load())
 	}

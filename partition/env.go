@@ -31,6 +31,7 @@ type env struct {
 	observeFlush     func(time.Duration)             // may be nil
 	onStorageError   func()                          // may be nil
 	onReplicaFailure func(topic string, index int32) // may be nil
+	tier             TierReader                      // may be nil
 	cleaner          *cleaner                        // nil if log.cleaner.enable is false
 	flusher          *recoveryPointFlusher
 	// skipVerification lets a batch start a transaction without a guard. It is the inverse of

@@ -210,12 +210,8 @@ func (f *Follower) Append(r Fetched, now time.Time) (end int64, err error) {
 	if p.syncs.flushTargetLocked(before, f.end) > 0 {
 		p.syncs.request()
 	}
-	start := min(r.LogStart, p.mu.following.highWatermark)
-	if err == nil && start > p.log.Start() {
-		if err := p.log.TrimTo(start); err != nil {
-			return f.end, p.storageErrorLocked(err)
-		}
-		err = p.afterTrimLocked()
+	if err == nil {
+		err = p.trimLocked(min(r.LogStart, p.mu.following.highWatermark))
 	}
 	return f.end, err
 }

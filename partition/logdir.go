@@ -61,6 +61,7 @@ type Options struct {
 	DirectoryFailed func(remaining [][16]byte)
 	// ReplicaFailed, if not nil, is called when a replica gets a Fault. It must not block.
 	ReplicaFailed func(topic string, index int32)
+	Tier          TierReader            // nil: no topic has a tier
 	Clock         *clock.Clock          // nil: real time
 	Logger        *slog.Logger          // nil logs nothing
 	Registerer    prometheus.Registerer // nil for no metrics

@@ -64,6 +64,7 @@ func newLogDir(o Options, lock *logdir.Lock, now time.Time) *LogDir {
 			observeFlush:     o.ObserveFlush,
 			onStorageError:   o.onStorageError,
 			onReplicaFailure: o.ReplicaFailed,
+			tier:             o.Tier,
 			fileCache:        log.NewFileCache(o.FS, cached),
 			scheduler:        background.NewScheduler(),
 			createPool:       background.Pool{Limit: runtime.GOMAXPROCS(0)},

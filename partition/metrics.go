@@ -58,7 +58,7 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 		}
 		gauge(offlineDesc, boolToFloat(p.Err() != nil))
 		gauge(sizeDesc, float64(p.Size()))
-		gauge(startDesc, float64(o.Start))
+		gauge(startDesc, float64(p.servedTier().logStart(o.Start)))
 		gauge(endDesc, float64(o.End))
 		gauge(watermarkDesc, float64(o.HW))
 		gauge(stableDesc, float64(o.LSO))

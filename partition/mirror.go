@@ -80,13 +80,10 @@ func (m Mirror) Trim(offset int64) (err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	o, err := p.view.checkLeader(-1)
-	if offset = min(offset, o.HW); err != nil || offset <= o.Start || !p.mirror.at(o.LeaderEpoch) {
+	if err != nil || !p.mirror.at(o.LeaderEpoch) {
 		return err
 	}
-	if err := p.log.TrimTo(offset); err != nil {
-		return p.storageErrorLocked(err)
-	}
-	return p.afterTrimLocked()
+	return p.trimLocked(min(offset, o.HW))
 }
 
 // History describes a log without reading it.

@@ -14,9 +14,16 @@ import (
 //
 // Records beyond the isolation level's bound do not match. While a new leader's high watermark is
 // below the start of its epoch, such lookups fail with OFFSET_NOT_AVAILABLE instead. The caller
-// checks that the request version supports a special timestamp.
+// checks that the request version supports a special timestamp. A search that needs the bucket
+// fails with ErrTiered.
 func (p *Partition) OffsetFor(
 	timestamp int64, i Isolation, currentLeaderEpoch int32,
+) (FoundOffset, error) {
+	return p.offsetFor(timestamp, i, currentLeaderEpoch, nil)
+}
+
+func (p *Partition) offsetFor(
+	timestamp int64, i Isolation, currentLeaderEpoch int32, search tierSearch,
 ) (f FoundOffset, err error) {
 	defer p.failOnPanic(&err)
 	f = FoundOffset{Offset: -1, Timestamp: -1, LeaderEpoch: -1}
@@ -33,20 +40,30 @@ func (p *Partition) OffsetFor(
 		notAvailable = fmt.Errorf("high watermark %d, epoch began at %d: %w",
 			o.HW, epochStart, kerr.OffsetNotAvailable)
 	}
-	switch {
+	switch tier := p.servedTier(); {
 	case timestamp == LatestTimestamp:
 		if notAvailable != nil {
 			return f, notAvailable
 		}
 		f.Offset, f.LeaderEpoch = o.bound(i), o.LeaderEpoch
+	case timestamp == EarliestTimestamp && i != ReadLogEnd:
+		f.Offset = tier.logStart(o.Start)
+		f.LeaderEpoch = p.servedEpochs(tier, o.Start).at(f.Offset)
 	case timestamp == EarliestTimestamp, timestamp == EarliestLocalTimestamp:
 		f.Offset, f.LeaderEpoch = o.Start, p.epochs.get().at(o.Start)
-	case timestamp == LatestTieredTimestamp, timestamp == EarliestPendingUploadTimestamp:
+	case timestamp == LatestTieredTimestamp:
+		if !tier.empty() {
+			f.Offset, f.LeaderEpoch = tier.End-1, tier.LastEpoch
+		}
+	case timestamp == EarliestPendingUploadTimestamp:
+		if !tier.empty() && o.Start < o.End {
+			f.Offset, f.LeaderEpoch = tier.End, p.epochs.get().at(tier.End)
+		}
 	case timestamp == MaxTimestamp, timestamp >= 0:
-		hit, err := searchTimestamp(p.log, timestamp)
+		hit, err := p.searchTiers(timestamp, i, o.LeaderEpoch, search)
 		switch {
 		case err != nil:
-			return f, p.readError(err)
+			return f, err
 		case hit.Offset >= o.bound(i):
 			return f, notAvailable
 		}
@@ -79,7 +96,7 @@ func (p *Partition) EndOffsetForEpoch(currentLeaderEpoch, epoch int32) (EpochEnd
 	if err != nil {
 		return EpochEnd{Epoch: -1, EndOffset: -1}, err
 	}
-	known := p.epochs.get()
+	known := p.servedEpochs(p.tierRange(), o.Start)
 	if p.mirror.at(o.LeaderEpoch) && epoch >= max(known.latest(), 0) {
 		return EpochEnd{epoch, math.MaxInt64}, nil
 	}

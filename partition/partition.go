@@ -28,6 +28,7 @@ type Partition struct {
 	syncs     syncScheduler
 	cleaning  cleanerState
 	mirror    mirrorState
+	pin       pinState
 
 	syncMu sync.Mutex // serializes syncs; acquired before mu
 	mu     struct {

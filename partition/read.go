@@ -22,7 +22,7 @@ func (p *Partition) Read(r ReadRequest) (res ReadResult, err error) {
 		truncations, version := p.log.Truncations(), p.horizon.Version()
 		res, err = p.read(&r)
 		if p.log.Truncations() == truncations {
-			if res.Slice.Len > 0 {
+			if res.Slice.Len > 0 && !res.Tiered {
 				res.p, res.truncations = p, truncations
 				if r.Isolation == ReadLogEnd {
 					res.Removals = p.removalsSince(version)
@@ -42,8 +42,16 @@ func (p *Partition) read(r *ReadRequest) (res ReadResult, err error) {
 		return res, err
 	}
 	res = ReadResult{HW: o.HW, LSO: o.LSO, LogStart: o.Start, LeaderEpoch: o.LeaderEpoch}
+	tier, localStart := p.servedTier(), o.Start
+	if r.Isolation != ReadLogEnd {
+		o.Start = tier.logStart(localStart)
+		res.LogStart = o.Start
+	} else if tail := p.tailStart(tier, localStart); r.Offset < tail {
+		return res, fmt.Errorf("offset %d, the tail begins at %d: %w",
+			r.Offset, tail, kerr.OffsetOutOfRange)
+	}
 	if r.LastFetchedEpoch >= 0 {
-		res.Diverging, err = p.epochs.get().diverging(*r, o)
+		res.Diverging, err = p.servedEpochs(tier, localStart).diverging(*r, o)
 		if err == nil && res.Diverging == nil && r.Isolation == ReadLogEnd {
 			res.Diverging, err = p.divergingInGap(r, o)
 		}
@@ -56,10 +64,29 @@ func (p *Partition) read(r *ReadRequest) (res ReadResult, err error) {
 		return res, fmt.Errorf("offset %d, the log has [%d, %d): %w",
 			r.Offset, o.Start, o.End, kerr.OffsetOutOfRange)
 	}
+	if r.Offset < localStart {
+		return p.readTier(r, tier, res)
+	}
+	local, err := p.readLocal(r, o.bound(r.Isolation), res)
+	// A read that races with a deletion may skip the deleted segment or its aborted transactions.
+	if p.cfg.Load().Tiered && r.Isolation != ReadLogEnd && r.Offset < p.log.Start() {
+		if err == nil {
+			local.Slice.Release()
+		}
+		if tier = p.servedTier(); r.Offset >= tier.logStart(p.log.Start()) {
+			return p.readTier(r, tier, res)
+		}
+		return res, fmt.Errorf("offset %d is deleted: %w", r.Offset, kerr.OffsetOutOfRange)
+	}
+	return local, err
+}
+
+func (p *Partition) readLocal(
+	r *ReadRequest, bound int64, res ReadResult,
+) (_ ReadResult, err error) {
 	if r.Isolation == ReadCommitted {
 		res.Aborted = []AbortedTxn{}
 	}
-	bound := o.bound(r.Isolation)
 	if r.Offset >= bound {
 		return res, nil
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // applyRetention removes the segments below the log start offset and, under the delete policy,
-// those that exceed retention.bytes or retention.ms.
+// those that exceed retention.bytes or retention.ms. A tiered topic has its own local limits.
 func (p *Partition) applyRetention(now time.Time) (err error) {
 	defer p.failOnPanic(&err)
 	if err := p.Err(); err != nil {
@@ -19,18 +19,25 @@ func (p *Partition) applyRetention(now time.Time) (err error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.pin.retentionDue = p.pin.stable.Load() > 0; p.pin.retentionDue {
+		return nil
+	}
 	defer p.mu.future.check(&p.storage, p.cfg.Load(), now)
-	segments := p.log.Segments()
-	n, err := countExpired(p.log, segments, p.cfg.Load(), p.view.highWatermark(), now)
-	if err != nil || n == 0 {
+	tier, highWatermark := p.tierRange(), p.view.highWatermark()
+	if err := p.trimLocked(min(tier.Start, highWatermark)); err != nil {
 		return err
 	}
-	base := p.log.End()
-	if n < len(segments) {
-		base = segments[n].Base
-	} else if err := p.rollLocked(now); err != nil {
-		return p.storageErrorLocked(err)
+	segments := p.log.Segments()
+	n, err := countExpired(p.log, segments, p.cfg.Load(), highWatermark, now)
+	if err == nil && n == len(segments) { // in a tiered topic, this lets the segment be copied
+		if err := p.rollLocked(now); err != nil {
+			return p.storageErrorLocked(err)
+		}
 	}
+	if n = min(n, p.countRemovable(segments, tier)); err != nil || n == 0 {
+		return err
+	}
+	base := segments[n-1].Next
 	removed, err := p.removeBeforeLocked(base)
 	for _, r := range removed {
 		p.unlinkLater(r)
@@ -78,21 +85,25 @@ func countExpired(
 	for removable(n) && n+1 < len(segments) && segments[n+1].Base <= start {
 		n++
 	}
-	if !cfg.CleanupDelete {
+	maxBytes, maxAge := cfg.RetentionBytes, cfg.RetentionMs
+	if cfg.Tiered {
+		maxBytes, maxAge = cfg.LocalRetentionBytes, cfg.LocalRetentionMs
+	}
+	if !cfg.CleanupDelete && (!cfg.Tiered || cfg.CopyDisabled) {
 		return n, nil
 	}
-	if excess := totalSize(segments[n:]) - cfg.RetentionBytes; cfg.RetentionBytes >= 0 {
+	if excess := totalSize(segments[n:]) - maxBytes; maxBytes >= 0 {
 		for removable(n) && excess-segments[n].Size >= 0 {
 			excess -= segments[n].Size
 			n++
 		}
 	}
-	for cfg.RetentionMs >= 0 && removable(n) {
+	for maxAge >= 0 && removable(n) {
 		largest, err := l.LargestTimestamp(segments[n].Base)
 		if err != nil {
 			return n, err
 		}
-		if now.UnixMilli()-largest <= cfg.RetentionMs {
+		if now.UnixMilli()-largest <= maxAge {
 			break
 		}
 		n++
@@ -109,7 +120,8 @@ func totalSize(segments []log.Segment) (bytes int64) {
 
 // DeleteRecords raises the log start offset and returns its new value. An offset of -1 means the
 // high watermark, and one below the log start offset changes nothing. The offset may be within an
-// open transaction. The next retention check removes the segments.
+// open transaction. The next retention check removes the segments. In a tiered topic the start of
+// the tier must have reached the offset; until then it is returned with ErrTiered.
 func (p *Partition) DeleteRecords(offset int64) (low int64, err error) {
 	defer p.failOnPanic(&err)
 	p.mu.Lock()
@@ -130,15 +142,23 @@ func (p *Partition) DeleteRecords(offset int64) (low int64, err error) {
 		return -1, fmt.Errorf("offset %d, high watermark %d: %w",
 			offset, o.HW, kerr.OffsetOutOfRange)
 	}
-	if offset > o.Start {
-		if err := p.log.TrimTo(offset); err != nil {
-			return -1, p.storageErrorLocked(err)
-		}
-		if err := p.afterTrimLocked(); err != nil {
-			return -1, err
-		}
+	tier := p.tierRange()
+	if p.cfg.Load().Tiered && offset > tier.Start {
+		return offset, ErrTiered
+	} else if err := p.trimLocked(offset); err != nil {
+		return -1, err
 	}
-	return p.log.Start(), nil
+	return tier.logStart(p.log.Start()), nil
+}
+
+// trimLocked raises the start of the local log to offset, unless it is higher.
+func (p *Partition) trimLocked(offset int64) error {
+	if offset <= p.log.Start() {
+		return nil
+	} else if err := p.log.TrimTo(offset); err != nil {
+		return p.storageErrorLocked(err)
+	}
+	return p.afterTrimLocked()
 }
 
 // afterTrimLocked updates the derived state and the view after the log start offset has advanced.

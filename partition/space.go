@@ -54,6 +54,7 @@ type Footprint struct {
 	Dir        string
 	Segments   []log.Segment
 	Expired    int   // the number of leading segments that retention would remove now
+	Copied     int   // likewise, the closed ones that are in the tier
 	FirstDirty int64 // where the next compaction starts
 }
 
@@ -71,6 +72,11 @@ func (s Space) footprintLocked(now time.Time) (f Footprint, err error) {
 	f = Footprint{Offsets: p.Offsets(), Dir: p.dir, Segments: p.log.Segments()}
 	f.FirstDirty, _ = p.cleaning.checkpoint()
 	f.Expired, err = countExpired(p.log, f.Segments, p.cfg.Load(), f.HW, p.env.clock.At(now))
+	tier := p.tierRange()
+	f.Expired = min(f.Expired, p.countRemovable(f.Segments, tier))
+	if !tier.empty() {
+		f.Copied = countBefore(f.Segments[:len(f.Segments)-1], min(tier.End, f.HW))
+	}
 	return f, err
 }
 
@@ -114,7 +120,8 @@ func (s Space) Compact() {
 
 // Delete deletes the segment with the offsets [base, next) and unlinks its files at once. It does
 // nothing unless that is the first segment and is closed. Unless retention would remove it, the
-// segment must also end by the last stable offset, and allow must accept the current settings.
+// segment must also be in the tier if the topic has one. Otherwise it must end by the last stable
+// offset, and allow must accept the current settings.
 func (s Space) Delete(
 	base, next int64, allow func(*config.Topic) bool, now time.Time,
 ) (deleted bool, err error) {
@@ -122,8 +129,11 @@ func (s Space) Delete(
 	err = s.locked(func() error {
 		f, err := s.footprintLocked(now)
 		if err != nil || len(f.Segments) < 2 || f.Segments[0].Base != base ||
-			f.Segments[0].Next != next || f.Expired == 0 && (next > f.LSO || !allow(s.Config())) {
+			f.Segments[0].Next != next {
 			return err
+		} else if cfg := s.Config(); f.Expired+f.Copied == 0 &&
+			(cfg.Tiered || next > f.LSO || !allow(cfg)) {
+			return nil
 		}
 		removed, err = s.p.removeBeforeLocked(next)
 		return err

@@ -50,6 +50,8 @@ func (f *Follower) DropUnmatched(leaderStart int64, now time.Time) error {
 	f.p.mu.Unlock()
 	if !unmatched {
 		return nil
+	} else if f.p.cfg.Load().Tiered {
+		return ErrNeedsTail
 	}
 	return f.Restart(leaderStart, now)
 }
@@ -149,6 +151,11 @@ func (f *Follower) truncateLocked(offset int64, now time.Time) error {
 }
 
 func (f *Follower) restartLocked(offset int64, now time.Time) error {
+	return f.restartAfterLocked(offset, now, func() error { return nil })
+}
+
+// restartAfterLocked calls prepare just before it resets the log.
+func (f *Follower) restartAfterLocked(offset int64, now time.Time, prepare func() error) error {
 	p := f.p
 	// The first offset must be durable even if no record follows: the replica is then in sync.
 	if err := p.syncNewFilesLocked(); err != nil {
@@ -166,6 +173,9 @@ func (f *Follower) restartLocked(offset int64, now time.Time) error {
 	err := p.epochs.save(math.MaxInt64)
 	if err == nil {
 		err = p.producers.snapshots.removeFrom(offset)
+	}
+	if err == nil {
+		err = prepare()
 	}
 	if err != nil {
 		p.epochs.set(known)

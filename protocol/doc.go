@@ -55,6 +55,8 @@
 //	Envelope                       10001  a console user's request     membership/relay.go
 //	Envelope response              10000  index of the image           membership/envelope.go
 //	Fetch response, partition      100    removal horizon              removals.go
+//	ListOffsets response           100    producer snapshot            producers.go
+//	ListOffsets response           101    its windows                  producers.go
 //	ShareAcknowledge and response  100    queue counts                 queuecounts.go
 //	UnregisterBroker               100    give up last copies          forced.go
 //	UnregisterBroker and response  101    a command and its result     report/management.go

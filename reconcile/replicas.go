@@ -99,6 +99,11 @@ func (r *Reconciler) applyReplica(im *cluster.Image, w *replicaWork) (*partition
 	} else if p.Leader != r.nodeID {
 		return replica, r.roles.resign(replica, p)
 	}
+	l := im.RemoteLog(t.ID, index)
+	tier := partition.TierRange{Start: l.Start, End: l.End, LastEpoch: l.LastEpoch}
+	if err := replica.Tier().Align(tier, p.LeaderEpoch, time.Now()); err != nil {
+		return replica, err
+	}
 	return replica, r.roles.lead(replica, p)
 }
 

@@ -66,6 +66,7 @@
 // # Files
 //
 // followers.go assigns replicas to fetchers, fetcher.go is the fetch loop, stream.go its form for a
-// stream, session.go builds its requests, and link.go holds its connection. leaders.go and isr.go
-// maintain the ISR. throttle.go has the token buckets, and pace.go and pacer.go the pacing.
+// stream, session.go builds its requests, link.go holds its connection, and realign.go restarts a
+// log. leaders.go and isr.go maintain the ISR. throttle.go has the token buckets, and pace.go and
+// pacer.go the pacing.
 package replication

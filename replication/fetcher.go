@@ -283,17 +283,15 @@ func (f *fetcher) applyResponse(correlationID int32) error {
 			switch x := u.slot; {
 			case x == nil || x.assignment == nil || !x.retryAt.IsZero():
 			case f.session.streams && !x.continues(correlationID):
-			case u.resp.ErrorCode == kerr.OffsetOutOfRange.Code && f.session.streams:
-				f.leave(x, f.owner.kindBehind(x.assignment.p)) // a stream has no ListOffsets
 			case u.resp.ErrorCode == kerr.OffsetOutOfRange.Code:
-				outOfRange = append(outOfRange, x)
+				outOfRange = f.addOutOfRange(outOfRange, x)
 			case u.resp.ErrorCode != 0:
 				f.suspend(x, kerr.ErrorForCode(u.resp.ErrorCode), now)
 			case u.diverges(), len(u.resp.RecordBatches) > 0 && f.appendMayBlock(x):
 				slow = append(slow, u)
 			default:
 				u.apply(now)
-				f.finish(&u, now)
+				outOfRange = f.finish(&u, now, outOfRange)
 			}
 		}
 	}
@@ -302,12 +300,21 @@ func (f *fetcher) applyResponse(correlationID int32) error {
 		applyConcurrently(slow, now)
 	}
 	for i := range slow {
-		f.finish(&slow[i], now)
+		outOfRange = f.finish(&slow[i], now, outOfRange)
 	}
 	if len(outOfRange) > 0 {
 		return f.realign(outOfRange)
 	}
 	return nil
+}
+
+// addOutOfRange adds x to the partitions for realign, or passes it to a fetcher that can do that.
+func (f *fetcher) addOutOfRange(slots []*slot, x *slot) []*slot {
+	if f.session.streams { // it has no ListOffsets
+		f.leave(x, f.owner.kindBehind(x.assignment.p))
+		return slots
+	}
+	return append(slots, x)
 }
 
 func (u *update) apply(now time.Time) {
@@ -318,6 +325,9 @@ func (u *update) apply(now time.Time) {
 		}, now)
 		if u.err == nil {
 			u.err = u.slot.follower.DropUnmatched(r.LogStartOffset, now)
+		}
+		if u.err == partition.ErrNeedsTail {
+			u.err = nil // it recurs in the next fetch, from the new position
 		}
 		return
 	}
@@ -349,12 +359,14 @@ func applyConcurrently(updates []update, now time.Time) {
 }
 
 // finish records the result of an update, and moves the partition to the fetcher that suits its
-// lag.
-func (f *fetcher) finish(u *update, now time.Time) {
+// lag or adds it to outOfRange.
+func (f *fetcher) finish(u *update, now time.Time, outOfRange []*slot) []*slot {
 	x := u.slot
-	if u.err != nil {
+	if u.err == partition.ErrNeedsTail {
+		return f.addOutOfRange(outOfRange, x)
+	} else if u.err != nil {
 		f.suspend(x, u.err, now)
-		return
+		return outOfRange
 	}
 	x.backoff = backoff{}
 	f.session.markDirty(x)
@@ -362,7 +374,7 @@ func (f *fetcher) finish(u *update, now time.Time) {
 	x.fresh = f.session.streams && (u.diverges() || u.end != x.next)
 	if u.diverges() {
 		f.owner.metrics.truncations.Inc()
-		return
+		return outOfRange
 	}
 	f.owner.metrics.fetchedBytes.Add(float64(len(u.resp.RecordBatches)))
 	lag := max(0, u.resp.HighWatermark-u.end)
@@ -373,6 +385,7 @@ func (f *fetcher) finish(u *update, now time.Time) {
 	case lag > 0 && f.kind == tailFetcher:
 		f.leave(x, f.owner.kindBehind(x.assignment.p))
 	}
+	return outOfRange
 }
 
 // leave passes a partition to another fetcher. Later responses no longer apply to it.
@@ -380,74 +393,4 @@ func (f *fetcher) leave(x *slot, to fetcherKind) {
 	a := x.assignment
 	f.session.remove(a)
 	f.owner.switchFetcher(a, f, to)
-}
-
-// realign handles OFFSET_OUT_OF_RANGE. A log that ends beyond the leader's is truncated, and one
-// that ends before the leader's begins is restarted there.
-func (f *fetcher) realign(slots []*slot) error {
-	ends, err := f.listOffsets(slots, partition.LatestTimestamp)
-	if err != nil {
-		return err
-	}
-	starts, err := f.listOffsets(slots, partition.EarliestTimestamp)
-	if err != nil {
-		return err
-	}
-	for _, x := range slots {
-		name, now := nameOf(x), time.Now()
-		end, start := ends[name], starts[name]
-		switch {
-		case end == nil || start == nil:
-			err = kerr.UnknownTopicOrPartition
-		case end.ErrorCode != 0 || start.ErrorCode != 0:
-			err = kerr.ErrorForCode(cmp.Or(end.ErrorCode, start.ErrorCode))
-		case end.Offset < x.sent.End:
-			err = x.follower.Truncate(end.Offset, now)
-		case start.Offset > x.sent.End:
-			err = x.follower.Restart(start.Offset, now)
-		default:
-			err = kerr.OffsetOutOfRange
-		}
-		if err != nil {
-			f.suspend(x, err, now)
-			continue
-		}
-		f.owner.metrics.truncations.Inc()
-		f.session.markDirty(x)
-	}
-	return nil
-}
-
-// partitionName identifies a partition in ListOffsets.
-type partitionName struct {
-	topic string
-	index int32
-}
-
-func nameOf(x *slot) partitionName { return partitionName{x.assignment.p.Topic(), x.key.index} }
-
-func (f *fetcher) listOffsets(
-	slots []*slot, timestamp int64,
-) (map[partitionName]*kmsg.ListOffsetsResponseTopicPartition, error) {
-	req := kmsg.ListOffsetsRequest{Version: listOffsetsVersion, ReplicaID: f.req.ReplicaState.ID}
-	for _, x := range slots {
-		req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{
-			Topic: nameOf(x).topic,
-			Partitions: []kmsg.ListOffsetsRequestTopicPartition{{
-				Partition: x.key.index, Timestamp: timestamp,
-				CurrentLeaderEpoch: x.assignment.epoch,
-			}},
-		})
-	}
-	var resp kmsg.ListOffsetsResponse
-	if err := f.link.request(&req, &resp, 0); err != nil {
-		return nil, err
-	}
-	found := map[partitionName]*kmsg.ListOffsetsResponseTopicPartition{}
-	for _, t := range resp.Topics {
-		for i, p := range t.Partitions {
-			found[partitionName{t.Topic, p.Partition}] = &t.Partitions[i]
-		}
-	}
-	return found, nil
 }

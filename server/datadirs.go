@@ -12,6 +12,7 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/config"
+	"oncelog/internal/bucket"
 	"oncelog/internal/prose"
 	"oncelog/internal/vfs"
 	"oncelog/logdir"
@@ -47,6 +48,10 @@ func (d dataDirs) check(context.Context) error {
 			first)
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err
+	}
+	if _, err := d.fs.Stat(filepath.Join(first, bucket.JournalFile)); err == nil {
+		return fmt.Errorf(`a restore into %s was interrupted: repeat "oncelog restore"`,
+			first)
 	}
 	if d.customStores {
 		return nil

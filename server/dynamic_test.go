@@ -63,6 +63,8 @@ var dynamicSettings = []dynamicSetting{
 	{"log.flush.interval.ms", "6", topicField("FlushMs"), "6"},
 	{"log.index.interval.bytes", "77", topicField("IndexIntervalBytes"), "77"},
 	{"log.index.size.max.bytes", "888", topicField("SegmentIndexBytes"), "888"},
+	{"log.local.retention.bytes", "2", brokerSetting, "2"},
+	{"log.local.retention.ms", "3", brokerSetting, "3"},
 	{"log.message.timestamp.after.max.ms", "1", topicField("TimestampAfterMaxMs"), "1"},
 	{"log.message.timestamp.before.max.ms", "2", topicField("TimestampBeforeMaxMs"), "2"},
 	{"log.message.timestamp.type", "LogAppendTime", topicField("LogAppendTime"), "true"},
@@ -83,6 +85,8 @@ var dynamicSettings = []dynamicSetting{
 	{"min.insync.replicas", "2", topicField("MinInsyncReplicas"), "2"},
 	{"producer.id.expiration.ms", "12345", brokerSetting, "12345"},
 	{"num.recovery.threads.per.data.dir", "3", brokerSetting, "3"},
+	{"remote.fetch.max.wait.ms", "7", brokerSetting, "7"},
+	{"remote.list.offsets.request.timeout.ms", "7", brokerSetting, "7"},
 	{"transaction.partition.verification.enable", "false", brokerSetting, "false"},
 }
 

@@ -75,6 +75,7 @@ func (s *Server) memberRole() role {
 			{"unfencing", m.unfence, nil},
 			{"create.topics", s.createInitialTopics, nil},
 			{"disk budget", always(s.budget.Start), always(s.budget.Stop)},
+			{"bucket", always(s.tiers.Start), s.tiers.Stop},
 			{"connections", always(s.serve), s.stopServing},
 			{"copying", always(s.startMirror), always(s.stopMirror)},
 			{"watchdog", always(m.startWatchdog), always(m.watchdog.Stop)},

@@ -19,6 +19,7 @@ import (
 	"oncelog/faults"
 	"oncelog/internal/fetch"
 	"oncelog/internal/loglevel"
+	"oncelog/internal/objstore"
 	"oncelog/internal/vfs"
 	"oncelog/membership"
 	"oncelog/network"
@@ -32,6 +33,7 @@ import (
 	"oncelog/server/internal/dataapi"
 	"oncelog/server/internal/handler"
 	"oncelog/server/internal/mirror"
+	"oncelog/server/internal/tiered"
 	"oncelog/telemetry"
 )
 
@@ -42,6 +44,7 @@ type Options struct {
 	// Listen opens a listener, and Dial connects to another broker. Both default to package net.
 	Listen     func(ctx context.Context, network, address string) (net.Listener, error)
 	Dial       func(ctx context.Context, network, address string) (net.Conn, error)
+	Bucket     objstore.Store        // nil: the one that remote.log.storage.url names
 	RaftStores cluster.StoresFunc    // nil: on disk
 	Logger     *slog.Logger          // nil: slog.Default()
 	Registry   prometheus.Registerer // nil: metrics are not exported
@@ -153,6 +156,15 @@ func New(o Options) (*Server, error) {
 	s.controller = &adminapi.ControllerClient{
 		Link: &membership.Link{NodeID: n.NodeID, Send: n.Peers.RequestVoter},
 		Log:  n.Log, Context: e.ctx,
+	}
+	var err error
+	s.tiers, err = tiered.New(tiered.Options{
+		Node: n, Store: o.Bucket, Replicas: func() *partition.LogDirs { return s.replicas },
+		Coordinators: &s.coordinators.Coordinators, Send: s.controller.Send,
+		Logger: e.loggers.Logger(loglevel.Replicas), Registerer: reg,
+	})
+	if err != nil {
+		return nil, err
 	}
 	s.creator = adminapi.NewTopicCreator(n, s.controller)
 	s.sessions = fetch.NewSessions(int(cfg.Int("max.incremental.fetch.session.cache.slots")))

@@ -39,6 +39,7 @@ func (s *Server) singleRole() role {
 			{"partitions", s.startReconciler, always(s.stopReconciler)},
 			{"create.topics", s.createInitialTopics, nil},
 			{"disk budget", always(s.budget.Start), always(s.budget.Stop)},
+			{"bucket", always(s.tiers.Start), s.tiers.Stop},
 			{"connections", always(s.serve), s.stopServing},
 			{"copying", always(s.startMirror), always(s.stopMirror)},
 		},

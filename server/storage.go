@@ -8,6 +8,7 @@ import (
 	"oncelog/budget"
 	"oncelog/internal/loglevel"
 	"oncelog/partition"
+	"oncelog/server/internal/tiered"
 )
 
 // storage holds the log directories and their disk budget.
@@ -15,6 +16,7 @@ type storage struct {
 	*env
 	dirs     dataDirs
 	budget   *budget.Keeper
+	tiers    *tiered.Service
 	replicas *partition.LogDirs // nil until open
 }
 
@@ -43,6 +45,7 @@ func (s *storage) open(r *role) (err error) {
 		Progress:    s.opts.Progress,
 		ObserveSync: registerDiskMetrics(s.opts),
 		Clock:       s.node.Clock,
+		Tier:        s.tiers,
 		DirectoryFailed: func(remaining [][16]byte) {
 			if len(remaining) == 0 {
 				s.fail(errors.New("all log directories have failed"))

@@ -54,7 +54,7 @@ func (s *Server) openCoordinators() {
 		Send: s.controller.Send, AdmitCopy: s.budget.AdmitCopy,
 		Logger: s.loggers.Logger(loglevel.Replicas), Registerer: s.opts.Registry,
 	})
-	s.handlers.admin.Promote = s.mirror.Promote
+	s.handlers.admin.Promote, s.handlers.admin.Backup = s.mirror.Promote, s.tiers.Request
 	s.wireHandlers()
 }
 
@@ -63,7 +63,7 @@ func (s *Server) wireHandlers() {
 	verifier := &txnapi.Verifier{Node: n, Host: c.Transactions}
 	h.data = dataapi.Handler{
 		Node: n, Replicas: s.replicas, Sessions: s.sessions, Verifier: verifier,
-		Budget: s.budget, Metrics: s.metrics,
+		Budget: s.budget, Metrics: s.metrics, TrimTier: s.tiers.TrimTier,
 	}
 	h.logDirs = dataapi.LogDirs{Node: n, Replicas: s.replicas, FS: s.opts.FS, Mover: &dataapi.Mover{
 		Context: s.ctx, Replicas: s.replicas, Log: n.Log,
@@ -105,6 +105,8 @@ func (s *Server) reports() map[report.Kind]adminapi.Reporter {
 		report.KindManagement:   s.handlers.admin.Management,
 		report.KindMirror:       s.mirror.Status,
 		report.KindMirrorCall:   s.mirror.Answer,
+		report.KindBucket:       s.tiers.Status,
+		report.KindBucketCall:   s.tiers.Answer,
 		report.KindGroup:        s.handlers.groups.Report,
 		report.KindTimeout:      s.handlers.txns.ReportTimeout,
 		report.OpenTransactions: s.handlers.txns.ReportOpen,

@@ -93,7 +93,7 @@ func (w *deadLetterWriter) send(dead []Dead) error {
 	if err != nil {
 		return err
 	}
-	for b, err := range w.p.replica.Batches(max(dead[0].First, w.p.replica.Offsets().Start)) {
+	for b, err := range w.p.replica.Tier().Batches(w.p.host.ctx, dead[0].First) {
 		if err != nil {
 			return err
 		}

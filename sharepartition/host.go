@@ -216,12 +216,12 @@ func (h *Host) Counts(
 	stored, err := h.options.Persister.Read(ctx, keyOf(group, replica), o.LeaderEpoch)
 	if err == nil && stored.StartOffset < 0 {
 		now := h.options.Clock.Now()
-		stored.StartOffset, err = settings.initialOffset(replica, o.LeaderEpoch, now)
+		stored.StartOffset, err = settings.initialOffset(ctx, replica, o.LeaderEpoch, now)
 	}
 	if err != nil {
 		return c, storeError(err)
 	}
-	start := max(stored.StartOffset, o.Start)
+	start := max(stored.StartOffset, replica.LogStart())
 	return counts(newMachine(start, stored.Batches, &settings.Limits)), nil
 }
 
@@ -235,13 +235,13 @@ func (s *Settings) visibleEnd(o partition.Offsets) int64 {
 
 // initialOffset applies share.auto.offset.reset.
 func (s *Settings) initialOffset(
-	replica *partition.Partition, epoch int32, now time.Time,
+	ctx context.Context, replica *partition.Partition, epoch int32, now time.Time,
 ) (int64, error) {
 	timestamp := s.Reset
 	if timestamp >= 0 {
 		timestamp = max(now.UnixMilli()-s.Reset, 0)
 	}
-	found, err := replica.OffsetFor(timestamp, partition.ReadUncommitted, epoch)
+	found, err := replica.Tier().OffsetFor(ctx, timestamp, partition.ReadUncommitted, epoch)
 	if err == nil && found.Offset < 0 { // every record is older
 		found, err = replica.OffsetFor(partition.LatestTimestamp, partition.ReadUncommitted, epoch)
 	}

@@ -129,7 +129,7 @@ func (p *Partition) read(settings *Settings) (sharecoordinator.State, error) {
 	if err != nil || s.StartOffset >= 0 {
 		return s, err
 	}
-	s.StartOffset, err = settings.initialOffset(p.replica, p.epoch, p.now())
+	s.StartOffset, err = settings.initialOffset(ctx, p.replica, p.epoch, p.now())
 	if err != nil || settings.Reset == partition.EarliestTimestamp {
 		return s, err
 	}

@@ -38,13 +38,14 @@ func (r *Records) Count() (n int64) {
 
 // nextLocked returns the offset at which a fetch reads. ok is false if nothing is available.
 func (p *Partition) nextLocked(s *Settings) (offset int64, ok bool, err error) {
+	start := p.replica.LogStart() // before the check, because a follower's omits the tier
 	o, err := p.checkLocked()
 	if err != nil || p.machine == nil {
 		return 0, false, err
 	}
 	offset, ok = p.machine.next(&s.Limits)
-	if offset < o.Start {
-		p.machine.moveStart(o.Start)
+	if offset < start {
+		p.machine.moveStart(start)
 		offset, ok = p.machine.next(&s.Limits)
 	}
 	return offset, ok && offset < s.visibleEnd(o), nil
@@ -82,8 +83,12 @@ func (p *Partition) tryAcquire(f *Fetch) (r Records, again bool, err error) {
 	if p.host.options.Lease > 0 && !f.Received.Before(p.leased) {
 		return Records{Renewal: p.writeLocked()}, false, nil
 	}
+	maxBytes := f.MaxBytes
+	if from < p.replica.Offsets().Start { // the tier evicts what has been read to its end
+		maxBytes = min(maxBytes, 1<<20)
+	}
 	r.ReadResult, err = p.replica.Read(partition.ReadRequest{
-		Offset: from, MaxBytes: f.MaxBytes, MinOne: f.MinOne, Isolation: f.Settings.Isolation,
+		Offset: from, MaxBytes: maxBytes, MinOne: f.MinOne, Isolation: f.Settings.Isolation,
 		CurrentLeaderEpoch: p.epoch, LastFetchedEpoch: -1,
 	})
 	if err != nil {

@@ -114,5 +114,6 @@
 // # Source files
 //
 // Start with submit.go and state.go. init.go, add.go, end.go, complete.go and expire.go hold the
-// transitions. sender.go, queue.go, retry.go and gate.go deliver markers.
+// transitions. sender.go, queue.go, retry.go and gate.go deliver markers. hold.go delays commits
+// for a backup.
 package txncoordinator

@@ -48,6 +48,10 @@ func (m *Machine) EndTxn(now time.Time, to coordinator.Token, r EndTxn) coordina
 		return to.Fail(err)
 	case m.tooNew(r.ClientVersion):
 		return to.Fail(kerr.UnsupportedVersion)
+	case r.Commit && m.hold.end != nil:
+		return m.holdCommit(to, r)
+	case r.Commit:
+		m.hold.commits++
 	}
 	next := t.metadata
 	next.clientVersion = r.ClientVersion

@@ -53,7 +53,7 @@ func (h *harness) run(t *testing.T, d *datadriven.TestData) string {
 
 func (h *harness) command(t *testing.T, d *datadriven.TestData) string {
 	switch d.Cmd {
-	case "init", "add", "end", "verify", "describe", "list":
+	case "init", "add", "end", "verify", "describe", "list", "hold-commits", "release-commits":
 		return h.request(t, d)
 	case "mark":
 		return h.mark(t, d)
@@ -190,6 +190,10 @@ func (h *harness) request(t *testing.T, d *datadriven.TestData) string {
 			})
 		case "describe":
 			return m.Describe(now, to, a.id)
+		case "hold-commits":
+			return m.HoldCommits(now, to, a.wait)
+		case "release-commits":
+			return m.ReleaseCommits(now, to)
 		}
 		return m.List(now, to, Filter{LongerThan: -1})
 	})

@@ -128,6 +128,7 @@ type Machine struct {
 	clock  coordinator.Clock // started by Recover; cleanups run at whole intervals on it
 	// recorded passes the clock reading of the newest record from record to Replay.
 	recorded int64
+	hold     hold
 }
 
 // New returns an empty machine.

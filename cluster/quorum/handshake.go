@@ -18,8 +18,11 @@ import (
 // Level is raised by a release whose changes of the cluster the earlier ones cannot follow.
 const Level = 1
 
-// ManagedLevel is the level of this release, whose metadata may hold the intentions of operators.
+// ManagedLevel is the first level whose metadata may hold the intentions of operators.
 const ManagedLevel = 2
+
+// BucketLevel is the level of this release, whose metadata may describe a bucket.
+const BucketLevel = 3
 
 const (
 	handshakeVersion = 1

@@ -369,10 +369,13 @@ func (m *Member) Outdated() (ids []int32) {
 	return ids
 }
 
-// Unmanageable returns the running nodes whose release is below ManagedLevel, as a voter sees them.
-func (m *Member) Unmanageable() (ids []int32) {
+// Unmanageable returns Below(ManagedLevel).
+func (m *Member) Unmanageable() []int32 { return m.Below(ManagedLevel) }
+
+// Below returns the running nodes whose release is below a level, as a voter sees them.
+func (m *Member) Below(level int16) (ids []int32) {
 	for _, n := range m.Nodes() {
-		if s, err := m.watched(n.ID); err == nil && s.Level < ManagedLevel {
+		if s, err := m.watched(n.ID); err == nil && s.Level < level {
 			ids = append(ids, n.ID)
 		}
 	}
@@ -427,7 +430,7 @@ func (m *Member) status() status {
 	s := status{
 		identity: m.self, Incarnation: m.incarnation, ClusterID: o.ClusterID(), Leader: m.Leader(),
 		Members: map[int32]protocol.UUID{}, Pulse: m.assessment.Load().pulse,
-		Campaign: m.campaign.Load(), Level: ManagedLevel, Dynamic: c.dynamic || o.Dynamic(),
+		Campaign: m.campaign.Load(), Level: BucketLevel, Dynamic: c.dynamic || o.Dynamic(),
 		Addresses: map[int32]string{}, Address: o.Address, DirectoryID: o.DirectoryID(),
 		ControllerOnly: o.ControllerOnly, AutoJoin: m.autoJoin.Load(),
 	}

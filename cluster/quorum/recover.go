@@ -124,7 +124,7 @@ func (s *Stopped) Ask(ctx context.Context, n Node) (end Position, leader int32, 
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	// An earlier release takes this for an offer, which it drops.
 	h := hello{Version: handshakeVersion, To: n.ID, Offer: true, Probe: true, From: status{
-		identity: s.self, Incarnation: protocol.NewUUID(), Leader: -1, Level: ManagedLevel,
+		identity: s.self, Incarnation: protocol.NewUUID(), Leader: -1, Level: BucketLevel,
 		Dynamic: true, Address: s.opts.Address,
 	}}
 	var peer status

@@ -68,7 +68,7 @@ func commands() []command {
 		clusterBalanceCommand(),
 		clusterScaleCommand(),
 		clusterRecoverCommand(),
-	}, nodeCommands(), mirrorCommands(), []command{
+	}, nodeCommands(), mirrorCommands(), backupCommands(), []command{
 		replicasCommand(),
 		clientsCommand(),
 		verbOf(clientsCommand(), "list", "[flags]", "list the clients"),

@@ -35,14 +35,14 @@ var tasks = []struct {
 		{"invite|join|pod|mirror", "add a machine; copy a running Kafka"},
 		{"cluster|node|replicas", "see and change nodes, voters and replicas"},
 		{"check|repair|dump|import", "work on a data directory"},
+		{"backup|restore", "copy to a bucket, and back"},
 	}},
 	{"Secure it", []taskRow{
 		{"secure|user", "TLS and passwords"},
 		{"allow|deny|revoke|why", "rights"},
 	}},
 	{"More", []taskRow{
-		{"tools|completion|man", "Kafka's tools, shell completion, the man page"},
-		{"version", "also PROGRAM --version"},
+		{"tools|completion|man|version", "Kafka's tools; completion; the man page"},
 	}},
 }
 

@@ -20,7 +20,7 @@ var version = "v0.5.0-dev"
 var commit string
 
 // dataFormat is the newest data directory format; see docs/compatibility.md.
-const dataFormat = 5
+const dataFormat = 8
 
 var versionCommand = command{
 	name:    "version",

@@ -69,6 +69,7 @@ const (
 	HeldYoung        = "too young"        // by log.disk.budget.min.age.ms
 	HeldTransaction  = "open transaction" // it ends beyond the last stable offset
 	HeldUnreplicated = "not replicated"   // it ends beyond the high watermark
+	HeldUncopied     = "not copied"       // to the tier
 )
 
 // A DiskSegment is a segment that the budget deletes before its retention ends.

@@ -106,6 +106,9 @@ const (
 	OpInvite   = "invite"
 	OpRevoke   = "revoke"
 	OpPromote  = "promote" // returns a Promotion; a broker handles it
+	// OpBackup requests a point, and returns the time after which it begins; a broker handles it.
+	// Name may be BackupFull or BackupTakeOver.
+	OpBackup = "backup"
 )
 
 // The operations that only nodes send.
@@ -114,6 +117,7 @@ const (
 	OpAdmit     = "admit"     // returns the id for a node that joins
 	OpProvision = "provision" // stores Access
 	OpMirror    = "mirror"    // applies the cluster.MirrorChange in Payload
+	OpBucket    = "bucket"    // applies the cluster.BucketChange in Payload
 )
 
 // A Command is a request to the active controller. It travels in an UnregisterBroker for the id -1,

@@ -428,6 +428,8 @@ func auditUnregisterBroker(
 	case cmd.Op == report.OpPromote:
 		t.add(resp.ErrorCode, "command", cmd.Op, "force", cmd.Promote.Force,
 			"keepAll", cmd.Promote.KeepAll, "dryRun", cmd.Promote.DryRun)
+	case cmd.Op == report.OpBackup:
+		t.add(resp.ErrorCode, "command", cmd.Op, "kind", cmd.Name)
 	case cmd.Invitation.ID != "":
 		t.add(resp.ErrorCode, "invitation", cmd.Invitation.ID, "command", cmd.Op)
 	default:

@@ -16,13 +16,14 @@ const layerTable = `
 cmd/broker         -> schema internal/prose explain internal/recordline
                       server inspect console tools config protocol internal/spelling internal/vfs
                       security security/ cluster survey protocol/report doctor doctor/host faults
-                      internal/enroll internal/outbox
+                      internal/enroll internal/outbox internal/bucket internal/objstore
 server             -> activity budget
                       network telemetry txncoordinator groupcoordinator coordinator cluster
                       cluster/quorum partition logdir config protocol internal/fetch
                       internal/loglevel internal/vfs security security/ quota replication
                       membership peer reconcile server/internal/ sharecoordinator sharepartition
                       protocol/report tracing doctor/host faults internal/prose internal/enroll
+                      internal/bucket internal/objstore
 server/internal/dataapi  -> server/internal/handler server/internal/txnapi network partition budget
                       cluster quota security/access protocol protocol/report internal/fetch
                       internal/vfs replication
@@ -42,6 +43,9 @@ server/internal/handler  -> network coordinator txncoordinator groupcoordinator 
 server/internal/mirror   -> server/internal/handler network cluster partition controlmarkers config
                       protocol protocol/report security security/sasl security/tlsconfig
                       internal/prose
+server/internal/tiered   -> server/internal/handler network txncoordinator groupcoordinator
+                      coordinator cluster partition logdir log controlmarkers config protocol
+                      protocol/report internal/bucket internal/objstore
 server/internal/container -> network protocol/report
 server/internal/watchdog -> server/internal/handler cluster cluster/quorum peer internal/diskwatch
                       internal/vfs
@@ -111,9 +115,11 @@ logdir             -> protocol internal/vfs
 log                -> protocol internal/vfs
 idempotence        -> controlmarkers protocol
 controlmarkers     -> protocol
-config             -> internal/spelling internal/java
+config             -> internal/spelling internal/java internal/objstore
 protocol           ->
 protocol/report    ->
+internal/bucket    -> cluster partition logdir log controlmarkers config protocol internal/flex
+                      internal/objstore internal/objstore/s3 internal/vfs
 internal/clock     ->
 internal/diskwatch -> internal/vfs
 internal/docstest  ->
@@ -152,10 +158,11 @@ var outside = map[string]string{
 	"examples/orders": "twophase",
 	"tests/assignors": "groupcoordinator/assignor",
 	"tests/faults":    "testbroker",
+	"tests/bucket":    "internal/bucket internal/objstore logdir protocol/report tests/workload",
 	"tests/postgres":  "testbroker twophase",
 	"tests/sim": "server network cluster cluster/raftstore faults tests/workload " +
 		"cluster/quorum survey protocol/report logdir internal/enroll " +
-		"internal/outbox tools twophase",
+		"internal/outbox tools twophase internal/bucket internal/objstore",
 }
 
 // sortingImport stands in for the standard library, so any package may import it.

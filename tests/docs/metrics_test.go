@@ -26,6 +26,8 @@ var metricGroups = []struct{ title, pattern, note string }{
 			"controller_(suspect|voters|\\w+_brokers|offline|preferred|moving|blocked)",
 		"These exist only on the nodes of a cluster."},
 	{"Mirror", "mirror", "These are 0 unless the cluster is [a mirror](migration.md)."},
+	{"Backups and tiered storage", "backup|bucket|tiered",
+		"These are 0 without [a bucket](backup.md)."},
 	{"Security and quotas", "auth|tls|http|quota",
 		"The metrics for logins, TLS and authorization exist only where that feature is enabled."},
 	{"Console", "console", ""},

@@ -27,11 +27,13 @@ type entry struct {
 // checkLogs compares the disks of the stopped nodes with each other and with the history.
 func (w *workloads) checkLogs() {
 	logs, shopLogs := map[topicPartition][]entry{}, map[topicPartition][]entry{}
+	complete := map[topicPartition][]protocol.Batch{}
 	byName := func(a, b topicPartition) int { return cmp.Compare(a.String(), b.String()) }
 	all := slices.SortedFunc(maps.Keys(w.ends), byName)
 	for _, tp := range all {
 		batches, err := w.agreedLog(tp, partitionOf(w.final, tp).Replicas, w.ends[tp])
 		if err == nil && slices.Contains(w.history.topics, tp.topic) {
+			complete[tp] = batches
 			logs[tp], err = entriesOf(batches)
 			for _, r := range w.readers {
 				err = cmp.Or(err, r.check(r.read[tp], logs[tp]))
@@ -47,6 +49,9 @@ func (w *workloads) checkLogs() {
 	visible, err := w.history.checkWrites(logs)
 	if err == nil {
 		err = w.history.checkTransactions(logs, visible)
+	}
+	if err == nil && w.on["bucket"] {
+		err = w.checkPoints(complete, visible)
 	}
 	if err == nil && w.shop != nil {
 		err = w.shop.db.check(shopLogs)
@@ -84,6 +89,10 @@ func (s *sim) agreedLog(
 			return nil, fmt.Errorf("node %d lacks its replica", n.id)
 		case !found:
 			continue
+		case s.tiered(tp.topic):
+			if batches, err = s.withTier(tp, batches); err != nil {
+				return nil, fmt.Errorf("node %d: %w", n.id, err)
+			}
 		}
 		batches = slices.DeleteFunc(batches, func(b protocol.Batch) bool {
 			return b.Header().BaseOffset >= end

@@ -46,6 +46,14 @@
 // the faults below and a workload.Chain runs on the source. Then the clients move, or the source
 // dies and the promotion is forced. Only that may lose acknowledged records: those after its cut.
 //
+// # A bucket
+//
+// With "bucket", the cluster writes backup points, and some topics are tiered, with short segments
+// and consumers that begin late (bucket_test.go). The bucket fails, hangs, loses responses, and
+// gets writes and deletions long after their sender has given up. At a random moment, every point
+// must be complete, and one is restored and served (restore_test.go). No point may tear a
+// transaction. In the end the points expire, and the bucket must hold exactly the tiers.
+//
 // # Faults
 //
 //   - Network: partitions in one or both directions, ports that drop traffic, delays, names that

@@ -174,6 +174,9 @@ func (c imageStep) checkSuccessors() {
 		}
 		p, end := c.node(id).process.Load(), int64(0)
 		log, _ := c.readLog(p.disk.CrashClone(c.stream(uint64(time.Now().UnixNano()))), c.tp)
+		if t := c.im.Topic(c.tp.topic); log == nil { // its copy may begin after the tier
+			end = c.im.RemoteLog(t.ID, c.tp.partition).End
+		}
 		for _, b := range log {
 			end = max(end, b.Header().LastOffset()+1)
 		}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -129,7 +130,7 @@ func (s *sim) addNode() {
 	if rng := s.namedStream(fmt.Sprint("clock ", id)); s.on["skew"] {
 		n.skew = upTo(rng, pick(rng, time.Second, 10*time.Second, time.Hour))
 	}
-	n.boot(remains{disk: vfs.NewMem(), raftDir: s.newRaftDir()})
+	n.boot(*cmp.Or(s.restored, &remains{disk: vfs.NewMem(), raftDir: s.newRaftDir()}))
 	s.started.Store(new(append(slices.Clip(started), n)))
 	s.machines.Go(n.supervise)
 }
@@ -211,6 +212,9 @@ func (p *process) serve(cfg *config.Broker) (how ending, next *config.Broker) {
 			}
 			return nil
 		},
+	}
+	if s.bucket != nil {
+		o.Bucket = bucketLink{s.bucket, p}
 	}
 	if p.node.recovers.Load() {
 		p.recover(o)

@@ -49,6 +49,7 @@ func options() []option {
 		{"auto-join", 4, nil},      // of some controllers
 		{"balancer", 2, nil},       // "nodes" happens in a managed cluster
 		{"database", 8, nil},       // an outbox and package twophase
+		{"bucket", 6, nil},         // backups and tiered topics
 		{"lost-majority", 30, nil}, // a recovery takes the place of the run
 		{"mirror", 12, nil},        // so does the move from a second cluster, or its death
 
@@ -63,6 +64,7 @@ func options() []option {
 		{"removed-replica", 8, (*nemesis).removeReplicas},
 		{"copy-again", 4, (*nemesis).copyAgain},
 		{"derived-files", 5, (*nemesis).damageDerivedFiles},
+		{"bucket-fails", 1, (*nemesis).failBucket}, {"slow-cut", 2, (*nemesis).slowCut},
 	}
 	for _, f := range lastingFaults {
 		all = append(all, option{f.name, f.oneIn, f.inject})
@@ -93,6 +95,9 @@ func (s *sim) chooseOptions() {
 			s.t.Fatalf("there is no feature or fault %q", name)
 		}
 	}
+	if slices.Contains(named, "bucket") {
+		s.on["lost-majority"], s.on["mirror"] = false, false
+	}
 	if s.on["lost-majority"] && *nodesFlag == 0 && !slices.Contains(named, "mirror") {
 		s.size, s.on = 3, map[string]bool{
 			"lost-majority": true, "balancer": true, "flush": true,
@@ -104,6 +109,8 @@ func (s *sim) chooseOptions() {
 	if s.on["mirror"] = s.on["mirror"] && !slices.Contains(named, "balancer"); s.on["mirror"] {
 		s.limitToMirror()
 	}
+	s.on["bucket-fails"] = s.on["bucket-fails"] && s.on["bucket"]
+	s.on["slow-cut"] = s.on["slow-cut"] && s.on["bucket"]
 	s.on["nodes"] = s.on["nodes"] || slices.Contains(named, "balancer")
 	s.on["balancer"] = s.on["balancer"] && s.on["nodes"]
 	s.on["budget"] = s.on["budget"] && !s.on["balancer"] // a node at its budget takes no replicas

@@ -21,7 +21,7 @@ type reader struct {
 	read map[topicPartition][]*kgo.Record
 }
 
-func (w *workloads) newReader(level kgo.IsolationLevel) *reader {
+func (w *workloads) newReader(level kgo.IsolationLevel, delay time.Duration) *reader {
 	r := &reader{committedOnly: level == kgo.ReadCommitted()}
 	r.read = map[topicPartition][]*kgo.Record{}
 	r.worker = w.newWorker(fmt.Sprint("reader-committed-", r.committedOnly))
@@ -35,13 +35,17 @@ func (w *workloads) newReader(level kgo.IsolationLevel) *reader {
 	if w.on["compaction"] {
 		r.client.AddConsumeTopics(keyedTopic)
 	}
-	w.running.Go(r.run)
+	w.running.Go(func() { r.run(delay) })
 	return r
 }
 
-func (r *reader) run() {
+func (r *reader) run(delay time.Duration) {
 	defer r.client.Close()
-	for sleep(r.ctx, upTo(r.rng, 600*time.Millisecond)) {
+	pause := 600 * time.Millisecond
+	if delay > 0 && sleep(r.ctx, delay) {
+		pause /= 4 // a fetch from the tier has one small segment
+	}
+	for sleep(r.ctx, upTo(r.rng, pause)) {
 		fetches := r.client.PollFetches(r.ctx)
 		fetches.EachError(func(topic string, partition int32, err error) {
 			if loss, lost := errors.AsType[*kgo.ErrDataLoss](err); lost && !r.lowersEpoch(loss) {

@@ -46,6 +46,11 @@ func (s *sim) compareReplicas() (map[topicPartition]view, error) {
 					err = fmt.Errorf("node %d of %v: %w", p.Replicas[i], p.Replicas, err)
 				}
 			}
+			if err == nil && tp.trimmed() && s.tiered(tp.topic) { // only the leader serves the tier
+				if start, err = s.listOffset(int(p.Leader), tp, 0, -2); err == nil {
+					views[tp], err = s.view(int(p.Leader), tp, start)
+				}
+			}
 			if err != nil {
 				return nil, fmt.Errorf("%v: %w", tp, err)
 			}
@@ -101,7 +106,9 @@ func (s *sim) view(node int, tp topicPartition, start int64) (view, error) {
 		for _, a := range resp.AbortedTransactions {
 			v.aborted = append(v.aborted, fmt.Sprint(a.ProducerID, "@", a.FirstOffset))
 		}
-		if next <= offset {
+		if next <= offset && offset < v.stable && len(resp.RecordBatches) == 0 && s.bucket != nil {
+			return v, fmt.Errorf("offset %d has no records", offset)
+		} else if next <= offset {
 			break
 		}
 		offset = next

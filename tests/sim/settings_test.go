@@ -81,6 +81,9 @@ func (s *sim) configure(rng *rand.Rand) {
 	if s.on["database"] {
 		set("transaction.two.phase.commit.enable", true)
 	}
+	if s.on["bucket"] {
+		s.configureBucket(set)
+	}
 	if s.on["flush"] {
 		set("log.flush.interval.messages", 1)
 	}
@@ -117,6 +120,13 @@ func (s *sim) configureCleanup(set func(string, any)) {
 
 // topicConfigs returns the configs with which a topic of the workloads is created.
 func (s *sim) topicConfigs(topic string) []string {
+	if s.tiered(topic) {
+		return append(s.retentionConfigs(topic), s.tierConfigs()...)
+	}
+	return s.retentionConfigs(topic)
+}
+
+func (s *sim) retentionConfigs(topic string) []string {
 	switch {
 	case topic == keyedTopic, topic == receiptsTopic:
 		return []string{"cleanup.policy=compact"}

@@ -60,6 +60,8 @@ type sim struct {
 	trace    *trace
 	net      *fabric
 	operator *stack
+	bucket   *simBucket // nil without the option
+	restored *remains   // if not nil, what the first node starts with
 
 	ctx         context.Context // ends the clients; canceled early by a violation
 	cancel      context.CancelFunc
@@ -181,13 +183,23 @@ func (s *sim) startNodes() bool {
 // that has run.
 func (s *sim) shutDown() {
 	s.trace.notef("the run ends")
-	s.over.Store(true)
 	stopped := make(chan struct{})
 	go func() {
-		s.machines.Wait()
+		s.stopNodes()
 		s.net.late.Wait()
 		close(stopped)
 	}()
+	select {
+	case <-stopped:
+		// A goroutine that only waits for a timer is not a leak.
+		time.Sleep(time.Minute)
+	case <-time.After(stopTimeout + maxWait):
+		s.failf("a server does not stop")
+	}
+}
+
+func (s *sim) stopNodes() {
+	s.over.Store(true)
 	for _, n := range *s.started.Load() {
 		p, how := n.process.Load(), ending{downtime: func() {}}
 		if p.serving.Load() && s.healthy {
@@ -196,13 +208,7 @@ func (s *sim) shutDown() {
 			p.end(how)
 		}
 	}
-	select {
-	case <-stopped:
-		// A goroutine that only waits for a timer is not a leak.
-		time.Sleep(time.Minute)
-	case <-time.After(stopTimeout + maxWait):
-		s.failf("a server does not stop")
-	}
+	s.machines.Wait()
 }
 
 // observe sees each request that a node handles.

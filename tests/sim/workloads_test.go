@@ -38,8 +38,9 @@ type workloads struct {
 	writing  atomic.Int32   // the number of workers that have not returned
 	draining atomic.Bool    // workers start nothing new
 
-	lossyTopics []string // keyedTopic and trimmedTopic, if an option uses them
-	shop        *shop    // nil without the option "database"
+	lossyTopics []string     // keyedTopic and trimmedTopic, if an option uses them
+	restoration *restoration // nil unless a point was restored
+	shop        *shop        // nil without the option "database"
 
 	// Set by settle.
 	ends  map[topicPartition]int64 // the high watermarks
@@ -79,7 +80,11 @@ func (w *workloads) start() bool {
 	}
 	w.history.topics = []string{firstTopic}
 	for _, level := range []kgo.IsolationLevel{kgo.ReadCommitted(), kgo.ReadUncommitted()} {
-		w.readers = append(w.readers, w.newReader(level))
+		w.readers = append(w.readers, w.newReader(level, 0))
+		if w.on["bucket"] { // these begin when much is tiered
+			delay := upTo(w.namedStream(fmt.Sprint("late reader ", level)), faultTime+5*time.Second)
+			w.readers = append(w.readers, w.newReader(level, delay))
+		}
 	}
 	run := func(name string, f func(*worker)) {
 		worker := w.newWorker(name)
@@ -98,6 +103,9 @@ func (w *workloads) start() bool {
 		(&transactor{worker: w, oldProtocol: old, sharedEpoch: shared}).run()
 	})
 	w.startAdmins()
+	if w.on["bucket"] {
+		w.spawn(w.watchBucket)
+	}
 	if w.on["groups"] {
 		w.startGroups()
 	}
@@ -345,6 +353,9 @@ func (w *workloads) settle() {
 	}
 	sleep(w.ctx, 5*time.Second) // the internal topics grow until sessions and locks have expired
 	w.eventually("the operator's changes are complete", w.checkChanges)
+	if w.on["bucket"] {
+		w.settleBucket(calm)
+	}
 	w.final = w.image()
 	if w.eventually("all replicas serve the same", compare) && w.on["copy-again"] {
 		if err := w.verify(); err != nil {

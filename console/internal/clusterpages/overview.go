@@ -51,7 +51,8 @@ type overview struct {
 	Disks            []disk    `json:"disks"`
 	Moving           int       `json:"movingPartitions"`
 
-	Mirror *report.Mirror `json:"mirror,omitempty"` // until its promotion
+	Mirror *report.Mirror       `json:"mirror,omitempty"` // until its promotion
+	Bucket *report.BucketStatus `json:"bucket,omitempty"`
 }
 
 // A concern is a problem in the overview, with the page that shows it.
@@ -118,6 +119,14 @@ func loadOverview(r *ui.Request) (o overview, err error) {
 		}
 		if m.Phase != "" && m.Phase != report.MirrorPromoted {
 			o.Mirror = &m
+		}
+	}
+	if b, err := survey.DescribeBucket(r.Context(), r.Cluster); err == nil {
+		for _, text := range survey.BucketProblems(&b) {
+			add(ui.Root, "%s", text)
+		}
+		if b.URL != "" {
+			o.Bucket = &b
 		}
 	}
 	for _, s := range silent {
@@ -238,6 +247,7 @@ func renderOverview(r *ui.Request, o overview) ui.View {
 			ui.Facts(ui.Fact("Bootstrap servers", ui.Command(o.Bootstrap))),
 			charts(),
 			ui.Section("Disks", diskTable.Of(o.Disks)),
+			renderBucket(o.Bucket),
 		},
 	}
 }
@@ -250,6 +260,14 @@ func renderMirror(m *report.Mirror) g.Node {
 		g.Map(survey.MirrorSummary(m), func(text string) g.Node { return h.P(g.Text(text)) }),
 		h.P(g.Text("It accepts no writes until "), h.Code(g.Text("oncelog mirror promote")),
 			g.Text(".")))
+}
+
+func renderBucket(b *report.BucketStatus) g.Node {
+	if b == nil {
+		return nil
+	}
+	return ui.Section("Backups and tiers",
+		g.Map(survey.BucketSummary(b), func(text string) g.Node { return h.P(g.Text(text)) }))
 }
 
 func verdict(concerns []concern) g.Node {

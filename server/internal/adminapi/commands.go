@@ -53,18 +53,24 @@ func (h *Handler) serveCommand(
 	case r.Session.IsForwarded():
 		return network.Respond(h.Controller.Command(ctx, req))
 	case cmd == nil:
-	case cmd.Op == report.OpAdmit, cmd.Op == report.OpProvision, cmd.Op == report.OpMirror:
+	case cmd.Op == report.OpAdmit, cmd.Op == report.OpProvision, cmd.Op == report.OpMirror,
+		cmd.Op == report.OpBucket:
 		return network.Respond(
 			&kmsg.UnregisterBrokerResponse{ErrorCode: kerr.ClusterAuthorizationFailed.Code})
 	case cmd.Op == report.OpPromote && h.Promote != nil:
-		result, err := h.Promote(ctx, r, cmd.Promote)
-		resp := &kmsg.UnregisterBrokerResponse{
-			ErrorCode: handler.ErrorCode(err), ErrorMessage: handler.ErrorMessage(err),
-		}
-		report.PutResult(resp, result)
-		return network.Respond(resp)
+		return respondWith(h.Promote(ctx, r, cmd.Promote))
+	case cmd.Op == report.OpBackup && h.Backup != nil:
+		return respondWith(h.Backup(ctx, cmd.Name))
 	}
 	return network.Respond(h.Controller.command(ctx, senderOf(r), req))
+}
+
+func respondWith(result any, err error) network.Pending {
+	resp := &kmsg.UnregisterBrokerResponse{
+		ErrorCode: handler.ErrorCode(err), ErrorMessage: handler.ErrorMessage(err),
+	}
+	report.PutResult(resp, result)
+	return network.Respond(resp)
 }
 
 // Management returns report.KindManagement, without the topics that the client may not describe.

@@ -17,8 +17,9 @@ type Handler struct {
 	*handler.Node
 	Controller *ControllerClient
 	Loggers    *loglevel.Registry
-	// Promote serves report.OpPromote. It is nil on a node without a broker.
+	// These serve report.OpPromote and report.OpBackup. They are nil on a node without a broker.
 	Promote func(context.Context, *network.Request, report.Promote) (any, error)
+	Backup  func(ctx context.Context, name string) (any, error)
 }
 
 // A Discovery serves the APIs with which clients find brokers, leaders and coordinators.

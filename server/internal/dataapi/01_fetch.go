@@ -27,6 +27,10 @@ import (
 //     least one batch, regardless of the limits (KIP-74).
 //   - Responds immediately if MinBytes are available, no partition is readable, or a read fails.
 //     Otherwise the request long-polls its partitions for up to MaxWaitMs.
+//   - A tiered partition has no records until they are downloaded, and delays no other. The long
+//     poll then lasts for at least remote.fetch.max.wait.ms, and any tiered records end it.
+//   - A consumer with MinBytes and MaxWaitMs of 0 would take that for a gap. It waits longer, for
+//     all downloads, and then gets OFFSET_NOT_AVAILABLE for those that are unfinished.
 //   - If a partition is listed twice, its last entry wins.
 //   - Unknown and denied partitions come last in the response and do not end a long poll.
 //   - A response beyond the client's quota is sent without partitions.
@@ -92,6 +96,7 @@ type fetchParams struct {
 	anyReplica   bool
 	streams      bool
 	strict       bool // not even the first batch may exceed maxBytes
+	probes       bool // a consumer that does not ask to wait
 	maxBytes     int64
 	minBytes     int64
 	received     time.Time
@@ -120,7 +125,14 @@ func (h *Handler) Fetch(r *network.Request, req *kmsg.FetchRequest) network.Pend
 	}
 	f.setParams(req)
 	f.read(false)
-	ready := f.ready() || req.MaxWaitMillis <= 0
+	if f.awaitsTier() {
+		wait := h.Duration("remote.fetch.max.wait.ms")
+		if f.params.probes {
+			wait *= 4
+		}
+		f.params.deadline = r.Received.Add(max(f.params.deadline.Sub(r.Received), wait))
+	}
+	ready := f.ready() || !f.params.deadline.After(r.Received)
 	if ready && f.unconfirmed == nil {
 		f.finish()
 		return network.Respond(f)
@@ -166,6 +178,7 @@ func (f *fetchOp) setParams(req *kmsg.FetchRequest) {
 	}
 	p.anyReplica = p.replicaID < 0 && req.Version >= 11
 	p.strict = f.fromFollower() && req.MinBytes == 0 && req.MaxWaitMillis == 0
+	p.probes = !f.fromFollower() && req.MinBytes == 0 && req.MaxWaitMillis == 0
 	p.maxBytes = min(int64(req.MaxBytes), f.h.Config().Int("fetch.max.bytes"))
 	if !f.fromFollower() {
 		f.quota = f.h.Quotas.Fetch(f.request)
@@ -341,103 +354,6 @@ func (f *fetchOp) checkReplica(e *fetch.Entry) error {
 	return kerr.NotLeaderForPartition
 }
 
-// ready reports whether the results can be sent without waiting for more records.
-func (f *fetchOp) ready() bool {
-	subscribed := f.Subscription() != nil
-	readable, bytes := subscribed, int64(0)
-	for i := range f.Entries {
-		e := &f.Entries[i]
-		if e.Unresolved && !subscribed {
-			continue
-		}
-		readable = true
-		if e.ErrorCode != 0 || e.Result.Diverging != nil || e.Redirected {
-			return true
-		}
-		bytes += int64(e.Result.Slice.Len)
-	}
-	return !readable || bytes >= f.params.minBytes || f.moved || f.Overdue()
-}
-
-// watch registers w with the partitions, using one of their methods.
-func (f *fetchOp) watch(w partition.Waiter, method func(*partition.Partition, partition.Waiter)) {
-	for i := range f.Entries {
-		if e := &f.Entries[i]; !e.Unresolved {
-			method(e.Replica, w)
-		}
-	}
-}
-
-// longPoll blocks until the fetch is ready, its deadline passes, or a follower's next request in
-// the session supersedes it.
-func (f *fetchOp) longPoll(ctx context.Context) {
-	w := f.Subscription()
-	if w == nil {
-		w = partition.NewWaiter()
-		if f.params.isolation == partition.ReadLogEnd {
-			f.watch(w, (*partition.Partition).Watch)
-		} else {
-			f.watch(w, (*partition.Partition).WatchCommitted)
-		}
-		defer f.watch(w, (*partition.Partition).Unwatch)
-	}
-	timer := f.PollTimer(time.Until(f.params.deadline))
-	defer timer.Stop()
-	for {
-		changed, superseded := f.Refresh()
-		if superseded {
-			f.follower.spent = 0 // the records have been released
-			return
-		}
-		if changed || f.follower.throttled || f.mayBeReady() {
-			f.read(true)
-			if f.ready() {
-				return
-			}
-			f.ReleaseRecords()
-		}
-		granted, reconfigured := f.throttleWait()
-		select {
-		case <-w:
-			continue
-		case <-granted:
-			continue
-		case <-reconfigured:
-			continue
-		case <-timer.C:
-		case <-ctx.Done():
-		case <-f.request.Draining():
-		}
-		f.read(true)
-		return
-	}
-}
-
-// mayBeReady reports, without reading records, whether another read could make the fetch ready. It
-// relies on the results of the previous read.
-func (f *fetchOp) mayBeReady() bool {
-	bytes := int64(0)
-	for i := range f.Entries {
-		e := &f.Entries[i]
-		if e.Unresolved {
-			continue
-		}
-		o := e.Replica.Offsets()
-		if e.Replica.Err() != nil || o.LeaderEpoch != e.Result.LeaderEpoch || e.Offset < o.Start ||
-			e.Offset > o.End {
-			return true
-		}
-		if e.Offset == o.End {
-			continue // the common case
-		}
-		bytes += min(e.Replica.Readable(e.Offset, f.params.isolation), int64(e.MaxBytes))
-		if bytes >= f.params.minBytes {
-			return true
-		}
-	}
-	return false
-}
-
 // finish applies the quota, updates the metrics and the session, and adds leader hints.
 func (f *fetchOp) finish() {
 	if f.quota != nil {
@@ -451,6 +367,9 @@ func (f *fetchOp) finish() {
 	m := f.h.Metrics
 	for i := range f.Entries {
 		e := &f.Entries[i]
+		if e.Result.Pending && f.params.probes {
+			e.Fail(kerr.OffsetNotAvailable.Code)
+		}
 		if e.ErrorCode != 0 {
 			m.fetchErrors.inc(e.ErrorCode)
 			f.addLeaderHint(e)

@@ -2,9 +2,11 @@ package dataapi
 
 import (
 	"context"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
 
 	"oncelog/network"
 	"oncelog/partition"
@@ -20,11 +22,15 @@ import (
 //   - A special timestamp that is newer than the request version gets UNSUPPORTED_VERSION.
 //   - Only the leader responds, except to replica ID -2. A consumer gets a result that depends on
 //     the end of the log only after the controller has confirmed the leader.
+//   - A search in the bucket ends with REQUEST_TIMED_OUT after the request's timeout, or else
+//     remote.list.offsets.request.timeout.ms. Later requests on the connection proceed meanwhile.
+//   - For a follower, the earliest offset of a tiered partition is that of its tail, and comes
+//     with protocol.Producers.
 //   - An invalid isolation level fails every entry with UNKNOWN_SERVER_ERROR.
 //
 // Version notes: v2 adds the isolation level, v4 leader epochs, v5 OFFSET_NOT_AVAILABLE (previously
 // LEADER_NOT_AVAILABLE), v6 flexible encoding, v7 the maximum timestamp (KIP-734), v8 earliest
-// local (KIP-405), v9 latest tiered (KIP-1005), v10 a timeout for remote storage (unused here), and
+// local (KIP-405), v9 latest tiered (KIP-1005), v10 a timeout for remote storage, and
 // v11 earliest pending upload (KIP-1023).
 
 // timestampVersions maps each special timestamp to the version that introduced it.
@@ -47,6 +53,7 @@ func (h *Handler) ListOffsets(r *network.Request, req *kmsg.ListOffsetsRequest) 
 		}
 	}
 	var topics handler.TopicIndex
+	var searches []tierSearch
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		at, found := len(resp.Topics), false
@@ -70,22 +77,97 @@ func (h *Handler) ListOffsets(r *network.Request, req *kmsg.ListOffsetsRequest) 
 				}
 				counts[key] = 0
 				result.ErrorCode = kerr.InvalidRequest.Code
-			} else if found, err := h.listOffset(req, t.Topic, p, leads); err != nil {
-				result.ErrorCode = h.listOffsetsCode(req.Version, err, t.Topic, p.Partition)
+			} else if found, err := h.listOffset(req, t.Topic, p, leads, localOffsets); err ==
+				partition.ErrTiered {
+				searches = append(searches, tierSearch{p, at, len(rt.Partitions)})
 			} else {
-				result.Offset = found.Offset
-				result.Timestamp = found.Timestamp
-				result.LeaderEpoch = found.LeaderEpoch
+				h.putOffset(req, t.Topic, p, &result, found, err)
 			}
 			rt.Partitions = append(rt.Partitions, result)
 		}
 	}
-	return network.Respond(resp)
+	if searches == nil {
+		return network.Respond(resp)
+	}
+	return network.Await(func(ctx context.Context) kmsg.Response {
+		h.searchTiers(ctx, r, req, resp, searches)
+		return resp
+	})
 }
+
+// A tierSearch is an entry of a request that needs the bucket, and its place in the response.
+type tierSearch struct {
+	request          *kmsg.ListOffsetsRequestTopicPartition
+	topic, partition int
+}
+
+// maxTierSearches is the number of searches of one request that run at once.
+const maxTierSearches = 8
+
+func (h *Handler) searchTiers(
+	ctx context.Context, r *network.Request, req *kmsg.ListOffsetsRequest,
+	resp *kmsg.ListOffsetsResponse, searches []tierSearch,
+) {
+	timeout := h.Duration("remote.list.offsets.request.timeout.ms")
+	if req.Version >= 10 && req.TimeoutMillis > 0 {
+		timeout = time.Duration(req.TimeoutMillis) * time.Millisecond
+	}
+	ctx, cancel := context.WithDeadline(ctx, r.Received.Add(timeout))
+	defer cancel()
+	offsetFor := func(
+		p *partition.Partition, timestamp int64, i partition.Isolation, epoch int32,
+	) (partition.FoundOffset, error) {
+		return p.Tier().OffsetFor(ctx, timestamp, i, epoch)
+	}
+	var searching errgroup.Group
+	searching.SetLimit(maxTierSearches)
+	for _, s := range searches {
+		searching.Go(func() error {
+			t, leadership := &resp.Topics[s.topic], &handler.Confirmer{Node: h.Node}
+			found, err := h.listOffset(req, t.Topic, s.request,
+				func(p handler.Replica, epoch int32) bool {
+					return leadership.Leads(ctx, p, epoch)
+				},
+				offsetFor)
+			h.putOffset(req, t.Topic, s.request, &t.Partitions[s.partition], found, err)
+			return nil
+		})
+	}
+	_ = searching.Wait() // the errors are in the response
+}
+
+func (h *Handler) putOffset(
+	req *kmsg.ListOffsetsRequest, topic string, p *kmsg.ListOffsetsRequestTopicPartition,
+	result *kmsg.ListOffsetsResponseTopicPartition, found partition.FoundOffset, err error,
+) {
+	if err == nil && req.ReplicaID >= 0 && p.Timestamp == partition.EarliestTimestamp {
+		replica := h.Replicas.Get(topic, p.Partition)
+		if replica != nil && replica.Config().Tiered {
+			start, producers, failed := replica.Tier().Tail()
+			if err = failed; start > 0 {
+				found.Offset, found.LeaderEpoch = start, replica.Tier().EpochAt(start)
+				producers.Put(result)
+			}
+		}
+	}
+	if err != nil {
+		result.ErrorCode = h.listOffsetsCode(req.Version, err, topic, p.Partition)
+		return
+	}
+	result.Offset, result.Timestamp = found.Offset, found.Timestamp
+	result.LeaderEpoch = found.LeaderEpoch
+}
+
+// An offsetFinder is like partition.Partition.OffsetFor.
+type offsetFinder func(
+	*partition.Partition, int64, partition.Isolation, int32,
+) (partition.FoundOffset, error)
+
+var localOffsets offsetFinder = (*partition.Partition).OffsetFor
 
 func (h *Handler) listOffset(
 	req *kmsg.ListOffsetsRequest, topic string, p *kmsg.ListOffsetsRequestTopicPartition,
-	leads func(handler.Replica, int32) bool,
+	leads func(handler.Replica, int32) bool, offsetFor offsetFinder,
 ) (partition.FoundOffset, error) {
 	isolation := partition.ReadUncommitted
 	switch {
@@ -107,7 +189,7 @@ func (h *Handler) listOffset(
 		return partition.FoundOffset{}, h.NoReplicaError(topic, p.Partition)
 	}
 	epoch := replica.Offsets().LeaderEpoch
-	found, err := replica.OffsetFor(p.Timestamp, isolation, p.CurrentLeaderEpoch)
+	found, err := offsetFor(replica, p.Timestamp, isolation, p.CurrentLeaderEpoch)
 	atEnd := p.Timestamp == partition.LatestTimestamp || p.Timestamp == partition.MaxTimestamp ||
 		p.Timestamp >= 0 && found.Offset < 0
 	if err == nil && atEnd && req.ReplicaID == consumerID && !leads(replica, epoch) {
@@ -132,7 +214,7 @@ func (h *Handler) HighWatermark(ctx context.Context, topic string, index int32) 
 	}
 	req := &kmsg.ListOffsetsRequest{Version: 7, ReplicaID: consumerID}
 	if leader == h.NodeID {
-		found, err := h.listOffset(req, topic, &p, handler.AssumeLeader)
+		found, err := h.listOffset(req, topic, &p, handler.AssumeLeader, localOffsets)
 		return found.Offset, err
 	}
 	req.Topics = []kmsg.ListOffsetsRequestTopic{

@@ -54,7 +54,8 @@ func (h *Handler) DeleteRecords(
 			d := recordDeletion{topic: t.Topic, result: &t.Partitions[j]}
 			d.offset = offsets[handler.KeyOf(t.Topic, d.result.Partition)]
 			low, err := h.deleteRecords(&d, leads)
-			if h.setLowWatermark(&d, low, err); err == nil {
+			d.tiered = err == partition.ErrTiered
+			if h.setLowWatermark(&d, low, err); err == nil || d.tiered {
 				deletions = append(deletions, d)
 			}
 		}
@@ -66,10 +67,20 @@ func (h *Handler) DeleteRecords(
 	return network.Await(func(ctx context.Context) kmsg.Response {
 		ctx, cancel := context.WithDeadline(ctx, deadline)
 		defer cancel()
+		for i := range deletions {
+			if d := &deletions[i]; d.tiered {
+				if d.err = h.TrimTier(ctx, d.replica, d.epoch, d.offset); d.err == nil {
+					_, d.err = d.replica.DeleteRecords(d.offset)
+				}
+			}
+		}
 		for _, d := range deletions {
-			low, err := h.Leaders.AwaitLowWatermark(ctx, d.replica, d.offset,
-				h.Metadata.Load().Changed)
-			h.setLowWatermark(&d, low, err)
+			low, err := int64(-1), d.err
+			if err == nil {
+				low, err = h.Leaders.AwaitLowWatermark(ctx, d.replica, d.offset,
+					h.Metadata.Load().Changed)
+			}
+			h.setLowWatermark(&d, min(low, d.replica.LogStart()), err)
 		}
 		return resp
 	})
@@ -80,6 +91,9 @@ type recordDeletion struct {
 	topic   string
 	offset  int64
 	replica *partition.Partition
+	epoch   int32
+	tiered  bool  // the start of the tier must move first
+	err     error // of that
 	result  *kmsg.DeleteRecordsResponseTopicPartition
 }
 
@@ -94,18 +108,18 @@ func (h *Handler) deleteRecords(
 	case h.Mirroring():
 		return -1, kerr.PolicyViolation
 	}
-	epoch := d.replica.Offsets().LeaderEpoch
+	d.epoch = d.replica.Offsets().LeaderEpoch
 	if low, err = d.replica.DeleteRecords(d.offset); d.offset == -1 {
 		d.offset = low
 	}
-	if errors.Is(err, kerr.OffsetOutOfRange) && !leads(d.replica, epoch) {
+	if errors.Is(err, kerr.OffsetOutOfRange) && !leads(d.replica, d.epoch) {
 		err = kerr.NotLeaderForPartition
 	}
 	return low, err
 }
 
 func (h *Handler) setLowWatermark(d *recordDeletion, low int64, err error) {
-	if d.result.LowWatermark = low; err != nil {
+	if d.result.LowWatermark, d.result.ErrorCode = low, 0; err != nil {
 		d.result.LowWatermark = -1
 		d.result.ErrorCode = h.CodeOf(err, "topic", d.topic, "partition", d.result.Partition)
 	}

@@ -1,6 +1,8 @@
 package dataapi
 
 import (
+	"context"
+
 	"oncelog/budget"
 	"oncelog/internal/fetch"
 	"oncelog/internal/vfs"
@@ -17,6 +19,8 @@ type Handler struct {
 	Verifier *txnapi.Verifier
 	Budget   *budget.Keeper
 	Metrics  *Metrics
+	// TrimTier raises the start of a tier in the metadata, and waits for the image.
+	TrimTier func(ctx context.Context, p *partition.Partition, epoch int32, offset int64) error
 
 	streams streams
 }

@@ -1,0 +1,192 @@
+package bucket
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"oncelog/controlmarkers"
+	"oncelog/internal/objstore"
+	"oncelog/internal/vfs"
+	"oncelog/protocol"
+)
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func newStore() objstore.Store { return objstore.Dir{FS: vfs.NewMem(), Root: "/"} }
+
+// batches returns one batch for each size, from an offset on.
+func batches(t testing.TB, offset int64, sizes ...int) (all []byte) {
+	for i, size := range sizes {
+		b, err := protocol.AppendBatch(nil, protocol.BatchSpec{ProducerID: -1, ProducerEpoch: -1},
+			[]protocol.Record{{Value: make([]byte, size)}})
+		must(t, err)
+		protocol.Batch(b).SetBase(offset+int64(i), 0)
+		all = append(all, b...)
+	}
+	return all
+}
+
+func section(data []byte) *io.SectionReader {
+	return io.NewSectionReader(bytes.NewReader(data), 0, int64(len(data)))
+}
+
+func upload(t *testing.T, s objstore.Store, base int64, sizes ...int) (Piece, []byte, *Index) {
+	data := batches(t, base, sizes...)
+	p, chunks, err := Scan(section(data))
+	must(t, err)
+	p.Key, p.Base, p.Next = random(), base, base+int64(len(sizes))
+	index := &Index{chunks, []controlmarkers.Aborted{{ProducerID: 7, First: 1, Last: 9}}}
+	must(t, WritePiece(t.Context(), s, &p, bytes.NewReader(data), index))
+	return p, data, index
+}
+
+func readChunks(t *testing.T, s objstore.Store, p *Piece) (all []byte, _ *Index, _ error) {
+	index, err := ReadIndex(t.Context(), s, p)
+	for i := 0; err == nil && i < len(index.Chunks); i++ {
+		var chunk []byte
+		chunk, err = ReadChunk(t.Context(), s, p, index, i, nil)
+		if all = append(all, chunk...); len(chunk) > ChunkBytes &&
+			int(protocol.Batch(chunk).Header().Size) < len(chunk) {
+			t.Errorf("chunk %d has several batches in %d bytes", i, len(chunk))
+		}
+	}
+	return all, index, err
+}
+
+func TestPieceReadsBackWholeAndInChunks(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 2))
+	for range 10 {
+		s, sizes := newStore(), make([]int, 1+rng.IntN(20))
+		for i := range sizes {
+			sizes[i] = rng.IntN([]int{100, runBytes, runBytes, ChunkBytes * 5 / 4}[rng.IntN(4)])
+		}
+		p, data, index := upload(t, s, 5, sizes...)
+		chunks, read, err := readChunks(t, s, &p)
+		must(t, err)
+		var runs []byte
+		must(t, readPiece(t.Context(), s, &p, func(run []byte) error {
+			runs = append(runs, run...)
+			return nil
+		}))
+		if !bytes.Equal(chunks, data) || !bytes.Equal(runs, data) ||
+			!reflect.DeepEqual(read, index) {
+			t.Fatalf("the piece of %v differs", sizes)
+		}
+	}
+}
+
+func TestEveryDamagedByteIsFound(t *testing.T) {
+	ctx, s := t.Context(), newStore()
+	p, _, _ := upload(t, s, 0, 3, 0, 9)
+	m := Manifest{Pieces: []Piece{p}}
+	must(t, WriteDocument(ctx, s, "manifest", m))
+	for key, read := range map[string]func(at int) error{
+		p.Key: func(at int) error {
+			err := readPiece(ctx, s, &p, func([]byte) error { return nil })
+			if at >= int(p.Bytes) || errors.Is(err, objstore.ErrDamaged) {
+				_, _, err = readChunks(t, s, &p)
+			}
+			return err
+		},
+		"manifest": func(int) error {
+			got, err := ReadManifest(ctx, s, "manifest")
+			if reflect.DeepEqual(got, m) { // gzip has bytes without a meaning
+				return objstore.ErrDamaged
+			}
+			return err
+		},
+	} {
+		whole, err := objstore.ReadAll(ctx, s, key, 1<<20)
+		must(t, err)
+		for at := range whole {
+			flipped := slices.Clone(whole)
+			flipped[at] ^= 1 << (at % 8)
+			for _, data := range [][]byte{flipped, whole[:at]} {
+				must(t, objstore.PutBytes(ctx, s, key, data))
+				if err := read(at); !errors.Is(err, objstore.ErrDamaged) {
+					t.Fatalf("%s, damaged at %d of %d bytes: %v", key, at, len(data), err)
+				}
+			}
+		}
+	}
+}
+
+func TestLogIsReadOnceAndWithoutGaps(t *testing.T) {
+	for _, c := range []struct {
+		pieces     [][2]int
+		start, end int64
+		whole      bool
+	}{
+		{[][2]int{{0, 3}, {3, 6}}, 0, 6, true},
+		{[][2]int{{0, 3}, {1, 6}}, 2, 5, true},
+		{[][2]int{{2, 3}, {0, 6}}, 0, 6, true},
+		{[][2]int{{0, 3}, {4, 6}}, 0, 6, false},
+		{[][2]int{{1, 6}}, 0, 6, false},
+		{[][2]int{{0, 5}}, 0, 6, false},
+		{nil, 6, 6, true},
+	} {
+		d, m := &download{store: newStore()}, new(Manifest)
+		for _, r := range c.pieces {
+			p, _, _ := upload(t, d.store, int64(r[0]), make([]int, r[1]-r[0])...)
+			m.Pieces = append(m.Pieces, p)
+		}
+		var got []byte
+		err := d.readLog(t.Context(), &Log{Start: c.start, End: c.end}, m, c.start,
+			func(run []byte) error { got = append(got, run...); return nil })
+		if !c.whole && !errors.Is(err, objstore.ErrDamaged) || c.whole &&
+			(err != nil || !bytes.Equal(got, batches(t, c.start, make([]int, c.end-c.start)...))) {
+			t.Errorf("%v: %d bytes, %v", c, len(got), err)
+		}
+	}
+}
+
+func TestFindPoint(t *testing.T) {
+	ctx, s, noon := t.Context(), newStore(), time.Date(2027, 1, 8, 12, 0, 0, 0, time.UTC)
+	find := func(cluster string, at time.Time, want string) {
+		t.Helper()
+		id, err := FindPoint(ctx, s, cluster, at)
+		got := id.Key()
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.Contains(got, want) {
+			t.Errorf("%s at %v: %s", cluster, at, got)
+		}
+	}
+	must(t, objstore.PutBytes(ctx, s, "photos/points/cat.jpg", nil))
+	find("", noon, "no backup point")
+	for i := range 3 {
+		id := PointID{"../a", int64(i + 1), noon.Add(time.Duration(i) * time.Hour)}
+		must(t, WriteDocument(ctx, s, id.Key(), Point{}))
+	}
+	find("", time.Time{}, "%2E%2E%2Fa/points/0000000000000003-20270108T140000.000Z.json.gz")
+	find("", noon.Add(time.Hour), "T13")
+	find("", noon.Add(time.Hour-1), "T12")
+	find("", noon.Add(-1), "the first is 2027-01-08T12:00:00.000Z")
+	must(t, WriteDocument(ctx, s, PointID{"b", 1, noon}.Key(), Point{}))
+	find("", noon, "several clusters")
+	find("b", noon, "b/points")
+}
+
+func FuzzPiece(f *testing.F) {
+	f.Add(batches(f, 3, 1, 20))
+	f.Add(append([]byte{0, 0, 0, 1}, bytes.Repeat([]byte{1}, chunkEntryBytes)...))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		parseIndex(data, 0x0101010101010101)
+		if p, _, err := Scan(section(data)); err == nil && p.Bytes != int64(len(data)) {
+			t.Errorf("%d of %d bytes", p.Bytes, len(data))
+		}
+	})
+}

@@ -1,0 +1,34 @@
+package log
+
+import (
+	"bytes"
+	"os"
+
+	"oncelog/internal/vfs"
+)
+
+// MemorySlice returns a Slice of batches that are not in a log. Its Release calls release. It
+// supports neither UpperBound nor TrimPartialBatch.
+func MemorySlice(batches []byte, release func()) Slice {
+	f := &memoryFile{release: release}
+	f.batches.Reset(batches)
+	h := &handle{File: f}
+	h.refs.Store(1)
+	return Slice{Len: len(batches), handle: h}
+}
+
+// A memoryFile has only the methods that a Slice and its readers call.
+type memoryFile struct {
+	vfs.File
+	batches bytes.Reader
+	release func()
+}
+
+func (f *memoryFile) ReadAt(p []byte, off int64) (int, error) { return f.batches.ReadAt(p, off) }
+func (f *memoryFile) Name() string                            { return "tiered records" }
+func (f *memoryFile) OS() *os.File                            { return nil }
+
+func (f *memoryFile) Close() error {
+	f.release()
+	return nil
+}

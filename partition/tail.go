@@ -1,0 +1,94 @@
+package partition
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"oncelog/idempotence"
+	"oncelog/internal/vfs"
+	"oncelog/log"
+	"oncelog/logdir"
+	"oncelog/protocol"
+)
+
+// A follower that lacks tiered records copies only the tail (KIP-1023). Its leader answers
+// OFFSET_OUT_OF_RANGE, and then lists the tail's first offset as the earliest, with the producer
+// state there. So replication never waits for the bucket.
+
+// ErrNeedsTail means that a follower must ask its leader for the earliest offset, and restart
+// there.
+var ErrNeedsTail = fmt.Errorf("the log must restart with the leader's producers: %w",
+	kerr.OffsetOutOfRange)
+
+// tailStart returns the offset below which a follower need not copy, or 0 if that is the log start.
+// It prefers the base of a segment, which has a snapshot.
+func (p *Partition) tailStart(t TierRange, localStart int64) int64 {
+	if t.empty() {
+		return 0
+	} else if start := max(localStart, floorBase(p.log, t.End)); start > t.Start {
+		return start
+	}
+	return 0
+}
+
+// Tail returns where a follower restarts, if that is not the log start. The replica must lead.
+func (t Tier) Tail() (start int64, producers protocol.Producers, err error) {
+	p := t.p
+	defer p.failOnPanic(&err)
+	table, now := idempotence.New(), p.env.clock.Now().UnixMilli()
+	p.mu.Lock()
+	start, truncations := p.tailStart(p.servedTier(), p.log.Start()), p.log.Truncations()
+	from := start
+	if start > 0 {
+		from, err = p.producers.snapshots.loadNewest(table, start, now)
+	}
+	p.mu.Unlock()
+	if err == nil {
+		err = p.replayAt(now, table, from, start, nil)
+	}
+	switch {
+	case start == 0:
+		return 0, producers, nil
+	case p.log.Truncations() != truncations || p.log.First() > from:
+		return 0, producers, kerr.OffsetNotAvailable
+	case err != nil:
+		return 0, producers, p.readError(err)
+	}
+	producers.Snapshot = table.AppendSnapshot(nil)
+	producers.Windows = table.AppendWindows(nil, producers.Snapshot)
+	return start, producers, nil
+}
+
+// RestartWith is like Restart, with the leader's producer state at offset if there is any.
+func (f *Follower) RestartWith(offset int64, producers protocol.Producers, now time.Time) error {
+	if producers.Snapshot == nil {
+		return f.Restart(offset, now)
+	}
+	entries, err := idempotence.ParseSnapshot(producers.Snapshot)
+	if err != nil {
+		return fmt.Errorf("%w: %w", kerr.CorruptMessage, err)
+	}
+	windows, err := idempotence.ParseWindows(producers.Windows, producers.Snapshot)
+	if err != nil {
+		return fmt.Errorf("%w: %w", kerr.CorruptMessage, err)
+	}
+	p := f.p
+	return f.cut(true, func() error {
+		// A start removes the snapshot unless the log has been reset too.
+		err := f.restartAfterLocked(offset, now, func() error {
+			write := func(ext string, data []byte) error {
+				return vfs.WriteFileAtomic(p.env.fsys, p.path(offset, ext), data)
+			}
+			return errors.Join(write(logdir.ExtWindow, producers.Windows),
+				write(log.ExtSnapshot, producers.Snapshot))
+		})
+		if err == nil {
+			p.producers.snapshots.offsets = []int64{offset}
+			p.producers.table.Restore(entries, windows, p.env.clock.At(now).UnixMilli())
+		}
+		return err
+	})
+}

@@ -1,0 +1,257 @@
+package tiered
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"oncelog/cluster"
+	"oncelog/internal/bucket"
+	"oncelog/internal/objstore"
+	"oncelog/log"
+	"oncelog/logdir"
+	"oncelog/partition"
+	"oncelog/protocol"
+)
+
+const (
+	chunksAhead = 3
+	maxSearches = 8 // at once; each holds a chunk outside the cache
+)
+
+type pieceIndex struct {
+	*bucket.Index
+	key string
+}
+
+// Range implements partition.TierReader.
+func (s *Service) Range(p *partition.Partition) partition.TierRange {
+	r := s.recordOf(p)
+	return partition.TierRange{Start: r.Start, End: r.End, LastEpoch: r.LastEpoch}
+}
+
+// Epochs implements partition.TierReader.
+func (s *Service) Epochs(p *partition.Partition) []logdir.EpochStart {
+	if m := s.logOf(p).cached(s.recordOf(p)); m != nil {
+		return m.epochs
+	}
+	return nil
+}
+
+// Read implements partition.TierReader. A bucket that does not answer leaves the read pending.
+func (s *Service) Read(
+	p *partition.Partition, epoch int32, r partition.ReadRequest,
+) (res partition.ReadResult, err error) {
+	if s.store == nil {
+		return res, fmt.Errorf("%w: %w", kerr.KafkaStorageError, errNoBucket)
+	}
+	k, load, err := s.cache.get(reading{p, epoch}, r.Offset, p.Offsets().Start, time.Now())
+	for _, k := range load {
+		offset := k.from
+		if !s.spawn(func() { s.cache.fill(k, s.download(p, offset), time.Now()) }) {
+			s.cache.fill(k, content{err: context.Canceled}, time.Now())
+		}
+	}
+	if errors.Is(err, objstore.ErrDamaged) {
+		return res, fmt.Errorf("%w: %w", kerr.KafkaStorageError, err)
+	} else if k == nil {
+		return partition.ReadResult{Pending: true}, nil
+	}
+	from, to, next := 0, 0, r.Offset
+	for to < len(k.batches) {
+		h := protocol.Batch(k.batches[to:]).Header()
+		if h.LastOffset() < r.Offset {
+			from += int(h.Size)
+		} else if to+int(h.Size)-from > r.MaxBytes && (to > from || !r.MinOne) {
+			break
+		}
+		to, next = to+int(h.Size), max(next, h.LastOffset()+1)
+	}
+	if to == from {
+		s.cache.release(k, false)
+		return res, nil
+	}
+	for _, a := range k.aborted {
+		if a.Last >= r.Offset && a.First < next {
+			res.Aborted = append(res.Aborted,
+				partition.AbortedTxn{ProducerID: a.ProducerID, FirstOffset: a.First})
+		}
+	}
+	drained := to == len(k.batches)
+	res.Slice = log.MemorySlice(k.batches[from:to], func() { s.cache.release(k, drained) })
+	return res, nil
+}
+
+// download returns the chunk that holds an offset.
+func (s *Service) download(p *partition.Partition, offset int64) content {
+	ctx, cancel := context.WithTimeout(s.ctx, s.RequestTimeout())
+	defer cancel()
+	record := s.recordOf(p)
+	c, err := s.readChunk(ctx, p, record, offset)
+	c.err = s.judge(p, record, offset, err)
+	return c
+}
+
+// judge reports the outcome of a read. An object may be missing because record is out of date.
+func (s *Service) judge(
+	p *partition.Partition, record cluster.RemoteLog, offset int64, err error,
+) error {
+	if now := s.recordOf(p); errors.Is(err, objstore.ErrDamaged) &&
+		(now.Start > offset || now.End <= offset || now.Manifest != record.Manifest) {
+		return errOvertaken
+	} else if s.ctx.Err() == nil {
+		s.problems.set(readingWork, p.Topic(), inPartition(p, err))
+	}
+	return err
+}
+
+func (s *Service) readChunk(
+	ctx context.Context, p *partition.Partition, record cluster.RemoteLog, offset int64,
+) (c content, err error) {
+	l := s.logOf(p)
+	m, err := s.loadManifest(ctx, l, record)
+	if err != nil {
+		return c, err
+	}
+	at := slices.IndexFunc(m.Pieces, func(piece bucket.Piece) bool {
+		return piece.Next > offset && piece.InTier(record.Start, record.End)
+	})
+	if at < 0 || offset < m.Pieces[at].Base+m.Pieces[at].Lost {
+		return c, fmt.Errorf("%w: offset %d is in neither tier", objstore.ErrDamaged, offset)
+	}
+	piece := &m.Pieces[at]
+	index, err := s.loadIndex(ctx, l, piece)
+	if err != nil {
+		return c, err
+	}
+	chunks := index.Chunks
+	i := sort.Search(len(chunks), func(i int) bool { return chunks[i].Next > offset })
+	if i == len(chunks) {
+		return gapAfter(piece)
+	}
+	if c.from, c.next = piece.Base+piece.Lost, chunks[i].Next; i > 0 {
+		c.from = chunks[i-1].Next
+	}
+	for _, next := range chunks[i:min(i+chunksAhead, len(chunks))] {
+		c.ahead = append(c.ahead, next.Next)
+	}
+	for _, later := range m.Pieces[at+1 : min(at+1+chunksAhead-len(c.ahead), len(m.Pieces))] {
+		c.ahead = append(c.ahead, later.Next)
+	}
+	for _, a := range index.Aborted {
+		if a.Last >= c.from && a.First < c.next {
+			c.aborted = append(c.aborted, a)
+		}
+	}
+	buf := s.cache.buffer(index.ChunkSize(i))
+	c.batches, err = bucket.ReadChunk(ctx, s.store, piece, index, i, buf)
+	return c, err
+}
+
+// gapAfter returns an empty batch for the last offsets of a piece, which compaction had removed.
+func gapAfter(piece *bucket.Piece) (content, error) {
+	b, err := protocol.AppendBatch(nil, protocol.BatchSpec{
+		BaseOffset: piece.Next - 1, LeaderEpoch: piece.LastEpoch,
+		ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1,
+	}, []protocol.Record{{}})
+	if err == nil {
+		b, err = b.Filter(nil, protocol.FilterOptions{Keep: func(int) bool { return false }})
+	}
+	return content{from: piece.Last + 1, next: piece.Next, batches: b}, err
+}
+
+func (s *Service) loadIndex(
+	ctx context.Context, l *remoteLog, piece *bucket.Piece,
+) (*bucket.Index, error) {
+	if x := l.index.Load(); x != nil && x.key == piece.Key {
+		return x.Index, nil
+	}
+	index, err := bucket.ReadIndex(ctx, s.store, piece)
+	if err == nil && len(index.Chunks) > 1 {
+		l.index.Store(&pieceIndex{index, piece.Key})
+	}
+	return index, err
+}
+
+// Search implements partition.TierReader. It tries again until ctx is done.
+func (s *Service) Search(
+	ctx context.Context, p *partition.Partition, _ int32, timestamp, end int64,
+) (partition.FoundOffset, error) {
+	none := partition.FoundOffset{Offset: -1, Timestamp: -1, LeaderEpoch: -1}
+	if s.store == nil {
+		return none, fmt.Errorf("%w: %w", kerr.KafkaStorageError, errNoBucket)
+	}
+	for failures := 0; ; failures++ {
+		record := s.recordOf(p)
+		found, ok, err := s.search(ctx, p, record, timestamp, end)
+		if err == nil && ok {
+			return partition.FoundOffset(found), nil
+		} else if err == nil {
+			return none, nil
+		} else if ctx.Err() == nil {
+			err = s.judge(p, record, record.Start, err)
+		}
+		if errors.Is(err, objstore.ErrDamaged) {
+			return none, fmt.Errorf("%w: %w", kerr.KafkaStorageError, err)
+		} else if !sleep(ctx, min(s.backoff(failures), tick)) {
+			return none, kerr.RequestTimedOut
+		}
+	}
+}
+
+func (s *Service) search(
+	ctx context.Context, p *partition.Partition, record cluster.RemoteLog, timestamp, end int64,
+) (found log.TimestampOffset, ok bool, err error) {
+	l := s.logOf(p)
+	m, err := s.loadManifest(ctx, l, record)
+	if err != nil {
+		return found, false, err
+	}
+	pieces := slices.DeleteFunc(slices.Clone(m.Pieces), func(piece bucket.Piece) bool {
+		return !piece.InTier(record.Start, record.End) || piece.Base >= end
+	})
+	if timestamp == partition.MaxTimestamp {
+		for _, piece := range pieces {
+			timestamp = max(timestamp, piece.MaxTime)
+		}
+	}
+	for i := 0; i < len(pieces) && !ok && err == nil; i++ {
+		if pieces[i].MaxTime >= timestamp {
+			found, ok, err = s.searchPiece(ctx, l, &pieces[i], timestamp, record.Start)
+		}
+	}
+	return found, ok, err
+}
+
+func (s *Service) searchPiece(
+	ctx context.Context, l *remoteLog, piece *bucket.Piece, timestamp, start int64,
+) (found log.TimestampOffset, ok bool, err error) {
+	if err := acquire(ctx, s.searches); err != nil {
+		return found, false, err
+	}
+	defer func() { <-s.searches }()
+	index, err := s.loadIndex(ctx, l, piece)
+	for i := 0; err == nil && i < len(index.Chunks); i++ {
+		var run []byte
+		if c := index.Chunks[i]; c.MaxTime >= timestamp && c.Next > start {
+			run, err = bucket.ReadChunk(ctx, s.store, piece, index, i, nil)
+		}
+		for err == nil && len(run) > 0 {
+			h := protocol.Batch(run).Header()
+			if h.MaxTimestamp >= timestamp {
+				if found, ok, err = log.SearchBatch(run[:h.Size], timestamp, start); err != nil {
+					return found, false, objstore.Corrupt(piece.Key, err)
+				} else if ok {
+					return found, true, nil
+				}
+			}
+			run = run[h.Size:]
+		}
+	}
+	return found, false, err
+}

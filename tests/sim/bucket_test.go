@@ -1,0 +1,200 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/bucket"
+	"oncelog/internal/objstore"
+	"oncelog/internal/vfs"
+)
+
+const bucketDir = "/bucket"
+
+// A simBucket is the bucket of a run.
+type simBucket struct {
+	disk      *vfs.Mem
+	retention time.Duration
+	late      atomic.Int32 // requests that have yet to arrive
+
+	mu     sync.Mutex
+	rng    *rand.Rand
+	faults []bucketFault
+	points []*bucket.Point // all that were ever written
+}
+
+func (b *simBucket) store() objstore.Store { return objstore.Dir{FS: b.disk, Root: bucketDir} }
+
+// A bucketFault affects the requests of one node, or of all if node is 0.
+type bucketFault struct {
+	node  int
+	kind  string
+	share float64 // of the requests
+	until time.Time
+}
+
+func (s *sim) configureBucket(set func(string, any)) {
+	rng := s.namedStream("bucket settings")
+	s.bucket = &simBucket{
+		disk: vfs.NewMem(), rng: rng, retention: pick(rng, 3*time.Second, 3*time.Second, time.Hour),
+	}
+	if err := vfs.MakeDir(s.bucket.disk, bucketDir); err != nil {
+		panic(err)
+	}
+	set("remote.log.storage.url", "file:"+bucketDir)
+	set("remote.log.storage.system.enable", true)
+	set("remote.log.manager.task.interval.ms", 1000)
+	set("backup.interval.ms", pick(rng, 1000, 3000))
+	set("backup.retention.ms", s.bucket.retention.Milliseconds())
+}
+
+// tiered reports whether a topic of the workloads has a tier.
+func (s *sim) tiered(topic string) bool {
+	switch topic {
+	case firstTopic, "t1", cycledTopic:
+		return s.on["bucket"]
+	case trimmedTopic:
+		return s.on["bucket"] && oneIn(s.namedStream("tiered"), 2)
+	}
+	return false
+}
+
+func (s *sim) tierConfigs() []string {
+	rng := s.namedStream("tier settings")
+	return []string{
+		"remote.storage.enable=true", fmt.Sprint("segment.ms=", pick(rng, 700, 2000)),
+		pick(rng, "local.retention.ms=1500", "local.retention.bytes=1", "local.retention.bytes=600",
+			"local.retention.ms=-2"),
+	}
+}
+
+func (m *nemesis) failBucket(n *node, d time.Duration) {
+	f := bucketFault{
+		node: pick(m.rng, 0, n.id, n.id), kind: pick(m.rng, "down", "hang", "hang", "lost", "late"),
+		share: pick(m.rng, 0.3, 1), until: time.Now().Add(d),
+	}
+	m.trace.notef("the bucket: %+v", f)
+	m.bucket.mu.Lock()
+	m.bucket.faults = append(m.bucket.faults, f)
+	m.bucket.mu.Unlock()
+	if f.kind == "hang" && oneIn(m.rng, 2) && m.size > 1 { // its uploads end after its leadership
+		sleep(m.ctx, upTo(m.rng, d/2))
+		m.disturb(d/2, rule{stall: true}, func(r route) bool {
+			return r.touches(n.id) && r.dialer < operatorHost && r.port == brokerPort
+		})
+	}
+}
+
+// slowCut delays the steps of a point on one node, so that commits outlast their hold.
+func (m *nemesis) slowCut(n *node, d time.Duration) {
+	m.disturb(d, rule{distance: pick(m.rng, 60*time.Millisecond, 250*time.Millisecond)},
+		func(r route) bool { return r.to == n.id && r.key == kmsg.DescribeCluster })
+}
+
+// A bucketLink is the bucket as one process reaches it.
+type bucketLink struct {
+	*simBucket
+	process *process
+}
+
+var errBucket = errors.New("the bucket does not answer")
+
+// request runs do unless a fault prevents that, and possibly after it has returned an error.
+func (l bucketLink) request(ctx context.Context, changes bool, do func() error) error {
+	var fault bucketFault
+	l.mu.Lock()
+	delay, lateness := upTo(l.rng, pick(l.rng, 0, 30*time.Millisecond)), upTo(l.rng, 8*time.Second)
+	for _, f := range l.faults {
+		if !passed(f.until) && (f.node == 0 || f.node == l.process.node.id) &&
+			l.rng.Float64() < f.share {
+			fault = f
+		}
+	}
+	l.mu.Unlock()
+	if fault.kind == "hang" {
+		delay = time.Until(fault.until)
+	}
+	if l.process.ended.Load() {
+		return errBucket
+	}
+	arrives := time.Now().Add(delay)
+	if fault.kind == "late" {
+		arrives = arrives.Add(lateness)
+	} else if sleep(ctx, delay) && !l.process.ended.Load() {
+		if fault.kind == "down" {
+			return errBucket
+		} else if err := do(); err != nil || fault.kind != "lost" {
+			return err
+		}
+		return errBucket
+	}
+	if changes {
+		l.late.Add(1)
+		l.process.node.sim.net.late.Go(func() {
+			defer l.late.Add(-1)
+			if sleep(l.process.node.sim.ctx, time.Until(arrives)) {
+				_ = do()
+			}
+		})
+	}
+	return errBucket
+}
+
+func (l bucketLink) Put(ctx context.Context, key string, body *io.SectionReader) error {
+	data := make([]byte, body.Size())
+	if _, err := io.ReadFull(body, data); err != nil {
+		return err
+	}
+	return l.request(ctx, true, func() error {
+		err := objstore.PutBytes(context.Background(), l.store(), key, data)
+		cluster, _, _ := strings.Cut(key, "/")
+		if id, ok := bucket.ParsePoint(cluster, key); ok && err == nil {
+			if p, err := id.Read(context.Background(), l.store()); err == nil {
+				l.process.node.sim.trace.notef("point %d is written", id.Number)
+				l.mu.Lock()
+				defer l.mu.Unlock()
+				l.points = append(l.points, p)
+			}
+		}
+		return err
+	})
+}
+
+func (l bucketLink) Get(
+	ctx context.Context, key string, offset, length int64,
+) (r io.ReadCloser, size int64, err error) {
+	err = l.request(ctx, false, func() (err error) {
+		r, size, err = l.store().Get(ctx, key, offset, length)
+		return err
+	})
+	return r, size, err
+}
+
+func (l bucketLink) List(ctx context.Context, dir string) iter.Seq2[string, error] {
+	return func(yield func(string, error) bool) {
+		if err := l.request(ctx, false, func() error { return nil }); err != nil {
+			yield("", err)
+		} else {
+			l.store().List(ctx, dir)(yield)
+		}
+	}
+}
+
+func (l bucketLink) Dirs(ctx context.Context) ([]string, error) { return l.store().Dirs(ctx) }
+
+func (l bucketLink) Delete(ctx context.Context, key string) error {
+	return l.request(ctx, true, func() error {
+		l.process.node.sim.trace.notef("node %d deletes %s", l.process.node.id, key)
+		return l.store().Delete(context.Background(), key)
+	})
+}

@@ -168,6 +168,15 @@ step_chart() {
   limit 10m env PATH="$PATH:$work/kubernetes/bin" go test -count=1 -tags chart ./tests/chart
 }
 
+step_s3() { # only the long form repeats everything on the second server
+  command -v weed >/dev/null || micromamba create -qy -p "$work/s3" \
+    --override-channels -c conda-forge rclone seaweedfs >/dev/null || return
+  local tests=(limit 30m env PATH="$PATH:$work/s3/bin" ONCELOG_BROKER="$binary")
+  build && "${tests[@]}" S3_SERVER=rclone go test -count=1 -timeout 30m ./tests/bucket \
+    -points "$(size 2 100)" -kills "$(size 3 100)" &&
+    "${tests[@]}" S3_SERVER=weed go test -count=1 ./tests/bucket -run "$(size 'Points/1|Answers' .)"
+}
+
 suite() { build && limit "$1" env INSTALL=1 tests/suites/run --binary "$binary" "${@:2}"; }
 
 step_kfake() { suite 7m kfake; }

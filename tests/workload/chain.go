@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -83,7 +84,21 @@ func (l *link) OnBrokerE2E(_ kgo.BrokerMetadata, key int16, e kgo.BrokerE2E) {
 
 // StartChain starts the clients. They end with ctx at the latest.
 func StartChain(ctx context.Context, o ChainOptions) *Chain {
-	c := &Chain{ChainOptions: o, progress: map[string]time.Time{}, owners: map[int64]string{}}
+	c := &Chain{ChainOptions: o, owners: map[int64]string{}}
+	return c.start(ctx)
+}
+
+// Fork continues a drained chain on a copy of its cluster, with only the copiers.
+func (c *Chain) Fork(ctx context.Context, brokers Brokers) *Chain {
+	fork := &Chain{ChainOptions: c.ChainOptions, sent: c.sent}
+	c.locked(func() { fork.owners = maps.Clone(c.owners) })
+	fork.Brokers, fork.Writers = brokers, 0
+	return fork.start(ctx)
+}
+
+func (c *Chain) start(ctx context.Context) *Chain {
+	o := c.ChainOptions
+	c.progress = map[string]time.Time{}
 	c.ctx, c.cancel = context.WithCancel(ctx)
 	c.sessions, c.restart = context.WithCancel(c.ctx)
 	topics, n := ChainTopics(), uint64(0)
@@ -97,7 +112,9 @@ func StartChain(ctx context.Context, o ChainOptions) *Chain {
 	for i := range o.Writers {
 		start(&c.writers, fmt.Sprint("writer-", i), i%2 == 1, (*link).write)
 	}
-	start(&c.writers, topics[3], false, (*link).writePlain)
+	if o.Writers > 0 {
+		start(&c.writers, topics[3], false, (*link).writePlain)
+	}
 	for i := range 2 {
 		start(&c.copiers, fmt.Sprint("copier-", i), (o.Seed+uint64(i))%2 == 1,
 			func(l *link, ctx context.Context, cl *kgo.Client) error {

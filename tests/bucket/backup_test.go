@@ -1,0 +1,253 @@
+package bucket
+
+import (
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"oncelog/internal/bucket"
+	"oncelog/internal/objstore"
+	"oncelog/internal/testenv"
+	"oncelog/protocol/report"
+	"oncelog/tests/workload"
+)
+
+var (
+	points = flag.Int("points", 2, "how many points TestPoints restores of each cluster")
+	kills  = flag.Int("kills", 3, "how often TestKilled kills a node")
+)
+
+// startChain tiers one of the chain's topics.
+func startChain(s *site) *workload.Chain {
+	for i, topic := range workload.ChainTopics() {
+		s.run(fmt.Sprintf("kafka-topics --create --topic %s --partitions %d "+
+			"--config segment.ms=300 --config local.retention.ms=1 "+
+			"--config remote.storage.enable=%t", topic, workload.ChainPartitions, i == 0), 0)
+	}
+	c := workload.StartChain(s.t.Context(), workload.ChainOptions{
+		Brokers: s.Addrs(), Seed: rand.Uint64(), Writers: 4, Mixed: true, Timeout: timeout,
+		Log: s.t.Logf, Pause: func() time.Duration { return 20 * time.Millisecond },
+		Client: func(string, bool) []kgo.Opt { return nil },
+	})
+	s.t.Cleanup(c.Close)
+	return c
+}
+
+func awaitChain(t *testing.T, c *workload.Chain) {
+	t.Helper()
+	now := time.Now()
+	testenv.Eventually(t, timeout, func() error { return c.Stalled(now) })
+}
+
+// checkPoint restores a point on a node without a bucket, and lets the copiers finish there. What
+// was acknowledged before since must be in it.
+func checkPoint(t *testing.T, c *workload.Chain, url string, point, since time.Time) {
+	s, name := newSite(t, 1, ""), bucket.FormatTime(point)
+	s.run("restore "+url+" --at "+name, 0, "Restored "+name+" .*: 4 topics, 2 groups")
+	s.Start()
+	fork := c.Fork(t.Context(), s.Addrs())
+	defer fork.Close()
+	testenv.Eventually(t, timeout, func() error {
+		return fork.Check(t.Context(), workload.Loss{From: since, To: time.Now()})
+	})
+}
+
+func TestPoints(t *testing.T) {
+	for _, nodes := range []int{1, 3} {
+		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
+			s := startSite(t, nodes)
+			c := startChain(s)
+			var taken [][2]time.Time
+			for range *points {
+				awaitChain(t, c)
+				var b report.BucketStatus
+				since := time.Now()
+				must(t, json.Unmarshal([]byte(s.run("backup now --json", 0)), &b))
+				taken = append(taken, [2]time.Time{b.LastPoint, since})
+			}
+			c.Drain()
+			c.Close()
+			s.Kill()
+			for i, p := range taken {
+				t.Run(fmt.Sprint(i), func(t *testing.T) { checkPoint(t, c, s.url, p[0], p[1]) })
+			}
+		})
+	}
+}
+
+// The node uploads and collects all the time.
+func TestKilled(t *testing.T) {
+	s := startSite(t, 1, "backup.interval.ms=20", "backup.retention.ms=100")
+	c := startChain(s)
+	var latest bucket.PointID
+	for range *kills {
+		s.Start()
+		awaitChain(t, c)
+		s.run("backup now", 0)
+		workload.Wait(t.Context(), rand.N(300*time.Millisecond))
+		s.Kill()
+		all, err := bucket.ListPoints(t.Context(), open(t, s.url), "")
+		must(t, err)
+		for _, latest = range all {
+			s.run("backup verify --at "+bucket.FormatTime(latest.Time), 0, "is intact")
+		}
+	}
+	s.Start()
+	c.Drain()
+	c.Close()
+	s.run("backup now", 0)
+	s.Kill()
+	latest, err := bucket.FindPoint(t.Context(), open(t, s.url), "", time.Time{})
+	must(t, err)
+	checkPoint(t, c, s.url, latest.Time, time.Now())
+
+	s.Nodes[0].Set("backup.interval.ms=0")
+	s.Start()
+	s.run("topic delete --yes "+strings.Join(workload.ChainTopics(), " "), 0)
+	testenv.Eventually(t, timeout, func() error {
+		if left := keys(t, s.url, bucket.ExtPiece); left != nil {
+			return fmt.Errorf("%d pieces are left, such as %s", len(left), left[0])
+		}
+		return nil
+	})
+}
+
+func TestRestoredNodeHasEverythingAndGrows(t *testing.T) {
+	old := startSite(t, 1)
+	old.run("backup list", 0, "no backup point")
+	old.run("kafka-topics --create --topic orders --config max.message.bytes=12345", 0)
+	old.run("produce orders --transaction <a <b", 0)
+	old.run("kafka-consumer-groups --group g --topic orders --reset-offsets --to-offset 1 "+
+		"--execute", 0)
+	old.run("kafka-configs --alter --entity-type users --entity-name ann "+
+		"--add-config SCRAM-SHA-256=[password=correct-horse]", 0)
+	open := old.client(kgo.TransactionalID("open"), kgo.DefaultProduceTopic("orders"))
+	must(t, open.BeginTransaction())
+	must(t, open.ProduceSync(t.Context(), kgo.StringRecord("open")).FirstErr())
+	old.run("backup now", 0, "Wrote the point")
+	old.run("backup", 0, "The last backup point is from")
+	old.run("backup list", 0, `POINT.*\n20\S+ +\S+ +1 +1 `)
+	old.run("restore", 1, "is in use")
+	old.Kill()
+
+	s := newSite(t, 1, old.url)
+	s.run("restore --at 2020-01-01T00:00Z", 1, "there is no point by")
+	s.run("restore --dry-run", 0, "It would restore")
+	if _, err := os.Stat(s.Nodes[0].Dir()); err == nil {
+		t.Error("the directory was created too early")
+	}
+	s.run("restore", 0, "1 topic, 1 group, 1 user", "Aborted 1 open transaction")
+	s.Start()
+	s.run("produce orders --transaction <c", 0)
+	s.await("consume orders", 0, "^a\nb\nc\n$")
+	s.run("kafka-configs --describe --topic orders", 0, "max.message.bytes=12345")
+	s.run("kafka-configs --describe --entity-type users", 0, "ann.*SCRAM-SHA-256")
+	s.await("kafka-consumer-groups --group g --describe", 0, `orders +0 +1 `)
+	s.run("backup now", 0)
+	s.run("backup verify", 1, "several clusters")
+
+	s.Add("broker")
+	s.Start()
+	s.run("kafka-topics --create --topic more --replication-factor 2", 0)
+	s.run("backup now", 0)
+}
+
+func TestDamagedBackupIsFoundAndReplaced(t *testing.T) {
+	s := startSite(t, 1)
+	s.run("kafka-topics --create --topic orders", 0)
+	s.run("produce orders <a", 0)
+	s.run("backup now", 0)
+	key := keys(t, s.url, bucket.ExtPiece)[0]
+	must(t, objstore.PutBytes(t.Context(), open(t, s.url), key, make([]byte, 500)))
+	s.run("backup verify", 1, "orders-0: .*"+key+" is corrupt", "backup now --full")
+	restored := newSite(t, 1, "")
+	restored.run("restore "+s.url, 1, key)
+	restored.Nodes[0].Launch()
+	if log := restored.Nodes[0].WaitRefused(); !strings.Contains(log, "was interrupted") {
+		t.Error(log)
+	}
+	s.run("backup now --full", 0)
+	restored.run("restore "+s.url, 0)
+	restored.Start()
+	restored.await("consume orders", 0, "^a\n$")
+}
+
+func TestCopiedDirectoryDoesNotWrite(t *testing.T) {
+	s := startSite(t, 1)
+	s.run("backup now", 0)
+	s.Stop()
+	twin := newSite(t, 1, s.url)
+	must(t, os.CopyFS(twin.Nodes[0].Dir(), os.DirFS(s.Nodes[0].Dir())))
+	s.Start()
+	s.run("backup now", 0)
+	twin.Start()
+	twin.await("backup", 1, "another copy of this cluster")
+	twin.run("backup now", 1, "another copy of this cluster")
+	s.run("backup now", 0)
+	s.Kill()
+	twin.run("kafka-topics --create --topic twin", 0)
+	twin.run("produce twin <a", 0)
+	twin.run("backup now --take-over", 0)
+	twin.run("backup", 0)
+	twin.run("backup verify", 0, "intact: 1 topic") // although the other has written more points
+
+	twin.run("kafka-configs --alter --entity-type brokers --entity-default "+
+		"--add-config backup.retention.ms=1,backup.interval.ms=3600000", 0)
+	twin.await("backup list", 0, `^POINT.*\n.*\n$`)
+	twin.run("backup verify", 0, "intact: 1 topic")
+}
+
+// A repair begins a new log for the metadata.
+func TestBackupGoesOnAfterARepair(t *testing.T) {
+	s := startSite(t, 1)
+	s.run("kafka-topics --create --topic orders", 0)
+	for range 3 {
+		s.run("produce orders <a", 0)
+		s.run("backup now", 0)
+	}
+	s.Stop()
+	n := s.Nodes[0]
+	db, err := os.OpenFile(filepath.Join(n.Dir(), "raft", "metadata.db"), os.O_WRONLY, 0)
+	must(t, err)
+	_, err = db.Write(make([]byte, 16<<10))
+	must(t, errors.Join(err, db.Close()))
+	s.run("repair", 0)
+	s.Start()
+	s.run("produce orders <b", 0)
+	s.run("backup now --take-over", 0)
+	restored := newSite(t, 1, "")
+	restored.run("restore "+s.url, 0)
+	restored.Start()
+	restored.await("consume orders", 0, "^a\na\na\nb\n$")
+}
+
+func TestBucketThatCannotBeUsed(t *testing.T) {
+	url, cause := newBucket(t), "refuses the key"
+	if s3Server == "" {
+		url, cause = filepath.Join(url, "unmounted"), "create or mount it"
+	}
+	t.Setenv("AWS_SECRET_ACCESS_KEY", secret+"-wrong")
+	s := newSite(t, 1, url)
+	s.Start()
+	s.run("kafka-topics --create --topic orders --config remote.storage.enable=true "+
+		"--config segment.ms=1 --config local.retention.ms=1", 0)
+	for range 3 {
+		s.run("produce orders --transaction <a", 0)
+	}
+	shown := s.await("backup", 1, cause) + s.run("backup now", 1, cause) +
+		s.run("backup list", 1, cause) + s.run("doctor", 1, cause) +
+		s.run("kafka-configs --describe --all --entity-type brokers --entity-name 1", 0)
+	s.run("consume orders", 0, "^a\na\na\n$")
+	if strings.Contains(shown+s.Nodes[0].Logs(), secret) {
+		t.Error("the secret is shown")
+	}
+}

@@ -1,0 +1,146 @@
+package bucket
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"oncelog/internal/testenv"
+	"oncelog/tests/brokertest"
+	"oncelog/tests/workload"
+)
+
+const (
+	records = 400_000 // of 1,000 bytes
+	rounds  = 5       // after one that warms up
+)
+
+func quantile(values []float64, q float64) float64 {
+	return slices.Sorted(slices.Values(values))[int(q*float64(len(values)))]
+}
+
+func cpuSeconds(b *testing.B, pid string) (seconds float64) {
+	stat, err := os.ReadFile("/proc/" + pid + "/stat")
+	must(b, err)
+	for _, field := range strings.Fields(string(stat))[13:15] {
+		ticks, _ := strconv.Atoi(field)
+		seconds += float64(ticks) / 100
+	}
+	return seconds
+}
+
+// produce returns megabytes per second.
+func produce(b *testing.B, cl *kgo.Client, n int) float64 {
+	value, began := make([]byte, 1000), time.Now()
+	for range n {
+		cl.Produce(b.Context(), &kgo.Record{Value: value}, nil)
+	}
+	must(b, cl.Flush(b.Context()))
+	return float64(n) / 1000 / time.Since(began).Seconds()
+}
+
+// fillTier returns a log whose first records are only in the tier.
+func fillTier(b *testing.B, brokers ...string) *tieredLog {
+	l := newTieredLog(b, brokers...)
+	must(b, l.alter("segment.bytes=67108864"))
+	produce(b, l.cl, records+70_000)
+	testenv.Eventually(b, 3*timeout, func() error {
+		if start := l.offset(earliestLocal); start < records {
+			return fmt.Errorf("the local log starts at %d", start)
+		}
+		return nil
+	})
+	return l
+}
+
+// readTiers reads the logs in turn, and reports the medians.
+func readTiers(b *testing.B, logs map[string]*tieredLog, pids map[string]string) {
+	figures := map[string][]float64{}
+	for round := range 1 + rounds {
+		for name, l := range logs {
+			cl := l.brokers.NewClient(kgo.ConsumeTopics(l.name))
+			cpu, began := cpuSeconds(b, pids[name]), time.Now()
+			for n := 0; n < records; {
+				fetches := cl.PollFetches(b.Context())
+				must(b, fetches.Err())
+				n += fetches.NumRecords()
+			}
+			if rate := records / 1000 / time.Since(began).Seconds(); round > 0 {
+				figures[name+"-MB/s"] = append(figures[name+"-MB/s"], rate)
+				figures[name+"-cpu-s/GB"] = append(figures[name+"-cpu-s/GB"],
+					(cpuSeconds(b, pids[name])-cpu)/records*1e6)
+			}
+			cl.Close()
+		}
+	}
+	b.Log(figures)
+	for unit, values := range figures {
+		b.ReportMetric(quantile(values, 0.5), unit)
+	}
+}
+
+// BenchmarkTieredRead has one consumer read a tier in a directory, and one behind a server that
+// takes 30 ms for each request.
+func BenchmarkTieredRead(b *testing.B) {
+	dir := b.TempDir()
+	slow := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		workload.Wait(r.Context(), 30*time.Millisecond)
+		http.ServeFile(w, r, dir+strings.TrimPrefix(r.URL.Path, "/logs"))
+	}))
+	defer slow.Close()
+	s := newSite(b, 1, "file:"+dir)
+	s.Start()
+	n := s.Nodes[0]
+	logs := map[string]*tieredLog{"oncelog": fillTier(b, s.Addrs()...)}
+	pids := map[string]string{"oncelog": strconv.Itoa(n.PID()), "kafka": os.Getenv("KAFKA_PID")}
+	if addr := brokertest.External(); addr != "" {
+		logs["kafka"] = fillTier(b, addr)
+	}
+	readTiers(b, logs, pids)
+
+	s.Stop()
+	n.Set("remote.log.storage.url=s3://logs?region=us-east-1&endpoint="+slow.URL,
+		"remote.log.manager.task.interval.ms=30000")
+	s.Start()
+	n.AllowErrors() // that server cannot list
+	readTiers(b, map[string]*tieredLog{"30ms": logs["oncelog"]},
+		map[string]string{"30ms": strconv.Itoa(n.PID())})
+}
+
+// BenchmarkBackup compares a node that writes a point each second with one that has no bucket.
+func BenchmarkBackup(b *testing.B) {
+	for round := range 2 * rounds {
+		name := []string{"plain", "backup"}[round%2]
+		b.Run(name, func(b *testing.B) {
+			s := newSite(b, 1, "")
+			if name == "backup" {
+				s = newSite(b, 1, "", "remote.log.storage.url="+newBucket(b),
+					"backup.interval.ms=1000")
+			}
+			s.Start()
+			l := &tieredLog{t: b, brokers: s.Addrs(), name: "data"}
+			_, err := kadm.NewClient(l.client()).CreateTopic(b.Context(), 1, -1, nil, l.name)
+			must(b, err)
+			cl, commits := l.client(kgo.TransactionalID("t")), []float64{}
+			for end := time.Now().Add(3 * time.Second); time.Now().Before(end); {
+				must(b, cl.BeginTransaction())
+				must(b, cl.ProduceSync(b.Context(), kgo.StringRecord("a")).FirstErr())
+				began := time.Now()
+				must(b, cl.EndTransaction(b.Context(), kgo.TryCommit))
+				commits = append(commits, time.Since(began).Seconds()*1000)
+			}
+			b.ReportMetric(quantile(commits, 0.99), "commit-p99-ms")
+			b.ReportMetric(slices.Max(commits), "commit-max-ms")
+			b.ReportMetric(produce(b, l.client(), 4*records), "produce-MB/s")
+		})
+	}
+}

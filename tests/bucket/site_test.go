@@ -1,0 +1,211 @@
+package bucket
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"oncelog/internal/bucket"
+	"oncelog/internal/objstore"
+	"oncelog/internal/testenv"
+	"oncelog/tests/brokertest"
+	"oncelog/tests/workload"
+)
+
+const (
+	timeout = time.Minute
+	secret  = "secret-of-the-bucket"
+)
+
+var s3Server = os.Getenv("S3_SERVER")
+
+func TestMain(m *testing.M) {
+	os.Setenv("AWS_ACCESS_KEY_ID", "test")
+	os.Setenv("AWS_SECRET_ACCESS_KEY", secret)
+	os.Exit(brokertest.Main(m.Run))
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// newBucket returns the URL of an empty bucket.
+func newBucket(t testing.TB) string {
+	dir, addr := t.TempDir(), brokertest.FreeAddr(t)
+	port := func(addr string) string { _, port, _ := net.SplitHostPort(addr); return port }
+	var args []string
+	switch s3Server {
+	case "":
+		return "file:" + strings.ReplaceAll(dir, "#", "%23")
+	case "rclone":
+		must(t, os.Mkdir(filepath.Join(dir, "logs"), 0o700))
+		args = []string{
+			"--config", os.DevNull, "serve", "s3", "--addr", addr,
+			"--auth-key", "test," + secret, dir,
+		}
+	case "weed": // it creates a bucket at the first upload
+		users := filepath.Join(dir, "s3.json")
+		must(t, os.WriteFile(users, []byte(`{"identities":[{"name":"test","actions":["Admin"],
+			"credentials":[{"accessKey":"test","secretKey":"`+secret+`"}]}]}`), 0o600))
+		args = []string{
+			"server", "-dir=" + dir, "-ip=127.0.0.1", "-ip.bind=127.0.0.1",
+			"-master.telemetry=false",
+			"-s3", "-s3.config=" + users, "-s3.port=" + port(addr), "-s3.port.iceberg=0",
+			"-volume.max=32", "-master.volumeSizeLimitMB=256", "-volume.preStopSeconds=0",
+		}
+		for _, name := range strings.Fields("master.port master.port.grpc volume.port " +
+			"volume.port.grpc filer.port filer.port.grpc s3.port.grpc") {
+			args = append(args, "-"+name+"="+port(brokertest.FreeAddr(t)))
+		}
+	}
+	var output testenv.LogBuffer
+	server := exec.Command(s3Server, args...)
+	server.Stdout, server.Stderr = &output, &output
+	must(t, server.Start())
+	t.Cleanup(func() { server.Process.Kill(); server.Wait() })
+	url := "s3://logs/prod?region=us-east-1&endpoint=http://" + addr
+	testenv.Eventually(t, timeout, func() error {
+		resp, err := http.Get("http://" + addr)
+		if err == nil {
+			resp.Body.Close()
+		}
+		for i := 0; i < 2 && err == nil; i++ { // SeaweedFS takes 20 s for its second one
+			err = objstore.PutBytes(t.Context(), open(t, url), fmt.Sprint("a/", i), []byte("\n"))
+		}
+		if err != nil {
+			return fmt.Errorf("%w\n%s", err, &output)
+		}
+		return nil
+	})
+	return url
+}
+
+func open(t testing.TB, url string) objstore.Store {
+	u, err := objstore.ParseURL(url)
+	must(t, err)
+	s, err := bucket.Open(u)
+	must(t, err)
+	return s
+}
+
+// keys returns those of the bucket that end in suffix.
+func keys(t testing.TB, url, suffix string) (all []string) {
+	for key, err := range open(t, url).List(t.Context(), "") {
+		if must(t, err); strings.HasSuffix(key, suffix) {
+			all = append(all, key)
+		}
+	}
+	return all
+}
+
+// A site is a cluster and its bucket.
+type site struct {
+	*brokertest.Cluster
+	t   testing.TB
+	url string
+}
+
+func tieringSettings(url string) []string {
+	return []string{
+		"remote.log.storage.url=" + url, "remote.log.storage.system.enable=true",
+		"remote.log.manager.task.interval.ms=100", "log.retention.check.interval.ms=100",
+		"log.initial.task.delay.ms=0", "log.segment.delete.delay.ms=0",
+	}
+}
+
+// newSite does not start the nodes. url may be "".
+func newSite(t testing.TB, nodes int, url string, more ...string) *site {
+	settings := append(workload.GroupSettings(), "group.initial.rebalance.delay.ms=0",
+		fmt.Sprint("default.replication.factor=", nodes), "transaction.state.log.min.isr=1",
+		"share.coordinator.state.topic.min.isr=1")
+	for _, topic := range []string{
+		"offsets.topic", "transaction.state.log", "share.coordinator.state.topic",
+	} {
+		settings = append(settings, topic+".num.partitions=3",
+			fmt.Sprint(topic, ".replication.factor=", nodes))
+	}
+	if url != "" {
+		settings = append(settings, tieringSettings(url)...)
+	}
+	return &site{brokertest.NewCluster(t, nodes, append(settings, more...)...), t, url}
+}
+
+func startSite(t testing.TB, nodes int, settings ...string) *site {
+	s := newSite(t, nodes, newBucket(t), settings...)
+	s.Start()
+	return s
+}
+
+func (s *site) client(opts ...kgo.Opt) *kgo.Client {
+	cl := workload.Brokers(s.Addrs()).NewClient(opts...)
+	s.t.Cleanup(cl.Close)
+	return cl
+}
+
+var takesSettings = regexp.MustCompile(`^(restore|repair|backup (list|verify))`)
+
+// try returns the output of a command for this site, and an error unless it has the exit code and a
+// match for each pattern. A word that begins with < is a line of its input.
+func (s *site) try(line string, code int, patterns ...string) (string, error) {
+	args, input := []string{}, ""
+	for word := range strings.FieldsSeq(line) {
+		if text, ok := strings.CutPrefix(word, "<"); ok {
+			input += text + "\n"
+		} else {
+			args = append(args, word)
+		}
+	}
+	if takesSettings.MatchString(line) {
+		args = append(args, "--config", s.Nodes[0].WriteConfig())
+	} else {
+		args = append(args, "--bootstrap-server", strings.Join(s.Addrs(), ","))
+	}
+	binary := brokertest.Binary(s.t) // the first call builds it
+	ctx, cancel := context.WithTimeout(s.t.Context(), timeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, binary, args...)
+	cmd.Dir, cmd.Stdin = filepath.Dir(s.Nodes[0].Dir()), strings.NewReader(input)
+	cmd.Env = append(os.Environ(), "GORACE=atexit_sleep_ms=0")
+	data, _ := cmd.CombinedOutput()
+	if got := cmd.ProcessState.ExitCode(); got != code {
+		return "", fmt.Errorf("%s: exit code %d, want %d\n%s", line, got, code, data)
+	}
+	for _, pattern := range patterns {
+		if !regexp.MustCompile(pattern).Match(data) {
+			return "", fmt.Errorf("%s: no match for %q in\n%s", line, pattern, data)
+		}
+	}
+	return string(data), nil
+}
+
+func (s *site) run(line string, code int, patterns ...string) string {
+	s.t.Helper()
+	out, err := s.try(line, code, patterns...)
+	must(s.t, err)
+	return out
+}
+
+// await repeats a command until it has the exit code and output.
+func (s *site) await(line string, code int, patterns ...string) (out string) {
+	s.t.Helper()
+	testenv.Eventually(s.t, timeout, func() (err error) {
+		if out, err = s.try(line, code, patterns...); err != nil {
+			workload.Wait(s.t.Context(), 100*time.Millisecond) // each attempt is a process
+		}
+		return err
+	})
+	return out
+}

@@ -1,0 +1,301 @@
+package bucket
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"oncelog/internal/bucket"
+	"oncelog/internal/testenv"
+	"oncelog/tests/brokertest"
+	"oncelog/tests/workload"
+)
+
+// The special timestamps of ListOffsets.
+const earliest, earliestLocal, latestTiered, earliestPending = -2, -4, -5, -6
+
+// A tieredLog is a topic with one partition, in which each record begins a segment.
+type tieredLog struct {
+	t       testing.TB
+	brokers workload.Brokers
+	name    string
+	cl      *kgo.Client
+	admin   *kadm.Client
+}
+
+func newTieredLog(t testing.TB, brokers ...string) *tieredLog {
+	l := &tieredLog{t: t, brokers: brokers, name: fmt.Sprint("tiered-", time.Now().UnixNano())}
+	l.cl = l.client()
+	l.admin = kadm.NewClient(l.cl)
+	_, err := l.admin.CreateTopic(t.Context(), 1, -1, map[string]*string{
+		"remote.storage.enable": new("true"), "local.retention.bytes": new("1"),
+		"segment.bytes": new("1048576"),
+	}, l.name)
+	must(t, err)
+	return l
+}
+
+func (l *tieredLog) client(opts ...kgo.Opt) *kgo.Client {
+	cl := l.brokers.NewClient(append(opts, kgo.DefaultProduceTopic(l.name),
+		kgo.ProducerBatchCompression(kgo.NoCompression()))...)
+	l.t.Cleanup(cl.Close)
+	return cl
+}
+
+func (l *tieredLog) begin(id string) *kgo.Client {
+	cl := l.client(kgo.TransactionalID(l.name+id), kgo.TransactionTimeout(5*timeout))
+	must(l.t, cl.BeginTransaction())
+	return cl
+}
+
+func (l *tieredLog) write(cl *kgo.Client, key string) *kgo.Record {
+	r := &kgo.Record{Key: []byte(key), Value: make([]byte, 600_000)}
+	must(l.t, cl.ProduceSync(l.t.Context(), r).FirstErr())
+	return r
+}
+
+func (l *tieredLog) offset(timestamp int64) int64 {
+	listed, _ := l.admin.ListOffsetsAfterMilli(l.t.Context(), timestamp, l.name)
+	if o, ok := listed.Lookup(l.name, 0); ok && o.Err == nil {
+		return o.Offset
+	}
+	return -100
+}
+
+func (l *tieredLog) awaitOffset(timestamp, want int64) {
+	l.t.Helper()
+	testenv.Eventually(l.t, timeout, func() error {
+		if got := l.offset(timestamp); got != want {
+			return fmt.Errorf("the offset of %d is %d, want %d", timestamp, got, want)
+		}
+		return nil
+	})
+}
+
+// wantKeys reads until the last one.
+func (l *tieredLog) wantKeys(want string, opts ...kgo.Opt) {
+	l.t.Helper()
+	ctx, cancel := context.WithTimeout(l.t.Context(), timeout)
+	defer cancel()
+	cl, got := l.client(append(opts, kgo.ConsumeTopics(l.name))...), ""
+	for !strings.Contains(got, want[len(want)-1:]) && ctx.Err() == nil {
+		cl.PollFetches(ctx).EachRecord(func(r *kgo.Record) { got += string(r.Key) })
+	}
+	if got != want {
+		l.t.Fatalf("read %q, want %q", got, want)
+	}
+}
+
+func (l *tieredLog) alter(settings ...string) error {
+	var changes []kadm.AlterConfig
+	for _, s := range settings {
+		name, value, _ := strings.Cut(s, "=")
+		changes = append(changes, kadm.AlterConfig{Name: name, Value: &value})
+	}
+	responses, err := l.admin.AlterTopicConfigs(l.t.Context(), changes, l.name)
+	must(l.t, err)
+	if r := responses[0]; r.Err != nil {
+		return fmt.Errorf("%w: %s", r.Err, r.ErrMessage)
+	}
+	return nil
+}
+
+// fill writes a and c in a transaction that aborts, b in one that commits, and then d to f. Only
+// the segment of f, at offset 7, stays local.
+func (l *tieredLog) fill() (e *kgo.Record) {
+	aborted, committed := l.begin("aborted"), l.begin("committed")
+	l.write(aborted, "a")
+	l.write(committed, "b")
+	l.write(aborted, "c")
+	must(l.t, aborted.EndTransaction(l.t.Context(), kgo.TryAbort))
+	l.awaitOffset(latestTiered, 0) // the open transaction holds back its segment
+	l.write(l.cl, "d")
+	must(l.t, committed.EndTransaction(l.t.Context(), kgo.TryCommit))
+	l.awaitOffset(-1, 6)
+	e = l.write(l.cl, "e")
+	l.write(l.cl, "f")
+	l.awaitOffset(earliestLocal, 7)
+	return e
+}
+
+func TestKafkasAnswers(t *testing.T) {
+	brokers := []string{brokertest.External()}
+	if brokers[0] == "" {
+		brokers = startSite(t, 1).Addrs()
+	}
+	l := newTieredLog(t, brokers...)
+	l.awaitOffset(latestTiered, -1)
+	l.awaitOffset(earliestPending, -1)
+	e := l.fill()
+	l.awaitOffset(earliest, 0)
+	l.awaitOffset(latestTiered, 6)
+	l.awaitOffset(earliestPending, 7)
+	l.awaitOffset(e.Timestamp.UnixMilli(), 6)
+	l.wantKeys("abcdef", kgo.FetchIsolationLevel(kgo.ReadUncommitted()))
+	l.wantKeys("bdef")
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: l.name,
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
+			{Name: "share.auto.offset.reset", Value: new("earliest")},
+			{Name: "share.isolation.level", Value: new("read_committed")},
+		},
+	}}
+	_, err := req.RequestWith(t.Context(), l.cl)
+	must(t, err)
+	l.wantKeys("bdef", kgo.ShareGroup(l.name))
+
+	var start kadm.Offsets
+	start.AddOffset(l.name, 0, 2, -1)
+	deleted, err := l.admin.DeleteRecords(t.Context(), start)
+	must(t, errors.Join(err, deleted.Error()))
+	l.awaitOffset(earliest, 2)
+	l.wantKeys("def")
+	for setting, want := range map[string]string{
+		"cleanup.policy=compact":         "only supports topics with cleanup.policy=delete",
+		"local.retention.ms=99999999999": "Value must not be more than retention.ms property value",
+		"remote.storage.enable=false":    "It is invalid to disable remote storage without",
+	} {
+		if err := l.alter(setting); !errors.Is(err, kerr.InvalidConfig) ||
+			!strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", setting, err)
+		}
+	}
+	must(t, l.alter("remote.storage.enable=false", "remote.log.delete.on.disable=true"))
+	l.awaitOffset(earliest, 7)
+	l.wantKeys("f")
+}
+
+func TestNewReplicaCopiesOnlyTheTail(t *testing.T) {
+	s := startSite(t, 3)
+	l := newTieredLog(t, s.Addrs()...)
+	l.fill()
+	n := s.Node(3)
+	n.Kill()
+	n.Wipe()
+	s.await("cluster replace 3 --yes", 0)
+	n.Restart()
+	s.await("kafka-topics --describe --topic "+l.name, 0, `Isr: \d,\d,\d`)
+	files, _ := filepath.Glob(filepath.Join(n.Dir(), l.name+"-0", "*.log"))
+	if len(files) != 1 || !strings.HasSuffix(files[0], "07.log") {
+		t.Errorf("node 3 has %v", files)
+	}
+	var to kadm.AlterPartitionAssignmentsReq
+	to.Assign(l.name, 0, []int32{3})
+	_, err := l.admin.AlterPartitionAssignments(t.Context(), to)
+	must(t, err)
+	s.await("kafka-topics --describe --topic "+l.name, 0, `Leader: 3`)
+	l.wantKeys("bdef")
+}
+
+func TestRestoreLeavesTheTierInTheBucket(t *testing.T) {
+	old := startSite(t, 1)
+	l := newTieredLog(t, old.Addrs()...)
+	l.fill()
+	old.run("backup now", 0)
+	old.Kill()
+	s, before := newSite(t, 1, old.url), keys(t, old.url, bucket.ExtPiece)
+	s.run("restore", 0, `Downloaded 58\d.* KiB; 2.9 MiB stay tiered`)
+	s.Start()
+	l.brokers = s.Addrs()
+	l.admin = kadm.NewClient(l.client())
+	l.write(l.client(), "g")
+	l.awaitOffset(earliestLocal, 8)
+	l.wantKeys("bdefg")
+	s.run("topic delete --yes "+l.name, 0)
+	testenv.Eventually(t, timeout, func() error { // it deletes its own objects, and no others
+		if now := keys(t, s.url, bucket.ExtPiece); !slices.Equal(now, before) {
+			return fmt.Errorf("the bucket has %v, want %v", now, before)
+		}
+		return nil
+	})
+}
+
+func TestTopicThatWasCompacted(t *testing.T) {
+	s := startSite(t, 1, "log.cleaner.backoff.ms=50")
+	s.run("kafka-topics --create --topic state --config cleanup.policy=compact "+
+		"--config segment.bytes=1048576 --config min.cleanable.dirty.ratio=0", 0)
+	l := &tieredLog{t: t, brokers: s.Addrs(), name: "state"}
+	l.cl = l.client()
+	l.admin = kadm.NewClient(l.cl)
+	for _, key := range "abcd" { // each segment loses its last batch
+		l.write(l.cl, string(key))
+		must(t, l.cl.ProduceSync(t.Context(), kgo.KeyStringRecord("x", "")).FirstErr())
+	}
+	l.write(l.cl, "e")
+	s.await("consume state --json", 0, `^(.*\n){6}$`)
+	must(t, l.alter("cleanup.policy=delete", "remote.storage.enable=true",
+		"local.retention.bytes=1"))
+	l.awaitOffset(earliestLocal, 8)
+	l.wantKeys("abcdxe")
+	s.run("backup now", 0)
+	s.run("backup verify", 0)
+}
+
+func (l *tieredLog) fetch(offset int64, minBytes int32) (bytes int, _ error) {
+	topics, err := l.admin.ListTopics(l.t.Context(), l.name)
+	must(l.t, err)
+	p := kmsg.NewFetchRequestTopicPartition()
+	p.FetchOffset, p.PartitionMaxBytes = offset, 1<<20
+	req := kmsg.NewPtrFetchRequest()
+	req.MinBytes, req.Topics = minBytes, []kmsg.FetchRequestTopic{
+		{TopicID: topics[l.name].ID, Partitions: []kmsg.FetchRequestTopicPartition{p}},
+	}
+	resp, err := req.RequestWith(l.t.Context(), l.cl.Broker(1))
+	if err != nil {
+		return 0, err
+	}
+	got := resp.Topics[0].Partitions[0]
+	return len(got.RecordBatches), kerr.ErrorForCode(got.ErrorCode)
+}
+
+func TestTierIsAwayAndThenDamaged(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "bucket")
+	must(t, os.Mkdir(dir, 0o700))
+	s := newSite(t, 1, "file:"+dir)
+	s.Start()
+	s.Nodes[0].AllowErrors()
+	l := newTieredLog(t, s.Addrs()...)
+	l.fill()
+
+	must(t, os.Rename(dir, dir+".away"))
+	l.write(l.cl, "g")
+	if n, err := l.fetch(0, 1); n != 0 || err != nil {
+		t.Errorf("%d bytes from an absent tier: %v", n, err)
+	}
+	s.await("backup", 1, "cannot copy segments")
+	if _, err := l.fetch(0, 0); err != kerr.OffsetNotAvailable {
+		t.Errorf("a fetch that does not wait would take it for a gap: %v", err)
+	}
+	if n, err := l.fetch(7, 1); n == 0 || err != nil {
+		t.Errorf("a segment that is not copied is gone: %v", err)
+	}
+	must(t, os.Rename(dir+".away", dir))
+	l.awaitOffset(earliestLocal, 8)
+	l.wantKeys("bdefg")
+
+	for _, key := range keys(t, s.url, bucket.ExtPiece) {
+		must(t, os.Remove(filepath.Join(dir, key)))
+	}
+	s.Stop() // it has them in memory
+	s.Start()
+	s.Nodes[0].AllowErrors()
+	testenv.Eventually(t, timeout, func() error {
+		if n, err := l.fetch(0, 1); n > 0 || err != kerr.KafkaStorageError {
+			return fmt.Errorf("%d bytes from a missing object: %v", n, err)
+		}
+		return nil
+	})
+	s.run("backup", 1, `an object is missing: \S+\.log`)
+}

@@ -176,7 +176,9 @@ func (n *node) supervise() {
 			return
 		}
 		n.sim.trace.notef("node %d starts", n.id)
-		n.boot(r)
+		if n.boot(r); n.sim.over.Load() { // stopNodes may have seen the previous process
+			n.process.Load().end(ending{downtime: func() {}})
+		}
 	}
 }
 

@@ -102,6 +102,7 @@ func TestKilled(t *testing.T) {
 		}
 	}
 	s.Start()
+	awaitChain(t, c)
 	c.Drain()
 	c.Close()
 	s.run("backup now", 0)
@@ -157,7 +158,7 @@ func TestRestoredNodeHasEverythingAndGrows(t *testing.T) {
 
 	s.Add("broker")
 	s.Start()
-	s.run("kafka-topics --create --topic more --replication-factor 2", 0)
+	s.await("kafka-topics --create --if-not-exists --topic more --replication-factor 2", 0)
 	s.run("backup now", 0)
 }
 

@@ -25,6 +25,8 @@ import (
 // The special timestamps of ListOffsets.
 const earliest, earliestLocal, latestTiered, earliestPending = -2, -4, -5, -6
 
+const recordBytes = 600_000
+
 // A tieredLog is a topic with one partition, in which each record begins a segment.
 type tieredLog struct {
 	t       testing.TB
@@ -59,10 +61,9 @@ func (l *tieredLog) begin(id string) *kgo.Client {
 	return cl
 }
 
-func (l *tieredLog) write(cl *kgo.Client, key string) *kgo.Record {
-	r := &kgo.Record{Key: []byte(key), Value: make([]byte, 600_000)}
+func (l *tieredLog) write(cl *kgo.Client, key string) {
+	r := &kgo.Record{Key: []byte(key), Value: make([]byte, recordBytes)}
 	must(l.t, cl.ProduceSync(l.t.Context(), r).FirstErr())
-	return r
 }
 
 func (l *tieredLog) offset(timestamp int64) int64 {
@@ -123,7 +124,9 @@ func (l *tieredLog) fill() (e *kgo.Record) {
 	l.write(l.cl, "d")
 	must(l.t, committed.EndTransaction(l.t.Context(), kgo.TryCommit))
 	l.awaitOffset(-1, 6)
-	e = l.write(l.cl, "e")
+	later := time.Now().Add(time.Second) // than the marker
+	e = &kgo.Record{Key: []byte("e"), Value: make([]byte, recordBytes), Timestamp: later}
+	must(l.t, l.cl.ProduceSync(l.t.Context(), e).FirstErr())
 	l.write(l.cl, "f")
 	l.awaitOffset(earliestLocal, 7)
 	return e

@@ -42,7 +42,8 @@ var tasks = []struct {
 		{"allow|deny|revoke|why", "rights"},
 	}},
 	{"More", []taskRow{
-		{"tools|completion|man|version", "Kafka's tools; completion; the man page"},
+		{"tools|completion|man", "Kafka's tools, shell completion, the man page"},
+		{"version", "also PROGRAM --version"},
 	}},
 }
 
@@ -55,9 +56,7 @@ func (p *process) printOverview() {
 			text += fmt.Sprintf("  PROGRAM %-*s %s\n", wordsWidth, row.words, row.summary)
 		}
 	}
-	text += `Without a command, it runs the broker; its flags are in "PROGRAM help serve".
-"PROGRAM help COMMAND" explains a command, and "PROGRAM help all" lists all.
-`
+	text += `Without a command, it runs "serve". More: "PROGRAM help COMMAND|all".` + "\n"
 	fmt.Fprint(p.stdout, strings.ReplaceAll(text, "PROGRAM", p.name))
 }
 

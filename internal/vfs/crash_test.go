@@ -2,9 +2,11 @@ package vfs
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"syscall"
 	"testing"
 )
 
@@ -257,5 +259,30 @@ func TestCloneKeepsWritesUnsynced(t *testing.T) {
 	m.Remove("c")
 	if got, want := describe(clone), `a="durable and not" c="new" `; got != want {
 		t.Errorf("the clone has %s, want %s", got, want)
+	}
+}
+
+func TestMakeDirCompletesAnInterruptedOne(t *testing.T) {
+	m, failure := NewMem(), error(syscall.EIO)
+	fsys := Inject(m, func(op Op) error {
+		if _, err := m.Stat("/data"); op.Kind == OpSyncDir && err == nil {
+			return failure
+		}
+		return nil
+	})
+	for range 2 {
+		if err := MakeDir(fsys, "/data"); !errors.Is(err, failure) {
+			t.Fatalf("got %v, want %v", err, failure)
+		}
+	}
+	for _, failure = range []error{syscall.EACCES, nil} {
+		if err := MakeDir(fsys, "/data"); err != nil {
+			t.Fatalf("with %v: %v", failure, err)
+		}
+	}
+	for seed := range 50 {
+		if _, err := m.CrashClone(seeded(seed)).Stat("/data"); err != nil {
+			t.Fatal(err)
+		}
 	}
 }

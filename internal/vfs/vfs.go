@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 	"time"
 )
 
@@ -101,12 +102,19 @@ func ReadFile(fsys FS, name string, maxBytes int64) ([]byte, error) {
 	return nil, err
 }
 
-// MakeDir durably creates a directory and its missing parents.
+// MakeDir durably creates a directory and its missing parents. It also syncs the entry of one that
+// exists, because its creator may have been interrupted.
 func MakeDir(fsys FS, dir string) error {
-	if _, err := fsys.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
+	parent := filepath.Dir(filepath.Clean(dir))
+	if _, err := fsys.Stat(dir); err == nil {
+		// The parent may be read-only, or someone else's.
+		if err := fsys.SyncDir(parent); errors.Is(err, syscall.EIO) {
+			return err
+		}
+		return nil
+	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	parent := filepath.Dir(dir)
 	if parent != dir {
 		if err := MakeDir(fsys, parent); err != nil {
 			return err

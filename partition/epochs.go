@@ -30,6 +30,16 @@ func (e epochs) assign(epoch int32, start int64) epochs {
 	return append(e[:n:n], logdir.EpochStart{Epoch: epoch, Start: start})
 }
 
+// extend appends those of the later epochs that e lacks.
+func (e epochs) extend(later epochs) epochs {
+	for _, next := range later {
+		if next.Epoch > e.latest() {
+			e = e.assign(next.Epoch, next.Start)
+		}
+	}
+	return e
+}
+
 // truncate drops the epochs that begin at or above end.
 func (e epochs) truncate(end int64) epochs {
 	n := sort.Search(len(e), func(i int) bool { return e[i].Start >= end })
@@ -140,7 +150,7 @@ func (c *epochCache) truncate(end int64) {
 
 func (c *epochCache) trim(start int64) { c.set(c.get().trim(start)) }
 
-// load reads leader-epoch-checkpoint. If that is invalid, it rebuilds the epochs from the log.
+// load reads leader-epoch-checkpoint. It takes from the log the epochs that the file lacks.
 func (c *epochCache) load() error {
 	var e epochs
 	e, err := logdir.ReadLeaderEpochs(c.env.fsys, c.dir)
@@ -153,7 +163,12 @@ func (c *epochCache) load() error {
 	}
 	if errors.Is(err, logdir.ErrCheckpoint) {
 		c.logger().Warn("rebuilding leader epochs", "err", err)
-		e, err = epochsOfLog(c.log)
+		e, err = epochsBelow(c.log, c.log.End())
+	} else if len(e) > 0 && e[0].Start > c.log.Start() {
+		// A crash may undo a rise of the log start offset after the file was trimmed to it. If
+		// the records are unreadable, their epochs stay unknown.
+		older, _ := epochsBelow(c.log, e[0].Start)
+		e = older.extend(e)
 	}
 	if err != nil {
 		return err
@@ -178,12 +193,15 @@ func (c *epochCache) save(end int64) error {
 	return nil
 }
 
-func epochsOfLog(l *log.Log) (e epochs, err error) {
+// epochsBelow reads the epochs of the batches that begin below end.
+func epochsBelow(l *log.Log, end int64) (e epochs, err error) {
 	for b, err := range l.Batches(l.Start()) {
 		if err != nil {
 			return nil, err
 		}
-		if h := b.Header(); h.LeaderEpoch > e.latest() {
+		if h := b.Header(); h.BaseOffset >= end {
+			break
+		} else if h.LeaderEpoch > e.latest() {
 			e = e.assign(h.LeaderEpoch, h.BaseOffset)
 		}
 	}

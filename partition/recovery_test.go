@@ -2,10 +2,13 @@ package partition
 
 import (
 	"errors"
+	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"oncelog/internal/vfs"
+	"oncelog/logdir"
 )
 
 // TestKilledRecoveryKeepsAbortedTransactions kills a recovery before each change to the disk. The
@@ -68,5 +71,27 @@ func TestProducersLoadAfterRecoveryOfAnEmptyLog(t *testing.T) {
 	p = open(t, n.fsys, n.topic).Get("t", 0)
 	if p.Offsets(); !p.producers.loaded.Load() {
 		t.Fatal("the producer state is not loaded")
+	}
+}
+
+// A power loss has kept the trimmed epochs, but not the log start offset that they were trimmed to.
+func TestRecoveryFindsTheEpochsOfRestoredRecords(t *testing.T) {
+	n := open(t, vfs.NewMem(), topicConfig(t))
+	p := n.lead()
+	for _, epoch := range []int32{11, 12, 13} {
+		mustLead(t, p, epoch)
+		mustProduce(t, p, spec{n: 2})
+		mustProduce(t, p, spec{n: 2})
+	}
+	want := p.epochs.get()
+	n.close()
+	must(t, logdir.WriteLeaderEpochs(n.fsys, p.dir, want.trim(6)))
+	p = open(t, n.fsys, n.topic).Get("t", 0)
+	if got := p.epochs.get(); !slices.Equal(got, want) {
+		t.Errorf("epochs %v, want %v", got, want)
+	}
+	must(t, p.Tier().Align(TierRange{End: 6, LastEpoch: 12}, 14, time.Now()))
+	if o := p.Offsets(); o.End != 12 {
+		t.Errorf("the new leader has discarded records: %+v", o)
 	}
 }

@@ -88,13 +88,7 @@ func (p *Partition) servedEpochs(t TierRange, localStart int64) epochs {
 	if t.logStart(localStart) >= localStart {
 		return local
 	}
-	all := epochs(p.env.tier.Epochs(p)).truncate(localStart)
-	for _, e := range local {
-		if e.Epoch > all.latest() {
-			all = all.assign(e.Epoch, e.Start)
-		}
-	}
-	return all
+	return epochs(p.env.tier.Epochs(p)).truncate(localStart).extend(local)
 }
 
 // readTier continues a consumer's read below the local log.
@@ -223,8 +217,8 @@ func (t Tier) Align(tier TierRange, epoch int32, now time.Time) error {
 	}
 	// The epochs of a log that was once compacted may begin too late.
 	_, compacted := p.cleaning.checkpoint()
-	if tier.End <= o.End &&
-		(tier.empty() || compacted || p.epochs.get().at(tier.End-1) == tier.LastEpoch) {
+	last := p.epochs.get().at(tier.End - 1)
+	if tier.End <= o.End && (tier.empty() || compacted || last < 0 || last == tier.LastEpoch) {
 		return nil
 	} else if err := p.Follow(epoch); err != nil {
 		return err

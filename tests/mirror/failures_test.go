@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"cmp"
+	"context"
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
@@ -12,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -300,6 +302,39 @@ func TestDeletionAfterTheCutIsNotCopied(t *testing.T) {
 }
 
 func TestLaggingCompactedPartitionIsCopiedAnew(t *testing.T) {
+	t.Run("away", func(t *testing.T) {
+		lagCompacted(t, func(source, mirror *site) func() {
+			source.pointAt(nil)
+			return func() {
+				mirror.await("mirror", 1, "cannot be copied")
+				source.pointAt(source)
+			}
+		})
+	})
+	// The response says that nothing is new, which is no longer true when it arrives.
+	t.Run("late response", func(t *testing.T) {
+		lagCompacted(t, func(source, _ *site) func() {
+			var done atomic.Bool
+			held := make(chan time.Time, 1)
+			ctx, release := context.WithCancel(t.Context())
+			source.rewrite(func(resp kmsg.Response) {
+				r, ok := resp.(*kmsg.FetchResponse)
+				if ok && r.SessionID != 0 && len(r.Topics) == 0 && !done.Swap(true) {
+					held <- time.Now()
+					<-ctx.Done()
+				}
+			})
+			since := <-held
+			return func() {
+				<-time.After(time.Until(since.Add(time.Second))) // the shortest safe retention
+				release()
+			}
+		})
+	})
+}
+
+// lagCompacted deletes a key and compacts its tombstone away while the copy is interrupted.
+func lagCompacted(t *testing.T, interrupt func(source, mirror *site) (resume func())) {
 	source, mirror := startPair(t, "log.cleaner.backoff.ms=50")
 	source.run("kafka-topics --create --topic state --config cleanup.policy=compact "+
 		"--config segment.ms=1 --config delete.retention.ms=1 "+
@@ -310,15 +345,14 @@ func TestLaggingCompactedPartitionIsCopiedAnew(t *testing.T) {
 	}
 	write("gone", []byte("value"))
 	mirror.await("consume state", 0, "value")
-	source.pointAt(nil)
+	resume := interrupt(source, mirror)
 	write("gone", nil)
-	mirror.await("mirror", 1, "cannot be copied")
 	testenv.Eventually(t, timeout, func() error {
 		write("kept", []byte("last"))
 		_, err := source.try("consume state", 0, "^(last\n)+$")
 		return err
 	})
-	source.pointAt(source)
+	resume()
 	mirror.await("consume state", 0, "^(last\n)+$")
 	mirror.cluster.Nodes[0].WaitLog("copying a compacted partition again")
 }

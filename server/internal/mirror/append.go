@@ -52,7 +52,7 @@ func (f *fetcher) apply(x *slot, p *kmsg.FetchResponseTopicPartition, now time.T
 	defer f.mu.Unlock()
 	x.sourceStart, x.sourceEnd, x.problem, x.stopped = p.LogStartOffset, p.HighWatermark, "", false
 	if x.atEnd {
-		x.caughtUp, x.current, x.horizon = now, now, -1
+		x.caughtUp, x.current, x.horizon = now, f.asked, -1
 	}
 	return nil
 }
@@ -112,7 +112,7 @@ func (f *fetcher) append(x *slot, batches []byte, gapEnd, sourceStart int64, now
 	}
 	f.mu.Lock()
 	if x.replica.Offsets().Start == x.end {
-		x.current = now
+		x.current = f.asked
 	}
 	if x.horizon >= 0 && f.mayMissRemovals(x, now, f.complete) {
 		x.horizon = max(x.horizon, gapEnd)

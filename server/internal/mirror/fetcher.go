@@ -48,6 +48,7 @@ type fetcher struct {
 	session      int32
 	sessionEpoch int32     // 0 if the next request lists all partitions
 	nextRetry    time.Time // of any slot; zero if none waits
+	asked        time.Time // when the last request was sent; its response may be that old
 	noted        time.Time // when idle slots were last noted as caught up
 	turn         int
 	behind       int // the partitions for which the last response had more
@@ -130,7 +131,8 @@ func (f *fetcher) fetch(ctx context.Context) (err error) {
 		}
 		f.conn.reuse = true
 	}
-	req := f.request(time.Now())
+	f.asked = time.Now()
+	req := f.request(f.asked)
 	if f.sessionEpoch == 0 && len(req.Topics) == 0 {
 		sleep(ctx, min(time.Until(f.nextRetry), pollTime))
 		return nil
@@ -284,7 +286,7 @@ func (f *fetcher) noteIdle(now time.Time) {
 	defer f.mu.Unlock()
 	for _, x := range f.slots {
 		if x.atEnd {
-			x.caughtUp, x.current = now, now
+			x.caughtUp, x.current = now, f.asked
 		}
 	}
 }

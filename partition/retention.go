@@ -23,6 +23,7 @@ func (p *Partition) applyRetention(now time.Time) (err error) {
 		return nil
 	}
 	defer p.mu.future.check(&p.storage, p.cfg.Load(), now)
+	defer p.requestMissingSnapshotLocked()
 	tier, highWatermark := p.tierRange(), p.view.highWatermark()
 	if err := p.trimLocked(min(tier.Start, highWatermark)); err != nil {
 		return err
@@ -46,6 +47,20 @@ func (p *Partition) applyRetention(now time.Time) (err error) {
 		p.logger().Info("retention removed segments", "segments", len(removed), "start", base)
 	}
 	return err
+}
+
+// requestMissingSnapshotLocked saves the producers of removed segments, if a full disk has
+// prevented their snapshot. No replay can find them any more.
+func (p *Partition) requestMissingSnapshotLocked() {
+	if !p.producers.loaded.Load() {
+		return
+	}
+	saved, first := p.producers.snapshots.offsets, p.log.First()
+	if n, _ := p.producers.table.Len(); n > 0 && first > 0 &&
+		(len(saved) == 0 || saved[len(saved)-1] < first) {
+		p.syncs.advanceNext.Store(true)
+		p.syncs.request()
+	}
 }
 
 // removeBeforeLocked removes the segments below the one at base, with their derived state. The

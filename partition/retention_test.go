@@ -1,12 +1,14 @@
 package partition
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"oncelog/internal/testenv"
 	"oncelog/internal/vfs"
 )
 
@@ -40,4 +42,25 @@ func TestProducersOutliveRetentionAndPowerLoss(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestProducersOutliveRetentionOnAFullDisk(t *testing.T) {
+	disk, cfg := vfs.NewMem(), smallSegments(t, "retention.ms", "1000")
+	var faults faultSwitch
+	p := open(t, vfs.Inject(disk, faults.inject), cfg).lead()
+	faults.set(noSpaceFor(".snapshot"))
+	for seq := range int32(10) {
+		mustProduce(t, p, spec{pid: 3, seq: seq})
+	}
+	must(t, p.applyRetention(start.Add(time.Minute)))
+	faults.set(nil)
+	testenv.Eventually(t, time.Minute, func() error {
+		must(t, p.applyRetention(start.Add(time.Minute)))
+		crashed := open(t, disk.CrashClone(rand.New(rand.NewPCG(1, 0))), cfg)
+		defer crashed.Abandon()
+		if a, err := produce(t, crashed.lead(), spec{pid: 3, seq: 8}); a.BaseOffset != 8 {
+			return fmt.Errorf("a retry is at offset %d: %v", a.BaseOffset, err)
+		}
+		return nil
+	})
 }

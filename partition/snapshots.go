@@ -110,7 +110,7 @@ func (s *snapshotStore) read(offset int64) ([]idempotence.Entry, []idempotence.W
 }
 
 // write saves table as the producer state at offset. It only logs errors, because a missing
-// snapshot merely lengthens a replay.
+// snapshot merely lengthens a replay, and retention requests it again.
 func (s *snapshotStore) write(table *idempotence.Table, offset int64) {
 	if n := len(s.offsets); offset == 0 || n > 0 && s.offsets[n-1] >= offset {
 		return

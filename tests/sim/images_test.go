@@ -14,6 +14,7 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/logdir"
+	"oncelog/protocol"
 )
 
 // controller returns nil until the server has opened its metadata. The server does not export it,
@@ -65,6 +66,7 @@ func (s *sim) noteImage(im *cluster.Image) {
 				step.was = &before.Partitions[i]
 			}
 			step.checkUnregistered()
+			step.checkTier(t.ID)
 			if step.is.PartitionEpoch < step.was.PartitionEpoch {
 				s.failf("a committed change of %v is lost: %v", step.tp, step)
 			} else if step.is.PartitionEpoch > step.was.PartitionEpoch {
@@ -183,6 +185,29 @@ func (c imageStep) checkSuccessors() {
 		if end < want && slices.Contains(partitionOf(c.image(), c.tp).ISR, id) {
 			c.failf("node %d joins the ISR of %v with %d of %d records synced", id, c.tp, end, want)
 		}
+	}
+}
+
+// checkTier checks that the transactions in new pieces of a tier would keep their markers in a
+// power loss of the leader. The pieces list only those that are aborted.
+func (c imageStep) checkTier(id protocol.UUID) {
+	was, is := c.old.RemoteLog(id, c.tp.partition), c.im.RemoteLog(id, c.tp.partition)
+	if is.End <= was.End || is.Start >= is.End || c.im.Index != c.old.Index+1 ||
+		c.is.Leader < 0 || c.lossy(c.tp) || c.im.Index%4 != 0 { // a clone takes time
+		return
+	}
+	rng := c.stream(uint64(time.Now().UnixNano()))
+	log, _ := c.readLog(c.node(c.is.Leader).process.Load().disk.CrashClone(rng), c.tp)
+	open := map[int64]int64{}
+	for _, b := range log {
+		if h := b.Header(); h.Control() {
+			delete(open, h.ProducerID)
+		} else if h.Transactional() && h.BaseOffset >= was.End && h.BaseOffset < is.End {
+			open[h.ProducerID] = h.BaseOffset
+		}
+	}
+	if len(open) > 0 {
+		c.failf("%v is tiered up to %d, and has no synced marker for %v", c.tp, is.End, open)
 	}
 }
 

@@ -195,8 +195,9 @@ func (u *upload) extendTier(ctx context.Context) (copied bool, err error) {
 	if from >= to {
 		return false, nil
 	}
-	// Otherwise a power failure could leave the tier ahead of the log.
-	if err := tier.Sync(to); err != nil {
+	// Otherwise a power failure could leave the tier ahead of the log, or undo a later marker that
+	// has committed its records.
+	if err := tier.Sync(u.replica.Offsets().HW); err != nil {
 		return false, err
 	}
 	extents, err := tier.Extents(from, to, stepExtents, false)

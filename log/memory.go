@@ -1,7 +1,7 @@
 package log
 
 import (
-	"bytes"
+	"io"
 	"os"
 
 	"oncelog/internal/vfs"
@@ -9,18 +9,16 @@ import (
 
 // MemorySlice returns a Slice of batches that are not in a log. Its Release calls release. It
 // supports neither UpperBound nor TrimPartialBatch.
-func MemorySlice(batches []byte, release func()) Slice {
-	f := &memoryFile{release: release}
-	f.batches.Reset(batches)
-	h := &handle{File: f}
+func MemorySlice(batches *io.SectionReader, release func()) Slice {
+	h := &handle{File: &memoryFile{batches: batches, release: release}}
 	h.refs.Store(1)
-	return Slice{Len: len(batches), handle: h}
+	return Slice{Len: int(batches.Size()), handle: h}
 }
 
 // A memoryFile has only the methods that a Slice and its readers call.
 type memoryFile struct {
 	vfs.File
-	batches bytes.Reader
+	batches io.ReaderAt
 	release func()
 }
 

@@ -1,6 +1,7 @@
 package tiered
 
 import (
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -17,9 +18,13 @@ const (
 	// A chunk that is not read to its end keeps its place for claimTime. Otherwise more readers
 	// than places would evict each other's chunks unread.
 	claimTime = 2 * time.Second
+	// A response that its client has not read for stallTime loses its chunks to those who wait.
+	stallTime = 10 * time.Second
 	idleTime  = time.Minute
 	retryTime = 500 * time.Millisecond // after a failed download
 )
+
+var errEvicted = errors.New("the client has not read its tiered records in time")
 
 // A reading is a partition in one of this node's leader epochs.
 type reading struct {
@@ -27,8 +32,7 @@ type reading struct {
 	epoch   int32
 }
 
-// A chunk is a part of a tier, or its download. Its content is immutable once loading is false, and
-// the other fields are guarded by cache.mu.
+// A chunk is a part of a tier, or its download. Its fields are guarded by cache.mu.
 type chunk struct {
 	reading
 	content
@@ -47,7 +51,7 @@ type content struct {
 	err        error
 }
 
-// A cache holds the chunks that consumers read. It counts each until its last reader is done.
+// A cache holds the chunks that consumers read. It counts each until it is evicted.
 type cache struct {
 	buffers sync.Pool // *[bucket.ChunkBytes]byte
 
@@ -80,9 +84,10 @@ func (c *cache) findLocked(r reading, offset int64) (found *chunk) {
 func (c *cache) removeLocked(k *chunk) {
 	i := slices.Index(c.chunks, k)
 	c.chunks, c.bytes = slices.Delete(c.chunks, i, i+1), c.bytes-k.cost
-	if cap(k.batches) == bucket.ChunkBytes {
+	if cap(k.batches) == bucket.ChunkBytes && k.readers == 0 { // a reader may be copying
 		c.buffers.Put((*[bucket.ChunkBytes]byte)(k.batches[:bucket.ChunkBytes]))
 	}
+	k.batches = nil
 }
 
 // addLocked returns a new chunk to download, or nil if there is no room within limit.
@@ -90,8 +95,10 @@ func (c *cache) addLocked(r reading, offset, limit int64, now time.Time) *chunk 
 	for c.bytes+bucket.ChunkBytes > limit {
 		var oldest *chunk
 		for _, k := range c.chunks {
-			if !k.loading && k.readers == 0 && (k.drained || now.Sub(k.used) > claimTime) &&
-				(oldest == nil || k.used.Before(oldest.used)) {
+			idle := now.Sub(k.used)
+			free := k.readers == 0 && (k.drained || idle > claimTime) ||
+				idle > stallTime && limit == cacheBytes // but not for reading ahead
+			if free && !k.loading && (oldest == nil || k.used.Before(oldest.used)) {
 				oldest = k
 			}
 		}
@@ -140,6 +147,25 @@ func (c *cache) get(
 		}
 	}
 	return k, load, nil
+}
+
+// A loan is a reader's access to a chunk, which fails once that is evicted.
+type loan struct {
+	cache *cache
+	chunk *chunk
+}
+
+func (l loan) content() content {
+	l.cache.mu.Lock()
+	defer l.cache.mu.Unlock()
+	return l.chunk.content
+}
+
+func (l loan) ReadAt(p []byte, off int64) (int, error) {
+	if batches := l.content().batches; batches != nil {
+		return copy(p, batches[off:]), nil
+	}
+	return 0, errEvicted
 }
 
 // fill ends the download of k.

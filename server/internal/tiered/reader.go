@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"sort"
 	"time"
@@ -62,9 +63,10 @@ func (s *Service) Read(
 	} else if k == nil {
 		return partition.ReadResult{Pending: true}, nil
 	}
-	from, to, next := 0, 0, r.Offset
-	for to < len(k.batches) {
-		h := protocol.Batch(k.batches[to:]).Header()
+	lent := loan{&s.cache, k}
+	c, from, to, next := lent.content(), 0, 0, r.Offset
+	for to < len(c.batches) {
+		h := protocol.Batch(c.batches[to:]).Header()
 		if h.LastOffset() < r.Offset {
 			from += int(h.Size)
 		} else if to+int(h.Size)-from > r.MaxBytes && (to > from || !r.MinOne) {
@@ -74,16 +76,17 @@ func (s *Service) Read(
 	}
 	if to == from {
 		s.cache.release(k, false)
-		return res, nil
+		return partition.ReadResult{Pending: c.batches == nil}, nil
 	}
-	for _, a := range k.aborted {
+	for _, a := range c.aborted {
 		if a.Last >= r.Offset && a.First < next {
 			res.Aborted = append(res.Aborted,
 				partition.AbortedTxn{ProducerID: a.ProducerID, FirstOffset: a.First})
 		}
 	}
-	drained := to == len(k.batches)
-	res.Slice = log.MemorySlice(k.batches[from:to], func() { s.cache.release(k, drained) })
+	drained := to == len(c.batches)
+	res.Slice = log.MemorySlice(io.NewSectionReader(lent, int64(from), int64(to-from)),
+		func() { s.cache.release(k, drained) })
 	return res, nil
 }
 

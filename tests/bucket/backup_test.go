@@ -231,6 +231,26 @@ func TestBackupGoesOnAfterARepair(t *testing.T) {
 	restored.await("consume orders", 0, "^a\na\na\nb\n$")
 }
 
+func TestBackupAndTierGoOnAfterARecovery(t *testing.T) {
+	s := startSite(t, 3, "min.insync.replicas=1")
+	l := newTieredLog(t, s.Addrs()...)
+	l.fill()
+	s.run("backup now", 0)
+	s.Kill()
+	s.Nodes = s.Nodes[:1]
+	s.run("cluster recover --yes", 0, "only voter")
+	s.Start()
+	l.write(l.cl, "g")
+	l.awaitOffset(earliestLocal, l.offset(-1)-1)
+	l.wantKeys("bdefg")
+	s.run("backup now --take-over", 0)
+	restored := newSite(t, 1, "")
+	restored.run("restore "+s.url, 0)
+	restored.Start()
+	l.brokers = restored.Addrs()
+	l.wantKeys("bdefg")
+}
+
 func TestBucketThatCannotBeUsed(t *testing.T) {
 	url, cause := newBucket(t), "refuses the key"
 	if s3Server == "" {

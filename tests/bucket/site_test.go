@@ -155,7 +155,7 @@ func (s *site) client(opts ...kgo.Opt) *kgo.Client {
 	return cl
 }
 
-var takesSettings = regexp.MustCompile(`^(restore|repair|backup (list|verify))`)
+var takesSettings = regexp.MustCompile(`^(restore|repair|cluster recover|backup (list|verify))`)
 
 // try returns the output of a command for this site, and an error unless it has the exit code and a
 // match for each pattern. A word that begins with < is a line of its input.

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -301,4 +302,27 @@ func TestTierIsAwayAndThenDamaged(t *testing.T) {
 		return nil
 	})
 	s.run("backup", 1, `an object is missing: \S+\.log`)
+}
+
+// Opening a named pipe blocks like a file server that is away.
+func TestDirectoryThatHangs(t *testing.T) {
+	dir := t.TempDir()
+	s := newSite(t, 1, "file:"+dir)
+	s.Start()
+	l := newTieredLog(t, s.Addrs()...)
+	l.fill()
+	for _, key := range keys(t, s.url, bucket.ExtPiece) {
+		name := filepath.Join(dir, key)
+		must(t, errors.Join(os.Remove(name), syscall.Mkfifo(name, 0o600)))
+	}
+	if n, err := l.fetch(0, 1); n != 0 || err != nil {
+		t.Errorf("%d bytes from a tier that hangs: %v", n, err)
+	}
+	if n, err := l.fetch(7, 1); n == 0 || err != nil {
+		t.Errorf("a local read has waited for the tier: %v", err)
+	}
+	cl := l.begin("later")
+	l.write(cl, "g")
+	must(t, cl.EndTransaction(t.Context(), kgo.TryCommit))
+	s.Stop()
 }

@@ -27,7 +27,8 @@ const (
 	// taskSetting is how often the token is checked, and the longest wait after a failure.
 	taskSetting = "remote.log.manager.task.interval.ms"
 
-	tick = time.Second
+	tick     = time.Second
+	stopTime = 3 * time.Second
 )
 
 // Options connect a Service to its broker.
@@ -104,9 +105,11 @@ func (s *Service) Start() {
 	}
 }
 
-// Stop waits for all goroutines until ctx is done. A directory on a server that hangs may block
-// them forever.
+// Stop waits for all goroutines, but only for stopTime: a directory on a server that hangs may
+// block them forever, and the logs must still be closed in time.
 func (s *Service) Stop(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, stopTime)
+	defer cancel()
 	s.mu.Lock()
 	s.stop()
 	s.mu.Unlock()

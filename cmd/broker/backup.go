@@ -59,29 +59,8 @@ The exit code is 1 if the point could not be restored.`,
 }
 
 func setupBackup(p *process, fs *flag.FlagSet) func([]string) int {
-	var t target
-	t.define(fs)
-	asJSON := jsonFlag(fs)
-	return func(args []string) int {
-		if len(args) > 0 && (len(args) > 1 || args[0] != "status") {
-			return p.usageError("expected now, list or verify, or only flags")
-		}
-		return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
-			b, err := survey.DescribeBucket(ctx, admin.Cluster())
-			if err != nil {
-				return err
-			}
-			problems := survey.BucketProblems(&b)
-			err = p.show(*asJSON, b, func(w io.Writer) {
-				printLines(w, "", survey.BucketSummary(&b))
-				printLines(w, "Problem: ", problems)
-			})
-			if err == nil && (b.URL == "" || problems != nil) {
-				return errUnhealthy
-			}
-			return err
-		}))
-	}
+	return setupStatus(p, fs, "now, list or verify", survey.DescribeBucket, survey.BucketSummary,
+		survey.BucketProblems, func(b *report.BucketStatus) bool { return b.URL != "" })
 }
 
 func setupBackupNow(p *process, fs *flag.FlagSet) func([]string) int {

@@ -52,24 +52,35 @@ Examples:
 }
 
 func setupMirror(p *process, fs *flag.FlagSet) func([]string) int {
+	return setupStatus(p, fs, "promote", survey.DescribeMirror, survey.MirrorSummary,
+		survey.MirrorProblems, func(m *report.Mirror) bool { return m.Phase != "" })
+}
+
+// setupStatus defines a command that shows the state of a feature. It fails if that is not in use,
+// or has problems. others names its other subcommands.
+func setupStatus[T any](
+	p *process, fs *flag.FlagSet, others string,
+	describe func(context.Context, survey.Cluster) (T, error),
+	summaryOf, problemsOf func(*T) []string, inUse func(*T) bool,
+) func([]string) int {
 	var t target
 	t.define(fs)
 	asJSON := jsonFlag(fs)
 	return func(args []string) int {
 		if len(args) > 0 && (len(args) > 1 || args[0] != "status") {
-			return p.usageError("expected promote, or only flags")
+			return p.usageError("expected %s, or only flags", others)
 		}
 		return p.exit(t.withAdmin(p, func(ctx context.Context, admin tools.Admin) error {
-			m, err := survey.DescribeMirror(ctx, admin.Cluster())
+			status, err := describe(ctx, admin.Cluster())
 			if err != nil {
 				return err
 			}
-			problems := survey.MirrorProblems(&m)
-			err = p.show(*asJSON, m, func(w io.Writer) {
-				printLines(w, "", survey.MirrorSummary(&m))
+			problems := problemsOf(&status)
+			err = p.show(*asJSON, status, func(w io.Writer) {
+				printLines(w, "", summaryOf(&status))
 				printLines(w, "Problem: ", problems)
 			})
-			if err == nil && (m.Phase == "" || problems != nil) {
+			if err == nil && (!inUse(&status) || problems != nil) {
 				return errUnhealthy
 			}
 			return err

@@ -218,7 +218,8 @@ func (l *Leaders) PreferredReplica(p *partition.Partition, rack string, offset i
 		b := im.Broker(id)
 		return isActive(b) && b.Rack != nil && *b.Rack == rack
 	}
-	if inRack(l.o.NodeID) {
+	// A follower may have removed tiered records since it has last reported.
+	if inRack(l.o.NodeID) || offset < im.RemoteLog(p.TopicID(), p.Index()).End {
 		return -1
 	}
 	var buf [4]partition.FollowerOffsets

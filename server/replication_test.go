@@ -166,6 +166,11 @@ func TestConsumerReadsFromTheFollowerInItsRack(t *testing.T) {
 		if p.PreferredReadReplica != 3 || len(p.RecordBatches) > 0 || p.HighWatermark != 1 {
 			t.Errorf("the referral: %+v", p)
 		}
+		req.Topics[0].Partitions[0].FetchOffset = 5
+		p = do(follower, req).Topics[0].Partitions[0]
+		if p.ErrorCode != 0 || p.PreferredReadReplica != c.partition("t", 0).Leader {
+			t.Errorf("outside the follower's log: %+v", p)
+		}
 		equal(t, "before version 11",
 			formatFetch(do(follower, fetchRequest(10, "t", 0, 0))),
 			"t-0 NOT_LEADER_FOR_PARTITION:0")

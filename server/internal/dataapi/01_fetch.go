@@ -42,7 +42,8 @@ import (
 //     one that the high watermark waits for is told of no high watermark beyond its fetch offset.
 //   - With replica.selector.class, the leader refers a consumer to a follower in its rack.
 //   - OFFSET_OUT_OF_RANGE and a diverging epoch move a consumer, so only a leader that the
-//     controller confirms returns them. Any other replica returns NOT_LEADER_OR_FOLLOWER.
+//     controller confirms returns them. Any other replica returns NOT_LEADER_OR_FOLLOWER, or
+//     refers a consumer with a rack to the leader.
 //
 // Version notes: v4 adds isolation levels and aborted transactions, v5 the log start offset, v7
 // sessions, v9 the current leader epoch, v11 the rack and reads from any replica, v12 flexible
@@ -277,7 +278,14 @@ func (f *fetchOp) readForConsumer(index int, limit int64, minOne bool) {
 	switch {
 	case f.params.replicaID != consumerID:
 	case e.ErrorCode == kerr.OffsetOutOfRange.Code || e.Result.Diverging != nil:
-		f.unconfirmed = append(f.unconfirmed, unconfirmedEntry{index, readAt})
+		// After an error, franz-go would keep asking the follower that it was referred to.
+		if id, _ := f.h.LeaderOf(e.Topic, e.Partition); f.params.rack != "" && id >= 0 &&
+			id != f.h.NodeID {
+			e.Fail(0)
+			e.Redirect(id)
+		} else {
+			f.unconfirmed = append(f.unconfirmed, unconfirmedEntry{index, readAt})
+		}
 	case e.ErrorCode == 0:
 		if id := f.h.Leaders.PreferredReplica(e.Replica, f.params.rack, e.Offset); id >= 0 {
 			e.Redirect(id)

@@ -251,6 +251,21 @@ func TestBackupAndTierGoOnAfterARecovery(t *testing.T) {
 	l.wantKeys("bdefg")
 }
 
+func TestNothingIsWrittenToAnEmptyMountPoint(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "bucket")
+	must(t, os.Mkdir(dir, 0o700))
+	s := newSite(t, 1, "file:"+dir, "remote.log.manager.task.interval.ms=3600000")
+	s.Start()
+	s.run("kafka-topics --create --topic orders", 0)
+	s.run("backup now", 0)
+	must(t, errors.Join(os.Rename(dir, dir+".away"), os.Mkdir(dir, 0o700)))
+	s.run("produce orders <a", 0)
+	s.run("backup now", 1, "mount it")
+	must(t, errors.Join(os.Remove(dir), os.Rename(dir+".away", dir)))
+	s.await("backup now", 0)
+	s.run("backup verify", 0, "intact")
+}
+
 func TestBucketThatCannotBeUsed(t *testing.T) {
 	url, cause := newBucket(t), "refuses the key"
 	if s3Server == "" {

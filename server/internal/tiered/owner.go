@@ -19,13 +19,17 @@ var (
 	errForeign = errors.New(`another copy of this cluster writes to the bucket, so this one has ` +
 		`stopped: end the other, and run "oncelog backup now --take-over"`)
 	errOtherBucket = errors.New(`the bucket is not the one that this cluster has used, so ` +
-		`nothing is copied: correct ` + urlSetting + `, or run "oncelog backup now --take-over"`)
+		`nothing is copied: mount it, correct ` + urlSetting +
+		`, or run "oncelog backup now --take-over"`)
 )
 
 // keepToken checks the token, and replaces it if this node has just started or directs. So a copy
 // of the directories is out of date before anything more is uploaded.
 func (s *Service) keepToken() {
 	for failures, replaced := 0, false; ; {
+		if acquire(s.ctx, s.checking) != nil {
+			return
+		}
 		watch := time.AfterFunc(hangTime, s.bucketHangs)
 		err := s.checkToken(s.ctx, !replaced || directorOf(s.Image()) == s.NodeID)
 		watch.Stop()
@@ -44,6 +48,7 @@ func (s *Service) keepToken() {
 		if s.ctx.Err() == nil && (err != errOvertaken || failures > 3) {
 			s.problems.set(tokenWork, "", err)
 		}
+		<-s.checking
 		select {
 		case <-time.After(wait):
 		case <-s.recheck:
@@ -136,6 +141,10 @@ func (s *Service) replaceToken(
 
 // takeOver makes the bucket this cluster's, whatever tokens it has. Another copy then stops.
 func (s *Service) takeOver(ctx context.Context) error {
+	if err := acquire(ctx, s.checking); err != nil {
+		return err
+	}
+	defer func() { <-s.checking }()
 	tokens, err := s.listTokens(ctx)
 	if err != nil {
 		return err

@@ -54,6 +54,7 @@ type Service struct {
 	searches chan struct{} // a semaphore
 	owns     atomic.Bool   // the latest check has found this cluster's token
 	recheck  chan struct{} // capacity 1; asks for the next check at once
+	checking chan struct{} // held during a check or a take-over
 	director director
 	backlog  atomic.Pointer[backlog]
 
@@ -76,6 +77,7 @@ func New(o Options) (*Service, error) {
 	s := &Service{
 		Options: o, logs: map[bucket.LogID]*remoteLog{}, pinning: make(chan struct{}, 1),
 		searches: make(chan struct{}, maxSearches), recheck: make(chan struct{}, 1),
+		checking: make(chan struct{}, 1),
 	}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.director.wake, s.problems.log = make(chan struct{}, 1), o.Logger
@@ -88,6 +90,9 @@ func New(o Options) (*Service, error) {
 		if err != nil {
 			return nil, errors.New(urlSetting + ": " + err.Error())
 		}
+	}
+	if dir, ok := s.Store.(objstore.Dir); ok {
+		s.Store = mount{dir, s.home}
 	}
 	if s.metrics.register(s); s.Store != nil {
 		s.store = meteredStore{s.Store, &s.metrics}

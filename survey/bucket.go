@@ -44,9 +44,12 @@ func BucketSummary(b *report.BucketStatus) []string {
 		lines = append(lines, "The next point has uploaded "+prose.Bytes(b.CopiedBytes)+" so far.")
 	}
 	if b.TieredTopics > 0 {
+		size := prose.Bytes(b.TieredBytes)
+		if len(b.Problems) > 0 { // a leader that cannot read its manifest counts nothing
+			size = "at least " + size
+		}
 		lines = append(lines, fmt.Sprintf("Tiered: %s of %s; %s more to copy.",
-			prose.Bytes(b.TieredBytes), prose.Count(b.TieredTopics, "topic"),
-			prose.Bytes(b.WaitingBytes)))
+			size, prose.Count(b.TieredTopics, "topic"), prose.Bytes(b.WaitingBytes)))
 	}
 	return lines
 }

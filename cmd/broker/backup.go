@@ -23,6 +23,7 @@ func backupCommands() []command {
 		summary: "show the last backup point, and what is tiered",
 		details: `A cluster with remote.log.storage.url writes a backup point to that bucket every
 backup.interval.ms, while it runs. Each transaction is whole or absent in it.
+See also "backup now", "backup list", "backup verify" and "restore".
 
 The exit code is 1 if there is a problem, or no bucket.
 

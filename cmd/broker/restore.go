@@ -73,16 +73,21 @@ func (f *bucketFlags) defineTime(fs *flag.FlagSet) {
 func parsePointTime(text string, now time.Time) (time.Time, error) {
 	if ago, err := time.ParseDuration(text); err == nil {
 		return now.Add(-ago.Abs()), nil
+	} else if ago, ok := parseMillis(text); ok && strings.HasSuffix(text, "d") {
+		return time.UnixMilli(max(0, now.UnixMilli()-ago)), nil
 	}
 	for _, layout := range []string{
 		time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04",
+		"2006-01-02T15:04:05 MST", time.DateOnly,
 	} {
 		t, err := time.ParseInLocation(layout, strings.Replace(text, " ", "T", 1), now.Location())
-		if err == nil {
+		// Go takes an unknown name of a zone for UTC.
+		if err == nil && (!strings.HasSuffix(layout, "MST") || t.Location() == now.Location() ||
+			t.Location() == time.UTC) {
 			return t, nil
 		}
 	}
-	return time.Time{}, errors.New("expected a time such as 2027-01-08T09:13:30Z, or 2h")
+	return time.Time{}, errors.New("expected a time such as 2027-01-08T09:13:30Z, 2h or 7d")
 }
 
 // use opens the bucket that args or the settings name, and calls run until a signal.

@@ -113,7 +113,9 @@ func FindPoint(
 	ctx context.Context, s objstore.Store, cluster string, at time.Time,
 ) (PointID, error) {
 	all, err := ListPoints(ctx, s, cluster)
-	if err != nil || len(all) == 0 {
+	if err == nil && len(all) == 0 && cluster != "" {
+		return PointID{}, fmt.Errorf(`cluster %q has no point: "backup list" shows all`, cluster)
+	} else if err != nil || len(all) == 0 {
 		return PointID{}, cmp.Or(err, ErrNoPoint)
 	}
 	var latest []string

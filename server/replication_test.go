@@ -177,6 +177,21 @@ func TestConsumerReadsFromTheFollowerInItsRack(t *testing.T) {
 	}, "replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector")
 }
 
+func TestRepeatedFetchOfAnErrorIsSlowedDown(t *testing.T) {
+	withReplicatedTopic(t, func(t *testing.T, _ *testCluster, leader *client) {
+		req, session := fetchRequest(12, "t", 0, 0), int32(0)
+		req.Topics[0].Partitions[0].CurrentLeaderEpoch = 99
+		req.MinBytes, req.MaxWaitMillis = 1, 500
+		for epoch, want := range []string{"0s", "20ms"} {
+			began := time.Now()
+			resp := sessionStep(leader, session, int32(epoch), req)
+			equal(t, "response", formatFetch(resp), "t-0 UNKNOWN_LEADER_EPOCH:0")
+			equal(t, "delay", time.Since(began).Truncate(10*time.Millisecond).String(), want)
+			session, req.Topics = resp.SessionID, nil
+		}
+	})
+}
+
 func TestFollowerListsOffsetsOnlyForDebugging(t *testing.T) {
 	withReplicatedTopic(t, func(t *testing.T, c *testCluster, leader *client) {
 		leader.produceAtOnce(-1, 0)

@@ -31,6 +31,7 @@ import (
 //     poll then lasts for at least remote.fetch.max.wait.ms, and any tiered records end it.
 //   - A consumer with MinBytes and MaxWaitMs of 0 would take that for a gap. It waits longer, for
 //     all downloads, and then gets OFFSET_NOT_AVAILABLE for those that are unfinished.
+//   - A consumer that repeats a fetch in its session, and would get only errors, waits errorPause.
 //   - If a partition is listed twice, its last entry wins.
 //   - Unknown and denied partitions come last in the response and do not end a long poll.
 //   - A response beyond the client's quota is sent without partitions.
@@ -134,12 +135,16 @@ func (h *Handler) Fetch(r *network.Request, req *kmsg.FetchRequest) network.Pend
 		f.params.deadline = r.Received.Add(max(f.params.deadline.Sub(r.Received), wait))
 	}
 	ready := f.ready() || !f.params.deadline.After(r.Received)
-	if ready && f.unconfirmed == nil {
+	spins := ready && f.ignoresError(req)
+	if ready && f.unconfirmed == nil && !spins {
 		f.finish()
 		return network.Respond(f)
 	}
 	f.ReleaseRecords() // the wait may be skipped
 	return network.LongPoll(func(ctx context.Context) kmsg.Response {
+		if spins {
+			f.pause(ctx)
+		}
 		if ready {
 			f.read(true)
 		} else {

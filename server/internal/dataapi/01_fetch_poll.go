@@ -4,8 +4,38 @@ import (
 	"context"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"oncelog/partition"
 )
+
+// errorPause limits the rate of a client that repeats a failed fetch at once, as franz-go does.
+const errorPause = 20 * time.Millisecond
+
+// ignoresError reports whether a consumer has changed nothing in its session, and gets errors but
+// no records.
+func (f *fetchOp) ignoresError(req *kmsg.FetchRequest) (failed bool) {
+	if f.fromFollower() || req.SessionEpoch <= 0 || len(req.Topics) > 0 {
+		return false
+	}
+	for i := range f.Entries {
+		if f.Entries[i].Result.Slice.Len > 0 {
+			return false
+		}
+		failed = failed || f.Entries[i].ErrorCode != 0
+	}
+	return failed
+}
+
+// pause waits for errorPause, within the request's limit.
+func (f *fetchOp) pause(ctx context.Context) {
+	timer := f.PollTimer(min(errorPause, time.Until(f.params.deadline)))
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+}
 
 // ready reports whether the results can be sent without waiting for more records.
 func (f *fetchOp) ready() bool {

@@ -313,20 +313,21 @@ func TestLaggingCompactedPartitionIsCopiedAnew(t *testing.T) {
 	})
 	// The response says that nothing is new, which is no longer true when it arrives.
 	t.Run("late response", func(t *testing.T) {
-		lagCompacted(t, func(source, _ *site) func() {
+		lagCompacted(t, func(source, mirror *site) func() {
 			var done atomic.Bool
-			held := make(chan time.Time, 1)
+			held := make(chan struct{})
 			ctx, release := context.WithCancel(t.Context())
 			source.rewrite(func(resp kmsg.Response) {
 				r, ok := resp.(*kmsg.FetchResponse)
 				if ok && r.SessionID != 0 && len(r.Topics) == 0 && !done.Swap(true) {
-					held <- time.Now()
+					close(held)
 					<-ctx.Done()
 				}
 			})
-			since := <-held
+			<-held
 			return func() {
-				<-time.After(time.Until(since.Add(time.Second))) // the shortest safe retention
+				// A copy relies on any tombstone to stay for half a second.
+				mirror.await("mirror --json", anyCode, `"lagMs": ?\d{4}`)
 				release()
 			}
 		})

@@ -222,6 +222,8 @@ func (s *site) createTopics(partitions int32, names ...string) {
 	must(s.t, created.Error())
 }
 
+const anyCode = -1
+
 // try returns the output of a command, and an error unless it has the exit code and a match for
 // each pattern. A word that begins with < is a line of its input.
 func (s *site) try(line string, code int, patterns ...string) (string, error) {
@@ -241,7 +243,7 @@ func (s *site) try(line string, code int, patterns ...string) (string, error) {
 	cmd.Dir, cmd.Stdin = filepath.Dir(s.dirs[0]), strings.NewReader(input)
 	cmd.Env = append(os.Environ(), "GORACE=atexit_sleep_ms=0")
 	data, _ := cmd.CombinedOutput()
-	if got := cmd.ProcessState.ExitCode(); got != code {
+	if got := cmd.ProcessState.ExitCode(); got != code && code != anyCode {
 		return "", fmt.Errorf("%s: exit code %d, want %d\n%s", line, got, code, data)
 	}
 	for _, pattern := range patterns {

@@ -15,8 +15,8 @@ func TestStalledReaderLosesItsChunks(t *testing.T) {
 	const places = cacheBytes / bucket.ChunkBytes
 	for offset := range int64(places) {
 		_, load, _ := c.get(r, offset, places, now)
-		c.fill(load[0], content{from: offset, next: offset + 1, batches: c.buffer(bucket.ChunkBytes)},
-			now)
+		batches := c.buffer(bucket.ChunkBytes)
+		c.fill(load[0], content{from: offset, next: offset + 1, batches: batches}, now)
 		if k, _, _ := c.get(r, offset, places, now); offset == 0 {
 			first = loan{&c, k}
 		}
@@ -29,7 +29,7 @@ func TestStalledReaderLosesItsChunks(t *testing.T) {
 	}{{stallTime / 2, 0, nil}, {stallTime, 1, errEvicted}} {
 		_, load, _ := c.get(r, places, places+1, now.Add(test.wait))
 		if _, err := first.ReadAt(make([]byte, 1), 0); len(load) != test.loads || err != test.err {
-			t.Errorf("after %v: %d downloads, and the first reader gets %v", test.wait, len(load), err)
+			t.Errorf("after %v: %d downloads; the first reader gets %v", test.wait, len(load), err)
 		}
 	}
 	if c.bytes > cacheBytes {

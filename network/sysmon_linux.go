@@ -4,11 +4,11 @@ import (
 	"math"
 	"runtime"
 	"sync/atomic"
-	"syscall"
 	"time"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"oncelog/internal/sysmon"
 )
 
 const (
@@ -26,8 +26,8 @@ const (
 // sysmonKeeper keeps the runtime's monitor thread, sysmon, from parking between requests.
 //
 // When all processors are idle, sysmon parks, and the next request pays several system calls and
-// thread switches to wake it. Under a light load the keeper therefore holds one processor in a raw
-// nanosleep, which the runtime counts as running. Sysmon then stays in its 10 ms cycle.
+// thread switches to wake it. Under a light load the keeper therefore holds one processor, and
+// sysmon stays in its 10 ms cycle.
 type sysmonKeeper struct {
 	stop     <-chan struct{} // closed when the service closes
 	requests rateMeter
@@ -61,7 +61,7 @@ func (k *sysmonKeeper) run() {
 	}
 	busy, quiet := sample(func() { k.pause(keeperSleep) })
 	for !busy && !quiet && runtime.GOMAXPROCS(0) > 1 {
-		busy, quiet = sample(holdProcessor)
+		busy, quiet = sample(k.hold)
 	}
 	if busy {
 		k.pause(keeperBackoff)
@@ -76,21 +76,11 @@ func (k *sysmonKeeper) pause(d time.Duration) {
 	}
 }
 
-// holdProcessor sleeps without releasing the processor. A preemption signal interrupts the sleep,
-// and takes effect at the next call of rawNanosleep.
-func holdProcessor() {
-	nap := unix.NsecToTimespec(int64(keeperSleep))
-	for rawNanosleep(&nap) == unix.EINTR {
+// hold holds a processor for one sleep, or only sleeps while a call waits for the disk.
+func (k *sysmonKeeper) hold() {
+	if !sysmon.Hold(keeperSleep) {
+		k.pause(keeperSleep)
 	}
-}
-
-// rawNanosleep stores the remaining time in nap if it is interrupted.
-//
-//go:noinline
-func rawNanosleep(nap *unix.Timespec) syscall.Errno {
-	_, _, err := unix.RawSyscall(unix.SYS_NANOSLEEP, uintptr(unsafe.Pointer(nap)),
-		uintptr(unsafe.Pointer(nap)), 0)
-	return err
 }
 
 // cpuTime returns the CPU time of the process.

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"oncelog/internal/sysmon"
 	"oncelog/partition"
 	"oncelog/protocol"
 )
@@ -346,6 +347,8 @@ func (u *update) apply(now time.Time) {
 }
 
 func applyConcurrently(updates []update, now time.Time) {
+	sysmon.Block()
+	defer sysmon.Unblock()
 	var next atomic.Int64
 	var workers sync.WaitGroup
 	for range min(len(updates), maxDiskWorkers) {

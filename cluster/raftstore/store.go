@@ -11,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"oncelog/internal/sysmon"
+
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
 )
@@ -135,6 +137,8 @@ func (s *Store) updateLocked(change func(*bbolt.Tx) error) error {
 }
 
 func (s *Store) commitLocked(change func(*bbolt.Tx) error) error {
+	sysmon.Block()
+	defer sysmon.Unblock()
 	// Avoid db.Update: after a panic it walks the damaged tree in another goroutine, where a fault
 	// cannot be caught.
 	return fileError(s.file.Name(), catchFaults(func() error {

@@ -4,6 +4,8 @@ import (
 	"io/fs"
 	"os"
 	"time"
+
+	"oncelog/internal/sysmon"
 )
 
 // OS is the operating system's file system.
@@ -23,9 +25,19 @@ func (osFS) OpenFile(name string, flag int, perm fs.FileMode) (File, error) {
 	return osFile{f}, nil
 }
 
+func (osFS) Remove(name string) error {
+	sysmon.Block()
+	defer sysmon.Unblock()
+	return os.Remove(name)
+}
+
+func (osFS) RemoveAll(name string) error {
+	sysmon.Block()
+	defer sysmon.Unblock()
+	return os.RemoveAll(name)
+}
+
 func (osFS) Rename(oldName, newName string) error         { return os.Rename(oldName, newName) }
-func (osFS) Remove(name string) error                     { return os.Remove(name) }
-func (osFS) RemoveAll(name string) error                  { return os.RemoveAll(name) }
 func (osFS) MkdirAll(name string, perm fs.FileMode) error { return os.MkdirAll(name, perm) }
 func (osFS) ReadDir(name string) ([]fs.DirEntry, error)   { return os.ReadDir(name) }
 func (osFS) Stat(name string) (fs.FileInfo, error)        { return os.Stat(name) }

@@ -11,9 +11,13 @@ import (
 	"math"
 	"os"
 	"syscall"
+
+	"oncelog/internal/sysmon"
 )
 
 func (osFS) SyncDir(name string) error {
+	sysmon.Block()
+	defer sysmon.Unblock()
 	d, err := os.Open(name)
 	if err != nil {
 		return err

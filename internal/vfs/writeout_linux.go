@@ -4,6 +4,8 @@ import (
 	"errors"
 	"io/fs"
 
+	"oncelog/internal/sysmon"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -12,6 +14,8 @@ import (
 const writeOutBytes = 8 << 20
 
 func (f osFile) WriteOut(from, to int64) error {
+	sysmon.Block()
+	defer sysmon.Unblock()
 	raw, err := f.SyscallConn()
 	if err != nil {
 		return err
@@ -38,6 +42,8 @@ func (f osFile) WriteOut(from, to int64) error {
 }
 
 func (f osFile) Sync() error {
+	sysmon.Block()
+	defer sysmon.Unblock()
 	err := f.File.Sync()
 	if err != nil {
 		f.dropCache()

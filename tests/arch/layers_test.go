@@ -84,7 +84,7 @@ security           ->
 activity           -> network internal/fetch protocol/report security
 budget             -> partition log cluster config protocol/report internal/vfs internal/prose
 quota              -> network cluster config protocol
-network            -> protocol internal/loglimit internal/cgroup
+network            -> protocol internal/loglimit internal/cgroup internal/sysmon
 telemetry          -> cluster config protocol internal/prose internal/java
 tracing            -> network config internal/loglimit
 txncoordinator     -> coordinator controlmarkers protocol protocol/report internal/timerheap
@@ -102,8 +102,8 @@ cluster            -> cluster/quorum cluster/raftstore security config protocol 
                       internal/clock internal/prose cluster/internal/balance protocol/report
 cluster/internal/balance ->
 cluster/quorum     -> config protocol internal/loglimit internal/diskwatch
-cluster/raftstore  -> internal/vfs
-replication        -> partition cluster config protocol
+cluster/raftstore  -> internal/vfs internal/sysmon
+replication        -> partition cluster config protocol internal/sysmon
 partition          -> logdir log idempotence controlmarkers config protocol
                       internal/vfs internal/clock partition/internal/
 partition/internal/background -> internal/timerheap
@@ -137,10 +137,11 @@ internal/prose     ->
 internal/recordline -> protocol internal/spelling
 internal/sorting   ->
 internal/spelling  ->
+internal/sysmon    ->
 internal/testenv   ->
 internal/testenv/memraft -> cluster
 internal/timerheap ->
-internal/vfs       ->
+internal/vfs       -> internal/sysmon
 topology           -> topology/internal/
 topology/internal/kafka -> topology/internal/lane
 topology/internal/lane  -> topology/internal/table topology/internal/codec

@@ -114,19 +114,26 @@ func configErrors(all kadm.AlterConfigsResponses) (err error) {
 // execute requests the move and blocks until every node lists node 2 as the only replica.
 func (m *move) execute(ctx context.Context) error {
 	var plan kadm.AlterPartitionAssignmentsReq
+	var all kadm.TopicsSet
 	for p := range int32(m.partitions) {
 		plan.Assign(m.topic, p, []int32{2})
+		all.Add(m.topic, p)
 	}
 	started, err := m.admin.AlterPartitionAssignments(ctx, plan)
 	if err := cmp.Or(err, started.Error()); err != nil {
 		return fmt.Errorf("reassign: %w", err)
 	}
+	// The new connections of await would raise the p99 by themselves.
+	for ongoing := m.managed; ongoing; {
+		listed, err := m.admin.ListPartitionReassignments(ctx, all)
+		if err := cmp.Or(err, pause(ctx, 250*time.Millisecond)); err != nil {
+			return err
+		}
+		ongoing = len(listed.Sorted()) > 0
+	}
 	return m.cluster.await(ctx, []string{m.topic}, func(r *kmsg.MetadataResponse) error {
 		for _, p := range r.Topics[0].Partitions {
 			if len(p.Replicas) > 1 || p.Leader != 2 {
-				if m.managed { // frequent polls alone would raise the p99
-					_ = pause(ctx, 250*time.Millisecond) // await notices the end of ctx
-				}
 				return fmt.Errorf("partition %d is on %v", p.Partition, p.Replicas)
 			}
 		}
@@ -172,13 +179,16 @@ func (l moveLoad) latency(ctx context.Context, b *testbed) (result, error) {
 		if err := produceToAll(ctx, cl, replicatedPartitions); err != nil {
 			return result{}, err
 		}
+		seconds := 4
 		if l.managed && b.broker.name != peerKafka {
+			// As long as the move, because a shorter time tends to miss the machine's stalls.
+			seconds = 30
 			defer m.manage(ctx, "false") // the next round would fail too
 			if err := m.manage(ctx, "true", m.topic, topic); err != nil {
 				return result{}, err
 			}
 		}
-		before, err := paced.send(ctx, cl, b.scaled(4*paced.perSecond))
+		before, err := paced.send(ctx, cl, b.scaled(seconds*paced.perSecond))
 		if err != nil {
 			return result{}, err
 		}

@@ -6,11 +6,10 @@ import (
 )
 
 const (
-	// A move may raise the p99 of produce requests by latencyFactor, and to minLatencyLimit in any
-	// case. The factor leaves a margin below 1.5 for the width of a bucket.
-	latencyFactor   = 1.25
-	minLatencyLimit = 2 * time.Millisecond
-	slowShare       = 0.01
+	// A move may raise the p99 of produce requests by latencyFactor, which leaves a margin below
+	// 1.5 for the width of a bucket.
+	latencyFactor = 1.25
+	slowShare     = 0.01
 
 	minPace = 1 << 20 // bytes per second
 	// With fewer recent requests than minRequests, copies are not limited.
@@ -96,13 +95,17 @@ func (p *pace) step(s *paceStep) float64 {
 	} else if !s.moving || p.baseline.from(0) < minRequests {
 		return p.rate
 	}
-	limit := max(time.Duration(latencyFactor*float64(p.baseline.p99())), minLatencyLimit)
-	allowed := slowShare * s.latencies.from(0)
-	excess := s.latencies.from(min(bucketOf(limit)+1, len(s.latencies)-1)) - allowed
-	p.debt = min(max(p.debt+excess, -creditSteps*allowed), 2+10*allowed)
-	floor := max(minPace, 1.25*s.inflow) // so every move ends
-	slowAgain := excess > 0 && p.slow    // a stall is over within a step
-	p.slow = excess > 0
+	limit := time.Duration(latencyFactor * float64(p.baseline.p99()))
+	firstSlow := min(bucketOf(limit)+1, len(s.latencies)-1)
+	// The copies get half of the room, because a node does not see how long a request has waited
+	// before it is read.
+	usualShare := p.baseline.from(firstSlow) / p.baseline.from(0)
+	all, slow := s.latencies.from(0), s.latencies.from(firstSlow)
+	allowed := (usualShare + slowShare) / 2 * all
+	p.debt = min(max(p.debt+slow-allowed, -creditSteps*allowed), 2+10*allowed)
+	floor := max(minPace, 1.25*s.inflow)        // so every move ends
+	slowAgain := slow > slowShare*all && p.slow // a stall is over within a step
+	p.slow = slow > slowShare*all
 	switch inDebt := p.debt > 1; {
 	case inDebt && p.rate <= floor:
 		p.baseline.add(&s.latencies) // the copies are not the cause

@@ -70,6 +70,16 @@ func TestPaceKeepsTheLatencyAndUsesTheRoom(t *testing.T) {
 	}
 }
 
+func TestPaceKeepsALatencyBelowAMillisecond(t *testing.T) {
+	n := newPacedNode(1, 500, 100e6)
+	n.base = 0.1
+	before, _ := n.run(120, false)
+	during, rate := n.run(600, true)
+	if float64(during) > 1.5*float64(before) || rate < n.capacity/20 {
+		t.Errorf("p99 from %v to %v, at %.0f MB/s", before, during, rate/1e6)
+	}
+}
+
 // The stalls delay half as many requests as may be slow.
 func TestPaceUsesTheRoomBetweenStalls(t *testing.T) {
 	for seed := range uint64(testenv.Size(10, 50)) {

@@ -2,13 +2,22 @@
 //
 // # What it assumes
 //
-//   - One PUT takes up to 5 GiB. An object is at most one segment, which is below 2 GiB, so there
-//     are no multipart uploads, and no parts are left behind.
-//   - The server checks Content-MD5, and a listing includes every object whose PUT has returned.
-//   - A listing has pages of up to 1,000 keys. minio-go follows them.
-//   - minio-go repeats a request after a network error, 408, 429, 5xx or a throttling code such as
-//     SlowDown. It does not repeat a body that breaks off; the callers do.
-//   - The server refuses a clock that is more than 15 minutes off. minio-go does not adjust for it.
-//   - Amazon and Google get the bucket in the host name, and other servers in the path, unless the
-//     URL chooses.
+// The names in parentheses are pages of Amazon's S3 User Guide, or operations of its API.
+//
+//   - One PUT takes up to 5 GB (upload-objects), and adds a whole object or none (PutObject). An
+//     object is at most one segment, which is below 2 GiB, so there are no multipart uploads.
+//   - The server checks Content-MD5 (checking-object-integrity), and a listing includes every
+//     object whose PUT has returned (Welcome).
+//   - A listing has pages of up to 1,000 keys (ListingKeysUsingAPIs). minio-go follows them. A
+//     page may be invalid XML despite its status 200 (ListObjectsV2); the listing then fails.
+//   - InternalError and SlowDown call for another attempt, and the failed PUT may have taken effect
+//     (ErrorBestPractices). minio-go repeats those, network errors, and 408, 429, 500 and 502 to
+//     504. It does not repeat a body that breaks off; the callers do.
+//   - The server refuses a clock that is more than 15 minutes off (RESTAuthentication). minio-go
+//     does not adjust for it.
+//   - Amazon takes the bucket in the host name, but its certificate does not match a name with dots
+//     (VirtualHosting). Unless the URL chooses, minio-go puts such a name in the path, as it does
+//     for other servers than Amazon's, Google's and Alibaba's.
+//   - A request to the wrong region is redirected, also with 307 (VirtualHosting). minio-go does
+//     not follow that.
 package s3

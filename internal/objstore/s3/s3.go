@@ -138,7 +138,8 @@ func (s *Store) explain(err error, key string) error {
 		return fmt.Errorf("the bucket %s does not exist: create it", s.url.Bucket)
 	case e.Code == "RequestTimeTooSkewed":
 		return errors.New("the bucket refuses this machine's clock: set it right")
-	case e.StatusCode == http.StatusMovedPermanently, e.Code == minio.AuthorizationHeaderMalformed:
+	case e.StatusCode == http.StatusMovedPermanently, e.StatusCode == http.StatusTemporaryRedirect,
+		e.Code == minio.AuthorizationHeaderMalformed:
 		return fmt.Errorf("the bucket is in another region (%.64s): correct region in its URL",
 			cmp.Or(e.Region, e.Code))
 	case e.StatusCode == http.StatusForbidden, e.StatusCode == http.StatusUnauthorized,

@@ -71,6 +71,7 @@ func TestRefusals(t *testing.T) {
 		{403, "SignatureDoesNotMatch", "refuses the key", false},
 		{400, "ExpiredToken", "refuses the key", false},
 		{301, "PermanentRedirect", "another region", false},
+		{307, "TemporaryRedirect", "another region", false},
 	} {
 		handle := func(w http.ResponseWriter, r *http.Request) { refuse(w, r, c.status, c.code) }
 		serve(t, "", handle, func(t *testing.T, s *Store) {
@@ -109,12 +110,14 @@ func TestThrottledPutIsRepeatedWhole(t *testing.T) {
 
 func TestListingEndsWithAnErrorUnlessItIsWhole(t *testing.T) {
 	setKey(t)
-	var broken atomic.Bool
+	var broken, cut atomic.Bool
 	serve(t, "", func(w http.ResponseWriter, r *http.Request) {
 		const page = "<ListBucketResult>%s<Contents><Key>prod/d/%s</Key></Contents></ListBucketResult>"
 		if r.FormValue("continuation-token") == "" {
 			fmt.Fprintf(w, page, "<IsTruncated>true</IsTruncated>"+
 				"<NextContinuationToken>2</NextContinuationToken>", "1")
+		} else if cut.Load() {
+			fmt.Fprint(w, "<ListBucketResult><Contents>")
 		} else if broken.Load() {
 			refuse(w, r, 500, "InternalError")
 		} else {
@@ -139,6 +142,9 @@ func TestListingEndsWithAnErrorUnlessItIsWhole(t *testing.T) {
 		}
 		if keys, err := list(func(context.CancelFunc) { broken.Store(true) }); err == nil {
 			t.Errorf("a broken listing ends after %v", keys)
+		}
+		if keys, err := list(func(context.CancelFunc) { cut.Store(true) }); err == nil {
+			t.Errorf("a listing with invalid XML ends after %v", keys)
 		}
 	})
 }

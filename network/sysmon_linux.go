@@ -78,8 +78,8 @@ func (k *sysmonKeeper) pause(d time.Duration) {
 
 // hold holds a processor for one sleep, or only sleeps while a call waits for the disk.
 func (k *sysmonKeeper) hold() {
-	if !sysmon.Hold(keeperSleep) {
-		k.pause(keeperSleep)
+	if start := time.Now(); !sysmon.Hold(keeperSleep) {
+		k.pause(keeperSleep - time.Since(start))
 	}
 }
 

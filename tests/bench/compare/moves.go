@@ -123,6 +123,8 @@ func (m *move) execute(ctx context.Context) error {
 	if err := cmp.Or(err, started.Error()); err != nil {
 		return fmt.Errorf("reassign: %w", err)
 	}
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
+	defer cancel()
 	// The new connections of await would raise the p99 by themselves.
 	for ongoing := m.managed; ongoing; {
 		listed, err := m.admin.ListPartitionReassignments(ctx, all)

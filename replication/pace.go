@@ -102,7 +102,8 @@ func (p *pace) step(s *paceStep) float64 {
 	usualShare := p.baseline.from(firstSlow) / p.baseline.from(0)
 	all, slow := s.latencies.from(0), s.latencies.from(firstSlow)
 	allowed := (usualShare + slowShare) / 2 * all
-	p.debt = min(max(p.debt+slow-allowed, -creditSteps*allowed), 2+10*allowed)
+	maxDebt := 2 + 10*allowed
+	p.debt = min(max(p.debt+slow-allowed, -creditSteps*allowed), maxDebt)
 	floor := max(minPace, 1.25*s.inflow)        // so every move ends
 	slowAgain := slow > slowShare*all && p.slow // a stall is over within a step
 	p.slow = slow > slowShare*all
@@ -111,7 +112,7 @@ func (p *pace) step(s *paceStep) float64 {
 		p.baseline.add(&s.latencies) // the copies are not the cause
 	case inDebt && slowAgain:
 		p.rate, p.cautious = min(p.rate, s.copied)/2, true
-	case slowAgain:
+	case slowAgain, p.debt == maxDebt && !p.slow:
 		p.rate, p.cautious = 0.8*p.rate, true
 	case inDebt, p.slow:
 	case s.copied < p.rate/2: // something else limits the copies

@@ -110,6 +110,27 @@ func TestPacedMoveGainsOnItsProducers(t *testing.T) {
 	}
 }
 
+// The slow requests are more than the copies may cause, but too few to make a step slow.
+func TestPaceDoesNotRestInDebt(t *testing.T) {
+	var p pace
+	run := func(steps int, moving bool, slow float64) {
+		for range steps {
+			s := paceStep{moving: moving}
+			if moving {
+				s.copied = min(p.rate, 1e9)
+			}
+			s.latencies[bucketOf(time.Millisecond)] = 10_000 - slow
+			s.latencies[bucketOf(time.Second)] = slow
+			p.step(&s)
+		}
+	}
+	run(120, false, 10)
+	run(5, true, 10)
+	if run(1000, true, 70); p.rate < 100*minPace {
+		t.Errorf("the rate is %g", p.rate)
+	}
+}
+
 func TestPaceAcceptsASlownessThatIsNotItsOwn(t *testing.T) {
 	n := newPacedNode(1, 500, 1e9)
 	n.run(60, false)

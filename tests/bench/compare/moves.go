@@ -23,6 +23,7 @@ type moveLoad struct {
 	bytes      int  // of all partitions
 	throttle   int  // bytes per second on both ends; 0 for none
 	managed    bool // Oncelog's balancer is on, which paces the move
+	perSecond  int  // records beside the move, if not 1,000
 }
 
 // A move is a filled topic that is ready to be reassigned.
@@ -177,7 +178,9 @@ func (l moveLoad) latency(ctx context.Context, b *testbed) (result, error) {
 	}
 	defer cl.Close()
 	r, err := l.run(ctx, b, func(m *move) (result, error) {
-		paced := replicatedLoad{size: 1 << 10, perSecond: 1000, stop: new(atomic.Bool)}
+		paced := replicatedLoad{
+			size: 1 << 10, perSecond: cmp.Or(l.perSecond, 1000), stop: new(atomic.Bool),
+		}
 		if err := produceToAll(ctx, cl, replicatedPartitions); err != nil {
 			return result{}, err
 		}
@@ -228,6 +231,10 @@ func moveLoads() []load {
 			name: "move/paced", about: "40 MiB on a managed cluster, beside 1,000 records/s",
 			cold: true, goals: steady,
 			run: moveLoad{partitions: 4, bytes: 40 << 20, managed: true}.latency,
+		}, {
+			name: "move/loaded", about: "40 MiB on a managed cluster, beside 10,000 records/s",
+			cold: true, goals: steady,
+			run: moveLoad{partitions: 4, bytes: 40 << 20, managed: true, perSecond: 10_000}.latency,
 		}, {
 			name: "move/throttled", about: "15 MiB in 3 partitions at 1 MB/s", cold: true,
 			goals: exact, run: moveLoad{partitions: 3, bytes: 15 << 20, throttle: 1e6}.accuracy,

@@ -2,6 +2,7 @@ package survey
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -69,7 +70,9 @@ func Spans(ctx context.Context, c Cluster, q SpanQuery) (spans []Span, err error
 	}
 	for _, p := range sortedSet(partitions) {
 		e := x.of(p)
-		if e.err != nil {
+		if errors.Is(e.err, kerr.UnknownTopicOrPartition) { // callers take that for a deletion
+			return nil, refuse(kerr.LeaderNotAvailable, "%s: its leader does not have it yet", p)
+		} else if e.err != nil {
 			return nil, fmt.Errorf("%s: %w", p, e.err)
 		}
 		s := Span{TopicPartition: p, TopicID: e.topicID, Start: e.start, LastStable: e.stable}

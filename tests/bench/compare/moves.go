@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math"
 	"strconv"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -22,7 +21,7 @@ type moveLoad struct {
 	partitions int
 	bytes      int  // of all partitions
 	throttle   int  // bytes per second on both ends; 0 for none
-	managed    bool // Oncelog's balancer is on, which paces the move
+	syncs      bool // the machine's dirty pages are written twice a second, and not in bursts
 	perSecond  int  // records beside the move, if not 1,000
 }
 
@@ -70,13 +69,20 @@ func (m *move) fill(ctx context.Context, cl *kgo.Client, bytes int) error {
 	if err := written.Err(); err != nil {
 		return err
 	}
-	dirs, err := m.admin.DescribeBrokerLogDirs(ctx, 1, nil)
+	var err error
+	m.size, err = m.sizeOn(ctx, 1)
+	return err
+}
+
+// sizeOn returns the bytes of the topic's logs on a node.
+func (m *move) sizeOn(ctx context.Context, node int32) (size float64, err error) {
+	dirs, err := m.admin.DescribeBrokerLogDirs(ctx, node, nil)
 	dirs.EachPartition(func(p kadm.DescribedLogDirPartition) {
 		if p.Topic == m.topic {
-			m.size += float64(p.Size)
+			size += float64(p.Size)
 		}
 	})
-	return err
+	return size, err
 }
 
 // setThrottle sets Kafka's four settings. The rates stay, but apply to no later topic.
@@ -95,16 +101,6 @@ func (m *move) setThrottle(ctx context.Context) error {
 	return errors.Join(err1, err2, configErrors(append(brokers, topics...)))
 }
 
-// manage turns the balancer on or off, and keeps it from leveling some topics.
-func (m *move) manage(ctx context.Context, on string, topics ...string) error {
-	set := func(name string) []kadm.AlterConfig {
-		return []kadm.AlterConfig{{Name: name, Value: &on}}
-	}
-	excluded, err1 := m.admin.AlterTopicConfigs(ctx, set("balancer.exclude"), topics...)
-	brokers, err2 := m.admin.AlterBrokerConfigs(ctx, set("balancer.enable"))
-	return errors.Join(err1, err2, configErrors(append(excluded, brokers...)))
-}
-
 func configErrors(all kadm.AlterConfigsResponses) (err error) {
 	for _, r := range all {
 		err = errors.Join(err, r.Err)
@@ -112,28 +108,26 @@ func configErrors(all kadm.AlterConfigsResponses) (err error) {
 	return err
 }
 
-// execute requests the move and blocks until every node lists node 2 as the only replica.
-func (m *move) execute(ctx context.Context) error {
+// assign requests replicas for every partition. nil cancels the move.
+func (m *move) assign(ctx context.Context, replicas []int32) error {
 	var plan kadm.AlterPartitionAssignmentsReq
-	var all kadm.TopicsSet
 	for p := range int32(m.partitions) {
-		plan.Assign(m.topic, p, []int32{2})
-		all.Add(m.topic, p)
+		plan.Assign(m.topic, p, replicas)
 	}
 	started, err := m.admin.AlterPartitionAssignments(ctx, plan)
 	if err := cmp.Or(err, started.Error()); err != nil {
-		return fmt.Errorf("reassign: %w", err)
+		return fmt.Errorf("reassign to %v: %w", replicas, err)
+	}
+	return nil
+}
+
+// execute requests the move and blocks until every node lists node 2 as the only replica.
+func (m *move) execute(ctx context.Context) error {
+	if err := m.assign(ctx, []int32{2}); err != nil {
+		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
-	// The new connections of await would raise the p99 by themselves.
-	for ongoing := m.managed; ongoing; {
-		listed, err := m.admin.ListPartitionReassignments(ctx, all)
-		if err := cmp.Or(err, pause(ctx, 250*time.Millisecond)); err != nil {
-			return err
-		}
-		ongoing = len(listed.Sorted()) > 0
-	}
 	return m.cluster.await(ctx, []string{m.topic}, func(r *kmsg.MetadataResponse) error {
 		for _, p := range r.Topics[0].Partitions {
 			if len(p.Replicas) > 1 || p.Leader != 2 {
@@ -166,55 +160,6 @@ func (l moveLoad) accuracy(ctx context.Context, b *testbed) (result, error) {
 	})
 }
 
-// latency measures the acknowledgments of another topic before the move and during it.
-func (l moveLoad) latency(ctx context.Context, b *testbed) (result, error) {
-	topic, opts, err := b.cluster.producer(ctx, replicatedPartitions)
-	if err != nil {
-		return result{}, err
-	}
-	cl, err := kgo.NewClient(append(opts, kgo.MaxBufferedRecords(100_000))...)
-	if err != nil {
-		return result{}, err
-	}
-	defer cl.Close()
-	r, err := l.run(ctx, b, func(m *move) (result, error) {
-		paced := replicatedLoad{
-			size: 1 << 10, perSecond: cmp.Or(l.perSecond, 1000), stop: new(atomic.Bool),
-		}
-		if err := produceToAll(ctx, cl, replicatedPartitions); err != nil {
-			return result{}, err
-		}
-		seconds := 4
-		if l.managed && b.broker.name != peerKafka {
-			// As long as the move, because a shorter time tends to miss the machine's stalls.
-			seconds = 30
-			defer m.manage(ctx, "false") // the next round would fail too
-			if err := m.manage(ctx, "true", m.topic, topic); err != nil {
-				return result{}, err
-			}
-		}
-		before, err := paced.send(ctx, cl, b.scaled(seconds*paced.perSecond))
-		if err != nil {
-			return result{}, err
-		}
-		start, moved := time.Now(), make(chan error, 1)
-		go func() {
-			moved <- m.execute(ctx)
-			paced.stop.Store(true)
-		}()
-		during, err := paced.send(ctx, cl, math.MaxInt32)
-		if err := errors.Join(err, <-moved); err != nil {
-			return result{}, err
-		}
-		return result{extra: figures{
-			"MB/s":          m.size / 1e6 / time.Since(start).Seconds(),
-			"p99 before ms": before.millis(.99), "p99 during ms": during.millis(.99),
-			slowdown: during.millis(.99) / before.millis(.99),
-		}}, nil
-	})
-	return r, errors.Join(err, b.deleteTopic(ctx, topic))
-}
-
 func moveLoads() []load {
 	faster := []goal{{figure: rate, min: 1.5}}
 	exact := []goal{{figure: throttleError, max: 5, versus: absolute}}
@@ -228,13 +173,16 @@ func moveLoads() []load {
 			goals: faster, run: moveLoad{partitions: 500, bytes: 128 << 20}.speed,
 		}, {
 			// The rate of a later load would replace the pace.
-			name: "move/paced", about: "40 MiB on a managed cluster, beside 1,000 records/s",
-			cold: true, goals: steady,
-			run: moveLoad{partitions: 4, bytes: 40 << 20, managed: true}.latency,
+			name: "move/paced", about: "moves on a managed cluster, beside 1,000 records/s",
+			cold: true, goals: steady, run: moveLoad{partitions: 4, bytes: 1 << 30}.paced,
 		}, {
-			name: "move/loaded", about: "40 MiB on a managed cluster, beside 10,000 records/s",
+			name: "move/loaded", about: "moves on a managed cluster, beside 10,000 records/s",
 			cold: true, goals: steady,
-			run: moveLoad{partitions: 4, bytes: 40 << 20, managed: true, perSecond: 10_000}.latency,
+			run: moveLoad{partitions: 4, bytes: 1 << 30, perSecond: 10_000}.paced,
+		}, {
+			name: "move/synced", about: "like move/loaded, with all files synced twice a second",
+			cold: true, goals: steady,
+			run: moveLoad{partitions: 4, bytes: 1 << 30, perSecond: 10_000, syncs: true}.paced,
 		}, {
 			name: "move/throttled", about: "15 MiB in 3 partitions at 1 MB/s", cold: true,
 			goals: exact, run: moveLoad{partitions: 3, bytes: 15 << 20, throttle: 1e6}.accuracy,

@@ -128,6 +128,13 @@ func (h *histogram) add(d time.Duration) {
 	h.total++
 }
 
+func (h *histogram) merge(other *histogram) {
+	for i, n := range other.counts {
+		h.counts[i] += n
+	}
+	h.total += other.total
+}
+
 // millis returns the upper bound of the bucket that holds the quantile q.
 func (h *histogram) millis(q float64) float64 {
 	left := int64(math.Ceil(q * float64(h.total)))

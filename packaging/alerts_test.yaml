@@ -352,6 +352,27 @@ tests:
         exp_samples: *bad
   - interval: 1m
     input_series:
+      - {series: 'oncelog_mirror_problems{job="bad"}', values: 0x5 1x5}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="OncelogMirrorBehind",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: *bad
+  - interval: 1m
+    input_series:
+      - {series: 'oncelog_mirror_lag_seconds{job="bad"}', values: 0+60x10}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="OncelogMirrorBehind",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: *bad
+  - interval: 1m
+    input_series:
+      - {series: 'oncelog_mirror_late_partitions{job="bad"}', values: 0x9 1}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="OncelogMirrorMissedRecords",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: *bad
+  - interval: 1m
+    input_series:
       - {series: 'oncelog_mirror_lost_offsets_total{job="bad"}', values: 0x5 7x5}
       - {series: 'oncelog_mirror_lost_offsets_total{job="good"}', values: 7x10}
       - {series: 'oncelog_mirror_late_partitions{job="good"}', values: 0x10}

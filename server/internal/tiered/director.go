@@ -77,7 +77,8 @@ func (s *Service) makePoints() {
 			d.locked(func() { d.requested, d.full = time.Time{}, false })
 			s.problems.set(pointWork, "", nil)
 		}
-		if wait = tick; directorOf(im) != s.NodeID || requested.IsZero() && interval == 0 {
+		if wait = tick; directorOf(im) != s.NodeID ||
+			requested.IsZero() && (interval == 0 || im.Mirroring()) {
 			continue
 		} else if requested.IsZero() && age < interval {
 			wait = min(tick, interval-age)
@@ -231,6 +232,9 @@ func (a *attempt) copyLogs(ctx context.Context, im *cluster.Image) error {
 		return err
 	}
 	omitted := map[[16]byte]bool{}
+	if t := im.Topic(cluster.MirrorSamples); t != nil { // it outlives a promotion for a while
+		omitted[t.ID] = true
+	}
 	for _, answer := range answers {
 		for _, l := range answer.Logs {
 			if t := im.TopicByID(l.Topic); t == nil || l.End == deleted {
@@ -247,7 +251,9 @@ func (a *attempt) copyLogs(ctx context.Context, im *cluster.Image) error {
 		}
 	}
 	for t := range im.Topics() {
-		if omitted[t.ID] {
+		if t.Name == cluster.MirrorSamples {
+			continue
+		} else if omitted[t.ID] {
 			a.point.Omitted = append(a.point.Omitted, t.Name)
 		} else if !t.Internal {
 			a.point.Topics++

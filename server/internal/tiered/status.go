@@ -190,7 +190,9 @@ func (m *metrics) register(s *Service) {
 	started := time.Now()
 	gauge("oncelog_backup_age_seconds", "Age of the last backup point; before the first, the time "+
 		"since this node started if one is due, and otherwise 0.", func() float64 {
-		if c := s.Metadata.Load(); c != nil && !c.Image().Bucket().Written.IsZero() {
+		if c := s.Metadata.Load(); c != nil && c.Image().Mirroring() {
+			return 0
+		} else if c != nil && !c.Image().Bucket().Written.IsZero() {
 			return age(c.Image().Bucket().Written).Seconds()
 		} else if s.Duration(intervalSetting) > 0 {
 			return age(started).Seconds()

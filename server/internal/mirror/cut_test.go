@@ -20,6 +20,7 @@ type model struct {
 	logs      map[key][]item
 	producers []*producer
 	txns      []*txn
+	plain     []*txn // each has one commit of offsets
 	samples   int
 	repeats   bool // some markers
 }
@@ -59,7 +60,13 @@ func (m *model) add(k key, it item) position {
 
 func (m *model) step() {
 	p := m.producers[m.rng.IntN(len(m.producers))]
-	if len(p.steps) == 0 {
+	if p.id == none { // a consumer that commits outside transactions
+		t := &txn{producer: p}
+		commit := item{txn: t, offsets: m.poll(p, t)}
+		t.records = []position{m.add(key{groupTopic, m.rng.Int32N(2)}, commit)}
+		m.plain = append(m.plain, t)
+		return
+	} else if len(p.steps) == 0 {
 		m.begin(p)
 	}
 	p.steps[0]()
@@ -173,6 +180,11 @@ func (m *model) excerpt(k key, from, to int64, cold bool) *excerpt {
 			}
 			e.Events = append(e.Events, ev)
 			continue
+		} else if p.id == none {
+			e.Runs = append(e.Runs, &run{
+				Producer: none, First: offset, End: offset + 1, Marker: offset, Offsets: it.offsets,
+			})
+			continue
 		}
 		if open[p.id] == nil {
 			open[p.id] = &run{Producer: p.id, First: none, Marker: none}
@@ -217,6 +229,12 @@ func (m *model) visible(c *cut, at position) bool {
 }
 
 func (m *model) check(c *cut, floor offsets) error {
+	for _, t := range m.plain {
+		if at := t.records[0]; at.Offset < c.Ends.of(at.Key) &&
+			slices.ContainsFunc(t.inputs, func(in position) bool { return !m.visible(c, in) }) {
+			return fmt.Errorf("the offsets at %v are ahead of their input", at)
+		}
+	}
 	for i, t := range m.txns {
 		kept := len(t.records) > 0 && m.visible(c, t.records[0])
 		if due := t.decidedAt >= 0 && int64(t.decidedAt) < c.Time.Unix(); kept &&
@@ -249,7 +267,7 @@ func TestCutsTearNothing(t *testing.T) {
 	for seed := range seeds {
 		m := &model{rng: rand.New(rand.NewPCG(seed, 0)), logs: map[key][]item{}}
 		m.repeats = seed%2 == 0
-		for id := range int64(5) {
+		for _, id := range []int64{0, 1, 2, 3, 4, none} {
 			m.producers = append(m.producers,
 				&producer{id: id, counted: m.rng.IntN(2) == 0, copies: id == 0})
 		}

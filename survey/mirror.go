@@ -51,13 +51,18 @@ func MirrorSummary(m *report.Mirror) []string {
 		lag + ". " + cut + ".",
 	}
 	if m.LostOffsets > 0 {
-		lines = append(lines, "The source has deleted "+prose.Count(m.LostOffsets, "offset")+
-			" before they were copied.")
+		lines = append(lines, MirrorLoss(m))
 	}
 	for _, note := range m.NotCopied {
 		lines = append(lines, "Not copied: "+note.String()+".")
 	}
 	return append(lines, texts(m.Weaker)...)
+}
+
+// MirrorLoss returns the sentence about a mirror's lost offsets.
+func MirrorLoss(m *report.Mirror) string {
+	return "The source has deleted " + prose.Count(m.LostOffsets, "offset") +
+		" before they were copied."
 }
 
 // PromotionSummary returns the result of a promotion, or its plan, as sentences.

@@ -107,8 +107,8 @@ func gapIn(h *protocol.BatchHeader, next int64) int64 {
 func firstProducerID(now time.Time) int64 { return now.UnixMicro() }
 
 func (f *fetcher) append(x *slot, batches []byte, gapEnd, sourceStart int64, now time.Time) error {
-	if err := f.AdmitCopy(x.replica, len(batches)); err != nil {
-		return err
+	if f.AdmitCopy(x.replica, len(batches)) != nil { // the budget's advice is not for a mirror
+		return fmt.Errorf("the disk of node %d is full: give it more room", f.NodeID)
 	}
 	f.mu.Lock()
 	if x.replica.Offsets().Start == x.end {
@@ -185,7 +185,10 @@ func (f *fetcher) skipTo(x *slot, start int64, now time.Time) error {
 	} else if err := x.follower.Restart(start, now); err != nil {
 		return err
 	}
-	if x.end > 0 {
+	f.mu.Lock()
+	begun := x.end > 0 || !x.current.IsZero() // an empty log may have been caught up
+	f.mu.Unlock()
+	if begun {
 		f.lost.Add(start - x.end)
 		f.log.Warn("the source has deleted records before they were copied",
 			"topic", x.replica.Topic(), "partition", x.replica.Index(), "from", x.end, "to", start)

@@ -98,9 +98,9 @@ func (d *director) round(ctx context.Context) time.Duration {
 	}
 	if began := time.Now(); d.settingsErr == nil && !began.Before(d.sampleDue) &&
 		(d.next == nil || began.Sub(d.next.Time) > sampleTimeout) {
-		s, err := d.sample(ctx, asConsumer)
+		s, err := d.sample(ctx, asConsumer, polled.trimmed())
 		if err == nil {
-			s.Starts, d.next, d.nextOffsets = polled.sourceStarts(), s, d.inventory.offsets
+			d.next, d.nextOffsets = s, d.inventory.offsets
 			d.sampleDue = began.Add(max(sampleInterval, 2*time.Since(began)))
 		} else {
 			d.sampleDue = time.Now().Add(sampleInterval / 4)
@@ -116,8 +116,9 @@ func (d *director) round(ctx context.Context) time.Duration {
 	return min(time.Until(d.sampleDue), sampleInterval)
 }
 
-// sample reads the ends of the source's logs. The mirror must have every topic of the source.
-func (d *director) sample(ctx context.Context, as int32) (*sample, error) {
+// sample reads the ends of the source's logs, and the starts of the trimmed topics. The mirror must
+// have every topic of the source.
+func (d *director) sample(ctx context.Context, as int32, trimmed []string) (*sample, error) {
 	l, err := d.source.describe(ctx)
 	if err != nil {
 		return nil, err
@@ -128,7 +129,13 @@ func (d *director) sample(ctx context.Context, as int32) (*sample, error) {
 		}
 		return nil, err
 	}
-	s := &sample{Time: time.Now(), Ends: offsets{}}
+	// The start in a fetch may be a follower's, which leaves out the tier. This asks the leaders.
+	starts := offsets{}
+	trimmed = slices.DeleteFunc(trimmed, func(t string) bool { return l.topics[t].leaders == nil })
+	if err := d.source.readOffsets(ctx, l, trimmed, as, earliest, starts); err != nil {
+		return nil, err
+	}
+	s := &sample{Time: time.Now(), Starts: starts, Ends: offsets{}}
 	var log, internal, data []string
 	for _, name := range slices.Sorted(maps.Keys(l.topics)) {
 		switch id := l.topics[name].id.String(); {
@@ -142,7 +149,7 @@ func (d *director) sample(ctx context.Context, as int32) (*sample, error) {
 		}
 	}
 	for i, names := range [][]string{log, internal, data, log} {
-		if err := d.source.readEnds(ctx, l, names, as, s.Ends); err != nil {
+		if err := d.source.readOffsets(ctx, l, names, as, latest, s.Ends); err != nil {
 			return nil, err
 		} else if i == 0 {
 			s.Before = s.Ends[s.Log]
@@ -257,18 +264,14 @@ func (c *census) open() (open []*excerpt) {
 	return open
 }
 
-// sourceStarts omits the topics whose logs all start at 0.
-func (c *census) sourceStarts() offsets {
-	starts := offsets{}
+// trimmed returns the topics with a log that seems to start above 0 on the source.
+func (c *census) trimmed() (names []string) {
 	eachPartition(c.im, func(t *cluster.Topic, k key) {
 		if s := c.states[k]; s != nil && s.SourceStart > 0 {
-			if starts[k.Topic] == nil {
-				starts[k.Topic] = make([]int64, len(t.Partitions))
-			}
-			starts[k.Topic][k.Index] = s.SourceStart
+			names = append(names, t.Name)
 		}
 	})
-	return starts
+	return slices.Compact(names)
 }
 
 func (d *director) pollAll(ctx context.Context, l *ledger) *census {

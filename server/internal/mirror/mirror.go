@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -60,7 +61,7 @@ func New(o Options) *Mirror {
 	m := &Mirror{Options: o, log: o.Logger}
 	m.source = &source{
 		path: strings.TrimSpace(o.Config().String(setting)), dial: o.Dial, image: o.Image,
-		idle: map[string]*conn{},
+		nodeID: o.NodeID, idle: map[string]*conn{},
 	}
 	m.copier = &copier{Mirror: m, stale: make(chan struct{}, 1)}
 	m.metrics.register(m)
@@ -71,6 +72,9 @@ func New(o Options) *Mirror {
 // node serves clients, with an image that is up to date.
 func (m *Mirror) Begin(ctx context.Context) (err error) {
 	switch phase := m.Image().Mirror().Phase; {
+	case m.source.path == "" && phase == cluster.Copying && m.isNew():
+		return fmt.Errorf("this cluster is a mirror, so each of its brokers must copy: set %s as "+
+			"on the others", setting)
 	case m.source.path == "":
 		return nil
 	case phase > cluster.Copying:
@@ -93,6 +97,19 @@ func (m *Mirror) Begin(ctx context.Context) (err error) {
 		return nil // another node was first
 	}
 	return err
+}
+
+// isNew reports whether this node has no replica. One that has may be needed for a forced
+// promotion, so it also runs without the setting.
+func (m *Mirror) isNew() bool {
+	for t := range m.Image().Topics() {
+		for i := range t.Partitions {
+			if slices.Contains(t.Partitions[i].Replicas, m.NodeID) {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // change has the controller apply a change to the version in c.Next. It returns the reasons for the

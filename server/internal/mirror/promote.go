@@ -162,7 +162,7 @@ func (d *director) planMove(ctx context.Context, how report.Promote) (p plan, _ 
 // confirmEnds returns why the source's logs may not end at s. A partition with too few replicas
 // still accepts records with acks=1, but its high watermark stands.
 func (d *director) confirmEnds(ctx context.Context, s *sample) notes {
-	again, err := d.sample(ctx, asDebugger)
+	again, err := d.sample(ctx, asDebugger, nil)
 	if err != nil {
 		return notes{noteOf(err)}
 	}
@@ -192,7 +192,7 @@ func (d *director) awaitStill(
 			}
 			d.settingsDue = time.Now().Add(settingsInterval)
 		}
-		s, err := d.sample(ctx, asConsumer)
+		s, err := d.sample(ctx, asConsumer, nil)
 		if d.sampleErr = err; err != nil && d.inventory.problems != nil {
 			waiting = d.inventory.problems
 		} else if err != nil {

@@ -153,14 +153,22 @@ func (c *settingsCopy) deletedTopics() (ids [][16]byte, err error) {
 				"anew; the mirror keeps all topics", name)
 		}
 	}
+	if len(ids) > 0 && len(ids) == im.NumTopics()-1 { // the other is the mirror's own
+		return nil, errors.New("it has none of the copied topics, so it may have been set up " +
+			"anew; the mirror keeps them")
+	}
 	return ids, nil
 }
 
 // findHidden finds the internal topics that the source does not show, and counts its groups.
 func (c *settingsCopy) findHidden() error {
-	groups, err := c.listGroups() // first, because a group implies the topic
+	groups, err := c.listGroups()
 	if err != nil {
 		return err
+	}
+	// These come before the lookup, because a group or a transactional id implies its topic.
+	inUse := map[string]bool{
+		cluster.ConsumerOffsets: len(groups) > 0, cluster.TransactionState: c.hasUnlistedTxnLog(),
 	}
 	found, err := c.lookUp(c.layout.from, slices.Concat(internalTopics, []string{anyTopic}))
 	if err != nil {
@@ -174,7 +182,7 @@ func (c *settingsCopy) findHidden() error {
 		t := found[name]
 		c.found.hidden[name] = c.Image().Topic(name) == nil &&
 			(t.ErrorCode == kerr.TopicAuthorizationFailed.Code ||
-				t.ErrorCode != 0 && name == cluster.ConsumerOffsets && len(groups) > 0 ||
+				t.ErrorCode != 0 && inUse[name] ||
 				t.ErrorCode == 0 && t.AuthorizedOperations != math.MinInt32 &&
 					t.AuthorizedOperations&needed != needed)
 	}
@@ -182,6 +190,17 @@ func (c *settingsCopy) findHidden() error {
 		return c.fetchOffsets(groups)
 	}
 	return nil
+}
+
+// hasUnlistedTxnLog reports whether the source knows transactional ids, but does not list their
+// topic. If the login may not see them, only the next transaction reveals that.
+func (c *settingsCopy) hasUnlistedTxnLog() bool {
+	_, listed := c.layout.topics[cluster.TransactionState]
+	return !listed && slices.ContainsFunc(c.layout.addresses(), func(address string) bool {
+		resp, err := ask[*kmsg.ListTransactionsResponse](c.ctx, c.source, address,
+			new(kmsg.ListTransactionsRequest))
+		return err == nil && len(resp.TransactionStates) > 0
+	})
 }
 
 // describeConfigs calls use with the result for each resource.
@@ -262,7 +281,11 @@ func (c *settingsCopy) topicConfigs(r *kmsg.DescribeConfigsResponseResource) map
 		family, _, _ := strings.Cut(e.Name, ".")
 		explicit := e.Source == kmsg.ConfigSourceDynamicTopicConfig
 		switch {
-		case e.Value == nil, cluster.IsLocalSetting(e.Name), family == "remote", family == "local":
+		case e.Value == nil, cluster.IsLocalSetting(e.Name):
+		case e.Name == "remote.storage.enable" && *e.Value == "true":
+			c.found.notCopied.add(r.ResourceName, -1, "its tiered storage, so all its records "+
+				"need room on this cluster's disks. Turn that on after the promotion")
+		case family == "remote", family == "local":
 		case !explicit && (!known || own.Value == *e.Value ||
 			slices.Contains([]string{"flush", "file", "preallocate", "unclean"}, family)):
 		case !known || config.CheckTopic(e.Name, *e.Value) != nil:

@@ -24,9 +24,10 @@ const hedgeDelay = 500 * time.Millisecond
 
 // A source is a node's client of the other cluster. It is safe for concurrent use.
 type source struct {
-	path  string // of the login; "" if the node lacks the setting
-	dial  func(ctx context.Context, network, address string) (net.Conn, error)
-	image func() *cluster.Image
+	nodeID int32
+	path   string // of the login; "" if the node lacks the setting
+	dial   func(ctx context.Context, network, address string) (net.Conn, error)
+	image  func() *cluster.Image
 
 	mu        sync.Mutex
 	login     *login // nil after a failure, so that a corrected file needs no restart
@@ -39,7 +40,7 @@ func (s *source) currentLogin() (l *login, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.path == "" {
-		return nil, errors.New("the node lacks the setting " + setting)
+		return nil, fmt.Errorf("node %d lacks the setting %s", s.nodeID, setting)
 	} else if s.login == nil {
 		s.login, err = readLogin(s.path)
 	}
@@ -76,6 +77,10 @@ func (s *source) checkCluster(ctx context.Context, c *conn) error {
 	resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, c)
 	if c.failed {
 		return fmt.Errorf("it has closed the connection, and may require a login: %w", err)
+	} else if !slices.ContainsFunc(c.apis, func(api kmsg.ApiVersionsResponseApiKey) bool {
+		return api.ApiKey == kmsg.Metadata.Int16()
+	}) {
+		return errors.New("it is the listener of a controller, not of a broker")
 	} else if err != nil {
 		return err
 	}
@@ -295,9 +300,9 @@ func each[E any](list []E, f func(E) error) error {
 // The replica ids for which ListOffsets returns the high watermark and the log end offset.
 const asConsumer, asDebugger = -1, -2
 
-// readEnds reads the ends of the named topics into ends.
-func (s *source) readEnds(
-	ctx context.Context, l *layout, names []string, as int32, ends offsets,
+// readOffsets reads the ends or the starts of the named topics into ends.
+func (s *source) readOffsets(
+	ctx context.Context, l *layout, names []string, as int32, timestamp int64, ends offsets,
 ) error {
 	requests := map[string]*kmsg.ListOffsetsRequest{}
 	for _, name := range names {
@@ -310,7 +315,7 @@ func (s *source) readEnds(
 			} else if requests[address] == nil {
 				requests[address] = &kmsg.ListOffsetsRequest{ReplicaID: as}
 			}
-			addLookup(requests[address], name, int32(i), t.epochs[i], latest)
+			addLookup(requests[address], name, int32(i), t.epochs[i], timestamp)
 		}
 	}
 	err := each(slices.Sorted(maps.Keys(requests)), func(address string) error {

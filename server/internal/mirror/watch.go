@@ -62,7 +62,7 @@ func (d *director) findLate(ctx context.Context, cuts map[string][]cluster.Mirro
 			(name != cluster.ConsumerOffsets || d.inventory.hidden[name])
 	})
 	ends := offsets{}
-	_ = d.source.readEnds(ctx, l, names, asConsumer, ends)
+	_ = d.source.readOffsets(ctx, l, names, asConsumer, latest, ends)
 	for _, name := range names {
 		t := l.topics[name]
 		for i, end := range ends[t.id.String()] {

@@ -95,7 +95,13 @@ func judgeMirror(v reporter, m *report.Mirror) {
 		return
 	}
 	for _, note := range m.NotCopied {
-		v.add(Warning, "Not copied: "+note.String()+".", "Set that up before the promotion.")
+		v.add(Warning, "Not copied: "+note.String()+".", "See docs/migration.md#start-a-mirror")
+	}
+	for _, note := range m.Weaker {
+		v.add(Warning, note.String(), "See docs/migration.md#when-the-copy-stops")
+	}
+	if m.LostOffsets > 0 {
+		v.add(Warning, survey.MirrorLoss(m), "Raise the source's retention.")
 	}
 	if summary := survey.MirrorSummary(m); problems == nil {
 		v.ok(strings.Join(summary[:min(2, len(summary))], " "))

@@ -10,7 +10,9 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -24,13 +26,17 @@ import (
 
 	"oncelog/internal/testenv"
 	"oncelog/protocol"
+	"oncelog/tests/brokertest"
 )
 
 // startPair returns a source whose topic orders has two records, and a mirror that has copied them
 // through the proxy.
 func startPair(t *testing.T, settings ...string) (source, mirror *site) {
 	t.Parallel() // these tests mostly wait
-	source = startOncelog(t, 1, settings...)
+	return mirrorOrders(t, startOncelog(t, 1, settings...))
+}
+
+func mirrorOrders(t *testing.T, source *site) (_, mirror *site) {
 	source.run("topic create orders", 0)
 	source.run("produce orders <a <b", 0)
 	mirror = startOncelog(t, 1, mirrorOf(t, source.clients()))
@@ -44,23 +50,25 @@ func (s *site) wantOrders(values ...string) {
 	s.await("consume orders", 0, "^"+strings.Join(values, "\n")+"\n$")
 }
 
-func (s *site) trimOrders(start int64) {
+func (s *site) trim(topic string, start int64) error {
 	var offsets kadm.Offsets
-	offsets.AddOffset("orders", 0, start, -1)
+	offsets.AddOffset(topic, 0, start, -1)
 	deleted, err := kadm.NewClient(s.client()).DeleteRecords(s.t.Context(), offsets)
-	must(s.t, cmp.Or(err, deleted.Error()))
+	return cmp.Or(err, deleted.Error())
 }
 
-func (s *site) wantPage(path string, texts ...string) {
+func (s *site) trimOrders(start int64) { must(s.t, s.trim("orders", start)) }
+
+func (s *site) wantPage(path string, patterns ...string) {
 	s.t.Helper()
 	testenv.Eventually(s.t, timeout, func() error {
 		resp, err := http.Get(s.cluster.Nodes[0].URL() + path)
 		must(s.t, err)
 		defer resp.Body.Close()
 		page, _ := io.ReadAll(resp.Body)
-		for _, text := range texts {
-			if !strings.Contains(string(page), text) {
-				return errors.New(path + " lacks " + text)
+		for _, pattern := range patterns {
+			if !regexp.MustCompile(pattern).Match(page) {
+				return errors.New(path + " lacks " + pattern)
 			}
 		}
 		return nil
@@ -68,7 +76,8 @@ func (s *site) wantPage(path string, texts ...string) {
 }
 
 func TestTopicsAndSettingsFollowTheSource(t *testing.T) {
-	source, mirror := startPair(t, "log.retention.hours=9999")
+	t.Parallel()
+	source, mirror := mirrorOrders(t, startSource(t, 1, "log.retention.hours=9999"))
 	for _, line := range []string{
 		"topic create doomed", "topic create replaced", "produce replaced <old",
 		"kafka-topics --alter --topic orders --partitions 2",
@@ -80,7 +89,9 @@ func TestTopicsAndSettingsFollowTheSource(t *testing.T) {
 	}
 	mirror.await("consume replaced", 0, "^old\n$")
 	mirror.await("kafka-configs --describe --client etl", 0, "producer_byte_rate=1024")
-	mirror.await("kafka-configs --describe --group g", 0, "share.auto.offset.reset=earliest")
+	if versions, _ := filepath.Glob(kafkaJars + "/kafka-clients-4.0.*"); versions == nil {
+		mirror.await("kafka-configs --describe --group g", 0, "share.auto.offset.reset=earliest")
+	}
 	id := strings.Fields(source.run("kafka-topics --describe --topic orders", 0))[3]
 	mirror.await("kafka-topics --describe --topic orders", 0, "TopicId: "+id, "PartitionCount: 2",
 		"max.message.bytes=5000", "retention.ms=35996400000")
@@ -98,6 +109,21 @@ func TestTopicsAndSettingsFollowTheSource(t *testing.T) {
 	mirror.wantOrders("b")
 	mirror.wantPage("/ui/", "Mirror of cluster", "2 topics")
 	mirror.wantPage("/metrics", "oncelog_mirror_problems 0", "oncelog_mirror_lag_seconds 0")
+}
+
+func TestTieredTopicIsCopiedToTheDisks(t *testing.T) {
+	source, mirror := startPair(t)
+	source.rewrite(func(resp kmsg.Response) {
+		if r, ok := resp.(*kmsg.DescribeConfigsResponse); ok && len(r.Resources) > 0 {
+			r.Resources[0].Configs = append(r.Resources[0].Configs,
+				kmsg.DescribeConfigsResponseResourceConfig{
+					Name: "remote.storage.enable", Value: new("true"),
+					Source: kmsg.ConfigSourceDynamicTopicConfig,
+				})
+		}
+	})
+	mirror.await("mirror", 0, "Not copied: orders: its tiered storage")
+	mirror.run("kafka-configs --describe --all --topic orders", 0, "remote.storage.enable=false")
 }
 
 func TestMirrorAcceptsNoChanges(t *testing.T) {
@@ -124,6 +150,13 @@ func TestMirrorAcceptsNoChanges(t *testing.T) {
 		ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr()
 	if !errors.Is(err, kerr.NotEnoughReplicas) {
 		t.Errorf("Produce: %v", err)
+	}
+	if err := mirror.trim("orders", 1); !errors.Is(err, kerr.PolicyViolation) {
+		t.Errorf("DeleteRecords: %v", err)
+	}
+	_, err = kadm.NewClient(mirror.client()).DeleteTopic(t.Context(), "orders")
+	if !errors.Is(err, kerr.PolicyViolation) {
+		t.Errorf("DeleteTopics: %v", err)
 	}
 	mirror.wantOrders("a", "b")
 }
@@ -173,6 +206,59 @@ func TestBadSetting(t *testing.T) {
 	}
 }
 
+func TestNewBrokerNeedsTheSetting(t *testing.T) {
+	source, mirror := startPair(t)
+	n := mirror.cluster.Add("broker")
+	if n.Launch(); !strings.Contains(n.WaitRefused(), "set mirror.source.config") {
+		t.Error(n.Log())
+	}
+	n.Set(mirrorOf(t, source.direct))
+	n.Restart()
+}
+
+func TestSourceReturnsEmpty(t *testing.T) {
+	source, mirror := startPair(t)
+	source.run("kafka-topics --delete --topic orders", 0)
+	mirror.await("mirror", 1, "it has none of the copied topics")
+	mirror.run("mirror promote --force", 0, "Cut at")
+	mirror.wantOrders("a", "b")
+}
+
+// A follower of a tiered partition reports the start of its local log.
+func TestStartInAFetchDeletesNothing(t *testing.T) {
+	source, mirror := startPair(t)
+	source.rewrite(func(resp kmsg.Response) {
+		if r, ok := resp.(*kmsg.FetchResponse); ok && len(r.Topics) > 0 {
+			r.Topics[0].Partitions[0].LogStartOffset = 2
+		}
+	})
+	source.run("produce orders <c", 0)
+	mirror.wantOrders("a", "b", "c")
+	for range 4 { // the start would pass through a sample, a cut and a poll
+		mirror.awaitCutAfter(time.Now())
+	}
+	mirror.run("consume orders", 0, "^a\nb\nc\n$")
+}
+
+func TestBackupsBeginWithThePromotion(t *testing.T) {
+	t.Parallel()
+	source, bucket := startOncelog(t, 1), t.TempDir()
+	source.createTopics(1, "orders")
+	mirror := startOncelog(t, 1, mirrorOf(t, source.direct), "remote.log.storage.url=file:"+bucket,
+		"backup.interval.ms=1000")
+	for range 3 { // enough for three failures
+		mirror.awaitCutAfter(time.Now())
+	}
+	mirror.wantPage("/metrics", "oncelog_backup_age_seconds 0\n", "oncelog_bucket_problems 0\n")
+	mirror.run("mirror promote", 0)
+	mirror.run("backup now", 0)
+	out, err := exec.Command(brokertest.Binary(t), "restore", "file:"+bucket,
+		"--set", "log.dirs="+t.TempDir()).CombinedOutput()
+	if err != nil || !strings.Contains(string(out), ": 1 topic,") { // without the mirror's own
+		t.Errorf("restore: %v\n%s", err, out)
+	}
+}
+
 func TestUnusableSource(t *testing.T) {
 	t.Parallel()
 	source := startOncelog(t, 1)
@@ -187,6 +273,8 @@ func TestUnusableSource(t *testing.T) {
 	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
 	mirror.await("mirror", 1, "has not reached its source", "needs Kafka 2.8 or later")
 	mirror.run("mirror promote --force --keep-all", 1, "has never reached its source")
+	source.fronts[0].point(source.cluster.Nodes[0].ControllerAddr(), nil)
+	mirror.await("mirror", 1, "the listener of a controller")
 	source.pointAt(mirror)
 	mirror.await("mirror", 1, "cannot be its own source")
 	source.pointAt(source)
@@ -207,6 +295,7 @@ func TestUnreachableOrForeignSource(t *testing.T) {
 	mirror.cluster.Kill()
 	mirror.cluster.Start()
 	mirror.await("mirror", 1, `It is (\d\d|[5-9])\.\d s behind`)
+	mirror.wantPage("/metrics", `mirror_lag_seconds [1-9]`, `mirror_cut_age_seconds (\d\d|[5-9])`)
 	mirror.wantOrders("a", "b")
 	source.pointAt(source)
 	mirror.wantOrders("a", "b", "c")
@@ -244,8 +333,10 @@ func TestSourceDiverges(t *testing.T) {
 	source.pointAt(source)
 	mirror.await("mirror", 1, "orders-0: the source no longer has what was copied below offset 3")
 	mirror.run("mirror promote --still 0s --timeout 1s", 1, "no longer has what was copied")
-	mirror.run("mirror promote --force --keep-all", 0, "may be torn")
+	mirror.run("mirror promote --force --keep-all --dry-run", 0, "would be .* may be torn")
 	mirror.wantOrders("a", "b", "c")
+	mirror.run("mirror promote --force", 0, "Cut at")
+	mirror.run("consume orders", 0, "^a\nb\n(c\n)?$")
 }
 
 func TestBadBatchStopsItsPartition(t *testing.T) {
@@ -262,7 +353,8 @@ func TestBadBatchStopsItsPartition(t *testing.T) {
 			source, mirror := startPair(t)
 			source.rewrite(func(resp kmsg.Response) {
 				if r, ok := resp.(*kmsg.FetchResponse); ok && len(r.Topics) > 0 {
-					if b := r.Topics[0].Partitions[0].RecordBatches; len(b) > 0 {
+					b := r.Topics[0].Partitions[0].RecordBatches
+					if len(b) > 0 && binary.BigEndian.Uint64(b) == 2 {
 						damage(b)
 					}
 				}
@@ -270,33 +362,65 @@ func TestBadBatchStopsItsPartition(t *testing.T) {
 			source.run("produce orders <c", 0)
 			mirror.await("mirror", 1, "orders-0: .*"+want)
 			mirror.wantOrders("a", "b")
-			source.pointAt(source)
-			mirror.wantOrders("a", "b", "c")
+			source.trimOrders(3)
+			source.run("produce orders <d", 0)
+			mirror.wantOrders("d")
+			mirror.awaitCut(1)
 		})
 	}
 }
 
 func TestSourceDeletesRecordsFirst(t *testing.T) {
 	source, mirror := startPair(t)
+	source.run("topic create empty", 0)
+	mirror.awaitCut(2)
+	mirror.await("mirror promote --dry-run", 0) // every partition has caught up
 	source.pointAt(nil)
 	source.run("produce orders <c <d <e", 0)
 	source.trimOrders(4)
+	source.createTopics(1, "later")
+	for _, topic := range []string{"empty", "later"} { // a first copy begins at the source's start
+		source.run("produce "+topic+" <a <b", 0)
+		must(t, source.trim(topic, 1))
+	}
 	source.pointAt(source)
-	mirror.await("mirror", 0, "The source has deleted 2 offsets before they were copied")
 	mirror.wantOrders("e")
+	mirror.await("consume empty", 0, "^b\n$")
+	mirror.await("consume later", 0, "^b\n$")
+	const loss = "The source has deleted 3 offsets before they were copied"
+	mirror.await("mirror", 0, loss)
+	mirror.run("doctor", anyCode, loss)
+	mirror.wantPage("/metrics", "oncelog_mirror_lost_offsets_total 3\n")
+}
+
+func withoutEnds(resp kmsg.Response) { // no sample succeeds
+	if r, ok := resp.(*kmsg.ListOffsetsResponse); ok {
+		r.Topics = nil
+	}
+}
+
+func TestForceNeedsACut(t *testing.T) {
+	t.Parallel()
+	source := startOncelog(t, 1)
+	source.createTopics(1, "orders")
+	source.run("produce orders <a <b", 0)
+	source.rewrite(withoutEnds)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.wantOrders("a", "b")
+	mirror.run("mirror promote --force", 1, "There is no cut", "--keep-all")
+	mirror.run("mirror promote --force --keep-all", 0, "may be torn")
+	mirror.wantOrders("a", "b")
 }
 
 // A cut may return a group to records that it has since consumed and deleted, like Kafka Streams.
 func TestDeletionAfterTheCutIsNotCopied(t *testing.T) {
 	source, mirror := startPair(t)
-	source.rewrite(func(resp kmsg.Response) { // no further sample succeeds
-		if r, ok := resp.(*kmsg.ListOffsetsResponse); ok {
-			r.Topics = nil
-		}
-	})
+	source.rewrite(withoutEnds)
 	source.trimOrders(2)
 	source.run("produce orders <c", 0)
 	mirror.await("mirror", 1, "no high watermark")
+	mirror.run("mirror promote --force --dry-run", 0, "That would remove 1 later offset")
+	mirror.wantOrders("a", "b", "c")
 	mirror.run("mirror promote --force", 0, "Removed 1 later offset")
 	mirror.wantOrders("a", "b")
 }
@@ -358,7 +482,8 @@ func lagCompacted(t *testing.T, interrupt func(source, mirror *site) (resume fun
 	mirror.cluster.Nodes[0].WaitLog("copying a compacted partition again")
 }
 
-func TestSourceHidesItsInternalTopics(t *testing.T) {
+// startHiding returns a source that hides its internal topics, with a group at offset 1 of orders.
+func startHiding(t *testing.T) *site {
 	t.Parallel()
 	source := startOncelog(t, 1)
 	source.rewrite(func(resp kmsg.Response) {
@@ -379,6 +504,23 @@ func TestSourceHidesItsInternalTopics(t *testing.T) {
 	source.run("produce orders <a <b", 0)
 	source.run("kafka-consumer-groups --group g --topic orders --reset-offsets --to-offset 1 "+
 		"--execute", 0)
+	return source
+}
+
+func TestHidingSourceWithAnIdleProducer(t *testing.T) {
+	source := startHiding(t)
+	source.run("produce orders --transaction <c", 0)
+	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
+	mirror.await("mirror", 0, "hides __transaction_state", "no cut, because the source hides")
+	mirror.run("doctor", anyCode, "hides __transaction_state")
+	source.killAll()
+	mirror.run("mirror promote --force --keep-all", 0, "(?s)must be restarted.*may be torn")
+	mirror.await("kafka-consumer-groups --describe --group g", 0, `orders +0 +1 +4`)
+	mirror.wantOrders("a", "b", "c")
+}
+
+func TestSourceHidesItsInternalTopics(t *testing.T) {
+	source := startHiding(t)
 	cl := source.client(kgo.TransactionalID("shop"), kgo.DefaultProduceTopic("orders"))
 	must(t, cl.BeginTransaction())
 	must(t, cl.ProduceSync(t.Context(), kgo.StringRecord("c")).FirstErr())

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"context"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -69,10 +70,11 @@ func TestMove(t *testing.T) {
 	takeTurn(t)
 	source := startSource(t, 3)
 	l := newLoad(t, source, "")
+	l.Replicas = 3 // adds a share, a streams and a consumer group
 	l.Start()
 	mirror := startOncelog(t, 3, mirrorOf(t, source.direct))
 	awaitProgress(t, l)
-	mirror.awaitCut(3)
+	mirror.awaitCut(4)
 	mirror.run("mirror promote --dry-run", 1, "nothing has changed: .*it is still written")
 	l.LongestPause()
 	dirs := move(source, mirror, true)
@@ -107,6 +109,7 @@ func TestOpenTransactionCommitsOnTheMirror(t *testing.T) {
 		"--execute", 0)
 	mirror.await("mirror", 1, "orders-0: it was written on the source after the promotion",
 		`__consumer_offsets-\d: it was written`)
+	mirror.wantPage("/metrics", "oncelog_mirror_late_partitions [2-9]")
 	mirror.run("mirror promote --force", 0, "promoted already")
 	mirror.cluster.Nodes[0].AllowErrors()
 	mirror.cluster.Stop()
@@ -114,6 +117,45 @@ func TestOpenTransactionCommitsOnTheMirror(t *testing.T) {
 	mirror.cluster.Nodes[0].WaitLog("mirror.source.config is ignored")
 	mirror.run("produce orders --transaction <later", 0)
 	mirror.await("consume orders", 0, "^before\nafter\nlater\n$")
+}
+
+func TestGroupsContinueWithoutARebalance(t *testing.T) {
+	t.Parallel()
+	source := startSource(t, 1, "group.consumer.session.timeout.ms=60000")
+	source.createTopics(1, "orders")
+	source.run("produce orders <a", 0)
+	identities := map[*kgo.Client]string{}
+	read := func(cl *kgo.Client, want string) string {
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		defer cancel()
+		var records []*kgo.Record
+		for records == nil && ctx.Err() == nil {
+			records = cl.PollFetches(ctx).Records()
+		}
+		if len(records) != 1 || string(records[0].Value) != want {
+			t.Fatalf("got %v, want %s", records, want)
+		}
+		must(t, cl.CommitUncommittedOffsets(ctx))
+		return fmt.Sprint(cl.GroupMetadata())
+	}
+	groups := map[string][]kgo.Opt{"classic": nil, "consumer": {kgo.ServerSideBalancer()}}
+	for group, opts := range groups {
+		cl := source.clients().NewClient(append(opts, kgo.ConsumerGroup(group),
+			kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit(), kgo.RequestRetries(1000))...)
+		defer cl.Close()
+		identities[cl] = read(cl, "a")
+	}
+	mirror := startOncelog(t, 1, mirrorOf(t, source.direct),
+		"group.consumer.session.timeout.ms=60000")
+	mirror.awaitCut(1)
+	source.pointAt(mirror)
+	mirror.run("mirror promote", 0, "2 groups continue")
+	mirror.run("produce orders <b", 0)
+	for cl, before := range identities {
+		if after := read(cl, "b"); after != before {
+			t.Errorf("the member and its generation were %s, and are %s", before, after)
+		}
+	}
 }
 
 func TestCompactedSource(t *testing.T) {
@@ -179,16 +221,7 @@ func TestStandby(t *testing.T) {
 				source.kill(rand.N(3))
 				awaitChain(t, c)
 			}
-			began := time.Now()
-			testenv.Eventually(t, timeout, func() error {
-				var m report.Mirror
-				workload.Wait(t.Context(), rand.N(time.Second))
-				out, err := mirror.try("mirror --json", 0)
-				if json.Unmarshal([]byte(out), &m); !m.Cut.After(began) {
-					return fmt.Errorf("no cut in %s: %v", out, err)
-				}
-				return nil
-			})
+			mirror.awaitCutAfter(time.Now())
 			died := time.Now()
 			source.killAll()
 

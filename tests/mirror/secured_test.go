@@ -61,6 +61,11 @@ func TestSecuredSource(t *testing.T) {
 	mirror.run(topics+"--remove", 0)
 	mirror.await("kafka-acls --list --topic *", 0, "User:mirror.*READ")
 
+	const other = "kafka-acls --force --operation Read --topic orders --allow-principal User:"
+	mirror.run(other+"local --add", 0)
+	source.run(other+"copied --add", 0)
+	mirror.await("kafka-acls --list --topic orders", 0, "User:copied")
+
 	// A lost right hides a topic like a deletion.
 	source.run(topics+"--remove", 0)
 	mirror.await("mirror", 1, "orders: the login may no longer describe it; it is kept",
@@ -68,7 +73,12 @@ func TestSecuredSource(t *testing.T) {
 	mirror.run("mirror promote --still 0s --timeout 1s", 1, "nothing has changed")
 	mirror.wantOrders("a", "b")
 	source.run(topics+"--add", 0)
+	source.run(other+"copied --remove", 0)
 	source.run("produce orders <c", 0)
 	mirror.run("mirror promote", 0, "Not copied: the passwords", "Promoted without loss")
+	acls := mirror.run("kafka-acls --list --topic orders", 0, "User:local")
+	if strings.Contains(acls, "User:copied") {
+		t.Errorf("an ACL that the source has removed is left:\n%s", acls)
+	}
 	mirror.wantOrders("a", "b", "c")
 }

@@ -3,8 +3,10 @@ package mirror
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"flag"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,6 +24,7 @@ import (
 
 	"oncelog/internal/testenv"
 	"oncelog/protocol"
+	"oncelog/protocol/report"
 	"oncelog/tests/brokertest"
 	"oncelog/tests/workload"
 )
@@ -279,6 +282,20 @@ func (s *site) awaitCut(topics int) {
 	s.await("mirror", 0, fmt.Sprintf(": %d topics?,", topics), `return to .*, [0-2]\.\d s ago`)
 }
 
+// awaitCutAfter polls at random intervals, so it returns at any phase of the samples.
+func (s *site) awaitCutAfter(began time.Time) {
+	s.t.Helper()
+	testenv.Eventually(s.t, timeout, func() error {
+		var m report.Mirror
+		workload.Wait(s.t.Context(), rand.N(time.Second))
+		out, err := s.try("mirror --json", 0)
+		if json.Unmarshal([]byte(out), &m); !m.Cut.After(began) {
+			return fmt.Errorf("no cut in %s: %v", out, err)
+		}
+		return nil
+	})
+}
+
 func readLog(t testing.TB, dir string) (batches []protocol.Batch) {
 	names, _ := filepath.Glob(filepath.Join(dir, "*.log"))
 	for _, name := range names {
@@ -307,7 +324,8 @@ func wantSameBytes(t *testing.T, source *site, dirs ...string) {
 		for _, dir := range dirs {
 			copied := slices.DeleteFunc(readLog(t, filepath.Join(dir, name)),
 				func(b protocol.Batch) bool { return b.Header().LeaderEpoch >= firstOwnEpoch })
-			if len(copied) > len(original) {
+			if len(copied) > len(original) || len(copied) == 0 && len(original) > 0 &&
+				name[:2] == "__" && !strings.HasPrefix(name, "__cluster_metadata") {
 				t.Fatalf("%s has %d batches, and the source %d", name, len(copied), len(original))
 			}
 			for i, b := range original {

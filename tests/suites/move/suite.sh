@@ -6,6 +6,7 @@
 need go
 export ONCELOG_BROKER=$BROKER
 tests=(go test -C "$SUITES/../mirror" -count=1 -timeout 3h -v)
+with_kafka='Clients|OpenTransaction|Groups|Settings|CompactedSource|Standby|GoBackBefore|Secured'
 kafka_jars
 clients=$KAFKA_JARS
 
@@ -31,7 +32,7 @@ for version in 4.4.0 4.0.0; do
   programs
   from kafka java_jars -Dkafka.version=$version
   KAFKA_JARS=$BUILD "${tests[@]}" -parallel 1 -kills "${KILLS:-4}" \
-    -run "${ONLY:-Clients|OpenTransaction|CompactedSource|Standby|GoBackBefore|Secured}" >$version.log 2>&1 ||
+    -run "${ONLY:-$with_kafka}" >$version.log 2>&1 ||
     record FAIL $version/go_test "see $OUT/$version.log"
   grep -E '^=== RUN .*kill=|longest pause' $version.log >&2
   go_results $version.log | collect $version/ $version.other

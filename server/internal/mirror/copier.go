@@ -143,11 +143,12 @@ func (c *copier) assign(l *layout) map[string][]target {
 			p = &progress{replica: replica, epoch: epoch, caughtUp: time.Now()}
 		}
 		copies[k] = p
-		from := l.topics[t.Name]
-		if from.id == t.ID && int(k.Index) < len(from.leaders) {
-			if address := l.brokers[from.leaders[k.Index]]; address != "" {
-				targets[address] = append(targets[address], target{p, from.epochs[k.Index]})
-			}
+		if from := l.topics[t.Name]; from.id != t.ID || int(k.Index) >= len(from.leaders) {
+			c.refresh()
+		} else if address := l.brokers[from.leaders[k.Index]]; address == "" {
+			c.refresh() // no fetcher will fail, and ask for the next leader
+		} else {
+			targets[address] = append(targets[address], target{p, from.epochs[k.Index]})
 		}
 	})
 	c.copies = copies

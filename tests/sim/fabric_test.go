@@ -68,12 +68,13 @@ type fabric struct {
 	singleMarkers bool            // a WriteTxnMarkers request may be late, but arrives only once
 	promptWrites  bool            // the duplicate of a Produce request is never seconds late
 
-	mu      sync.Mutex // also guards all stacks and conns
-	rng     *rand.Rand
-	stacks  map[int]*stack // the latest of each host
-	rules   []rule
-	lastID  int
-	packets []packet
+	mu       sync.Mutex // also guards all stacks and conns
+	rng      *rand.Rand
+	stacks   map[int]*stack // the latest of each host
+	rules    []rule
+	lastID   int
+	packets  []packet
+	unbroken int // of the packets, those on connections without a reset
 }
 
 // A stack holds the sockets of one process.
@@ -255,8 +256,10 @@ func (f *fabric) transmitLocked(c *conn, data []byte) {
 	}
 	due := c.sendLocked(data)
 	f.packets = append(f.packets, packet{time.Now(), due, c.id, c.route, data})
-	if len(f.packets) == maxPackets {
-		go f.flooded(c.route)
+	if c.resetAt.IsZero() { // a stream repeats all that follows a loss, which is no loop
+		if f.unbroken++; f.unbroken == maxPackets {
+			go f.flooded(c.route)
+		}
 	}
 	if request && c.greeting == nil && data[0] == raftMagic && c.route.port == controllerPort {
 		c.greeting = data

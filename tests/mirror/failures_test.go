@@ -89,7 +89,7 @@ func TestTopicsAndSettingsFollowTheSource(t *testing.T) {
 	}
 	mirror.await("consume replaced", 0, "^old\n$")
 	mirror.await("kafka-configs --describe --client etl", 0, "producer_byte_rate=1024")
-	if versions, _ := filepath.Glob(kafkaJars + "/kafka-clients-4.0.*"); versions == nil {
+	if !isKafka40() {
 		mirror.await("kafka-configs --describe --group g", 0, "share.auto.offset.reset=earliest")
 	}
 	id := strings.Fields(source.run("kafka-topics --describe --topic orders", 0))[3]

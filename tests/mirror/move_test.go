@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -136,12 +137,21 @@ func TestGroupsContinueWithoutARebalance(t *testing.T) {
 			t.Fatalf("got %v, want %s", records, want)
 		}
 		must(t, cl.CommitUncommittedOffsets(ctx))
-		return fmt.Sprint(cl.GroupMetadata())
+		member, generation := cl.GroupMetadata()
+		if isKafka40() && cl.OptValue(kgo.ConsumerGroup) == "consumer" {
+			return member // its records lack the hash of the topics, so the epoch rises once
+		}
+		return fmt.Sprint(member, " ", generation)
+	}
+	var revoked atomic.Int32
+	count := func(_ context.Context, _ *kgo.Client, lost map[string][]int32) {
+		revoked.Add(int32(len(lost)))
 	}
 	groups := map[string][]kgo.Opt{"classic": nil, "consumer": {kgo.ServerSideBalancer()}}
 	for group, opts := range groups {
 		cl := source.clients().NewClient(append(opts, kgo.ConsumerGroup(group),
-			kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit(), kgo.RequestRetries(1000))...)
+			kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit(), kgo.RequestRetries(1000),
+			kgo.OnPartitionsRevoked(count), kgo.OnPartitionsLost(count))...)
 		defer cl.Close()
 		identities[cl] = read(cl, "a")
 	}
@@ -155,6 +165,9 @@ func TestGroupsContinueWithoutARebalance(t *testing.T) {
 		if after := read(cl, "b"); after != before {
 			t.Errorf("the member and its generation were %s, and are %s", before, after)
 		}
+	}
+	if n := revoked.Load(); n > 0 {
+		t.Errorf("the members have given up partitions %d times", n)
 	}
 }
 

@@ -33,6 +33,11 @@ const timeout = time.Minute
 
 var kafkaJars = os.Getenv("KAFKA_JARS")
 
+func isKafka40() bool {
+	found, _ := filepath.Glob(kafkaJars + "/kafka-clients-4.0.*")
+	return found != nil
+}
+
 func TestMain(m *testing.M) {
 	flag.Set("test.parallel", "64") // turns is the limit
 	flag.Parse()

@@ -233,6 +233,10 @@ func TestOffsetOfRecreatedTopicSurvives(t *testing.T) {
 		func() {
 			defer close(resume)
 			c.recreate(rest, rest, rest)
+			// A commit by name belongs to the topic in the coordinator's image.
+			c.await("the new topic at the coordinator", func() bool {
+				return c.nodes[coordinator].node.TopicID("t") == c.bootstrap.node.TopicID("t")
+			})
 			c.commit(&p, 7, true)
 		}()
 		synctest.Wait()

@@ -76,6 +76,13 @@ func (n *node) before(other *node) bool {
 		n.ofTopic == other.ofTopic && n.replicas < other.replicas
 }
 
+// A takersKey is all on which node.takers depends. It lasts, because most searches find no move.
+type takersKey struct {
+	topic   *placement // its first
+	changes int
+	cheap   bool
+}
+
 // levelTopic moves replicas to nodes that have fewer of the topic. If the difference is only one,
 // the replica must be cheap to move, and that node must have fewer of all topics by more than
 // slack. The nodes with the most give first, so that none gives and then receives.
@@ -86,23 +93,30 @@ func (pl *planner) levelTopic(ps []placement, slack int64, why Reason) {
 	}
 	mean := total / int64(len(pl.open))
 	step := max(2, 1+int64(2*tolerance*float64(mean)))
-	improves := func(p *placement, from *node, ofTopic, replicas int64) bool {
-		cheap := p.Bytes < minTolerance && !p.Internal
+	improves := func(cheap bool, from *node, ofTopic, replicas int64) bool {
 		return from.ofTopic-ofTopic >= step ||
 			cheap && from.ofTopic > ofTopic && from.replicas-replicas > slack
 	}
 	for _, keep := range slices.Compact([]int64{mean + 1, mean, 0}) {
 		for j := range ps {
 			p := &ps[j]
+			cheap := p.Bytes < minTolerance && !p.Internal
 			for i, from := range p.on {
-				if from.ofTopic <= keep || !improves(p, from, least, fewest) || !from.open() ||
+				if from.ofTopic <= keep || !improves(cheap, from, least, fewest) || !from.open() ||
 					!p.movable() {
 					continue
 				}
+				if key := (takersKey{&ps[0], pl.changes, cheap}); from.takersFor != key {
+					from.takers, from.takersFor = from.takers[:0], key
+					for _, n := range pl.open {
+						if improves(cheap, from, n.ofTopic, n.replicas) {
+							from.takers = append(from.takers, n)
+						}
+					}
+				}
 				var best *node
-				for _, n := range pl.open {
-					if improves(p, from, n.ofTopic, n.replicas) && n.before(best) &&
-						p.accepts(n, i) && gain(from, n, p.Bytes) >= 0 {
+				for _, n := range from.takers {
+					if n.before(best) && p.accepts(n, i) && gain(from, n, p.Bytes) >= 0 {
 						best = n
 					}
 				}

@@ -111,6 +111,9 @@ type node struct {
 	bytes, replicas int64
 	ofTopic         int64 // replicas of the topic that is being planned
 	fill            gauge
+	// takers caches the nodes to which a move of that topic would be an improvement.
+	takers    []*node
+	takersFor takersKey
 }
 
 func (n *node) open() bool { return !n.Away && !n.Cordoned && !n.Draining }

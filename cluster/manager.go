@@ -258,7 +258,7 @@ func (m *manager) finishNodes(d *decider, votersSettled bool) (records []record)
 		switch {
 		case n.State == report.NodeJoining && (isMember || d.now.Sub(n.Since) > joinTimeout):
 			in, changed = in.with(nodeState{ID: n.ID}), true
-		case n.State == report.NodeRemoving && !member.Voter && !d.im.holdsReplicas(n.ID) &&
+		case n.State == report.NodeRemoving && !member.Voter && !d.im.HoldsReplicas(n.ID) &&
 			(votersSettled || n.Voters == 0):
 			log.Info("removing a node", slog.Int("node", int(n.ID)))
 			in, changed = in.retire(n.ID, member.Directory()), true
@@ -273,7 +273,8 @@ func (m *manager) finishNodes(d *decider, votersSettled bool) (records []record)
 	return append(records, in)
 }
 
-func (im *Image) holdsReplicas(id int32) bool {
+// HoldsReplicas reports whether any replica is assigned to a node.
+func (im *Image) HoldsReplicas(id int32) bool {
 	for t := range im.Topics() {
 		if t.any(func(p *Partition) bool { return slices.Contains(p.Replicas, id) }) {
 			return true

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -72,7 +71,8 @@ func New(o Options) *Mirror {
 // node serves clients, with an image that is up to date.
 func (m *Mirror) Begin(ctx context.Context) (err error) {
 	switch phase := m.Image().Mirror().Phase; {
-	case m.source.path == "" && phase == cluster.Copying && m.isNew():
+	case m.source.path == "" && phase == cluster.Copying && !m.Image().HoldsReplicas(m.NodeID):
+		// One with replicas may be needed for a forced promotion, so it runs without the setting.
 		return fmt.Errorf("this cluster is a mirror, so each of its brokers must copy: set %s as "+
 			"on the others", setting)
 	case m.source.path == "":
@@ -97,19 +97,6 @@ func (m *Mirror) Begin(ctx context.Context) (err error) {
 		return nil // another node was first
 	}
 	return err
-}
-
-// isNew reports whether this node has no replica. One that has may be needed for a forced
-// promotion, so it also runs without the setting.
-func (m *Mirror) isNew() bool {
-	for t := range m.Image().Topics() {
-		for i := range t.Partitions {
-			if slices.Contains(t.Partitions[i].Replicas, m.NodeID) {
-				return false
-			}
-		}
-	}
-	return true
 }
 
 // change has the controller apply a change to the version in c.Next. It returns the reasons for the

@@ -245,7 +245,8 @@ func (d *director) planForced(
 		case how.KeepAll:
 			return s.HW
 		case c.Ends.has(k) && c.Ends.of(k) < s.Intact:
-			broken = refusef("The cut is lost: a partition has been copied anew since.%s", instead)
+			broken = refusef("The cut is lost: since then, a partition has been copied anew, or "+
+				"has skipped records that the source had deleted.%s", instead)
 		case c.Ends.of(k) > s.HW:
 			p.Waiting = notes{{Topic: t.Name, Partitions: []int32{k.Index},
 				Text: "it lacks records of the cut; if that lasts, only --keep-all can promote"}}

@@ -43,8 +43,9 @@
 // # A mirror
 //
 // With "mirror", the cluster copies a second one over a slow link (mirror_test.go), while both have
-// the faults below and a workload.Chain runs on the source. Then the clients move, or the source
-// dies and the promotion is forced. Only that may lose acknowledged records: those after its cut.
+// the faults below and a workload.Chain runs on the source, which also compacts and trims topics
+// (source_test.go). Then the clients move, or the source dies, may return empty, and the promotion
+// is forced. Only that may lose acknowledged records: those after its cut.
 //
 // # A bucket
 //

@@ -7,8 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -20,7 +18,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/cluster"
-	"oncelog/protocol"
 	"oncelog/protocol/report"
 	"oncelog/tests/workload"
 )
@@ -43,6 +40,7 @@ func (s *sim) limitToMirror() {
 type takeover struct {
 	*workloads
 	source    *sim
+	successor *sim               // see replaceSource; may be nil
 	endSource context.CancelFunc // ends the source's faults
 	rng       *rand.Rand
 	chain     *workload.Chain
@@ -66,8 +64,12 @@ func (w *workloads) runMirror() {
 	x.faults.Wait()
 	x.running.Wait()
 	x.running.Go(x.source.shutDown)
+	if x.successor != nil {
+		x.running.Go(x.successor.shutDown)
+	}
 	x.shutDown()
 	x.running.Wait()
+	x.checkStarts()
 	for tp, end := range x.ends {
 		if _, err := x.agreedLog(tp, partitionOf(x.final, tp).Replicas, end); err != nil {
 			x.failf("%v: %v", tp, err)
@@ -75,60 +77,9 @@ func (w *workloads) runMirror() {
 	}
 }
 
-func (x *takeover) newSource() {
-	s := newSim(x.seed, filepath.Join(x.tempDir, "source"), x.trace)
-	s.t, s.net, s.operator, s.cancel, s.first = x.t, x.net, x.operator, x.cancel, sourceHosts
-	s.ctx, x.endSource = context.WithCancel(x.ctx)
-	s.configure(x.namedStream("source"))
-	// The mirror's affects both clusters. With more at once, duplicates of duplicates multiply.
-	s.on["duplicate"] = false
-	file := filepath.Join(x.tempDir, "source.properties")
-	text := "bootstrap.servers=" + strings.Join(s.addresses(), ",")
-	err := cmp.Or(os.Mkdir(s.tempDir, 0o700), os.WriteFile(file, []byte(text), 0o600))
-	if err != nil {
-		panic(err)
-	}
-	x.source, x.settings = s, append(x.settings, "mirror.source.config="+file,
-		fmt.Sprint("default.replication.factor=", x.replicas()),
-		// The usual 300 bytes for each round trip of the link are less than the clients write.
-		fmt.Sprint("replica.fetch.response.max.bytes=", pick(x.rng, 4000, 10<<20)))
-}
-
-func (s *sim) addresses() (list []string) {
-	for id := s.first + 1; id <= s.first+s.size; id++ {
-		list = append(list, hostAddr(id, brokerPort).String())
-	}
-	return list
-}
-
 func onSource(host int) bool { return host > sourceHosts && host < operatorHost }
 
 func onLink(r route) bool { return r.dialer < sourceHosts && (onSource(r.from) || onSource(r.to)) }
-
-func (x *takeover) startSource() bool {
-	s := x.source
-	if !s.startNodes() {
-		return false
-	}
-	for _, topic := range append(workload.ChainTopics(), keyedTopic) {
-		create := func() error { return s.createTopic(topic, s.firstBroker()) }
-		if !s.eventually("a topic is created", create) {
-			return false
-		}
-	}
-	distance := pick(x.rng, 0, 0, 5*time.Millisecond, 40*time.Millisecond)
-	x.net.add(rule{matches: onLink, until: time.Now().Add(forever), distance: distance})
-	x.pause.Store(int64(time.Second))
-	x.chain = workload.StartChain(x.ctx, workload.ChainOptions{
-		Brokers: s.addresses(), Seed: x.seed, Writers: 4, Timeout: transactionTimeout,
-		Pause: func() time.Duration { return time.Duration(x.pause.Load()) },
-		Mixed: x.net.singleMarkers, Client: x.clientFor, Log: x.trace.notef,
-	})
-	var filling context.Context
-	filling, x.filling = context.WithCancel(s.ctx)
-	x.running.Go(func() { x.fillKeyed(filling) })
-	return true
-}
 
 func (x *takeover) clientFor(name string, oldProtocol bool) []kgo.Opt {
 	w := x.newWorker(name)
@@ -137,21 +88,6 @@ func (x *takeover) clientFor(name string, oldProtocol bool) []kgo.Opt {
 		x.source.unrepeated = x.unrepeated
 	}
 	return append(w.commonOptions(), kgo.FetchMaxWait(time.Second))
-}
-
-// fillKeyed writes values and tombstones to the source's compacted topic.
-func (x *takeover) fillKeyed(ctx context.Context) {
-	for rng := x.namedStream("keys"); sleep(ctx, upTo(rng, 300*time.Millisecond)); {
-		tp := topicPartition{keyedTopic, rng.Int32N(partitions)}
-		r := protocol.Record{
-			Key: fmt.Append(nil, rng.IntN(8)), Value: pick(rng, nil, fmt.Append(nil, rng.Int())),
-		}
-		attempt, cancel := context.WithTimeout(ctx, time.Second)
-		if p := partitionOf(x.source.image(), tp); p != nil && p.Leader >= 0 {
-			produceAt(attempt, x.operator, int(p.Leader), produceRequest(tp, nil, x.now(), r))
-		}
-		cancel()
-	}
 }
 
 // disturbLink stalls the link, or leads it to the mirror itself.
@@ -220,7 +156,8 @@ func (x *takeover) takeOver() bool {
 	}
 	var p report.Promotion
 	if dies {
-		p = x.force((calm || known) && !x.on["tombstones"]) // a log that is copied anew has no cut
+		// A log that is copied anew has no cut.
+		p = x.force((calm || known) && !x.on["tombstones"], known && oneIn(x.rng, 4))
 	} else {
 		x.moveClients()
 		p, _ = x.promote(report.Promote{StillMillis: 1000})
@@ -270,7 +207,7 @@ func (x *takeover) moveClients() {
 }
 
 // force ends the source for good, and promotes the mirror. The clients may keep their state.
-func (x *takeover) force(hasCut bool) report.Promotion {
+func (x *takeover) force(hasCut, replaced bool) report.Promotion {
 	x.trace.notef("the source dies")
 	x.source.over.Store(true)
 	x.returned = true
@@ -280,11 +217,15 @@ func (x *takeover) force(hasCut bool) report.Promotion {
 		n.process.Load().end(ending{powerLoss: powerLoss, downtime: func() {}})
 	}
 	died := time.Now()
-	if !restarts {
+	if !restarts || replaced {
 		x.moveClients()
+	}
+	if replaced {
+		x.replaceSource()
 	}
 	sleep(x.ctx, upTo(x.rng, pick(x.rng, 0, 4*time.Second))) // the mirror compacts meanwhile
 	p, refusal := x.promote(report.Promote{Force: true})
+	hasCut = hasCut && !(x.skipped.Load() && strings.Contains(fmt.Sprint(refusal), "cut is lost"))
 	if refusal != nil && !hasCut {
 		x.trace.notef("the promotion is refused: %v", refusal)
 		p, refusal = x.promote(report.Promote{Force: true, KeepAll: true})
@@ -372,14 +313,15 @@ func (x *takeover) compareWithSource() bool {
 
 func (x *takeover) compareCopy(tp topicPartition, end int64) error {
 	var logs [2][]byte
+	start := x.source.history.deleted[tp]
 	var values [2]map[string]string
 	for i, s := range []*sim{x.source, x.sim} {
 		disk := s.node(partitionOf(s.image(), tp).Leader).process.Load().disk
 		batches, _ := s.readLog(disk, tp)
 		values[i] = map[string]string{}
 		for _, b := range batches {
-			if b.Header().BaseOffset >= end {
-				break
+			if base := b.Header().BaseOffset; base < start || base >= end {
+				continue
 			}
 			logs[i] = append(logs[i], b...)
 			for records := b.Records(1 << 20); tp.topic == keyedTopic && records.Next(); {

@@ -71,6 +71,7 @@ type sim struct {
 	returned    bool        // to the cut of a forced promotion
 	over        atomic.Bool // nodes stay down
 	cycledLost  atomic.Bool // see lossInCycled
+	skipped     atomic.Bool // the mirror has, because the source had deleted records
 	noDeletions atomic.Bool // the admin deletes no records
 	trap        atomic.Pointer[trap]
 	groups      atomic.Pointer[workload.Groups]

@@ -60,6 +60,8 @@ func (w logWriter) Write(line []byte) (int, error) {
 	text = bytes.ReplaceAll(text, []byte(n.sim.tempDir), nil)
 	if bytes.HasPrefix(text, []byte(lossInCycled)) {
 		n.sim.cycledLost.Store(true)
+	} else if bytes.Contains(text, []byte("deleted records before they were copied")) {
+		n.sim.skipped.Store(true)
 	}
 	if bytes.Contains(text, []byte("panic")) {
 		n.sim.failf("node %d: %s", n.id, text)

@@ -55,7 +55,13 @@ await_background() {
   grep -av '^all ok$' "$work/background.log"
 }
 
+# noting_failures COMMAND...: runs Go tests. finish repeats their failures, which a long log hides.
+noting_failures() { "$@" > >(tee -a "$work/tests.log") 2>&1; }
+
 finish() {
+  [ ${#failed[@]} -eq 0 ] ||
+    grep -saE -A4 '^(--- FAIL|FAIL.oncelog|panic:|WARNING: DATA RACE)' "$work/tests.log" |
+    grep -avE '^(ok|\?) ' | cut -c1-300 | head -40
   echo "== $((SECONDS / 60)) min $((SECONDS % 60)) s"
   [ ${#failed[@]} -eq 0 ] || { echo "FAILED: ${failed[*]}"; exit 1; }
   echo "all ok"

@@ -19,7 +19,7 @@ step_vuln() { limit 15m env GOVERSION=go1.26.10 .ci/vuln; }
 
 shells() { install zsh zsh && install fish fish; } # for the commands that are printed to be pasted
 
-step_test() { shells && limit 15m go test ./...; }
+step_test() { shells && noting_failures limit 15m go test ./...; }
 step_exhaustive() { shells && limit 30m env ONCELOG_EXHAUSTIVE=1 go test -tags interop ./...; }
 step_manual() { limit 15m go test -count=1 -tags interop ./tests/docs; }
 step_compat() { limit 15m go test -C tests/compat -count=1 ./...; }
@@ -28,9 +28,11 @@ step_compat() { limit 15m go test -C tests/compat -count=1 ./...; }
 # would wait a second at its exit.
 race=(env GOFLAGS="$(go env GOFLAGS) -gcflags=all=-dwarf=false" GORACE=atexit_sleep_ms=0)
 
-# The short form leaves out suites that run many processes, each with few requests at a time.
+# The short form leaves out suites that run many processes, each with few requests at a time. The
+# tests of server take longest, on one core. They come first, so that such suites do not starve them.
 race_packages() {
-  go list -tags interop ./... | grep -Ev "$(size '/tests/(differential|tools|upgrade)$' '^$')"
+  go list -tags interop ./server ./... |
+    grep -Ev "$(size '/tests/(differential|tools|upgrade)$' '^$')"
 }
 
 step_race_build() { # compiles what step_race links
@@ -39,7 +41,7 @@ step_race_build() { # compiles what step_race links
 }
 
 step_race() {
-  shells && limit "$(size 25m 90m)" "${race[@]}" ONCELOG_EXHAUSTIVE="$long" \
+  shells && noting_failures limit "$(size 25m 90m)" "${race[@]}" ONCELOG_EXHAUSTIVE="$long" \
     go test -race -vet=off -tags interop -timeout "$(size 10m 60m)" $(race_packages)
 }
 

@@ -38,6 +38,8 @@ func command(ctx context.Context, c Cluster, cmd report.Command, result any) err
 	case resp.ErrorCode == kerr.InvalidRequest.Code && resp.ErrorMessage != nil,
 		resp.ErrorCode == kerr.BrokerIDNotRegistered.Code && resp.ErrorMessage != nil:
 		return errors.New(*resp.ErrorMessage)
+	case resp.ErrorCode == kerr.ClusterAuthorizationFailed.Code:
+		return CodeError(resp.ErrorCode, new("the user needs ALTER on the cluster"))
 	}
 	return CodeError(resp.ErrorCode, resp.ErrorMessage)
 }

@@ -82,3 +82,29 @@ func TestSecuredSource(t *testing.T) {
 	}
 	mirror.wantOrders("a", "b", "c")
 }
+
+func TestACLsHideTheOffsetsAndForbidThePromotion(t *testing.T) {
+	t.Parallel()
+	authorizer := []string{
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"allow.everyone.if.no.acl.found=true",
+	}
+	const (
+		allow = "kafka-acls --add --allow-principal User:* --operation All "
+		deny  = "kafka-acls --add --deny-principal User:* "
+	)
+	source := startOncelog(t, 1, authorizer...)
+	for _, line := range []string{
+		"topic create orders", "produce orders <a <b",
+		"kafka-consumer-groups --group g --reset-offsets --topic orders --to-offset 1 --execute",
+		allow + "--topic __consumer_offsets", deny + "--operation Read --topic __consumer_offsets",
+	} {
+		source.run(line, 0)
+	}
+	mirror := startOncelog(t, 1, append(authorizer, mirrorOf(t, source.clients()))...)
+	mirror.await("mirror", 0, "hides __consumer_offsets")
+	mirror.run(allow+"--cluster", 0)
+	mirror.run(deny+"--operation Alter --cluster", 0)
+	mirror.run("mirror promote --force --keep-all", 1, "needs ALTER on the cluster")
+	mirror.run("mirror", 0, "hides __consumer_offsets")
+}

@@ -360,3 +360,14 @@ func TestPreviousEpochAfterALoss(t *testing.T) {
 		must(t, d.Close())
 	}
 }
+
+func TestMirrorCutEndsWithABatch(t *testing.T) {
+	for cut, want := range map[int64]int64{0: 0, 2: 0, 5: 5, 6: 5, 10: 5, 12: 12, 14: 12} {
+		r := openReplica(t, vfs.NewMem(), smallSegments(t))
+		mustCopy(t, follow(t, r.Partition, 1), batchesAt(t, 1, 3, 10, 15), 0)
+		must(t, r.Mirror().Cut(cut, 1, 2, start))
+		if end := r.Offsets().End; end != want {
+			t.Errorf("cut at %d: the log ends at %d, want %d", cut, end, want)
+		}
+	}
+}

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"oncelog/log"
 )
 
 // In a mirrored leader epoch, the leader appends the batches of another cluster instead of those of
@@ -121,6 +123,13 @@ func (m Mirror) Cut(end int64, lastMirrored, epoch int32, now time.Time) error {
 	at, err := f.Position()
 	if err != nil || at.End <= end || at.LastEpoch > lastMirrored {
 		return err
+	}
+	if end > p.log.Start() { // no follower could reach an end that is not that of a batch
+		if from, to, err := log.Gap(p.log, end-1); err != nil {
+			return p.readError(err)
+		} else if from < to {
+			end = from
+		}
 	}
 	return f.Truncate(end, now)
 }

@@ -56,6 +56,7 @@ type state struct {
 	Key         key           `json:"k"`
 	Intact      int64         `json:"s"` // the log can be cut from this offset on
 	HW          int64         `json:"hw"`
+	End         int64         `json:"leo,omitempty"` // 0 from an earlier release
 	SourceStart int64         `json:"start,omitempty"`
 	SourceEnd   int64         `json:"end"`
 	Reached     bool          `json:"reached"` // it has had the source's end in this leader epoch
@@ -166,7 +167,7 @@ func (m *Mirror) poll(p *poll, a *answer) {
 			_ = replica.Mirror().Trim(start) // the next poll repeats it
 		}
 		o := replica.Offsets()
-		s.HW, s.Intact = o.HW, max(o.Start, replica.Mirror().History().Horizon)
+		s.HW, s.End, s.Intact = o.HW, o.End, max(o.Start, replica.Mirror().History().Horizon)
 		if open, err := openProducers(replica); err == nil {
 			for _, p := range open {
 				s.Open = append(s.Open, openRun(p.ProducerID, p.Epoch, p.TxnStartOffset))

@@ -186,6 +186,10 @@ func (x *takeover) status() (m report.Mirror, err error) {
 
 func (x *takeover) checkCut() error {
 	m, err := x.status()
+	// A producer of version 1 gets its anchor only from a sample during which it commits nothing.
+	if x.pause.Store(int64(time.Second)); strings.Contains(m.NoCut, "cannot be matched") {
+		x.pause.Store(int64(4 * time.Second))
+	}
 	if err == nil && (m.Cut.IsZero() || m.CutAgeMillis > 3000 || len(m.Problems) > 0) {
 		return fmt.Errorf("%+v", m)
 	}

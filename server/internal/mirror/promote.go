@@ -242,8 +242,10 @@ func (d *director) planForced(
 		switch {
 		case t.Name == cluster.TransactionState: // its producers must begin anew
 			return 0
-		case how.KeepAll: // in a log that is copied anew, the records above HW replace earlier ones
+		case how.KeepAll && s.HW < s.Intact: // it is copied anew; later records replace earlier ones
 			return max(s.HW, s.End)
+		case how.KeepAll: // every replica that may be elected has this much
+			return s.HW
 		case c.Ends.has(k) && c.Ends.of(k) < s.Intact:
 			broken = refusef("The cut is lost: since then, a partition has been copied anew, or "+
 				"has skipped records that the source had deleted.%s", instead)

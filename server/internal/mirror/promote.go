@@ -82,6 +82,10 @@ func (d *director) promote(ctx context.Context, how report.Promote) (*report.Pro
 			prepare = d.planForced
 		}
 		p, cuts, err := prepare(ctx, how)
+		// A deposed director has an old cut. It must not advise --keep-all, and cannot commit this.
+		if how.Force && err != nil && d.store(ctx, d.ledger) != nil {
+			return nil, errNoDirector
+		}
 		if p.Phase = report.MirrorCopying; err != nil || p.Waiting != nil || how.DryRun {
 			return &p.Promotion, err
 		}

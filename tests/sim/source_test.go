@@ -114,6 +114,12 @@ func (x *takeover) write(ctx context.Context, tp topicPartition, rng *rand.Rand)
 // replaceSource sets up the dead source anew: with its addresses and its cluster id, but no data.
 func (x *takeover) replaceSource() {
 	x.trace.notef("the source returns empty")
+	x.net.add(rule{ // a dial that began before the clients moved would reach it
+		matches: func(r route) bool {
+			return r.dialer >= clientHost && (onSource(r.from) || onSource(r.to))
+		},
+		stall: true, until: time.Now().Add(forever),
+	})
 	x.successor = x.sourceCluster("successor")
 	x.successor.settings = append(x.successor.settings, "cluster.id="+x.source.image().ClusterID)
 	if x.successor.startNodes() {

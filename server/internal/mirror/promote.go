@@ -246,7 +246,7 @@ func (d *director) planForced(
 		switch {
 		case t.Name == cluster.TransactionState: // its producers must begin anew
 			return 0
-		case how.KeepAll && s.HW < s.Intact: // it is copied anew; later records replace earlier ones
+		case how.KeepAll && s.HW < s.Intact: // copied anew: later records replace earlier ones
 			return max(s.HW, s.End)
 		case how.KeepAll: // every replica that may be elected has this much
 			return s.HW

@@ -180,6 +180,11 @@ func (f *Follower) Append(r Fetched, now time.Time) (end int64, err error) {
 		if missed, err = f.missedRemovals(r.Removals); missed {
 			p.logger().Info("copying the log again because the leader has compacted past its end",
 				"end", f.end, "horizon", r.Removals.Horizon)
+			if p.cfg.Load().Tiered && p.log.Start() == f.end {
+				// This is the tail, with an open transaction whose marker may be gone. Below it,
+				// the leader would only send the same producers again.
+				r.LogStart = f.end
+			}
 			err = f.Restart(r.LogStart, now)
 			return f.end, err
 		}

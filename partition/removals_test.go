@@ -309,3 +309,28 @@ func TestGapBeforeTheLeadersOwnEpochCutsNoFollower(t *testing.T) {
 		}
 	})
 }
+
+// The leader would refuse a fetch below the tail, and send the same producers again.
+func TestTailBelowTheHorizonIsCopiedWithoutItsProducers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		leader, _, _ := compactedReplicas(t)
+		mustAppend(t, leader.Partition, spec{pid: 7, txn: true, keys: []string{"k"}})
+		producers := protocol.Producers{Snapshot: leader.producers.table.AppendSnapshot(nil)}
+		producers.Windows = leader.producers.table.AppendWindows(nil, producers.Snapshot)
+		cfg := *topicConfig(t)
+		cfg.Tiered = true
+		r := openReplica(t, vfs.NewMem(), &cfg)
+		f := follow(t, r.Partition, 1)
+		must(t, f.RestartWith(10, producers, start))
+		for range 2 {
+			_, err := f.Append(Fetched{
+				Records: batchesAt(t, 1, 10), HW: 20, LogStart: 5,
+				Removals: protocol.Removals{Version: 1, Horizon: 20},
+			}, start)
+			must(t, err)
+		}
+		if o := r.Offsets(); o.Start != 10 || o.LSO != 12 {
+			t.Errorf("%+v", o)
+		}
+	})
+}

@@ -40,7 +40,7 @@ func (p *Partition) offsetFor(
 		notAvailable = fmt.Errorf("high watermark %d, epoch began at %d: %w",
 			o.HW, epochStart, kerr.OffsetNotAvailable)
 	}
-	switch tier := p.servedTier(); {
+	switch tier := p.listedTier(i); {
 	case timestamp == LatestTimestamp:
 		if notAvailable != nil {
 			return f, notAvailable

@@ -64,3 +64,23 @@ func TestProducersOutliveRetentionOnAFullDisk(t *testing.T) {
 		return nil
 	})
 }
+
+type fixedTier struct {
+	TierReader
+	TierRange
+}
+
+func (t fixedTier) Range(*Partition) TierRange { return t.TierRange }
+
+// The end of the iteration would mean that the tier's records are deleted.
+func TestFollowerDoesNotSkipTheTier(t *testing.T) {
+	cfg := *topicConfig(t)
+	cfg.Tiered = true
+	r := openReplica(t, vfs.NewMem(), &cfg)
+	must(t, follow(t, r.Partition, 1).Restart(10, start))
+	r.env.tier = fixedTier{TierRange: TierRange{End: 10}}
+	var err error
+	for _, err = range r.Tier().Batches(t.Context(), 5) {
+	}
+	wantCode(t, err, kerr.NotLeaderForPartition)
+}

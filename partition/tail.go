@@ -40,7 +40,7 @@ func (t Tier) Tail() (start int64, producers protocol.Producers, err error) {
 	defer p.failOnPanic(&err)
 	table, now := idempotence.New(), p.env.clock.Now().UnixMilli()
 	p.mu.Lock()
-	start, truncations := p.tailStart(p.servedTier(), p.log.Start()), p.log.Truncations()
+	start, truncations := p.tailStart(p.tierRange(), p.log.Start()), p.log.Truncations()
 	from := start
 	if start > 0 {
 		from, err = p.producers.snapshots.loadNewest(table, start, now)

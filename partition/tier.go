@@ -68,6 +68,15 @@ func (p *Partition) servedTier() TierRange {
 	return t
 }
 
+// listedTier returns the tier for a query of offsets. Only ReadLocal reaches a follower. A leader
+// that is deposed during any other must not answer from its local log alone.
+func (p *Partition) listedTier(i Isolation) TierRange {
+	if i == ReadLocal {
+		return p.servedTier()
+	}
+	return p.tierRange()
+}
+
 // logStart returns the first offset of both tiers, given that of the local log.
 func (t TierRange) logStart(local int64) int64 {
 	if t.empty() {
@@ -76,10 +85,10 @@ func (t TierRange) logStart(local int64) int64 {
 	return t.Start
 }
 
-// LogStart returns the first offset that this replica serves to consumers.
+// LogStart returns the first offset of both tiers, even if this replica no longer leads.
 func (p *Partition) LogStart() int64 {
 	local := p.Offsets().Start // first, so that the tier is at least as new
-	return p.servedTier().logStart(local)
+	return p.tierRange().logStart(local)
 }
 
 // servedEpochs returns the leader epochs of both tiers.
@@ -138,7 +147,7 @@ func (p *Partition) searchTiers(
 		return hit, p.readError(err)
 	}
 	local := p.log.Start() // afterwards, so that no record leaves the local log unseen
-	if start := p.servedTier().logStart(local); i == ReadLogEnd || start == local {
+	if start := p.listedTier(i).logStart(local); i == ReadLogEnd || start == local {
 		return hit, nil
 	} else if start > local {
 		if hit.Offset >= 0 && hit.Offset < start { // the local log is about to be trimmed

@@ -38,7 +38,7 @@ func (r *Records) Count() (n int64) {
 
 // nextLocked returns the offset at which a fetch reads. ok is false if nothing is available.
 func (p *Partition) nextLocked(s *Settings) (offset int64, ok bool, err error) {
-	start := p.replica.LogStart() // before the check, because a follower's omits the tier
+	start := p.replica.LogStart()
 	o, err := p.checkLocked()
 	if err != nil || p.machine == nil {
 		return 0, false, err

@@ -14,6 +14,13 @@ func DescribeBucket(ctx context.Context, c Cluster) (report.BucketStatus, error)
 	return Report[report.BucketStatus](ctx, c, AnyNode, report.KindBucket, "")
 }
 
+// TieredBytes returns the size of a topic's tier, or 0 if that is unknown. Segments that are copied
+// and still on the disks count in both sizes.
+func TieredBytes(ctx context.Context, c Cluster, topic string) int64 {
+	b, _ := Report[report.BucketStatus](ctx, c, AnyNode, report.KindBucket, topic)
+	return b.TierSizes[topic]
+}
+
 // RequestBackup asks for a backup point, which will have at least the returned time. kind is "" or
 // a name of report.OpBackup.
 func RequestBackup(ctx context.Context, c Cluster, kind string) (since time.Time, err error) {

@@ -19,6 +19,7 @@ type TopicDetail struct {
 	Settings     []Setting         `json:"settings"` // needs DESCRIBE_CONFIGS
 	Transactions Transactions      `json:"transactions"`
 	Groups       []Group           `json:"groups"` // with only this topic's partitions and lag
+	TieredBytes  int64             `json:"tieredBytes,omitempty"`
 	// Problems explain the parts that are missing.
 	Problems []string `json:"problems,omitempty"`
 }
@@ -45,6 +46,7 @@ func DescribeTopic(ctx context.Context, c Cluster, name string) (d TopicDetail, 
 	}
 	unstable, err := d.measure(ctx, c)
 	note("partitions", nil, err)
+	d.TieredBytes = TieredBytes(ctx, c, name)
 	d.Settings, err = TopicSettings(ctx, c, name)
 	if !errors.Is(err, kerr.TopicAuthorizationFailed) {
 		note("settings", nil, err)

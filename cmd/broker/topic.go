@@ -176,6 +176,10 @@ func (p *process) printTopic(w io.Writer, d survey.TopicDetail, allSettings bool
 		printRow(w, "all", " ", " ", " ", " ", " ", " ", records, committed,
 			bytesCell(d.Topic.Bytes))
 	}
+	if d.TieredBytes > 0 {
+		fmt.Fprintln(w)
+		printLine(w, "Tiered: %s in the bucket. SIZE counts the disks.", prose.Bytes(d.TieredBytes))
+	}
 	if d.Topic.Moving > 0 {
 		fmt.Fprintln(w)
 		printLine(w, `Moving: %s. "%s replicas %s" follows the progress.`,

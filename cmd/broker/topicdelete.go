@@ -167,6 +167,9 @@ func describeLoss(ctx context.Context, c survey.Cluster, t survey.Topic) string 
 	if t.Bytes >= 0 {
 		text += " with " + prose.Bytes(t.Bytes)
 	}
+	if tiered := survey.TieredBytes(ctx, c, t.Name); tiered > 0 {
+		text += " (" + prose.Bytes(tiered) + " in the bucket)"
+	}
 	if groups, _, _ := survey.GroupsReading(ctx, c, t.Name); len(groups) > 0 {
 		text += ", and is read by " + prose.Abridge(groupIDs(groups))
 	}

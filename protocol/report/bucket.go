@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// KindBucket describes backups and tiered storage as [BucketStatus]. It takes no name, and any
-// broker has it.
+// KindBucket describes backups and tiered storage as [BucketStatus]. Any broker has it. With the
+// name of a topic that is not tiered, it is empty.
 const KindBucket Kind = "bucket"
 
 // KindBucketCall carries the calls between the nodes that make a point; see [PutPayload].
@@ -36,6 +36,8 @@ type BucketStatus struct {
 	TieredBytes   int64 `json:"tieredBytes"`
 	WaitingBytes  int64 `json:"waitingBytes"` // of closed segments that are not copied yet
 	WaitingMillis int64 `json:"waitingMs"`
+
+	TierSizes map[string]int64 `json:"tieredBytesByTopic,omitempty"`
 
 	Problems []BucketProblem `json:"problems"`
 }

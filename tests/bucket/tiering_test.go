@@ -185,6 +185,7 @@ func TestNewReplicaCopiesOnlyTheTail(t *testing.T) {
 	s := startSite(t, 3)
 	l := newTieredLog(t, s.Addrs()...)
 	l.fill()
+	s.await("topic describe "+l.name, 0, "Tiered: 2.9 MiB in the bucket")
 	n := s.Node(3)
 	n.Kill()
 	n.Wipe()

@@ -21,6 +21,7 @@ type head struct {
 	Topic survey.Topic `json:"topic"`
 
 	partitions []survey.PartitionState
+	tiered     int64 // bytes
 }
 
 func loadHead(r *ui.Request) (head, error) {
@@ -30,7 +31,8 @@ func loadHead(r *ui.Request) (head, error) {
 	}
 	topics := []survey.Topic{topic}
 	partitions, _ := survey.MeasureTopics(r.Context(), r.Cluster, topics)
-	return head{topics[0], partitions[0]}, nil
+	tiered := survey.TieredBytes(r.Context(), r.Cluster, topic.Name)
+	return head{topics[0], partitions[0], tiered}, nil
 }
 
 func (hd head) view(r *ui.Request, body ...g.Node) ui.View {
@@ -54,7 +56,9 @@ func (hd head) view(r *ui.Request, body ...g.Node) ui.View {
 		Lead: g.Group{
 			g.Text(ui.Count(t.Partitions, "partition") + " · " + ui.Count(t.Replicas, "replica")),
 			g.If(t.Records >= 0, g.Text(" · "+ui.Count(int(t.Records), "offset"))),
-			g.If(t.Bytes >= 0, g.Group{g.Text(" · "), ui.Bytes(t.Bytes)}), badges(t),
+			g.If(t.Bytes >= 0, g.Group{g.Text(" · "), ui.Bytes(t.Bytes)}),
+			g.If(hd.tiered > 0, g.Group{g.Text(" · "), ui.Bytes(hd.tiered), g.Text(" tiered")}),
+			badges(t),
 		},
 		Body: g.Group{r.Tabs(tabs...), g.Group(body)},
 	}

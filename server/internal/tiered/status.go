@@ -7,6 +7,7 @@ import (
 	"io"
 	"iter"
 	"log/slog"
+	"maps"
 	"sync"
 	"time"
 
@@ -97,6 +98,7 @@ func (s *Service) nodeStatus() *report.BucketStatus {
 	r := &report.BucketStatus{
 		URL: s.Config().String(urlSetting), TieredBytes: b.tiered, WaitingBytes: b.waiting,
 		WaitingMillis: age(b.since).Milliseconds(), Problems: s.problems.current(s.NodeID),
+		TierSizes: b.sizes,
 	}
 	d.locked(func() {
 		r.Requested, r.Failed = !d.requested.IsZero(), d.failed
@@ -115,11 +117,15 @@ func age(t time.Time) time.Duration {
 }
 
 // Status serves report.KindBucket.
-func (s *Service) Status(ctx context.Context, r *network.Request, _ string) (any, error) {
+func (s *Service) Status(ctx context.Context, r *network.Request, topic string) (any, error) {
 	im := s.Image()
+	if topic != "" && (!im.Tiered(topic) || s.Guard.Hides(r, topic)) {
+		return new(report.BucketStatus), nil
+	}
 	all := &report.BucketStatus{
 		URL: s.Config().String(urlSetting), Problems: []report.BucketProblem{},
 		IntervalMillis: s.Limit(intervalSetting), RetentionMillis: s.Limit(retentionSetting),
+		TierSizes: map[string]int64{},
 	}
 	for t := range im.Topics() {
 		if im.Tiered(t.Name) {
@@ -144,6 +150,9 @@ func (s *Service) Status(ctx context.Context, r *network.Request, _ string) (any
 			merge(all, answers[i].Status, b.ID, b.ID == directorOf(im))
 		}
 	}
+	maps.DeleteFunc(all.TierSizes, func(name string, _ int64) bool {
+		return s.Guard.Hides(r, name)
+	})
 	for i := range all.Problems {
 		if p := &all.Problems[i]; p.Topic != "" && s.Guard.Hides(r, p.Topic) {
 			p.Topic, p.Why = "", "it concerns a topic that you may not describe"
@@ -156,6 +165,9 @@ func (s *Service) Status(ctx context.Context, r *network.Request, _ string) (any
 
 func merge(all, node *report.BucketStatus, id int32, directs bool) {
 	all.TieredBytes += node.TieredBytes
+	for topic, size := range node.TierSizes {
+		all.TierSizes[topic] += size
+	}
 	all.WaitingBytes += node.WaitingBytes
 	all.WaitingMillis = max(all.WaitingMillis, node.WaitingMillis)
 	if all.Problems = append(all.Problems, node.Problems...); node.URL == "" {

@@ -27,6 +27,7 @@ const (
 type backlog struct {
 	tiered, waiting int64     // bytes
 	since           time.Time // of the longest wait for a copy, or zero
+	sizes           map[string]int64
 }
 
 // A chore is a partition whose objects are out of date.
@@ -82,7 +83,7 @@ func (s *Service) keepTiers() {
 
 // findChores also measures the backlog.
 func (s *Service) findChores() (chores []chore) {
-	im, b := s.Image(), new(backlog)
+	im, b := s.Image(), &backlog{sizes: map[string]int64{}}
 	backups := !s.pointsExpired(im)
 	for p := range s.Replicas().All() {
 		// After its tier is dropped, a partition has pieces that only a backup would replace.
@@ -111,8 +112,10 @@ func (s *Service) findChores() (chores []chore) {
 			b.since = l.waiting
 		}
 		m := l.cached(record)
-		if m != nil {
-			b.tiered += sizeOf(m.Pieces, record.Start, record.End)
+		if m != nil && tiered {
+			size := sizeOf(m.Pieces, record.Start, record.End)
+			b.tiered += size
+			b.sizes[p.Topic()] += size
 		}
 		if m == nil || from < to || l.failed.Load() ||
 			s.expiry(p, m.Pieces, record) > record.Start ||

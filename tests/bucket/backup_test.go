@@ -207,6 +207,27 @@ func TestCopiedDirectoryDoesNotWrite(t *testing.T) {
 	twin.run("backup verify", 0, "intact: 1 topic")
 }
 
+// The leaders still have the manifests of the old bucket in memory.
+func TestPointAfterAFailedTakeOverIsWhole(t *testing.T) {
+	dir := t.TempDir()
+	s := newSite(t, 3, "file:"+dir)
+	s.Start()
+	s.run("kafka-topics --create --topic orders --replica-assignment 1", 0)
+	s.run("kafka-topics --create --topic other --replica-assignment 3", 0)
+	s.run("kafka-topics --create --topic emptied --replica-assignment 1", 0)
+	s.run("produce orders <a", 0)
+	s.run("produce emptied <a", 0)
+	s.await("backup now", 0)
+	s.run("topic trim emptied --all --yes", 0)
+	s.run("backup now", 0)
+	s.Node(3).Stop()
+	must(t, errors.Join(os.Rename(dir, dir+".old"), os.Mkdir(dir, 0o700)))
+	s.run("backup now --take-over", 1, "other-0: it has no leader")
+	s.Node(3).Restart()
+	s.await("backup now", 0)
+	s.run("backup verify", 0, "intact: 3 topics")
+}
+
 // A repair begins a new log for the metadata.
 func TestBackupGoesOnAfterARepair(t *testing.T) {
 	s := startSite(t, 1)

@@ -87,9 +87,15 @@ func (u *upload) extendBackup(
 		pl.afresh = pl.afresh || outdated(&u.Manifest, size, local, p.Config(), now)
 	}
 	// A restored cluster shares only its tier with the old one, whose other pieces lie beyond it.
+	// Those from before a break may be in another bucket, or deleted by another copy.
+	home, broken := u.home(), u.Image().Bucket().Break
+	if origin, ours := home.ParseKey(u.record.Manifest); ours && origin.Index < broken {
+		u.log.failed.Store(true) // so that even an unchanged manifest is written again
+	}
 	u.Pieces = drop(u.Pieces, u.record, func(piece bucket.Piece) bool {
+		origin, ours := home.ParseKey(piece.Key)
 		return piece.Next <= pl.Start || piece.Next > pl.TieredEnd &&
-			(pl.afresh || !u.home().Owns(piece.Key))
+			(pl.afresh || !ours || origin.Index < broken)
 	})
 	u.Pieces = dropDiverged(u.Pieces, u.record, p.Tier().EpochAt)
 	from := covered(u.Pieces, pl.Start)

@@ -26,7 +26,7 @@ var (
 // keepToken checks the token, and replaces it if this node has just started or directs. So a copy
 // of the directories is out of date before anything more is uploaded.
 func (s *Service) keepToken() {
-	for failures, replaced := 0, false; ; {
+	for failures, unconfirmed, replaced := 0, 0, false; ; {
 		if acquire(s.ctx, s.checking) != nil {
 			return
 		}
@@ -36,9 +36,10 @@ func (s *Service) keepToken() {
 		wait := s.Duration(taskSetting)
 		switch {
 		case err == nil && s.Image().Bucket().Confirmed == "":
-			wait = 0 // the first token is written, and not confirmed yet
+			// The first token is not confirmed yet, or not even written.
+			wait, unconfirmed = s.backoff(unconfirmed), unconfirmed+1
 		case err == nil:
-			failures, replaced = 0, true
+			failures, unconfirmed, replaced = 0, 0, true
 			s.owns.Store(true)
 		case err == errForeign, err == errOtherBucket:
 			s.owns.Store(false)

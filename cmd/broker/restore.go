@@ -232,11 +232,15 @@ func setupBackupVerify(p *process, fs *flag.FlagSet) func([]string) int {
 						prose.Bytes(r.Bytes))
 				}
 			})
-			if err == nil && damage != nil {
-				return fmt.Errorf(`the point %s cannot be restored: write a new one with `+
-					`"%s backup now --full"`, bucket.FormatTime(r.Time), p.name)
+			if err != nil || damage == nil {
+				return err
 			}
-			return err
+			advice := fmt.Sprintf(`write a new one with "%s backup now --full"`, p.name)
+			if r.Tiered > 0 {
+				advice += `; if the object is tiered, first put it back or "topic trim" its records`
+			}
+			return fmt.Errorf("the point %s cannot be restored: %s", bucket.FormatTime(r.Time),
+				advice)
 		})
 	}
 }

@@ -31,7 +31,7 @@ type download struct {
 }
 
 func openPoint(ctx context.Context, s objstore.Store, id PointID) (d *download, err error) {
-	d = &download{store: s}
+	d = &download{store: WithHome(s, func() Home { return HomeOf(id.Cluster) })}
 	err = retry(ctx, func() (err error) {
 		d.point, err = id.Read(ctx, s)
 		return err

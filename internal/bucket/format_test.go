@@ -165,6 +165,10 @@ func TestFindPoint(t *testing.T) {
 			t.Errorf("%s at %v: %s", cluster, at, got)
 		}
 	}
+	for _, cluster := range []string{"photos", "../a", "b"} {
+		must(t, objstore.MakeDir(s, string(HomeOf(cluster))))
+	}
+	must(t, objstore.MakeDir(s, ".snapshot #1"))
 	must(t, objstore.PutBytes(ctx, s, "photos/points/cat.jpg", nil))
 	find("", noon, "no backup point")
 	for i := range 3 {

@@ -1,8 +1,12 @@
 package bucket
 
 import (
+	"cmp"
+	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
+	"io"
 	"net/url"
 	"strconv"
 	"strings"
@@ -25,6 +29,27 @@ func Open(u objstore.URL) (objstore.Store, error) {
 		return objstore.Dir{FS: vfs.OS, Root: u.Dir}, nil
 	}
 	return s3.Open(u)
+}
+
+// WithHome returns s as one cluster reads it. If another cluster's directory is gone while its own
+// is there, the bucket is mounted, and the objects that it was restored with are missing.
+func WithHome(s objstore.Store, home func() Home) objstore.Store { return homeStore{s, home} }
+
+type homeStore struct {
+	objstore.Store
+	home func() Home
+}
+
+func (s homeStore) Get(
+	ctx context.Context, key string, offset, length int64,
+) (io.ReadCloser, int64, error) {
+	r, size, err := s.Store.Get(ctx, key, offset, length)
+	if errors.Is(err, objstore.ErrNoDir) && !s.home().Owns(key) {
+		for _, err := range s.List(ctx, string(s.home())) {
+			return nil, 0, cmp.Or(err, fmt.Errorf("%w: %s", objstore.ErrMissing, key))
+		}
+	}
+	return r, size, err
 }
 
 // A Home is the directory of one cluster, with its slash.

@@ -82,14 +82,17 @@ func (id PointID) Read(ctx context.Context, s objstore.Store) (*Point, error) {
 
 // ListPoints returns the points of a cluster, or of all if it is "", oldest first.
 func ListPoints(ctx context.Context, s objstore.Store, cluster string) (all []PointID, err error) {
-	clusters := []string{url.PathEscape(cluster)}
+	clusters := []string{strings.TrimSuffix(string(HomeOf(cluster)), "/")}
 	if cluster == "" {
 		if clusters, err = s.Dirs(ctx); err != nil {
 			return nil, err
 		}
 	}
 	for _, dir := range clusters {
-		cluster, _ := url.PathUnescape(dir) // the directory of another program has no points
+		cluster, _ := url.PathUnescape(dir)
+		if HomeOf(cluster) != Home(dir+"/") {
+			continue // it belongs to another program
+		}
 		for key, err := range s.List(ctx, HomeOf(cluster).Points()) {
 			if err != nil {
 				return nil, err
@@ -113,7 +116,7 @@ func FindPoint(
 	ctx context.Context, s objstore.Store, cluster string, at time.Time,
 ) (PointID, error) {
 	all, err := ListPoints(ctx, s, cluster)
-	if err == nil && len(all) == 0 && cluster != "" {
+	if (err == nil || errors.Is(err, objstore.ErrNoDir)) && len(all) == 0 && cluster != "" {
 		return PointID{}, fmt.Errorf(`cluster %q has no point: "backup list" shows all`, cluster)
 	} else if err != nil || len(all) == 0 {
 		return PointID{}, cmp.Or(err, ErrNoPoint)

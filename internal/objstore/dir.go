@@ -1,6 +1,7 @@
 package objstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"iter"
 	"os"
 	"path"
+	"strings"
 
 	"oncelog/internal/vfs"
 )
@@ -19,7 +21,12 @@ const TempSuffix = ".tmp"
 // copyStep is the number of bytes between two checks of the context.
 const copyStep = 1 << 20
 
-// A Dir is a Store in a directory. It never creates Root, which may be a missing mount.
+// ErrNoDir means that a Dir lacks the top-level directory of a key.
+var ErrNoDir = errors.New("the bucket lacks this directory: mount it, or correct the URL")
+
+// A Dir is a Store in a directory. Root may be a mount point, which is missing or empty while its
+// file system is away. Nothing is written to that one, and nothing is missing from it: a Dir never
+// creates Root, and only MakeDir creates a directory in it.
 type Dir struct {
 	FS   vfs.FS
 	Root string
@@ -40,14 +47,58 @@ func (d Dir) checkRoot() error {
 	return err
 }
 
+// checkTop returns an error unless the top-level directory of a key exists. It tells a file that is
+// absent from one whose file system is.
+func (d Dir) checkTop(key string) error {
+	top, _, _ := strings.Cut(path.Dir(key), "/")
+	_, err := d.FS.Stat(path.Join(d.Root, top))
+	if errors.Is(err, fs.ErrNotExist) {
+		err = fmt.Errorf("%s: %w", path.Join(d.Root, top), ErrNoDir)
+	}
+	if err != nil {
+		return cmp.Or(d.checkRoot(), err)
+	}
+	return nil
+}
+
+// MakeDir creates a top-level directory.
+func (d Dir) MakeDir(dir string) error {
+	name, err := d.path(strings.TrimSuffix(dir, "/"))
+	if err = cmp.Or(err, d.checkRoot()); err != nil {
+		return err
+	}
+	return vfs.MakeDir(d.FS, name)
+}
+
+// makeSubdir durably creates the levels of dir below the top one. It creates each by itself, so
+// that an unmount at any moment fails it.
+func (d Dir) makeSubdir(dir string) error {
+	if !strings.Contains(dir, "/") {
+		return nil
+	}
+	name := path.Join(d.Root, dir)
+	_, err := d.FS.Stat(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		if err = d.makeSubdir(path.Dir(dir)); err == nil {
+			err = d.FS.Mkdir(name, 0o755)
+		}
+	}
+	if err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return d.FS.SyncDir(path.Dir(name))
+}
+
 // Put implements Store.
-func (d Dir) Put(ctx context.Context, key string, body *io.SectionReader) error {
+func (d Dir) Put(ctx context.Context, key string, body *io.SectionReader) (err error) {
+	defer func() {
+		if errors.Is(err, fs.ErrNotExist) {
+			err = cmp.Or(d.checkTop(key), err)
+		}
+	}()
 	name, err := d.path(key)
 	if err == nil {
-		err = d.checkRoot()
-	}
-	if err == nil {
-		err = vfs.MakeDir(d.FS, path.Dir(name))
+		err = d.makeSubdir(path.Dir(key))
 	}
 	if err != nil {
 		return err
@@ -88,7 +139,7 @@ func (d Dir) Get(
 	}
 	f, err := d.FS.OpenFile(name, os.O_RDONLY, 0)
 	if errors.Is(err, fs.ErrNotExist) {
-		if err = d.checkRoot(); err == nil {
+		if err = d.checkTop(key); err == nil {
 			err = fmt.Errorf("%w: %s", ErrMissing, key)
 		}
 	}
@@ -122,10 +173,10 @@ func (d Dir) List(ctx context.Context, dir string) iter.Seq2[string, error] {
 
 func (d Dir) walk(ctx context.Context, dir string, yield func(string, error) bool) bool {
 	entries, err := d.FS.ReadDir(path.Join(d.Root, dir))
-	if err == nil || errors.Is(err, fs.ErrNotExist) {
-		err = ctx.Err()
+	if errors.Is(err, fs.ErrNotExist) {
+		err = d.checkTop(dir)
 	}
-	if err != nil {
+	if err = cmp.Or(err, ctx.Err()); err != nil {
 		yield("", err)
 		return false
 	}
@@ -152,13 +203,13 @@ func (d Dir) Dirs(context.Context) (names []string, err error) {
 	return names, err
 }
 
-// Delete implements Store. It also removes the directories that become empty.
+// Delete implements Store. It also removes the directories that become empty, below the top level.
 func (d Dir) Delete(_ context.Context, key string) error {
 	name, err := d.path(key)
 	if err != nil {
 		return err
 	} else if err := d.FS.Remove(name); errors.Is(err, fs.ErrNotExist) {
-		return d.checkRoot()
+		return d.checkTop(key)
 	} else if err != nil {
 		return err
 	}
@@ -166,7 +217,8 @@ func (d Dir) Delete(_ context.Context, key string) error {
 	if err := d.FS.SyncDir(path.Dir(name)); !errors.Is(err, fs.ErrNotExist) && err != nil {
 		return err
 	}
-	for dir := path.Dir(key); dir != "." && d.FS.Remove(path.Join(d.Root, dir)) == nil; {
+	dir := path.Dir(key)
+	for strings.Contains(dir, "/") && d.FS.Remove(path.Join(d.Root, dir)) == nil {
 		dir = path.Dir(dir)
 	}
 	return nil

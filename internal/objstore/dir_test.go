@@ -3,6 +3,7 @@ package objstore
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -13,7 +14,7 @@ import (
 func TestDirCrashLeavesAnObjectWholeOrAbsent(t *testing.T) {
 	const key = "a/b/object"
 	disk, data := vfs.NewMem(), bytes.Repeat([]byte("0123456789"), copyStep/4)
-	if err := vfs.MakeDir(disk, "/bucket"); err != nil {
+	if err := vfs.MakeDir(disk, "/bucket/a"); err != nil {
 		t.Fatal(err)
 	}
 	rng := rand.New(rand.NewPCG(1, 2))
@@ -37,23 +38,54 @@ func TestDirCrashLeavesAnObjectWholeOrAbsent(t *testing.T) {
 	if present, _ := crash(); err != nil || present > 0 {
 		t.Fatalf("the deletion is not durable: %v", err)
 	}
-	if left, _ := disk.ReadDir("/bucket"); len(left) > 0 {
+	if left, _ := disk.ReadDir("/bucket/a"); len(left) > 0 {
 		t.Errorf("%s is left", left[0].Name())
 	}
 }
 
 // A missing mount must look like neither an empty bucket nor a damaged one.
-func TestDirWithoutItsRoot(t *testing.T) {
-	ctx, d := t.Context(), Dir{vfs.NewMem(), "/bucket"}
-	_, read := ReadAll(ctx, d, "a/b", 1)
-	_, dirs := d.Dirs(ctx)
-	var list error
-	for _, list = range d.List(ctx, "a/") {
+func TestDirThatIsNotMounted(t *testing.T) {
+	ctx, disk := t.Context(), vfs.NewMem()
+	check := func(root string, errs ...error) {
+		d := Dir{disk, root}
+		_, read := ReadAll(ctx, d, "a/b", 1)
+		var list error
+		for _, list = range d.List(ctx, "a/") {
+		}
+		put := PutBytes(ctx, d, "a/b", nil)
+		for i, err := range append(errs, put, read, list, d.Delete(ctx, "a/b")) {
+			if errors.Is(err, ErrDamaged) || !strings.Contains(fmt.Sprint(err), "mount it") {
+				t.Errorf("%s: call %d: %v", root, i, err)
+			}
+		}
 	}
-	put := PutBytes(ctx, d, "a/b", nil)
-	for i, err := range []error{put, read, dirs, list, d.Delete(ctx, "a")} {
-		if err == nil || errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "mount it") {
-			t.Errorf("call %d: %v", i, err)
+	_, dirs := Dir{disk, "/missing"}.Dirs(ctx)
+	check("/missing", dirs, Dir{disk, "/missing"}.MakeDir("a/"))
+	if err := vfs.MakeDir(disk, "/stray"); err != nil {
+		t.Fatal(err)
+	}
+	check("/")
+	if left, _ := disk.ReadDir("/"); len(left) != 1 {
+		t.Errorf("the mount point has %v", left)
+	}
+}
+
+func TestDirThatIsUnmountedDuringAPut(t *testing.T) {
+	for at, reached := 1, true; reached; at++ {
+		disk, ops := vfs.NewMem(), 0
+		if err := vfs.MakeDir(disk, "/a"); err != nil {
+			t.Fatal(err)
+		}
+		d := Dir{vfs.Inject(disk, func(vfs.Op) error {
+			if ops++; ops == at {
+				return disk.RemoveAll("/a")
+			}
+			return nil
+		}), "/"}
+		err := PutBytes(t.Context(), d, "a/b/c/object", []byte("data"))
+		left, _ := disk.ReadDir("/")
+		if reached = ops >= at; reached && (len(left) > 0 || !errors.Is(err, ErrNoDir)) {
+			t.Errorf("at call %d: %v; the mount point has %v", at, err, left)
 		}
 	}
 }

@@ -26,6 +26,14 @@ type Store interface {
 	Delete(ctx context.Context, key string) error
 }
 
+// MakeDir must precede the first Put into a top-level directory. Only a [Dir] needs it.
+func MakeDir(s Store, dir string) error {
+	if d, ok := s.(interface{ MakeDir(string) error }); ok {
+		return d.MakeDir(dir)
+	}
+	return nil
+}
+
 // ErrDamaged marks the errors that no retry resolves: an object is missing or not what was stored.
 var ErrDamaged = errors.New("the bucket is damaged")
 

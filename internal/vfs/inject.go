@@ -144,6 +144,13 @@ func (x *injectFS) RemoveAll(name string) error {
 	return x.fs.RemoveAll(name)
 }
 
+func (x *injectFS) Mkdir(name string, perm fs.FileMode) error {
+	if err := x.before(OpMkdir, name, 0); err != nil {
+		return err
+	}
+	return x.fs.Mkdir(name, perm)
+}
+
 func (x *injectFS) MkdirAll(name string, perm fs.FileMode) error {
 	if err := x.before(OpMkdir, name, 0); err != nil {
 		return err

@@ -251,6 +251,20 @@ func (m *Mem) removeTreeLocked(dir *node, name string, n *node) {
 	m.applyLocked(change{target: n, from: entry{dir, name}})
 }
 
+// Mkdir implements FS.
+func (m *Mem) Mkdir(name string, _ fs.FileMode) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	dir, base, err := m.parentLocked(name)
+	if err != nil {
+		return pathError("mkdir", name, err)
+	} else if dir.entries[base] != nil {
+		return pathError("mkdir", name, fs.ErrExist)
+	}
+	m.applyLocked(change{target: newDir(m.mu.now()), to: entry{dir, base}})
+	return nil
+}
+
 // MkdirAll implements FS.
 func (m *Mem) MkdirAll(name string, _ fs.FileMode) error {
 	m.mu.Lock()

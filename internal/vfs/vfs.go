@@ -45,6 +45,7 @@ type FS interface {
 	Rename(oldName, newName string) error
 	Remove(name string) error
 	RemoveAll(name string) error
+	Mkdir(name string, perm fs.FileMode) error
 	MkdirAll(name string, perm fs.FileMode) error
 	// ReadDir returns the entries of a directory, sorted by name.
 	ReadDir(name string) ([]fs.DirEntry, error)

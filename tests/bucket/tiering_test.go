@@ -227,6 +227,35 @@ func TestRestoreLeavesTheTierInTheBucket(t *testing.T) {
 	})
 }
 
+func TestRestoredNodeWaitsForItsMount(t *testing.T) {
+	dir := t.TempDir()
+	old := newSite(t, 1, "file:"+dir)
+	old.Start()
+	l := newTieredLog(t, old.Addrs()...)
+	l.fill()
+	old.run("backup now", 0)
+	old.Kill()
+	s := newSite(t, 1, old.url)
+	s.run("restore", 0)
+	homes, _ := filepath.Glob(dir + "/*")
+	must(t, errors.Join(os.Rename(dir, dir+".away"), os.Mkdir(dir, 0o700)))
+	s.Start()
+	s.await("backup", 1, "cannot use the bucket: .*mount it")
+	must(t, errors.Join(os.Remove(dir), os.Rename(dir+".away", dir)))
+	l.brokers = s.Addrs()
+	l.wantKeys("bdef")
+	s.await("backup now", 0)
+
+	s.Stop()
+	must(t, os.RemoveAll(homes[0]))
+	s.Start()
+	s.Nodes[0].AllowErrors()
+	s.run("backup verify", 1, "an object is missing", "topic trim")
+	l.cl = l.client()
+	l.admin = kadm.NewClient(l.cl)
+	l.awaitStorageError()
+}
+
 func TestTopicThatWasCompacted(t *testing.T) {
 	s := startSite(t, 1, "log.cleaner.backoff.ms=50")
 	s.run("kafka-topics --create --topic state --config cleanup.policy=compact "+
@@ -265,6 +294,15 @@ func (l *tieredLog) fetch(offset int64, minBytes int32) (bytes int, _ error) {
 	return len(got.RecordBatches), kerr.ErrorForCode(got.ErrorCode)
 }
 
+func (l *tieredLog) awaitStorageError() {
+	testenv.Eventually(l.t, timeout, func() error {
+		if n, err := l.fetch(0, 1); n > 0 || err != kerr.KafkaStorageError {
+			return fmt.Errorf("%d bytes from a missing object: %v", n, err)
+		}
+		return nil
+	})
+}
+
 func TestTierIsAwayAndThenDamaged(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "bucket")
 	must(t, os.Mkdir(dir, 0o700))
@@ -296,12 +334,7 @@ func TestTierIsAwayAndThenDamaged(t *testing.T) {
 	s.Stop() // it has them in memory
 	s.Start()
 	s.Nodes[0].AllowErrors()
-	testenv.Eventually(t, timeout, func() error {
-		if n, err := l.fetch(0, 1); n > 0 || err != kerr.KafkaStorageError {
-			return fmt.Errorf("%d bytes from a missing object: %v", n, err)
-		}
-		return nil
-	})
+	l.awaitStorageError()
 	s.run("backup", 1, `an object is missing: \S+\.log`)
 }
 

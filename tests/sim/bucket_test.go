@@ -24,6 +24,7 @@ const bucketDir = "/bucket"
 // A simBucket is the bucket of a run.
 type simBucket struct {
 	disk      *vfs.Mem
+	beneath   *vfs.Mem // has the mount point, which must stay empty
 	retention time.Duration
 	late      atomic.Int32 // requests that have yet to arrive
 
@@ -51,6 +52,7 @@ func (s *sim) configureBucket(set func(string, any)) {
 	if err := vfs.MakeDir(s.bucket.disk, bucketDir); err != nil {
 		panic(err)
 	}
+	s.bucket.beneath = s.bucket.disk.Clone()
 	set("remote.log.storage.url", "file:"+bucketDir)
 	set("remote.log.storage.system.enable", true)
 	set("remote.log.manager.task.interval.ms", 1000)
@@ -80,8 +82,11 @@ func (s *sim) tierConfigs() []string {
 
 func (m *nemesis) failBucket(n *node, d time.Duration) {
 	f := bucketFault{
-		node: pick(m.rng, 0, n.id, n.id), kind: pick(m.rng, "down", "hang", "hang", "lost", "late"),
-		share: pick(m.rng, 0.3, 1), until: time.Now().Add(d),
+		node: pick(m.rng, 0, n.id, n.id), share: pick(m.rng, 0.3, 1), until: time.Now().Add(d),
+		kind: pick(m.rng, "down", "hang", "hang", "lost", "late", "unmounted"),
+	}
+	if f.kind == "unmounted" && m.image().Bucket().Confirmed == "" {
+		return // a new cluster takes any directory for its bucket
 	}
 	m.trace.notef("the bucket: %+v", f)
 	m.bucket.mu.Lock()
@@ -109,14 +114,29 @@ type bucketLink struct {
 
 var errBucket = errors.New("the bucket does not answer")
 
+// store returns what the process finds at the bucket's path at this moment.
+func (l bucketLink) store() objstore.Store {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, f := range l.faults {
+		if f.kind == "unmounted" && l.suffers(f) {
+			return objstore.Dir{FS: l.beneath, Root: bucketDir}
+		}
+	}
+	return l.simBucket.store()
+}
+
+func (l bucketLink) suffers(f bucketFault) bool {
+	return !passed(f.until) && (f.node == 0 || f.node == l.process.node.id)
+}
+
 // request runs do unless a fault prevents that, and possibly after it has returned an error.
 func (l bucketLink) request(ctx context.Context, changes bool, do func() error) error {
 	var fault bucketFault
 	l.mu.Lock()
 	delay, lateness := upTo(l.rng, pick(l.rng, 0, 30*time.Millisecond)), upTo(l.rng, 8*time.Second)
 	for _, f := range l.faults {
-		if !passed(f.until) && (f.node == 0 || f.node == l.process.node.id) &&
-			l.rng.Float64() < f.share {
+		if l.suffers(f) && l.rng.Float64() < f.share {
 			fault = f
 		}
 	}
@@ -159,7 +179,7 @@ func (l bucketLink) Put(ctx context.Context, key string, body *io.SectionReader)
 		err := objstore.PutBytes(context.Background(), l.store(), key, data)
 		cluster, _, _ := strings.Cut(key, "/")
 		if id, ok := bucket.ParsePoint(cluster, key); ok && err == nil {
-			if p, err := id.Read(context.Background(), l.store()); err == nil {
+			if p, err := id.Read(context.Background(), l.simBucket.store()); err == nil {
 				l.process.node.sim.trace.notef("point %d is written", id.Number)
 				l.mu.Lock()
 				defer l.mu.Unlock()
@@ -191,6 +211,8 @@ func (l bucketLink) List(ctx context.Context, dir string) iter.Seq2[string, erro
 }
 
 func (l bucketLink) Dirs(ctx context.Context) ([]string, error) { return l.store().Dirs(ctx) }
+
+func (l bucketLink) MakeDir(dir string) error { return objstore.MakeDir(l.store(), dir) }
 
 func (l bucketLink) Delete(ctx context.Context, key string) error {
 	return l.request(ctx, true, func() error {

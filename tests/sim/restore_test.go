@@ -134,6 +134,9 @@ func (w *workloads) settleBucket(calm time.Time) {
 }
 
 func (w *workloads) checkObjects() error {
+	if files, _ := w.bucket.beneath.ReadDir(bucketDir); len(files) > 0 {
+		return errors.New("objects were written to the empty mount point")
+	}
 	im, store, want := w.image(), w.bucket.store(), map[string]bool{}
 	for l := range im.RemoteLogs() {
 		m, err := bucket.ReadManifest(w.ctx, store, l.Manifest)

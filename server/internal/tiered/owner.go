@@ -86,16 +86,39 @@ func (s *Service) checkToken(ctx context.Context, replace bool) error {
 			return errOvertaken
 		}
 	}
+	if err == nil && confirmed == "" {
+		err = s.checkRestored(ctx)
+	}
 	if err != nil || !replace {
 		return err
 	}
 	return s.replaceToken(ctx, b.Token, b.Token, confirmed, tokens)
 }
 
+// checkRestored keeps a cluster that has objects and no token in the bucket, as after a restore,
+// from taking an empty mount point for a new bucket.
+func (s *Service) checkRestored(ctx context.Context) error {
+	for l := range s.Image().RemoteLogs() {
+		if l.Manifest == "" {
+			continue
+		}
+		_, err := bucket.ReadManifest(ctx, s.store, l.Manifest)
+		if errors.Is(err, objstore.ErrNoDir) {
+			return errOtherBucket
+		} else if errors.Is(err, objstore.ErrDamaged) {
+			return nil
+		}
+		return err
+	}
+	return nil
+}
+
 func (s *Service) listTokens(ctx context.Context) (tokens []string, err error) {
 	dir := s.home().Tokens()
 	for key, err := range s.store.List(ctx, dir) {
-		if err != nil {
+		if errors.Is(err, objstore.ErrNoDir) {
+			return nil, nil
+		} else if err != nil {
 			return nil, err
 		}
 		tokens = append(tokens, strings.TrimPrefix(key, dir))
@@ -129,7 +152,10 @@ func (s *Service) replaceToken(
 		func(im *cluster.Image) bool { return im.Bucket().Token == next })
 	if err != nil && s.Image().Bucket().Token != current {
 		return errOvertaken
-	} else if err == nil {
+	} else if err == nil && confirmed == "" { // the first use of this bucket
+		err = objstore.MakeDir(s.Store, string(s.home()))
+	}
+	if err == nil {
 		err = objstore.PutBytes(ctx, s.store, dir+next, []byte(next+"\n"))
 	}
 	for _, t := range tokens {

@@ -91,11 +91,8 @@ func New(o Options) (*Service, error) {
 			return nil, errors.New(urlSetting + ": " + err.Error())
 		}
 	}
-	if dir, ok := s.Store.(objstore.Dir); ok {
-		s.Store = mount{dir, s.home}
-	}
 	if s.metrics.register(s); s.Store != nil {
-		s.store = meteredStore{s.Store, &s.metrics}
+		s.store = meteredStore{bucket.WithHome(s.Store, s.home), &s.metrics}
 	}
 	return s, nil
 }

@@ -259,7 +259,10 @@ func (m meteredStore) Get(
 func (m meteredStore) List(ctx context.Context, dir string) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
 		m.Store.List(ctx, dir)(func(key string, err error) bool {
-			return yield(key, m.count(ctx, err))
+			if !errors.Is(err, objstore.ErrNoDir) { // as at the first use
+				err = m.count(ctx, err)
+			}
+			return yield(key, err)
 		})
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path"
 	"strings"
+	"syscall"
 
 	"oncelog/internal/vfs"
 )
@@ -18,8 +19,8 @@ import (
 // TempSuffix ends the key of an object that a Dir is writing, or was when its process died.
 const TempSuffix = ".tmp"
 
-// copyStep is the number of bytes between two checks of the context.
-const copyStep = 1 << 20
+// copyStep is the size of one write. Go aligns a buffer of this size to a page.
+const copyStep = 4 << 20
 
 // ErrNoDir means that a Dir lacks the top-level directory of a key.
 var ErrNoDir = errors.New("the bucket lacks this directory: mount it, or correct the URL")
@@ -107,16 +108,7 @@ func (d Dir) Put(ctx context.Context, key string, body *io.SectionReader) (err e
 	if err != nil {
 		return err
 	}
-	buf := make([]byte, min(body.Size(), copyStep))
-	for at := int64(0); at < body.Size() && err == nil; at += copyStep {
-		part := buf[:min(body.Size()-at, copyStep)]
-		if n, failed := body.ReadAt(part, at); n < len(part) {
-			err = errors.Join(io.ErrUnexpectedEOF, failed)
-		} else if _, err = f.Write(part); err == nil {
-			err = ctx.Err()
-		}
-	}
-	if err == nil {
+	if err = write(ctx, f, body); err == nil {
 		err = f.Sync()
 	}
 	if err = errors.Join(err, f.Close()); err == nil {
@@ -127,6 +119,25 @@ func (d Dir) Put(ctx context.Context, key string, body *io.SectionReader) (err e
 		return err
 	}
 	return d.FS.SyncDir(path.Dir(name))
+}
+
+// write bypasses the page cache for whole steps. Filling it would take more processor time than the
+// rest of a copy, and would displace the logs.
+func write(ctx context.Context, f vfs.File, body *io.SectionReader) (err error) {
+	buf := make([]byte, min(body.Size(), copyStep))
+	for at := int64(0); at < body.Size() && err == nil; at += copyStep {
+		part := buf[:min(body.Size()-at, copyStep)]
+		if n, err := body.ReadAt(part, at); n < len(part) {
+			return errors.Join(io.ErrUnexpectedEOF, err)
+		}
+		vfs.SetDirect(f, len(part) == copyStep)
+		if _, err = f.WriteAt(part, at); errors.Is(err, syscall.EINVAL) {
+			vfs.SetDirect(f, false)
+			_, err = f.WriteAt(part, at)
+		}
+		err = cmp.Or(err, ctx.Err())
+	}
+	return err
 }
 
 // Get implements Store.

@@ -13,7 +13,7 @@ import (
 
 func TestDirCrashLeavesAnObjectWholeOrAbsent(t *testing.T) {
 	const key = "a/b/object"
-	disk, data := vfs.NewMem(), bytes.Repeat([]byte("0123456789"), copyStep/4)
+	disk, data := vfs.NewMem(), bytes.Repeat([]byte("0123456789"), copyStep/8)
 	if err := vfs.MakeDir(disk, "/bucket/a"); err != nil {
 		t.Fatal(err)
 	}
@@ -87,6 +87,16 @@ func TestDirThatIsUnmountedDuringAPut(t *testing.T) {
 		if reached = ops >= at; reached && (len(left) > 0 || !errors.Is(err, ErrNoDir)) {
 			t.Errorf("at call %d: %v; the mount point has %v", at, err, left)
 		}
+	}
+}
+
+// Whole steps bypass the page cache, and the rest does not.
+func TestDirWritesALargeObject(t *testing.T) {
+	d, data := Dir{vfs.OS, t.TempDir()}, make([]byte, 2*copyStep+1)
+	rand.NewChaCha8([32]byte{}).Read(data)
+	err := PutBytes(t.Context(), d, "object", data)
+	if got, _ := ReadAll(t.Context(), d, "object", 1<<30); !bytes.Equal(got, data) {
+		t.Errorf("%d of %d bytes: %v", len(got), len(data), err)
 	}
 }
 

@@ -58,3 +58,21 @@ func (f osFile) dropCache() {
 		_ = raw.Control(func(fd uintptr) { _ = unix.Fadvise(int(fd), 0, 0, unix.FADV_DONTNEED) })
 	}
 }
+
+// SetDirect makes writes bypass the page cache if the file system can, or ends that. A write whose
+// buffer, position or size is not a multiple of the block size may then fail with EINVAL.
+func SetDirect(f File, direct bool) {
+	if f.OS() == nil {
+		return
+	} else if raw, err := f.OS().SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) {
+			flags, err := unix.FcntlInt(fd, unix.F_GETFL, 0)
+			if flags &^= unix.O_DIRECT; direct {
+				flags |= unix.O_DIRECT
+			}
+			if err == nil {
+				_, _ = unix.FcntlInt(fd, unix.F_SETFL, flags)
+			}
+		})
+	}
+}

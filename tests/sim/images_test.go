@@ -202,7 +202,8 @@ func (c imageStep) checkTier(id protocol.UUID) {
 	for _, b := range log {
 		if h := b.Header(); h.Control() {
 			delete(open, h.ProducerID)
-		} else if h.Transactional() && h.BaseOffset >= was.End && h.BaseOffset < is.End {
+		} else if h.Transactional() && h.BaseOffset >= was.End && h.BaseOffset < is.End &&
+			b.CheckCRC() == nil { // a torn batch may have any offset
 			open[h.ProducerID] = h.BaseOffset
 		}
 	}

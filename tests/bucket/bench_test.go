@@ -22,6 +22,7 @@ import (
 const (
 	records = 400_000 // of 1,000 bytes
 	rounds  = 5       // after one that warms up
+	unpaced = 0
 )
 
 func quantile(values []float64, q float64) float64 {
@@ -38,10 +39,14 @@ func cpuSeconds(b *testing.B, pid string) (seconds float64) {
 	return seconds
 }
 
-// produce returns megabytes per second.
-func produce(b *testing.B, cl *kgo.Client, n int) float64 {
+// produce offers a number of megabytes per second, and returns the rate that it has reached.
+func produce(b *testing.B, cl *kgo.Client, n, offered int) float64 {
 	value, began := make([]byte, 1000), time.Now()
-	for range n {
+	for i := range n {
+		if i%1000 == 0 && offered != unpaced {
+			due := began.Add(time.Duration(i/1000) * time.Second / time.Duration(offered))
+			workload.Wait(b.Context(), time.Until(due))
+		}
 		cl.Produce(b.Context(), &kgo.Record{Value: value}, nil)
 	}
 	must(b, cl.Flush(b.Context()))
@@ -49,12 +54,12 @@ func produce(b *testing.B, cl *kgo.Client, n int) float64 {
 }
 
 // fillTier returns a log whose first records are only in the tier.
-func fillTier(b *testing.B, brokers ...string) *tieredLog {
+func fillTier(b *testing.B, records int, brokers ...string) *tieredLog {
 	l := newTieredLog(b, brokers...)
 	must(b, l.alter("segment.bytes=67108864"))
-	produce(b, l.cl, records+70_000)
+	produce(b, l.cl, records+70_000, unpaced)
 	testenv.Eventually(b, 3*timeout, func() error {
-		if start := l.offset(earliestLocal); start < records {
+		if start := l.offset(earliestLocal); start < int64(records) {
 			return fmt.Errorf("the local log starts at %d", start)
 		}
 		return nil
@@ -100,10 +105,10 @@ func BenchmarkTieredRead(b *testing.B) {
 	s := newSite(b, 1, "file:"+dir)
 	s.Start()
 	n := s.Nodes[0]
-	logs := map[string]*tieredLog{"oncelog": fillTier(b, s.Addrs()...)}
+	logs := map[string]*tieredLog{"oncelog": fillTier(b, records, s.Addrs()...)}
 	pids := map[string]string{"oncelog": strconv.Itoa(n.PID()), "kafka": os.Getenv("KAFKA_PID")}
 	if addr := brokertest.External(); addr != "" {
-		logs["kafka"] = fillTier(b, addr)
+		logs["kafka"] = fillTier(b, records, addr)
 	}
 	readTiers(b, logs, pids)
 
@@ -140,7 +145,37 @@ func BenchmarkBackup(b *testing.B) {
 			}
 			b.ReportMetric(quantile(commits, 0.99), "commit-p99-ms")
 			b.ReportMetric(slices.Max(commits), "commit-max-ms")
-			b.ReportMetric(produce(b, l.client(), 4*records), "produce-MB/s")
+			cl, pid := l.client(), strconv.Itoa(s.Nodes[0].PID())
+			cpu := cpuSeconds(b, pid)
+			b.ReportMetric(produce(b, cl, records, 100), "paced-MB/s")
+			if name == "backup" {
+				s.run("backup now", 0)
+			}
+			b.ReportMetric((cpuSeconds(b, pid)-cpu)/records*1e6, "paced-cpu-s/GB")
+			b.ReportMetric(produce(b, cl, 4*records, unpaced), "produce-MB/s")
+		})
+	}
+}
+
+// BenchmarkReplacedNode measures the time from the start of an empty node until it is in sync. It
+// has to copy the active segment.
+func BenchmarkReplacedNode(b *testing.B) {
+	const tail = records
+	for _, records := range []int{records, 10 * records} {
+		b.Run(fmt.Sprint(records/1000, "MB"), func(b *testing.B) {
+			s := startSite(b, 3)
+			l, n := fillTier(b, records, s.Addrs()...), s.Node(3)
+			must(b, l.alter("segment.bytes=1073741824"))
+			produce(b, l.cl, tail, unpaced)
+			n.Kill()
+			n.Wipe()
+			s.await("cluster replace 3 --yes", 0)
+			describe := "kafka-topics --describe --topic " + l.name
+			s.await(describe, 0, `Isr: \d,\d\s`)
+			began := time.Now()
+			n.Restart()
+			s.await(describe, 0, `Isr: \d,\d,\d`)
+			b.ReportMetric(time.Since(began).Seconds(), "in-sync-s")
 		})
 	}
 }

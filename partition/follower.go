@@ -33,6 +33,8 @@ type followerState struct {
 	source           copySource // see removals.go
 	// matched is the last leader epoch, plus 1, at which the log was a prefix of the leader's.
 	matched int32
+	// wasReset means that the log has lost its end and its producers in a crash; see tail.go.
+	wasReset bool
 }
 
 // NewFollower returns a Follower for the leader epoch that was passed to Partition.Follow.
@@ -88,7 +90,14 @@ func (f *Follower) Position() (Position, error) {
 		at.Start, at.End = p.log.Start(), p.log.End()
 		at.LastEpoch, f.end = p.epochs.get().at(at.End-1), at.End
 	}
+	wasReset := p.mu.following.wasReset
 	p.mu.Unlock()
+	if err == nil && wasReset {
+		if err := f.afterReset(at); err != nil {
+			return at, err
+		}
+		return f.Position()
+	}
 	if err == nil && committable(p.log, p.cfg.Load()) < at.End {
 		err = f.sync()
 	}

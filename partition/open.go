@@ -54,6 +54,7 @@ func (p *Partition) open(
 	p.log = l
 	opened = true
 	p.logOpenReport(report, r, highWatermark)
+	p.mu.following.wasReset = report.Reset
 	task.opened(report)
 	for _, removed := range report.Removed {
 		p.unlinkLater(removed)

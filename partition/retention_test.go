@@ -84,3 +84,23 @@ func TestFollowerDoesNotSkipTheTier(t *testing.T) {
 	}
 	wantCode(t, err, kerr.NotLeaderForPartition)
 }
+
+// The start that a follower has adopted may survive a power loss, and its records not.
+func TestFollowerThatWasResetAsksForTheTail(t *testing.T) {
+	for tieredEnd, want := range map[int64]int64{4: 0, 0: 4} {
+		cfg := *topicConfig(t)
+		cfg.Tiered = true
+		r := openReplica(t, vfs.NewMem(), &cfg)
+		f := follow(t, r.Partition, 1)
+		mustCopy(t, f, batchesAt(t, 1, 0, 2), 4)
+		_, err := f.Append(Fetched{HW: 4, LogStart: 4}, start)
+		must(t, err)
+		must(t, r.node.checkpointAll())
+		overwrite(t, r.disk, "/data/t-0/00000000000000000000.log", nil)
+		r = r.crash(t, nil)
+		r.env.tier = fixedTier{TierRange: TierRange{End: tieredEnd}}
+		if at, err := follow(t, r.Partition, 2).Position(); err != nil || at.End != want {
+			t.Errorf("tiered up to %d: %+v, %v", tieredEnd, at, err)
+		}
+	}
+}

@@ -62,6 +62,20 @@ func (t Tier) Tail() (start int64, producers protocol.Producers, err error) {
 	return start, producers, nil
 }
 
+// afterReset gives up the start of an empty log if the tier has what precedes it. The follower
+// then asks for the tail, and does not continue without the producers of those records.
+func (f *Follower) afterReset(at Position) error {
+	if !f.leads && at.Start == at.End && at.End <= f.p.tierRange().End {
+		if err := f.Restart(0, time.Now()); err != nil {
+			return err
+		}
+	}
+	f.p.mu.Lock()
+	defer f.p.mu.Unlock()
+	f.p.mu.following.wasReset = false
+	return nil
+}
+
 // RestartWith is like Restart, with the leader's producer state at offset if there is any.
 func (f *Follower) RestartWith(offset int64, producers protocol.Producers, now time.Time) error {
 	if producers.Snapshot == nil {

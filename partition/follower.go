@@ -33,8 +33,8 @@ type followerState struct {
 	source           copySource // see removals.go
 	// matched is the last leader epoch, plus 1, at which the log was a prefix of the leader's.
 	matched int32
-	// wasReset means that the log has lost its end and its producers in a crash; see tail.go.
-	wasReset bool
+	// openedEmpty is set until the first Position if a crash may have reset the log; see tail.go.
+	openedEmpty bool
 }
 
 // NewFollower returns a Follower for the leader epoch that was passed to Partition.Follow.
@@ -90,10 +90,10 @@ func (f *Follower) Position() (Position, error) {
 		at.Start, at.End = p.log.Start(), p.log.End()
 		at.LastEpoch, f.end = p.epochs.get().at(at.End-1), at.End
 	}
-	wasReset := p.mu.following.wasReset
+	openedEmpty := p.mu.following.openedEmpty
 	p.mu.Unlock()
-	if err == nil && wasReset {
-		if err := f.afterReset(at); err != nil {
+	if err == nil && openedEmpty {
+		if err := f.restartIfBare(at); err != nil {
 			return at, err
 		}
 		return f.Position()
@@ -189,7 +189,9 @@ func (f *Follower) Append(r Fetched, now time.Time) (end int64, err error) {
 		if missed, err = f.missedRemovals(r.Removals); missed {
 			p.logger().Info("copying the log again because the leader has compacted past its end",
 				"end", f.end, "horizon", r.Removals.Horizon)
-			if p.cfg.Load().Tiered && p.log.Start() == f.end {
+			if tiered := p.cfg.Load().Tiered; tiered && p.log.Start() < f.end {
+				r.LogStart = 0 // so that it asks for the tail, and its producers
+			} else if tiered {
 				// This is the tail, with an open transaction whose marker may be gone. Below it,
 				// the leader would only send the same producers again.
 				r.LogStart = f.end

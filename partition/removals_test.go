@@ -332,5 +332,13 @@ func TestTailBelowTheHorizonIsCopiedWithoutItsProducers(t *testing.T) {
 		if o := r.Offsets(); o.Start != 10 || o.LSO != 12 {
 			t.Errorf("%+v", o)
 		}
+		// After another removal it starts over, below any tail.
+		end, err := f.Append(Fetched{
+			Records: batchesAt(t, 1, 12), HW: 20, LogStart: 10,
+			Removals: protocol.Removals{Version: 2, Horizon: 20},
+		}, start)
+		if end != 0 || err != nil {
+			t.Errorf("the log ends at %d: %v", end, err)
+		}
 	})
 }

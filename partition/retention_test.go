@@ -97,10 +97,24 @@ func TestFollowerThatWasResetAsksForTheTail(t *testing.T) {
 		must(t, err)
 		must(t, r.node.checkpointAll())
 		overwrite(t, r.disk, "/data/t-0/00000000000000000000.log", nil)
-		r = r.crash(t, nil)
+		r = r.crash(t, nil).crash(t, nil) // the first resets the log
 		r.env.tier = fixedTier{TierRange: TierRange{End: tieredEnd}}
 		if at, err := follow(t, r.Partition, 2).Position(); err != nil || at.End != want {
 			t.Errorf("tiered up to %d: %+v, %v", tieredEnd, at, err)
 		}
+	}
+}
+
+func TestEmptyFollowerKeepsItsProducers(t *testing.T) {
+	cfg := *smallSegments(t, "retention.ms", "1000")
+	r := openReplica(t, vfs.NewMem(), &cfg)
+	mustLead(t, r.Partition, 1)
+	mustAppend(t, r.Partition, spec{pid: 3})
+	must(t, r.applyRetention(start.Add(time.Minute)))
+	cfg.Tiered = true
+	r = r.crash(t, nil)
+	r.env.tier = fixedTier{TierRange: TierRange{End: 1}}
+	if at, err := follow(t, r.Partition, 2).Position(); err != nil || at.Start != 1 {
+		t.Errorf("%+v, %v", at, err)
 	}
 }

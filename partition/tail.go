@@ -62,18 +62,26 @@ func (t Tier) Tail() (start int64, producers protocol.Producers, err error) {
 	return start, producers, nil
 }
 
-// afterReset gives up the start of an empty log if the tier has what precedes it. The follower
-// then asks for the tail, and does not continue without the producers of those records.
-func (f *Follower) afterReset(at Position) error {
-	if !f.leads && at.Start == at.End && at.End <= f.p.tierRange().End {
-		if err := f.Restart(0, time.Now()); err != nil {
-			return err
+// restartIfBare gives up the start of a log that has neither records nor producers, if the tier has
+// what precedes it. A crash may have taken the producers of those records, and the tail brings them
+// back. Any other such replica has nothing to lose.
+func (f *Follower) restartIfBare(at Position) (err error) {
+	p, bare := f.p, false
+	if !f.leads && at.Start == at.End && at.End <= p.tierRange().End {
+		p.mu.Lock()
+		if err = p.loadProducersLocked(); err == nil {
+			producers, _ := p.producers.table.Len()
+			bare = producers == 0
 		}
+		p.mu.Unlock()
 	}
-	f.p.mu.Lock()
-	defer f.p.mu.Unlock()
-	f.p.mu.following.wasReset = false
-	return nil
+	if bare {
+		err = f.Restart(0, time.Now())
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.mu.following.openedEmpty = err != nil
+	return err
 }
 
 // RestartWith is like Restart, with the leader's producer state at offset if there is any.

@@ -81,7 +81,7 @@ func (d Dir) makeSubdir(dir string) error {
 	_, err := d.FS.Stat(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		if err = d.makeSubdir(path.Dir(dir)); err == nil {
-			err = d.FS.Mkdir(name, 0o755)
+			err = vfs.Mkdir(d.FS, name, 0o755)
 		}
 	}
 	if err != nil && !errors.Is(err, fs.ErrExist) {

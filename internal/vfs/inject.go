@@ -148,7 +148,7 @@ func (x *injectFS) Mkdir(name string, perm fs.FileMode) error {
 	if err := x.before(OpMkdir, name, 0); err != nil {
 		return err
 	}
-	return x.fs.Mkdir(name, perm)
+	return Mkdir(x.fs, name, perm)
 }
 
 func (x *injectFS) MkdirAll(name string, perm fs.FileMode) error {

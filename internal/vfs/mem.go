@@ -251,7 +251,7 @@ func (m *Mem) removeTreeLocked(dir *node, name string, n *node) {
 	m.applyLocked(change{target: n, from: entry{dir, name}})
 }
 
-// Mkdir implements FS.
+// Mkdir implements the function of that name.
 func (m *Mem) Mkdir(name string, _ fs.FileMode) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

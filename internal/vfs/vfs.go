@@ -45,7 +45,6 @@ type FS interface {
 	Rename(oldName, newName string) error
 	Remove(name string) error
 	RemoveAll(name string) error
-	Mkdir(name string, perm fs.FileMode) error
 	MkdirAll(name string, perm fs.FileMode) error
 	// ReadDir returns the entries of a directory, sorted by name.
 	ReadDir(name string) ([]fs.DirEntry, error)
@@ -101,6 +100,17 @@ func ReadFile(fsys FS, name string, maxBytes int64) ([]byte, error) {
 		err = io.ErrUnexpectedEOF
 	}
 	return nil, err
+}
+
+// Mkdir creates a directory whose parent exists. OS, Mem and Inject support it. It is no method of
+// FS, because exported functions take an FS and so its methods are fixed.
+func Mkdir(fsys FS, name string, perm fs.FileMode) error {
+	if m, ok := fsys.(interface {
+		Mkdir(string, fs.FileMode) error
+	}); ok {
+		return m.Mkdir(name, perm)
+	}
+	return pathError("mkdir", name, errors.ErrUnsupported)
 }
 
 // MakeDir durably creates a directory and its missing parents. It also syncs the entry of one that

@@ -189,14 +189,13 @@ func (f *Follower) Append(r Fetched, now time.Time) (end int64, err error) {
 		if missed, err = f.missedRemovals(r.Removals); missed {
 			p.logger().Info("copying the log again because the leader has compacted past its end",
 				"end", f.end, "horizon", r.Removals.Horizon)
-			if tiered := p.cfg.Load().Tiered; tiered && p.log.Start() < f.end {
-				r.LogStart = 0 // so that it asks for the tail, and its producers
-			} else if tiered {
+			from := f.recopyFrom(r.LogStart)
+			if p.cfg.Load().Tiered && p.log.Start() == f.end {
 				// This is the tail, with an open transaction whose marker may be gone. Below it,
 				// the leader would only send the same producers again.
-				r.LogStart = f.end
+				from = f.end
 			}
-			err = f.Restart(r.LogStart, now)
+			err = f.Restart(from, now)
 			return f.end, err
 		}
 		// An empty log may start within the leader's batch.

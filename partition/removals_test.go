@@ -342,3 +342,19 @@ func TestTailBelowTheHorizonIsCopiedWithoutItsProducers(t *testing.T) {
 		}
 	})
 }
+
+func TestTieredFollowerThatDivergesBelowItsStartAsksForTheTail(t *testing.T) {
+	for tiered, want := range map[bool]int64{false: 7, true: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			cfg := *topicConfig(t)
+			cfg.Tiered = tiered
+			r := openReplica(t, vfs.NewMem(), &cfg)
+			f := follow(t, r.Partition, 1)
+			must(t, f.Restart(10, start))
+			must(t, f.Diverged(EpochEnd{Epoch: 0, EndOffset: 7}, start))
+			if at, err := f.Position(); at.End != want || err != nil {
+				t.Errorf("tiered=%t: %+v, %v; want the end %d", tiered, at, err, want)
+			}
+		})
+	}
+}

@@ -62,6 +62,15 @@ func (t Tier) Tail() (start int64, producers protocol.Producers, err error) {
 	return start, producers, nil
 }
 
+// recopyFrom returns where a follower restarts that gives up its log and needs the records from
+// offset on. A tiered one starts below any tail, so that it receives the producers with it.
+func (f *Follower) recopyFrom(offset int64) int64 {
+	if f.p.cfg.Load().Tiered {
+		return 0
+	}
+	return offset
+}
+
 // restartIfBare gives up the start of a log that has neither records nor producers, if the tier has
 // what precedes it. A crash may have taken the producers of those records, and the tail brings them
 // back. Any other such replica has nothing to lose.

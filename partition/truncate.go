@@ -32,7 +32,7 @@ func (f *Follower) Diverged(leader EpochEnd, now time.Time) error {
 		offset = min(offset, own.EndOffset)
 	}
 	if offset >= 0 && offset < min(f.end, f.p.mirroredHorizon()) {
-		return f.Restart(min(offset, f.p.log.Start()), now)
+		return f.Restart(f.recopyFrom(min(offset, f.p.log.Start())), now)
 	}
 	return f.Truncate(offset, now)
 }
@@ -74,7 +74,7 @@ func (f *Follower) Truncate(offset int64, now time.Time) error {
 			}
 		}
 		if offset < l.Start() {
-			return f.restartLocked(offset, now)
+			return f.restartLocked(f.recopyFrom(offset), now)
 		}
 		return f.truncateLocked(offset, f.p.env.clock.At(now))
 	})

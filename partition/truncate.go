@@ -31,8 +31,9 @@ func (f *Follower) Diverged(leader EpochEnd, now time.Time) error {
 	if own := f.p.epochs.get().end(leader.Epoch, f.end); own.EndOffset >= 0 {
 		offset = min(offset, own.EndOffset)
 	}
-	if offset >= 0 && offset < min(f.end, f.p.mirroredHorizon()) {
-		return f.Restart(f.recopyFrom(min(offset, f.p.log.Start())), now)
+	start := f.p.log.Start()
+	if offset >= 0 && offset < min(f.end, max(start, f.p.mirroredHorizon())) {
+		return f.Restart(f.recopyFrom(min(offset, start)), now)
 	}
 	return f.Truncate(offset, now)
 }
@@ -74,7 +75,7 @@ func (f *Follower) Truncate(offset int64, now time.Time) error {
 			}
 		}
 		if offset < l.Start() {
-			return f.restartLocked(f.recopyFrom(offset), now)
+			return f.restartLocked(offset, now)
 		}
 		return f.truncateLocked(offset, f.p.env.clock.At(now))
 	})

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"oncelog/internal/bucket"
 	"oncelog/internal/testenv"
 	"oncelog/tests/brokertest"
 	"oncelog/tests/workload"
@@ -122,14 +123,14 @@ func BenchmarkTieredRead(b *testing.B) {
 }
 
 // BenchmarkBackup compares a node that writes a point each second with one that has no bucket.
+// While commits are timed, they are paced and points are frequent, so that over 1% meet a cut.
 func BenchmarkBackup(b *testing.B) {
 	for round := range 2 * rounds {
 		name := []string{"plain", "backup"}[round%2]
 		b.Run(name, func(b *testing.B) {
-			s := newSite(b, 1, "")
+			s, url := newSite(b, 1, ""), newBucket(b)
 			if name == "backup" {
-				s = newSite(b, 1, "", "remote.log.storage.url="+newBucket(b),
-					"backup.interval.ms=1000")
+				s.Nodes[0].Set("remote.log.storage.url="+url, "backup.interval.ms=20")
 			}
 			s.Start()
 			l := &tieredLog{t: b, brokers: s.Addrs(), name: "data"}
@@ -137,6 +138,7 @@ func BenchmarkBackup(b *testing.B) {
 			must(b, err)
 			cl, commits := l.client(kgo.TransactionalID("t")), []float64{}
 			for end := time.Now().Add(3 * time.Second); time.Now().Before(end); {
+				workload.Wait(b.Context(), 2*time.Millisecond)
 				must(b, cl.BeginTransaction())
 				must(b, cl.ProduceSync(b.Context(), kgo.StringRecord("a")).FirstErr())
 				began := time.Now()
@@ -145,6 +147,13 @@ func BenchmarkBackup(b *testing.B) {
 			}
 			b.ReportMetric(quantile(commits, 0.99), "commit-p99-ms")
 			b.ReportMetric(slices.Max(commits), "commit-max-ms")
+			if name == "backup" {
+				points, err := bucket.ListPoints(b.Context(), open(b, url), "")
+				must(b, err)
+				b.ReportMetric(float64(len(points))/float64(len(commits)), "points/commit")
+				s.run("kafka-configs --alter --entity-type brokers --entity-default "+
+					"--add-config backup.interval.ms=1000", 0)
+			}
 			cl, pid := l.client(), strconv.Itoa(s.Nodes[0].PID())
 			cpu := cpuSeconds(b, pid)
 			b.ReportMetric(produce(b, cl, records, 100), "paced-MB/s")

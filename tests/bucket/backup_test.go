@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -123,8 +124,13 @@ func TestKilled(t *testing.T) {
 }
 
 func TestRestoredNodeHasEverythingAndGrows(t *testing.T) {
-	old := startSite(t, 1)
+	acls := []string{
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"super.users=User:ANONYMOUS",
+	}
+	old := startSite(t, 1, acls...)
 	old.run("backup list", 0, "no backup point")
+	old.run("kafka-acls --add --allow-principal User:ann --operation Read --topic orders", 0)
 	old.run("kafka-topics --create --topic orders --config max.message.bytes=12345", 0)
 	old.run("produce orders --transaction <a <b", 0)
 	old.run("kafka-consumer-groups --group g --topic orders --reset-offsets --to-offset 1 "+
@@ -135,12 +141,11 @@ func TestRestoredNodeHasEverythingAndGrows(t *testing.T) {
 	must(t, open.BeginTransaction())
 	must(t, open.ProduceSync(t.Context(), kgo.StringRecord("open")).FirstErr())
 	old.run("backup now", 0, "Wrote the point")
-	old.run("backup", 0, "The last backup point is from")
 	old.run("backup list", 0, `POINT.*\n20\S+ +\S+ +1 +1 `)
 	old.run("restore", 1, "is in use")
 	old.Kill()
 
-	s := newSite(t, 1, old.url)
+	s := newSite(t, 1, old.url, acls...)
 	s.run("restore --at 2020-01-01T00:00Z", 1, "there is no point by")
 	s.run("restore --dry-run", 0, "It would restore")
 	if _, err := os.Stat(s.Nodes[0].Dir()); err == nil {
@@ -152,6 +157,7 @@ func TestRestoredNodeHasEverythingAndGrows(t *testing.T) {
 	s.await("consume orders", 0, "^a\nb\nc\n$")
 	s.run("kafka-configs --describe --topic orders", 0, "max.message.bytes=12345")
 	s.run("kafka-configs --describe --entity-type users", 0, "ann.*SCRAM-SHA-256")
+	s.run("kafka-acls --list --topic orders", 0, "User:ann.*READ.*ALLOW")
 	s.await("kafka-consumer-groups --group g --describe", 0, `orders +0 +1 `)
 	s.run("backup now", 0)
 	s.run("backup verify", 1, "several clusters")
@@ -160,6 +166,23 @@ func TestRestoredNodeHasEverythingAndGrows(t *testing.T) {
 	s.Start()
 	s.await("kafka-topics --create --if-not-exists --topic more --replication-factor 2", 0)
 	s.run("backup now", 0)
+}
+
+func TestAgeOfTheLastPointIsShown(t *testing.T) {
+	s := startSite(t, 1)
+	began := time.Now()
+	s.run("backup now", 0)
+	const sentence = `The last backup point is from .*, \d.* ago`
+	s.run("backup", 0, sentence)
+	s.run("doctor", 0, sentence)
+	if page := s.page("/ui/"); !regexp.MustCompile(sentence).MatchString(page) {
+		t.Errorf("the console lacks the age:\n%s", page)
+	}
+	_, line, _ := strings.Cut(s.page("/metrics"), "\noncelog_backup_age_seconds ")
+	var age float64
+	if _, err := fmt.Sscan(line, &age); age <= 0 || age > time.Since(began).Seconds()+0.001 {
+		t.Errorf("the age is %v after %v: %v", age, time.Since(began), err)
+	}
 }
 
 func TestDamagedBackupIsFoundAndReplaced(t *testing.T) {
@@ -304,7 +327,7 @@ func TestBucketThatCannotBeUsed(t *testing.T) {
 		s.run("backup list", 1, cause) + s.run("doctor", 1, cause) +
 		s.run("kafka-configs --describe --all --entity-type brokers --entity-name 1", 0)
 	s.run("consume orders", 0, "^a\na\na\n$")
-	if strings.Contains(shown+s.Nodes[0].Logs(), secret) {
+	if strings.Contains(shown+s.page("/metrics")+s.page("/ui/")+s.Nodes[0].Logs(), secret) {
 		t.Error("the secret is shown")
 	}
 }

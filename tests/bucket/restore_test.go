@@ -66,7 +66,12 @@ func TestRestoreLosesPowerAtEachStep(t *testing.T) {
 		}
 		return nil
 	}
+	var done, total int64
+	o.Progress = func(d, t int64) { done, total = d, t }
 	must(t, restore(vfs.Inject(disk, crash)))
+	if done == 0 || done != total {
+		t.Errorf("the progress ends at %d of %d", done, total)
+	}
 	for range 20 {
 		crash(vfs.Op{Kind: vfs.OpSync})
 	}

@@ -3,6 +3,7 @@ package bucket
 import (
 	"context"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
@@ -208,4 +209,14 @@ func (s *site) await(line string, code int, patterns ...string) (out string) {
 		return err
 	})
 	return out
+}
+
+// page returns what the first node serves over HTTP.
+func (s *site) page(path string) string {
+	resp, err := http.Get(s.Nodes[0].URL() + path)
+	must(s.t, err)
+	defer resp.Body.Close()
+	page, err := io.ReadAll(resp.Body)
+	must(s.t, err)
+	return string(page)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -192,16 +193,19 @@ func TestNewReplicaCopiesOnlyTheTail(t *testing.T) {
 	s.await("cluster replace 3 --yes", 0)
 	n.Restart()
 	s.await("kafka-topics --describe --topic "+l.name, 0, `Isr: \d,\d,\d`)
-	files, _ := filepath.Glob(filepath.Join(n.Dir(), l.name+"-0", "*.log"))
-	if len(files) != 1 || !strings.HasSuffix(files[0], "07.log") {
-		t.Errorf("node 3 has %v", files)
+	for _, id := range []int32{3, 1} { // a replaced replica, and then a moved one
+		var to kadm.AlterPartitionAssignmentsReq
+		to.Assign(l.name, 0, []int32{id})
+		_, err := l.admin.AlterPartitionAssignments(t.Context(), to)
+		must(t, err)
+		s.await("kafka-topics --describe --topic "+l.name, 0,
+			fmt.Sprintf(`Leader: %d\s+Replicas: %[1]d\s`, id))
+		files, _ := filepath.Glob(filepath.Join(s.Node(id).Dir(), l.name+"-0", "*.log"))
+		if len(files) != 1 || !strings.HasSuffix(files[0], "07.log") {
+			t.Errorf("node %d has %v", id, files)
+		}
+		l.wantKeys("bdef")
 	}
-	var to kadm.AlterPartitionAssignmentsReq
-	to.Assign(l.name, 0, []int32{3})
-	_, err := l.admin.AlterPartitionAssignments(t.Context(), to)
-	must(t, err)
-	s.await("kafka-topics --describe --topic "+l.name, 0, `Leader: 3`)
-	l.wantKeys("bdef")
 }
 
 func TestRestoreLeavesTheTierInTheBucket(t *testing.T) {
@@ -297,7 +301,7 @@ func (l *tieredLog) fetch(offset int64, minBytes int32) (bytes int, _ error) {
 func (l *tieredLog) awaitStorageError() {
 	testenv.Eventually(l.t, timeout, func() error {
 		if n, err := l.fetch(0, 1); n > 0 || err != kerr.KafkaStorageError {
-			return fmt.Errorf("%d bytes from a missing object: %v", n, err)
+			return fmt.Errorf("%d bytes from a damaged tier: %v", n, err)
 		}
 		return nil
 	})
@@ -328,14 +332,25 @@ func TestTierIsAwayAndThenDamaged(t *testing.T) {
 	l.awaitOffset(earliestLocal, 8)
 	l.wantKeys("bdefg")
 
-	for _, key := range keys(t, s.url, bucket.ExtPiece) {
-		must(t, os.Remove(filepath.Join(dir, key)))
+	flip := func(name string) error {
+		data, err := os.ReadFile(name)
+		must(t, err)
+		data[recordBytes/2]++
+		return os.WriteFile(name, data, 0o600)
 	}
-	s.Stop() // it has them in memory
-	s.Start()
-	s.Nodes[0].AllowErrors()
-	l.awaitStorageError()
-	s.run("backup", 1, `an object is missing: \S+\.log`)
+	for _, c := range []struct {
+		damage func(name string) error
+		want   string
+	}{{flip, `\S+\.log is corrupt`}, {os.Remove, `an object is missing: \S+\.log`}} {
+		for _, key := range keys(t, s.url, bucket.ExtPiece) {
+			must(t, c.damage(filepath.Join(dir, key)))
+		}
+		s.Stop() // it has them in memory
+		s.Start()
+		s.Nodes[0].AllowErrors()
+		l.awaitStorageError()
+		s.Nodes[0].WaitLog(regexp.MustCompile(c.want).FindString(s.run("backup", 1, c.want)))
+	}
 }
 
 // Opening a named pipe blocks like a file server that is away.

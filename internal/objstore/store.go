@@ -17,8 +17,8 @@ type Store interface {
 	// Get returns length bytes from an offset on, or all if length is negative. It also returns
 	// their number, which is less if the object is shorter.
 	Get(ctx context.Context, key string, offset, length int64) (io.ReadCloser, int64, error)
-	// List yields the keys below a directory, which ends in a slash. Those of one subdirectory are
-	// adjacent. An error ends the sequence.
+	// List yields the keys below a directory, which ends in a slash. Those of one subdirectory come
+	// in few runs, usually one. An error ends the sequence.
 	List(ctx context.Context, dir string) iter.Seq2[string, error]
 	// Dirs returns the names of the top-level directories.
 	Dirs(ctx context.Context) ([]string, error)

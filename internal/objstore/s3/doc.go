@@ -10,6 +10,8 @@
 //     object whose PUT has returned (Welcome).
 //   - A listing has pages of up to 1,000 keys (ListingKeysUsingAPIs). minio-go follows them. A
 //     page may be invalid XML despite its status 200 (ListObjectsV2); the listing then fails.
+//   - Keys are listed in ascending order, except in directory buckets (ListObjectsV2) and by
+//     rclone. List then sorts them, so that a collection need not read a manifest for each key.
 //   - InternalError and SlowDown call for another attempt, and the failed PUT may have taken effect
 //     (ErrorBestPractices). minio-go repeats those, network errors, and 408, 429, 500 and 502 to
 //     504. It does not repeat a body that breaks off; the callers do.

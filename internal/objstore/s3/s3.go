@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -183,9 +184,36 @@ func (s *Store) Get(
 	return r, info.Size, s.explain(err, key)
 }
 
-// List implements objstore.Store.
+// sortedRun is the number of keys that List sorts at once.
+const sortedRun = 100_000
+
+// List implements objstore.Store. From the first key that is out of order, it sorts them in runs.
 func (s *Store) List(ctx context.Context, dir string) iter.Seq2[string, error] {
-	return s.list(ctx, minio.ListObjectsOptions{Prefix: s.url.Prefix + dir, Recursive: true})
+	o := minio.ListObjectsOptions{Prefix: s.url.Prefix + dir, Recursive: true}
+	return func(yield func(string, error) bool) {
+		last, ordered, run := "", true, []string{}
+		flush := func() bool {
+			slices.Sort(run)
+			for _, key := range run {
+				if !yield(key, nil) {
+					return false
+				}
+			}
+			run = run[:0]
+			return true
+		}
+		for key, err := range s.list(ctx, o) {
+			if err != nil {
+				yield("", err)
+				return
+			}
+			last, ordered, run = key, ordered && key >= last, append(run, key)
+			if (ordered || len(run) == sortedRun) && !flush() {
+				return
+			}
+		}
+		flush()
+	}
 }
 
 func (s *Store) list(ctx context.Context, o minio.ListObjectsOptions) iter.Seq2[string, error] {

@@ -149,6 +149,27 @@ func TestListingEndsWithAnErrorUnlessItIsWhole(t *testing.T) {
 	})
 }
 
+func TestUnorderedListingIsSorted(t *testing.T) {
+	setKey(t)
+	serve(t, "", func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, "<ListBucketResult>")
+		for _, key := range []string{"b/1", "a/1", "b/2", "a/2", "b/3"} {
+			fmt.Fprintf(w, "<Contents><Key>prod/%s</Key></Contents>", key)
+		}
+		fmt.Fprint(w, "</ListBucketResult>")
+	}, func(t *testing.T, s *Store) {
+		var keys []string
+		for key, err := range s.List(t.Context(), "") {
+			if keys = append(keys, key); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if !slices.Equal(keys, []string{"b/1", "a/1", "a/2", "b/2", "b/3"}) {
+			t.Error(keys)
+		}
+	})
+}
+
 func TestServerThatHangs(t *testing.T) {
 	setKey(t)
 	serve(t, "", func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() },

@@ -31,19 +31,34 @@ func SubmitHoldCommits(s *Shard, limit time.Duration) coordinator.Call[Tally] {
 	return coordinator.Submit[Tally](s, op)
 }
 
+// SubmitAwaitCommits queues [Machine.AwaitCommits] on s.
+func SubmitAwaitCommits(s *Shard, limit time.Duration) coordinator.Call[Tally] {
+	op := func(m *Machine, now time.Time, to coordinator.Token) coordinator.Output {
+		return m.AwaitCommits(now, to, limit)
+	}
+	return coordinator.Submit[Tally](s, op)
+}
+
 // SubmitReleaseCommits queues [Machine.ReleaseCommits] on s.
 func SubmitReleaseCommits(s *Shard) coordinator.Call[Tally] {
 	return coordinator.Submit[Tally](s, (*Machine).ReleaseCommits)
 }
 
-// HoldCommits delays new commits for at most limit. It replies with the current Tally once the
-// earlier ones have all their markers, or fails after limit.
+// HoldCommits delays new commits for at most limit, and replies like AwaitCommits.
 func (m *Machine) HoldCommits(
 	now time.Time, to coordinator.Token, limit time.Duration,
 ) coordinator.Output {
 	if m.hold.end == nil { // a repeated call does not extend the hold
 		m.hold.end = m.timers.Add(now.Add(limit), m.endHold)
 	}
+	return m.AwaitCommits(now, to, limit)
+}
+
+// AwaitCommits replies with the current Tally once the commits that are decided by now have all
+// their markers, or fails after limit.
+func (m *Machine) AwaitCommits(
+	now time.Time, to coordinator.Token, limit time.Duration,
+) coordinator.Output {
 	drained := coordinator.Output{Immediate: to.Reply(m.tally()).Replies}
 	pending := 1
 	marked := func(time.Time) coordinator.Output {

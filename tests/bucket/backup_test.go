@@ -185,6 +185,23 @@ func TestAgeOfTheLastPointIsShown(t *testing.T) {
 	}
 }
 
+func TestStuckCommitBeginsNoCut(t *testing.T) {
+	s := startSite(t, 3)
+	s.run("kafka-topics --create --topic orders --config min.insync.replicas=3", 0)
+	cl := s.client(kgo.TransactionalID("stuck"), kgo.DefaultProduceTopic("orders"))
+	must(t, cl.BeginTransaction())
+	must(t, cl.ProduceSync(t.Context(), kgo.StringRecord("a")).FirstErr())
+	s.await("backup now", 0)
+	s.Node(3).Stop()
+	s.await("kafka-topics --describe --topic orders", 0, `Isr: \d,\d\s`)
+	must(t, cl.EndTransaction(t.Context(), kgo.TryCommit))
+	if out := s.run("backup now", 1, "a commit does not finish"); strings.Contains(out, "the cut") {
+		t.Errorf("commits were held: %s", out)
+	}
+	s.Node(3).Restart()
+	s.await("backup now", 0)
+}
+
 func TestDamagedBackupIsFoundAndReplaced(t *testing.T) {
 	s := startSite(t, 1)
 	s.run("kafka-topics --create --topic orders", 0)

@@ -13,7 +13,7 @@
 // The live broker with the lowest id directs (director.go). Every leader takes each step before the
 // next begins (round.go):
 //
-//  1. Pin the logs, and note where they start.
+//  1. Check that a cut can succeed. Pin the logs, and note where they start.
 //  2. Hold new commits, and finish the decided ones.
 //  3. Read the high watermarks of the groups' topics.
 //  4. Read those of all other topics, so that no group is ahead of its input or its output.

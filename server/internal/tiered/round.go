@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"golang.org/x/sync/errgroup"
 
 	"oncelog/cluster"
@@ -90,6 +91,10 @@ func (s *Service) takeStep(ctx context.Context, c *call, a *answer) error {
 	switch {
 	case c.Step == stepEnd:
 		r.cancel()
+		shards, _ := s.Coordinators.Transactions.Shards()
+		for _, shard := range shards { // the cut may have failed during the hold
+			txncoordinator.SubmitReleaseCommits(shard)
+		}
 		return nil
 	case c.Step == stepPoll && step(r.step.Load()) == stepCopy:
 		return r.poll(ctx, a)
@@ -123,6 +128,8 @@ func (s *Service) pin(ctx context.Context, c *call, a *answer) error {
 		default:
 		}
 		return s.notOwned()
+	} else if err := s.checkCut(ctx); err != nil {
+		return err
 	} else if err := acquire(ctx, s.pinning); err != nil {
 		return err
 	}
@@ -173,6 +180,24 @@ func (s *Service) pin(ctx context.Context, c *call, a *answer) error {
 	return nil
 }
 
+// checkCut returns a lasting reason why a cut would fail, so that no commits are held in vain.
+func (s *Service) checkCut(ctx context.Context) error {
+	if _, loading := s.Coordinators.Transactions.Shards(); loading {
+		return errors.New("a transaction coordinator is still loading")
+	}
+	for p := range s.Replicas().All() {
+		if _, err := p.Leader().Offsets(-1); err != nil || p.Topic() == cluster.TransactionState {
+			continue
+		}
+		_, err := p.OffsetFor(partition.LatestTimestamp, partition.ReadUncommitted, -1)
+		if errors.Is(err, kerr.OffsetNotAvailable) { // a new leader lacks its minimum ISR
+			return inPartition(p, err)
+		}
+	}
+	_, err := s.finishCommits(ctx, txncoordinator.SubmitAwaitCommits, maxHold)
+	return err
+}
+
 // runRound copies the logs once the cut is known, and unpins each.
 func (s *Service) runRound(ctx context.Context, r *round) {
 	defer close(r.done)
@@ -212,23 +237,35 @@ func (s *Service) runRound(ctx context.Context, r *round) {
 // deleted is the end of a log whose topic was deleted before its copy.
 const deleted = -1
 
-func (s *Service) hold(ctx context.Context, r *round, limit time.Duration, a *answer) error {
+func (s *Service) hold(ctx context.Context, r *round, limit time.Duration, a *answer) (err error) {
+	r.shards, err = s.finishCommits(ctx, txncoordinator.SubmitHoldCommits, min(limit, maxHold))
+	for _, shard := range r.shards {
+		id := bucket.LogID{Topic: s.TopicID(cluster.TransactionState), Partition: shard.Partition}
+		a.Led = append(a.Led, leadership{id, shard.Epoch})
+	}
+	return err
+}
+
+// finishCommits waits until the commits that this node has decided have their markers.
+func (s *Service) finishCommits(
+	ctx context.Context,
+	submit func(*txncoordinator.Shard, time.Duration) coordinator.Call[txncoordinator.Tally],
+	limit time.Duration,
+) (done []heldShard, _ error) {
 	shards, _ := s.Coordinators.Transactions.Shards()
 	calls := make([]coordinator.Call[txncoordinator.Tally], len(shards))
 	for i, shard := range shards {
-		calls[i] = txncoordinator.SubmitHoldCommits(shard, min(limit, maxHold))
+		calls[i] = submit(shard, limit)
 	}
 	for i, shard := range shards {
 		tally, err := calls[i].Await(ctx)
 		if err != nil {
-			return partitionError{cluster.TransactionState, shard.Partition,
+			return nil, partitionError{cluster.TransactionState, shard.Partition,
 				fmt.Errorf(`a commit does not finish; "oncelog transactions" shows it: %w`, err)}
 		}
-		r.shards = append(r.shards, heldShard{shard, tally.Commits})
-		id := bucket.LogID{Topic: s.TopicID(cluster.TransactionState), Partition: shard.Partition}
-		a.Led = append(a.Led, leadership{id, shard.Epoch})
+		done = append(done, heldShard{shard, tally.Commits})
 	}
-	return nil
+	return done, nil
 }
 
 var errCommitted = errors.New("a transaction has committed during the cut, because the nodes " +

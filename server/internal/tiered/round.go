@@ -97,7 +97,7 @@ func (s *Service) takeStep(ctx context.Context, c *call, a *answer) error {
 		}
 		return nil
 	case c.Step == stepPoll && step(r.step.Load()) == stepCopy:
-		return r.poll(ctx, a)
+		return r.poll(ctx, min(pollTime, s.RequestTimeout()/2), a)
 	case c.Step > stepCopy, !r.step.CompareAndSwap(int32(c.Step-1), int32(c.Step)), !s.inRound():
 		return errOtherRound
 	case c.Step == stepHold:
@@ -287,9 +287,7 @@ func (r *round) release(ctx context.Context, a *answer) (err error) {
 	return nil
 }
 
-func (r *round) poll(ctx context.Context, a *answer) error {
-	ctx, cancel := context.WithTimeout(ctx, pollTime)
-	defer cancel()
+func (r *round) poll(ctx context.Context, wait time.Duration, a *answer) error {
 	select {
 	case <-r.done:
 		if a.Done = true; r.err != nil {
@@ -298,7 +296,9 @@ func (r *round) poll(ctx context.Context, a *answer) error {
 		for _, pl := range r.logs {
 			a.Logs = append(a.Logs, pl.Log)
 		}
+	case <-time.After(wait):
 	case <-ctx.Done():
+		return ctx.Err() // an answer would make the director ask again at once
 	}
 	a.Copied = r.copied.Load()
 	return nil

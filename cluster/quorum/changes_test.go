@@ -348,3 +348,47 @@ func TestBootstrapAddressYieldsToTheAdvertisedOne(t *testing.T) {
 		}
 	})
 }
+
+func TestBootstrapAddressThatLedToASearchingNodeIsDialedAgain(t *testing.T) {
+	for _, wrong := range []int32{2, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			const name = "name:1"
+			c := newTestCluster(t)
+			lead := func(to *Member) {
+				c.mu.Lock()
+				c.running[name] = to
+				c.mu.Unlock()
+				time.Sleep(5 * maxRedial)
+			}
+			first := c.start(1, founder)
+			c.start(2, func(ms *Membership) { ms.Bootstrap = []string{"nowhere:1"} })
+			m := c.start(3, func(ms *Membership) { ms.Bootstrap = []string{name} })
+			lead(c.node(wrong))
+			if lead(first); m.leaderStatus().NodeID != 1 {
+				t.Errorf("after node %d has answered, the leader is not found", wrong)
+			}
+		})
+	}
+}
+
+func TestNodeThatLaterReachesItselfFoundsNoSecondQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const balancer = "balancer:1"
+		c := newTestCluster(t)
+		lead := func(to *Member) {
+			c.mu.Lock()
+			c.running[balancer] = to
+			c.mu.Unlock()
+			time.Sleep(maxRedial + campaignStep)
+		}
+		founding := func(ms *Membership) {
+			ms.Bootstrap, ms.FoundWithBootstrap = []string{balancer}, true
+		}
+		other := c.start(1, func(ms *Membership) { ms.Bootstrap = []string{"nowhere:1"} })
+		m := c.start(2, founding)
+		lead(other)
+		if lead(m); m.firstVoters() != nil {
+			t.Errorf("it founds a quorum of %v", m.firstVoters())
+		}
+	})
+}

@@ -40,8 +40,11 @@ func (m *Member) search(i int) {
 			conn, s, err := m.open(m.ctx, hello{To: anyNode}, dial)
 			if c.err = err; err == nil {
 				conn.Close()
-				c = contact{id: s.NodeID, incarnation: s.Incarnation, claimed: s.Address}
-				c.joined = len(s.Members) > 0
+				// Only a cluster replaces a live contact, or a second quorum could be founded.
+				if joined := len(s.Members) > 0; joined || !m.isLive(c) {
+					c = contact{id: s.NodeID, incarnation: s.Incarnation, claimed: s.Address}
+					c.joined = joined
+				}
 			}
 			m.noteContact(i, c)
 			changed, retry, pause = nil, time.After(pause), min(2*pause, maxRedial)
@@ -56,10 +59,16 @@ func (m *Member) search(i int) {
 	}
 }
 
+// isLive reports whether the process that has answered is still watched.
+func (m *Member) isLive(c contact) bool {
+	return !c.incarnation.IsZero() && m.Peer(c.id).Incarnation == c.incarnation
+}
+
 // needsContact reports whether the address of c may lead to a leader or a missing voter.
 func (m *Member) needsContact(c contact) bool {
-	if !c.incarnation.IsZero() && m.Peer(c.id).Incarnation == c.incarnation {
-		return false
+	if m.isLive(c) {
+		// A stale name or a load balancer may have led to a node that is searching too.
+		return !c.joined && m.isLost()
 	}
 	voters := m.config().voters
 	return m.isLost() || m.countReachable(voters) < len(voters)

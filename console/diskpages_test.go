@@ -29,7 +29,8 @@ func connect(t testing.TB, addr string) (*kgo.Client, *kadm.Client) {
 }
 
 func TestDiskPreviewNamesSegmentsAndTheGroupsBehind(t *testing.T) {
-	b := uitest.New(t, diskpages.Register,
+	// With one partition of offsets, a commit shows that no coordinator is still loading.
+	b := uitest.New(t, diskpages.Register, "offsets.topic.num.partitions=1",
 		"log.segment.bytes=1048576", "log.disk.budget.min.age.ms=0")
 	client, admin := connect(t, b.Addr)
 	if _, err := admin.CreateTopic(t.Context(), 1, 1, nil, "big"); err != nil {

@@ -52,6 +52,13 @@ func (c *testCluster) at(address string) *Member {
 
 func (c *testCluster) node(id int32) *Member { return c.at(hostOf(id)) }
 
+// alias makes another address lead to m.
+func (c *testCluster) alias(address string, m *Member) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.running[address] = m
+}
+
 func (c *testCluster) dial(_ context.Context, address string) (net.Conn, error) {
 	peer := c.at(address)
 	if peer == nil {
@@ -333,10 +340,7 @@ func TestBootstrapAddressYieldsToTheAdvertisedOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const balancer = "balancer:1"
 		c := newTestCluster(t)
-		first := c.start(1, founder)
-		c.mu.Lock()
-		c.running[balancer] = first
-		c.mu.Unlock()
+		c.alias(balancer, c.start(1, founder))
 		m := c.start(2, func(ms *Membership) { ms.Bootstrap = []string{balancer} })
 		for _, want := range []string{balancer, hostOf(1), balancer} {
 			if got := m.Address(1); got != want {
@@ -354,17 +358,13 @@ func TestBootstrapAddressThatLedToASearchingNodeIsDialedAgain(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			const name = "name:1"
 			c := newTestCluster(t)
-			lead := func(to *Member) {
-				c.mu.Lock()
-				c.running[name] = to
-				c.mu.Unlock()
-				time.Sleep(5 * maxRedial)
-			}
 			first := c.start(1, founder)
 			c.start(2, func(ms *Membership) { ms.Bootstrap = []string{"nowhere:1"} })
 			m := c.start(3, func(ms *Membership) { ms.Bootstrap = []string{name} })
-			lead(c.node(wrong))
-			if lead(first); m.leaderStatus().NodeID != 1 {
+			c.alias(name, c.node(wrong))
+			time.Sleep(5 * maxRedial)
+			c.alias(name, first)
+			if time.Sleep(5 * maxRedial); m.leaderStatus().NodeID != 1 {
 				t.Errorf("after node %d has answered, the leader is not found", wrong)
 			}
 		})
@@ -375,19 +375,15 @@ func TestNodeThatLaterReachesItselfFoundsNoSecondQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const balancer = "balancer:1"
 		c := newTestCluster(t)
-		lead := func(to *Member) {
-			c.mu.Lock()
-			c.running[balancer] = to
-			c.mu.Unlock()
-			time.Sleep(maxRedial + campaignStep)
-		}
 		founding := func(ms *Membership) {
 			ms.Bootstrap, ms.FoundWithBootstrap = []string{balancer}, true
 		}
 		other := c.start(1, func(ms *Membership) { ms.Bootstrap = []string{"nowhere:1"} })
 		m := c.start(2, founding)
-		lead(other)
-		if lead(m); m.firstVoters() != nil {
+		c.alias(balancer, other)
+		time.Sleep(maxRedial + campaignStep)
+		c.alias(balancer, m)
+		if time.Sleep(maxRedial + campaignStep); m.firstVoters() != nil {
 			t.Errorf("it founds a quorum of %v", m.firstVoters())
 		}
 	})

@@ -257,8 +257,10 @@ func TestGoBackBeforeTheFirstWrite(t *testing.T) {
 	mirror := startOncelog(t, 1, mirrorOf(t, source.direct))
 	source.pointAt(nil)
 	mirror.run("mirror promote", 0, "Promoted without loss")
+	mirror.cluster.Nodes[0].AllowErrors()
 	source.pointAt(source)
 	c.Restart()
+	mirror.await("mirror", 1, "it was written on the source after the promotion")
 	finishChain(t, c, workload.Loss{})
 }
 
@@ -280,6 +282,7 @@ func TestGoBackLater(t *testing.T) {
 	first.awaitCut(4)
 	first.pointAt(first)
 	second.pointAt(first)
+	second.cluster.Nodes[0].AllowErrors() // it may see the writes to its former source
 	first.run("mirror promote", 0, "Promoted without loss")
 	second.cluster.Stop()
 	finishChain(t, c, workload.Loss{})

@@ -208,3 +208,31 @@ func TestCredentialsFile(t *testing.T) {
 		}
 	})
 }
+
+// The handler also plays the service that gives a container its credentials.
+func TestInstanceIsAskedOnlyIfTheURLSaysSo(t *testing.T) {
+	for _, name := range []string{
+		"AWS_ACCESS_KEY_ID", "AWS_WEB_IDENTITY_TOKEN_FILE",
+		"AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
+	} {
+		t.Setenv(name, "")
+	}
+	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", filepath.Join(t.TempDir(), "missing"))
+	t.Setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", "http://127.0.0.1/role")
+	for query, want := range map[string]bool{"": false, "&credentials=instance": true} {
+		var asked atomic.Bool
+		serve(t, query, func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/role" {
+				asked.Store(true)
+				fmt.Fprint(w, `{"AccessKeyID": "role", "SecretAccessKey": "s"}`)
+			} else if !strings.Contains(r.Header.Get("Authorization"), "Credential=role/") {
+				t.Errorf("%s lacks the role's key", r.URL)
+			}
+		}, func(t *testing.T, s *Store) {
+			err := objstore.PutBytes(t.Context(), s, "a", nil)
+			if asked.Load() != want || (err == nil) != want {
+				t.Errorf("%q: asked is %t: %v", query, asked.Load(), err)
+			}
+		})
+	}
+}

@@ -285,6 +285,7 @@ func (f *fabric) transmitLocked(c *conn, data []byte) {
 		if request && !once && f.rng.Float64() < rule.duplicate &&
 			(c.greeting != nil || repeatable(data)) {
 			f.duplicateLocked(c.route, c.greeting, data)
+			once = true // a duplicate meets the rules too, so several of each would multiply
 		}
 	}
 }

@@ -161,7 +161,7 @@ func (v *invitation) create(ctx context.Context, admin tools.Admin) error {
 	verifier := token.Key().Verifier
 	inv := report.Invitation{
 		ID: verifier.ID(), Verifier: verifier, Uses: v.uses,
-		Expires: time.Now().Add(v.ttl).UTC().Round(time.Second),
+		Expires: time.Now().Add(v.ttl + time.Second).UTC().Truncate(time.Second), // never early
 	}
 	err = survey.Command(ctx, c, report.Command{Op: report.OpInvite, Invitation: inv})
 	if err != nil {

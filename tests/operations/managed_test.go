@@ -117,7 +117,7 @@ func TestRefusedJoinsChangeNothing(t *testing.T) {
 	first := f.machines[0]
 	first.start()
 	f.run("invite", 1, "anyone who reaches this broker")
-	expired, revoked, used := f.invite("--open --ttl 1s"), f.invite(""), f.invite("--uses 1")
+	expired, revoked, used := f.invite("--open --ttl 3s"), f.invite(""), f.invite("--uses 1")
 	f.run("invite --revoke "+revoked, 0, "Revoked")
 	second := newMachine(t)
 	second.start("serve", "--set", "join.token="+used)

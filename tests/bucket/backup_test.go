@@ -262,7 +262,11 @@ func TestPointAfterAFailedTakeOverIsWhole(t *testing.T) {
 	s.run("backup now", 0)
 	s.Node(3).Stop()
 	must(t, errors.Join(os.Rename(dir, dir+".old"), os.Mkdir(dir, 0o700)))
+	began := time.Now()
 	s.run("backup now --take-over", 1, "other-0: it has no leader")
+	if waited := time.Since(began); waited < 5*time.Second {
+		t.Errorf("it has waited only %v for a leader", waited)
+	}
 	s.Node(3).Restart()
 	s.await("backup now", 0)
 	s.run("backup verify", 0, "intact: 3 topics")

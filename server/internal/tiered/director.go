@@ -22,8 +22,10 @@ const (
 	// that nodes which are far apart get points too.
 	minHold = 100 * time.Millisecond
 	maxHold = 16 * minHold
-	// requestAttempts is the number of failures in a row that end a request for a point.
+	// A request for a point ends after requestAttempts failures in a row, but not before
+	// requestTime, in which new leaders become ready. The backoff may be much shorter.
 	requestAttempts = 6
+	requestTime     = 5 * time.Second
 )
 
 // director is the state of the node that makes points.
@@ -99,9 +101,9 @@ func (s *Service) makePoints() {
 		if s.ctx.Err() == nil && (err == nil || failures > 2) {
 			s.problems.set(pointWork, topicOf(err), err)
 		}
+		ended := err == nil || failures >= requestAttempts && time.Since(requested) >= requestTime
 		d.locked(func() {
-			if d.busy = false; d.requested.Equal(requested) && !requested.IsZero() &&
-				(err == nil || failures >= requestAttempts) {
+			if d.busy = false; d.requested.Equal(requested) && !requested.IsZero() && ended {
 				if d.requested, d.full = (time.Time{}), false; err != nil {
 					d.failed = time.Now()
 				}

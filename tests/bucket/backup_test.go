@@ -272,6 +272,21 @@ func TestPointAfterAFailedTakeOverIsWhole(t *testing.T) {
 	s.run("backup verify", 0, "intact: 3 topics")
 }
 
+func TestTakeOverNeedsTheTier(t *testing.T) {
+	dir := t.TempDir()
+	s := newSite(t, 1, "file:"+dir)
+	s.Start()
+	s.Nodes[0].AllowErrors()
+	l := newTieredLog(t, s.Addrs()...)
+	l.fill()
+	must(t, errors.Join(os.Rename(dir, dir+".old"), os.Mkdir(dir, 0o700)))
+	s.run("backup now --take-over", 1, l.name+"-0: .*an object is missing.* below 7 ")
+	s.run("backup list", 0, "no backup point")
+	l.trim(7)
+	s.run("backup now", 0)
+	s.run("backup verify", 0, "intact: 1 topic")
+}
+
 // A repair begins a new log for the metadata.
 func TestBackupGoesOnAfterARepair(t *testing.T) {
 	s := startSite(t, 1)

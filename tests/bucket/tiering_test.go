@@ -114,6 +114,13 @@ func (l *tieredLog) alter(settings ...string) error {
 	return nil
 }
 
+func (l *tieredLog) trim(offset int64) {
+	var start kadm.Offsets
+	start.AddOffset(l.name, 0, offset, -1)
+	deleted, err := l.admin.DeleteRecords(l.t.Context(), start)
+	must(l.t, errors.Join(err, deleted.Error()))
+}
+
 // fill writes a and c in a transaction that aborts, b in one that commits, and then d to f. Only
 // the segment of f, at offset 7, stays local.
 func (l *tieredLog) fill() (e *kgo.Record) {
@@ -161,10 +168,7 @@ func TestKafkasAnswers(t *testing.T) {
 	must(t, err)
 	l.wantKeys("bdef", kgo.ShareGroup(l.name))
 
-	var start kadm.Offsets
-	start.AddOffset(l.name, 0, 2, -1)
-	deleted, err := l.admin.DeleteRecords(t.Context(), start)
-	must(t, errors.Join(err, deleted.Error()))
+	l.trim(2)
 	l.awaitOffset(earliest, 2)
 	l.wantKeys("def")
 	for setting, want := range map[string]string{

@@ -89,9 +89,6 @@ func (u *upload) extendBackup(
 	// A restored cluster shares only its tier with the old one, whose other pieces lie beyond it.
 	// Those from before a break may be in another bucket, or deleted by another copy.
 	home, broken := u.home(), u.Image().Bucket().Break
-	if origin, ours := home.ParseKey(u.record.Manifest); ours && origin.Index < broken {
-		u.log.failed.Store(true) // so that even an unchanged manifest is written again
-	}
 	u.Pieces = drop(u.Pieces, u.record, func(piece bucket.Piece) bool {
 		origin, ours := home.ParseKey(piece.Key)
 		return piece.Next <= pl.Start || piece.Next > pl.TieredEnd &&

@@ -3,6 +3,7 @@ package tiered
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
 	"sync/atomic"
@@ -143,7 +144,9 @@ func (s *Service) update(
 		return nil, err
 	}
 	u.Manifest = bucket.Manifest{Pieces: slices.Clone(old.Pieces), Whole: old.Whole}
-	if err := plan(u); err != nil {
+	if err := u.checkAfterBreak(ctx, im.Bucket().Break); err != nil {
+		return nil, err
+	} else if err := plan(u); err != nil {
 		return nil, err
 	}
 	sameKey := func(a, b bucket.Piece) bool { return a.Key == b.Key }
@@ -151,6 +154,29 @@ func (s *Service) update(
 		return u, nil
 	}
 	return u, u.commit(ctx)
+}
+
+// checkAfterBreak looks for each tiered piece of a manifest from before a break, because the bucket
+// may be another one now. Those cannot be uploaded again, and a point without them is incomplete.
+func (u *upload) checkAfterBreak(ctx context.Context, broken int64) error {
+	origin, ours := u.home().ParseKey(u.record.Manifest)
+	if broken == 0 || u.record.Manifest == "" || ours && origin.Index >= broken {
+		return nil
+	}
+	u.log.failed.Store(true) // so that even an unchanged manifest is written again
+	for _, p := range slices.Backward(u.Pieces) {
+		if !p.InTier(u.record.Start, u.record.End) {
+			continue
+		}
+		err := objstore.ReadAt(ctx, u.store, p.Key, make([]byte, 1), p.Bytes+p.IndexBytes-1)
+		if errors.Is(err, objstore.ErrDamaged) {
+			return fmt.Errorf(`%w; copy the tier's objects to this bucket, or give up the `+
+				`offsets below %d with "oncelog topic trim"`, err, p.Next)
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (u *upload) commit(ctx context.Context) error {

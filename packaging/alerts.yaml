@@ -458,21 +458,25 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "The last backup point of {{ $labels.job }} is too old"
+          summary: >-
+            The last backup point of {{ $labels.job }} is {{ $value | humanizeDuration }} old
           description: >-
             A restore would lose more than two intervals. "oncelog backup" names the cause, and the
             partition if one is in the way.
           runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogbackupold
 
       - alert: OncelogBucketFailing
-        expr: oncelog_bucket_problems > 0 or oncelog_tiered_waiting_seconds > 600
+        expr: >-
+          oncelog_tiered_waiting_seconds > 600
+          or (oncelog_tiered_waiting_seconds and oncelog_bucket_problems > 0)
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot use its bucket"
           description: >-
             Segments are not copied, or tiered records cannot be read. Tiered topics stay on the disk
-            meanwhile. "oncelog backup" names the cause.
+            meanwhile; a segment has waited {{ $value | humanizeDuration }}. "oncelog backup" names
+            the cause.
           runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogbucketfailing
 
   - name: oncelog-outbox

@@ -390,9 +390,28 @@ tests:
       - expr: count by (job) (ALERTS{alertname="OncelogBackupOld",alertstate="firing"})
         eval_time: 12m
         exp_samples: *bad
+    alert_rule_test:
+      - alertname: OncelogBackupOld
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {job: bad, severity: critical}
+            exp_annotations:
+              summary: The last backup point of bad is 12m 0s old
+              description: >-
+                A restore would lose more than two intervals. "oncelog backup" names the cause, and
+                the partition if one is in the way.
+              runbook_url: file:///usr/share/doc/oncelog/docs/operations.md#oncelogbackupold
+  - interval: 1m
+    input_series:
+      - {series: 'oncelog_tiered_waiting_seconds{job="bad"}', values: 300+60x10}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="OncelogBucketFailing",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: *bad
   - interval: 1m
     input_series:
       - {series: 'oncelog_bucket_problems{job="bad"}', values: 0x5 1x5}
+      - {series: 'oncelog_tiered_waiting_seconds{job="bad"}', values: 0x10}
       - {series: 'oncelog_bucket_problems{job="good"}', values: 0x8 1 0}
       - {series: 'oncelog_tiered_waiting_seconds{job="good"}', values: 30x10}
     promql_expr_test:

@@ -37,3 +37,22 @@ func TestTieredTopicSettings(t *testing.T) {
 		t.Error("a broker without a bucket accepts a tiered topic")
 	}
 }
+
+func TestUnusableBucketSettings(t *testing.T) {
+	for settings, want := range map[string]string{
+		bucketKey + "=s3://ann:hunter2@logs": bucketKey,
+		bucketKey + "=ftp://logs":            "s3://",
+		"backup.interval.ms=1000":            "a backup needs a bucket",
+
+		tieringKey + "=true remote.log.storage.manager.class.name=a.B": "Java classes",
+	} {
+		b, _, err := Load(LoadOptions{Set: strings.Fields(settings)})
+		if err == nil {
+			err = b.Supported()
+		}
+		got := fmt.Sprint(err)
+		if !strings.Contains(got, want) || strings.Contains(got, "hunter2") {
+			t.Errorf("%s: %s", settings, got)
+		}
+	}
+}

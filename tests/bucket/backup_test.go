@@ -1,6 +1,8 @@
 package bucket
 
 import (
+	"bytes"
+	"compress/gzip"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -178,10 +180,23 @@ func TestAgeOfTheLastPointIsShown(t *testing.T) {
 	if page := s.page("/ui/"); !regexp.MustCompile(sentence).MatchString(page) {
 		t.Errorf("the console lacks the age:\n%s", page)
 	}
-	_, line, _ := strings.Cut(s.page("/metrics"), "\noncelog_backup_age_seconds ")
-	var age float64
-	if _, err := fmt.Sscan(line, &age); age <= 0 || age > time.Since(began).Seconds()+0.001 {
-		t.Errorf("the age is %v after %v: %v", age, time.Since(began), err)
+	age := s.metric("oncelog_backup_age_seconds")
+	if age <= 0 || age > time.Since(began).Seconds()+0.001 {
+		t.Errorf("the age is %v after %v", age, time.Since(began))
+	}
+}
+
+func TestPointUploadsOnlyWhatIsNew(t *testing.T) {
+	const uploaded = "oncelog_bucket_uploaded_bytes_total"
+	s := startSite(t, 1)
+	l := newTieredLog(t, s.Addrs()...)
+	l.write(l.cl, "a")
+	s.run("backup now", 0)
+	first := s.metric(uploaded)
+	s.run("produce "+l.name+" <b", 0)
+	s.run("backup now", 0)
+	if second := s.metric(uploaded) - first; first < recordBytes || second > recordBytes/10 {
+		t.Errorf("the points have uploaded %v and %v bytes", first, second)
 	}
 }
 
@@ -365,5 +380,20 @@ func TestBucketThatCannotBeUsed(t *testing.T) {
 	s.run("consume orders", 0, "^a\na\na\n$")
 	if strings.Contains(shown+s.page("/metrics")+s.page("/ui/")+s.Nodes[0].Logs(), secret) {
 		t.Error("the secret is shown")
+	}
+}
+
+func TestPointOfALaterFormatChangesNothing(t *testing.T) {
+	var data bytes.Buffer
+	w := gzip.NewWriter(&data)
+	fmt.Fprint(w, `{"format":2,"content":{}}`)
+	must(t, w.Close())
+	s := newSite(t, 1, "file:"+t.TempDir())
+	store, id := open(t, s.url), bucket.PointID{Cluster: "later", Number: 1, Time: time.Now().UTC()}
+	must(t, objstore.MakeDir(store, id.Cluster))
+	must(t, objstore.PutBytes(t.Context(), store, id.Key(), data.Bytes()))
+	s.run("restore", 1, "format 2, which this release cannot read")
+	if _, err := os.Stat(s.Nodes[0].Dir()); err == nil {
+		t.Error("the directory was created")
 	}
 }

@@ -220,3 +220,23 @@ func (s *site) page(path string) string {
 	must(s.t, err)
 	return string(page)
 }
+
+// metric returns the first value of a metric on the first node.
+func (s *site) metric(name string) (value float64) {
+	s.t.Helper()
+	_, line, _ := strings.Cut(s.page("/metrics"), "\n"+name)
+	_, line, _ = strings.Cut(line, " ")
+	_, err := fmt.Sscan(line, &value)
+	must(s.t, err)
+	return value
+}
+
+func (s *site) awaitPositive(metric string) {
+	s.t.Helper()
+	testenv.Eventually(s.t, timeout, func() error {
+		if s.metric(metric) <= 0 {
+			return fmt.Errorf("%s is not positive", metric)
+		}
+		return nil
+	})
+}

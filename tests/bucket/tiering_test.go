@@ -114,6 +114,13 @@ func (l *tieredLog) alter(settings ...string) error {
 	return nil
 }
 
+func (l *tieredLog) assign(replicas ...int32) {
+	var to kadm.AlterPartitionAssignmentsReq
+	to.Assign(l.name, 0, replicas)
+	_, err := l.admin.AlterPartitionAssignments(l.t.Context(), to)
+	must(l.t, err)
+}
+
 func (l *tieredLog) trim(offset int64) {
 	var start kadm.Offsets
 	start.AddOffset(l.name, 0, offset, -1)
@@ -198,10 +205,7 @@ func TestNewReplicaCopiesOnlyTheTail(t *testing.T) {
 	n.Restart()
 	s.await("kafka-topics --describe --topic "+l.name, 0, `Isr: \d,\d,\d`)
 	for _, id := range []int32{3, 1} { // a replaced replica, and then a moved one
-		var to kadm.AlterPartitionAssignmentsReq
-		to.Assign(l.name, 0, []int32{id})
-		_, err := l.admin.AlterPartitionAssignments(t.Context(), to)
-		must(t, err)
+		l.assign(id)
 		s.await("kafka-topics --describe --topic "+l.name, 0,
 			fmt.Sprintf(`Leader: %d\s+Replicas: %[1]d\s`, id))
 		files, _ := filepath.Glob(filepath.Join(s.Node(id).Dir(), l.name+"-0", "*.log"))
@@ -210,6 +214,48 @@ func TestNewReplicaCopiesOnlyTheTail(t *testing.T) {
 		}
 		l.wantKeys("bdef")
 	}
+}
+
+func TestUncleanLeaderContinuesAfterTheTier(t *testing.T) {
+	s := startSite(t, 3)
+	l := newTieredLog(t, s.Addrs()...)
+	must(t, l.alter("unclean.leader.election.enable=true", "min.insync.replicas=1"))
+	describe := "kafka-topics --describe --topic " + l.name
+	l.assign(2, 3)
+	s.await(describe, 0, `Replicas: 2,3\s`)
+	s.Node(3).Stop()
+	s.await(describe, 0, `Isr: 2\s`)
+	for _, key := range "abc" {
+		l.write(l.cl, string(key))
+	}
+	l.awaitOffset(latestTiered, 1)
+	s.Node(2).Kill()
+	s.Node(3).Restart()
+	s.Node(3).WaitLog("the new leader lacks tiered records")
+	l.write(l.client(), "d")
+	l.wantKeys("abd")
+}
+
+// The log is larger than the budget, and nothing else removes its segments.
+func TestBudgetRemovesOnlyCopiedSegments(t *testing.T) {
+	const keys = "abcdefghijklmnopqrstuvwxyz0123456789"
+	dir := filepath.Join(t.TempDir(), "bucket")
+	s := newSite(t, 1, "file:"+dir, "log.disk.budget=16MiB", "log.disk.budget.min.age.ms=0")
+	s.Start()
+	s.Nodes[0].AllowErrors()
+	l := newTieredLog(t, s.Addrs()...)
+	must(t, l.alter("local.retention.bytes=-2"))
+	for _, key := range keys {
+		r := &kgo.Record{Key: []byte{byte(key)}, Value: make([]byte, recordBytes)}
+		l.cl.Produce(t.Context(), r, nil)
+	}
+	s.awaitPositive("oncelog_disk_budget_refused_batches_total")
+	s.awaitPositive("oncelog_tiered_waiting_seconds")
+	l.awaitOffset(earliestLocal, 0)
+	must(t, os.Mkdir(dir, 0o700))
+	l.awaitOffset(-1, int64(len(keys)))
+	s.Nodes[0].WaitLog("disk budget removed a segment that is tiered")
+	l.wantKeys(keys)
 }
 
 func TestRestoreLeavesTheTierInTheBucket(t *testing.T) {

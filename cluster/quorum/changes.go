@@ -17,6 +17,9 @@ import (
 const (
 	// changeTimeout limits the wait to start a change of the configuration.
 	changeTimeout = 10 * time.Second
+	// maxViewAge is how long a planned change may wait for raft, as behind a disk that hangs. Then
+	// it is planned again, because a node that it counts on may have failed.
+	maxViewAge = 500 * time.Millisecond
 	// changeInterval is how often the leader looks again at a change that has to wait.
 	changeInterval = 50 * time.Millisecond
 )
@@ -155,7 +158,8 @@ func (m *Member) reconfigure() {
 	}
 }
 
-// change makes the change that plan returns, if any, and blocks until it is committed.
+// change makes the change that plan returns, if any, and blocks until it is committed. It may call
+// plan several times.
 func (m *Member) change(ctx context.Context, plan func(*view) (*change, error)) error {
 	select {
 	case m.changing <- struct{}{}:
@@ -163,7 +167,19 @@ func (m *Member) change(ctx context.Context, plan func(*view) (*change, error)) 
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	term := m.raft.CurrentTerm()
+	for deadline := time.Now().Add(changeTimeout); ; {
+		err := m.tryChange(ctx, plan)
+		if err != raft.ErrEnqueueTimeout || time.Now().After(deadline) {
+			return err
+		} else if ctx.Err() != nil {
+			return ctx.Err()
+		}
+	}
+}
+
+// tryChange returns raft.ErrEnqueueTimeout if the change has not begun within maxViewAge.
+func (m *Member) tryChange(ctx context.Context, plan func(*view) (*change, error)) error {
+	term, deadline := m.raft.CurrentTerm(), time.Now().Add(maxViewAge)
 	if m.ctx.Err() != nil || !m.Leads(term) {
 		return raft.ErrNotLeader
 	}
@@ -187,7 +203,7 @@ func (m *Member) change(ctx context.Context, plan func(*view) (*change, error)) 
 		return fmt.Errorf("%w: it has been removed", ErrUnreachable) // and is about to exit
 	}
 	defer m.notify()
-	if err = m.apply(c, v.config); err == nil && c.event != "" {
+	if err = m.apply(c, v.config, time.Until(deadline)); err == nil && c.event != "" {
 		kind := map[bool]string{true: "voter", false: "observer"}[c.node.Voter]
 		m.opts.Logger.Info(c.event, slog.Int(kind, int(c.node.ID)))
 	}
@@ -205,17 +221,19 @@ func (m *Member) Unchanged(ctx context.Context, f func()) {
 	}
 }
 
-func (m *Member) apply(c *change, from *configuration) error {
+func (m *Member) apply(c *change, from *configuration, timeout time.Duration) error {
 	id, address := serverID(c.node.ID), c.node.raftAddress()
 	switch old, _ := from.node(c.node.ID); {
+	case timeout <= 0: // raft would wait forever
+		return raft.ErrEnqueueTimeout
 	case c.remove:
-		return m.raft.RemoveServer(id, 0, changeTimeout).Error()
+		return m.raft.RemoveServer(id, 0, timeout).Error()
 	case c.node.Voter:
-		return m.raft.AddVoter(id, address, 0, changeTimeout).Error()
+		return m.raft.AddVoter(id, address, 0, timeout).Error()
 	case old.Voter:
-		return m.raft.DemoteVoter(id, 0, changeTimeout).Error()
+		return m.raft.DemoteVoter(id, 0, timeout).Error()
 	}
-	return m.raft.AddNonvoter(id, address, 0, changeTimeout).Error()
+	return m.raft.AddNonvoter(id, address, 0, timeout).Error()
 }
 
 // The reasons for which the leader rejects a change. Other errors mean that it may no longer lead.
@@ -235,8 +253,8 @@ func (m *Member) changeSoon(ctx context.Context, plan func(*view) (*change, erro
 	for {
 		again := false
 		err := m.change(ctx, func(v *view) (c *change, err error) {
-			if c, _ = v.next(); c != nil && v.dynamic {
-				again = true
+			c, _ = v.next()
+			if again = c != nil && v.dynamic; again {
 				return c, nil
 			}
 			return plan(v)

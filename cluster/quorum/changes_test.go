@@ -204,6 +204,29 @@ func TestLeaderUsesNoConfigurationThatItCouldNotStore(t *testing.T) {
 	})
 }
 
+func TestChangeBehindAHangingDiskIsPlannedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t)
+		leader := c.start(1, founder)
+		log := c.log
+		c.start(2)
+		c.start(3)
+		c.want(1, []int32{1}, []int32{2, 3})
+		addLate := func(id int32) error {
+			// It ends between two plans. At that instant, every follower lags by one entry.
+			log.delay.Store(int64(8*maxViewAge + maxViewAge/2))
+			leader.raft.Apply(nil, 0)
+			synctest.Wait()
+			return leader.AddVoter(t.Context(), id, protocol.UUID{byte(id)})
+		}
+		time.AfterFunc(time.Second, func() { c.kill(2) })
+		wantError(t, addLate(2), ErrUnreachable)
+		time.Sleep(4 * time.Second)
+		wantError(t, addLate(3), nil)
+		c.want(1, []int32{1, 3}, []int32{2})
+	})
+}
+
 func TestFollowerContinuesAtOnceAfterAFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t)

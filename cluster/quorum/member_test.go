@@ -116,10 +116,12 @@ func TestConfirmationsDoNotPileUpAtASilentVoter(t *testing.T) {
 
 type fullLog struct {
 	raft.LogStore
-	full atomic.Bool
+	full  atomic.Bool
+	delay atomic.Int64 // of the next append, in nanoseconds
 }
 
 func (l *fullLog) StoreLogs(logs []*raft.Log) error {
+	time.Sleep(time.Duration(l.delay.Swap(0)))
 	if l.full.Load() {
 		return syscall.ENOSPC
 	}

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"oncelog/tests/brokertest"
 )
 
 // addOddUser starts a secured broker, and returns the printed settings of a user whose
@@ -54,7 +56,9 @@ func TestPrintedGoCodeConnects(t *testing.T) {
 	s := newSite(t)
 	file := filepath.Join(s.dir, "main.go")
 	s.check(os.WriteFile(file, fmt.Appendf(nil, franzProgram, s.addOddUser("franz-go")), 0o600))
-	build := exec.CommandContext(t.Context(), "go", "build", "-o", s.dir, file) // in this module
+	// In this module and with this test's flags, the dependencies are compiled already.
+	build := exec.CommandContext(t.Context(), "go", "build",
+		fmt.Sprint("-race=", brokertest.Race), "-o", s.dir, file)
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

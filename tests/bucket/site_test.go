@@ -1,7 +1,6 @@
 package bucket
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"net"
@@ -10,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -129,7 +129,11 @@ func tieringSettings(url string) []string {
 
 // newSite does not start the nodes. url may be "".
 func newSite(t testing.TB, nodes int, url string, more ...string) *site {
-	settings := append(workload.GroupSettings(), "group.initial.rebalance.delay.ms=0",
+	// With short locks, a slow machine would deliver a share group's records twice.
+	settings := slices.DeleteFunc(workload.GroupSettings(), func(s string) bool {
+		return strings.HasPrefix(s, "group.share.") && !strings.Contains(s, "interval")
+	})
+	settings = append(settings, "group.initial.rebalance.delay.ms=0",
 		fmt.Sprint("default.replication.factor=", nodes), "transaction.state.log.min.isr=1",
 		"share.coordinator.state.topic.min.isr=1")
 	for _, topic := range []string{
@@ -158,38 +162,15 @@ func (s *site) client(opts ...kgo.Opt) *kgo.Client {
 
 var takesSettings = regexp.MustCompile(`^(restore|repair|cluster recover|backup (list|verify))`)
 
-// try returns the output of a command for this site, and an error unless it has the exit code and a
-// match for each pattern. A word that begins with < is a line of its input.
+// try is [brokertest.Command.Try] for this site.
 func (s *site) try(line string, code int, patterns ...string) (string, error) {
-	args, input := []string{}, ""
-	for word := range strings.FieldsSeq(line) {
-		if text, ok := strings.CutPrefix(word, "<"); ok {
-			input += text + "\n"
-		} else {
-			args = append(args, word)
-		}
-	}
+	args := []string{"--bootstrap-server", strings.Join(s.Addrs(), ",")}
 	if takesSettings.MatchString(line) {
-		args = append(args, "--config", s.Nodes[0].WriteConfig())
-	} else {
-		args = append(args, "--bootstrap-server", strings.Join(s.Addrs(), ","))
+		args = []string{"--config", s.Nodes[0].WriteConfig()}
 	}
-	binary := brokertest.Binary(s.t) // the first call builds it
-	ctx, cancel := context.WithTimeout(s.t.Context(), timeout)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, binary, args...)
-	cmd.Dir, cmd.Stdin = filepath.Dir(s.Nodes[0].Dir()), strings.NewReader(input)
-	cmd.Env = append(os.Environ(), "GORACE=atexit_sleep_ms=0")
-	data, _ := cmd.CombinedOutput()
-	if got := cmd.ProcessState.ExitCode(); got != code {
-		return "", fmt.Errorf("%s: exit code %d, want %d\n%s", line, got, code, data)
-	}
-	for _, pattern := range patterns {
-		if !regexp.MustCompile(pattern).Match(data) {
-			return "", fmt.Errorf("%s: no match for %q in\n%s", line, pattern, data)
-		}
-	}
-	return string(data), nil
+	return brokertest.Command{
+		Line: line, Args: args, Dir: filepath.Dir(s.Nodes[0].Dir()), Timeout: timeout,
+	}.Try(s.t, code, patterns...)
 }
 
 func (s *site) run(line string, code int, patterns ...string) string {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/testenv"
+	"oncelog/tests/brokertest"
 )
 
 func TestSourceDeletesRecordsFirst(t *testing.T) {
@@ -31,7 +32,7 @@ func TestSourceDeletesRecordsFirst(t *testing.T) {
 	mirror.await("consume later", 0, "^b\n$")
 	const loss = "The source has deleted 3 offsets before they were copied"
 	mirror.await("mirror", 0, loss)
-	mirror.run("doctor", anyCode, loss)
+	mirror.run("doctor", brokertest.AnyCode, loss)
 	mirror.wantPage("/metrics", "oncelog_mirror_lost_offsets_total 3\n")
 }
 
@@ -61,8 +62,8 @@ func TestDeletionAfterTheCutIsNotCopied(t *testing.T) {
 	source.trimOrders(2)
 	source.run("produce orders <c", 0)
 	mirror.await("mirror", 1, "no high watermark")
-	mirror.run("mirror promote --force --dry-run", 0, "That would remove 1 later offset")
 	mirror.wantOrders("a", "b", "c")
+	mirror.run("mirror promote --force --dry-run", 0, "That would remove 1 later offset")
 	mirror.run("mirror promote --force", 0, "Removed 1 later offset")
 	mirror.wantOrders("a", "b")
 }
@@ -93,7 +94,7 @@ func TestLaggingCompactedPartitionIsCopiedAnew(t *testing.T) {
 			<-held
 			return func() {
 				// A copy relies on any tombstone to stay for half a second.
-				mirror.await("mirror --json", anyCode, `"lagMs": ?\d{4}`)
+				mirror.await("mirror --json", brokertest.AnyCode, `"lagMs": ?\d{4}`)
 				release()
 			}
 		})

@@ -310,7 +310,7 @@ func TestSourceDiverges(t *testing.T) {
 	mirror.run("mirror promote --force --keep-all --dry-run", 0, "would be .* may be torn")
 	mirror.wantOrders("a", "b", "c")
 	mirror.run("mirror promote --force", 0, "Cut at")
-	mirror.run("consume orders", 0, "^a\nb\n(c\n)?$")
+	mirror.await("consume orders", 0, "^a\nb\n(c\n)?$")
 }
 
 func TestBadBatchStopsItsPartition(t *testing.T) {
@@ -374,7 +374,7 @@ func TestHidingSourceWithAnIdleProducer(t *testing.T) {
 	source.run("produce orders --transaction <c", 0)
 	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
 	mirror.await("mirror", 0, "hides __transaction_state", "no cut, because the source hides")
-	mirror.run("doctor", anyCode, "hides __transaction_state")
+	mirror.run("doctor", brokertest.AnyCode, "hides __transaction_state")
 	source.killAll()
 	mirror.run("mirror promote --force --keep-all", 0, "(?s)must be restarted.*may be torn")
 	mirror.await("kafka-consumer-groups --describe --group g", 0, `orders +0 +1 +4`)
@@ -387,7 +387,8 @@ func TestSourceHidesItsInternalTopics(t *testing.T) {
 	must(t, cl.BeginTransaction())
 	must(t, cl.ProduceSync(t.Context(), kgo.StringRecord("c")).FirstErr())
 	mirror := startOncelog(t, 1, mirrorOf(t, source.clients()))
-	mirror.await("mirror", 0, "hides __consumer_offsets", "hides __transaction_state", "may tear")
+	mirror.await("mirror", 0, "hides __consumer_offsets", "hides __transaction_state", "may tear",
+		"no cut, because the source hides")
 	mirror.run("mirror promote --force", 1, "hides its internal topics", "--keep-all")
 	mirror.run("mirror promote --still 0s --timeout 1s", 1, "a transaction is open")
 	must(t, cl.EndTransaction(t.Context(), kgo.TryCommit))

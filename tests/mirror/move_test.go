@@ -76,7 +76,7 @@ func TestMove(t *testing.T) {
 	mirror := startOncelog(t, 3, mirrorOf(t, source.direct))
 	awaitProgress(t, l)
 	mirror.awaitCut(4)
-	mirror.run("mirror promote --dry-run", 1, "nothing has changed: .*it is still written")
+	mirror.await("mirror promote --dry-run", 1, "nothing has changed: .*it is still written")
 	l.LongestPause()
 	dirs := move(source, mirror, true)
 	awaitProgress(t, l)
@@ -193,7 +193,7 @@ func TestCompactedSource(t *testing.T) {
 	mirror := startOncelog(t, 3, mirrorOf(t, source.direct))
 	mirror.awaitCut(1)
 	mirror.run("mirror promote", 0, "Promoted without loss")
-	mirror.run("consume state", 0, "^new\n(last\n)+$")
+	mirror.await("consume state", 0, "^new\n(last\n)+$")
 	mirror.await("cluster verify", 0)
 }
 

@@ -106,5 +106,5 @@ func TestACLsHideTheOffsetsAndForbidThePromotion(t *testing.T) {
 	mirror.run(allow+"--cluster", 0)
 	mirror.run(deny+"--operation Alter --cluster", 0)
 	mirror.run("mirror promote --force --keep-all", 1, "needs ALTER on the cluster")
-	mirror.run("mirror", 0, "hides __consumer_offsets")
+	mirror.await("mirror", 0, "hides __consumer_offsets")
 }

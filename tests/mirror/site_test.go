@@ -2,7 +2,6 @@ package mirror
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -230,36 +228,12 @@ func (s *site) createTopics(partitions int32, names ...string) {
 	must(s.t, created.Error())
 }
 
-const anyCode = -1
-
-// try returns the output of a command, and an error unless it has the exit code and a match for
-// each pattern. A word that begins with < is a line of its input.
+// try is [brokertest.Command.Try] for this site.
 func (s *site) try(line string, code int, patterns ...string) (string, error) {
-	args, input := []string{}, ""
-	for word := range strings.FieldsSeq(line) {
-		if text, ok := strings.CutPrefix(word, "<"); ok {
-			input += text + "\n"
-		} else {
-			args = append(args, word)
-		}
-	}
-	binary := brokertest.Binary(s.t) // the first call builds it
-	ctx, cancel := context.WithTimeout(s.t.Context(), 2*timeout)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, binary,
-		append(args, "--bootstrap-server", strings.Join(s.direct, ","))...)
-	cmd.Dir, cmd.Stdin = filepath.Dir(s.dirs[0]), strings.NewReader(input)
-	cmd.Env = append(os.Environ(), "GORACE=atexit_sleep_ms=0")
-	data, _ := cmd.CombinedOutput()
-	if got := cmd.ProcessState.ExitCode(); got != code && code != anyCode {
-		return "", fmt.Errorf("%s: exit code %d, want %d\n%s", line, got, code, data)
-	}
-	for _, pattern := range patterns {
-		if !regexp.MustCompile(pattern).Match(data) {
-			return "", fmt.Errorf("%s: no match for %q in\n%s", line, pattern, data)
-		}
-	}
-	return string(data), nil
+	return brokertest.Command{
+		Line: line, Args: []string{"--bootstrap-server", strings.Join(s.direct, ",")},
+		Dir: filepath.Dir(s.dirs[0]), Timeout: 2 * timeout,
+	}.Try(s.t, code, patterns...)
 }
 
 func (s *site) run(line string, code int, patterns ...string) string {
@@ -294,7 +268,7 @@ func (s *site) awaitCutAfter(began time.Time) {
 		var m report.Mirror
 		workload.Wait(s.t.Context(), rand.N(time.Second))
 		out, err := s.try("mirror --json", 0)
-		if json.Unmarshal([]byte(out), &m); !m.Cut.After(began) {
+		if json.Unmarshal([]byte(out), &m); err != nil || !m.Cut.After(began) {
 			return fmt.Errorf("no cut in %s: %v", out, err)
 		}
 		return nil

@@ -1,13 +1,11 @@
 package operations
 
 import (
-	"context"
 	"flag"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"runtime"
@@ -69,26 +67,11 @@ func on(t *testing.T, n *brokertest.Node) *operator {
 	return &operator{t: t, args: []string{"--config", file}}
 }
 
-// try returns the output of a command, and an error unless it has the exit code and a match for
-// each pattern.
+// try is [brokertest.Command.Try] with the operator's arguments.
 func (o *operator) try(line, input string, code int, patterns ...string) (string, error) {
-	binary := brokertest.Binary(o.t) // the first call builds it
-	ctx, cancel := context.WithTimeout(o.t.Context(), timeout)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, binary, slices.Concat(strings.Fields(line), o.args)...)
-	cmd.Dir, cmd.Stdin = o.t.TempDir(), strings.NewReader(input)
-	cmd.Env = append(os.Environ(), "GORACE=atexit_sleep_ms=0")
-	data, _ := cmd.CombinedOutput()
-	out := string(data)
-	if got := cmd.ProcessState.ExitCode(); got != code {
-		return out, fmt.Errorf("%s: exit code %d, want %d\n%s", line, got, code, out)
-	}
-	for _, pattern := range patterns {
-		if !regexp.MustCompile(pattern).MatchString(out) {
-			return out, fmt.Errorf("%s: no match for %q in\n%s", line, pattern, out)
-		}
-	}
-	return out, nil
+	return brokertest.Command{
+		Line: line, Args: o.args, Input: input, Dir: o.t.TempDir(), Timeout: timeout,
+	}.Try(o.t, code, patterns...)
 }
 
 func (o *operator) run(line string, code int, patterns ...string) string {

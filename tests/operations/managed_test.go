@@ -117,7 +117,7 @@ func TestRefusedJoinsChangeNothing(t *testing.T) {
 	first := f.machines[0]
 	first.start()
 	f.run("invite", 1, "anyone who reaches this broker")
-	expired, revoked, used := f.invite("--open --ttl 3s"), f.invite(""), f.invite("--uses 1")
+	revoked, used, expired := f.invite("--open"), f.invite("--uses 1"), f.invite("--ttl 3s")
 	f.run("invite --revoke "+revoked, 0, "Revoked")
 	second := newMachine(t)
 	second.start("serve", "--set", "join.token="+used)

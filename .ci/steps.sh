@@ -19,7 +19,10 @@ step_vuln() { limit 15m env GOVERSION=go1.26.10 .ci/vuln; }
 
 shells() { install zsh zsh && install fish fish; } # for the commands that are printed to be pasted
 
-step_test() { shells && noting_failures limit 15m go test ./...; }
+step_test() { # step_lint runs vet
+  shells && noting_failures limit 15m env GOFLAGS="$(go env GOFLAGS) -vet=off" go test ./...
+}
+
 step_exhaustive() { shells && limit 30m env ONCELOG_EXHAUSTIVE=1 go test -tags interop ./...; }
 step_manual() { limit 15m go test -count=1 -tags interop ./tests/docs; }
 step_compat() { limit 15m go test -C tests/compat -count=1 ./...; }

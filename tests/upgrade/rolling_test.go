@@ -43,8 +43,8 @@ func buildRelease(t *testing.T, version string) string {
 	for _, args := range [][]string{
 		{"git", "-C", "../..", "archive", "-o", filepath.Join(dir, "tree.tar"), commit},
 		{"tar", "-C", dir, "-xf", filepath.Join(dir, "tree.tar")},
-		// These are the flags of packaging/build, so both share the compiled dependencies.
-		{"env", "CGO_ENABLED=0", "go", "-C", dir, "build", "-trimpath", "./cmd/broker"},
+		// Without flags, it shares the compiled dependencies with this test.
+		{"go", "-C", dir, "build", "./cmd/broker"},
 	} {
 		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %v\n%s", args, err, out)

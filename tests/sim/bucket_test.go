@@ -88,7 +88,7 @@ func (m *nemesis) failBucket(n *node, d time.Duration) {
 	if f.kind == "unmounted" && m.image().Bucket().Confirmed == "" {
 		return // a new cluster takes any directory for its bucket
 	}
-	m.trace.notef("the bucket: %+v", f)
+	m.trace.notef("the bucket: %s for %v, node %d, share %v", f.kind, d, f.node, f.share)
 	m.bucket.mu.Lock()
 	m.bucket.faults = append(m.bucket.faults, f)
 	m.bucket.mu.Unlock()

@@ -36,7 +36,7 @@ Examples:
 		usage:   "[flags]",
 		summary: "end the copying, and let the mirror serve its source's clients",
 		details: `First point the clients at the mirror, and close their connections to the
-source. The command waits until that stands still and is wholly copied. Offsets,
+source. The command waits until that is idle and is wholly copied. Offsets,
 groups, producers and open transactions then continue here. Nothing is lost.
 
 If the source is gone, --force returns to a moment shortly before the last one

@@ -101,6 +101,10 @@ func (y *syncer) syncTo(upTo int64, indexes indexSync) error {
 // File systems may lock up to 2 MiB as one unit.
 const writeOutTail = 2 << 20
 
+// writeOutBytes is the size of one writeback request. It is large enough to keep the disk busy and
+// small enough not to delay other I/O for long, or to look like a hanging disk.
+const writeOutBytes = 8 << 20
+
 // WriteOut writes back most of the data appended to the active segment since the last call. This
 // shortens the next Sync. A long fsync can stall Append, probably on the last page of the file. An
 // error fails the log.
@@ -111,19 +115,18 @@ func (y *syncer) WriteOut() error {
 		return err
 	}
 	s := y.list.active()
-	to := s.size.Load() - writeOutTail
-	if to <= s.written {
+	end, h := s.size.Load()-writeOutTail, s.data.current.Load()
+	if end <= s.written || h == nil || !h.tryAcquire() { // a file is synced before it is closed
 		return nil
 	}
-	h, err := s.data.acquire(0)
-	if err == nil {
-		err = h.WriteOut(s.written, to)
-		h.release()
+	defer h.release()
+	for s.written < end {
+		to := min(s.written+writeOutBytes, end)
+		if err := h.WriteOut(s.written, to); err != nil && !s.removed.Load() {
+			return y.dir.fail("write out "+s.data.path(), err)
+		}
+		s.written = to
 	}
-	if err != nil && !s.removed.Load() {
-		return y.dir.fail("write out "+s.data.path(), err)
-	}
-	s.written = to
 	return nil
 }
 

@@ -100,3 +100,30 @@ func TestTruncateReportsLostIndexEntries(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// The disk's watchdog sees each step end. A closed file needs no descriptor, of which there may be
+// none left.
+func TestWriteOutTakesShortStepsOnAnOpenFile(t *testing.T) {
+	for closed, want := range map[bool]string{false: "[writeout writeout]", true: "[]"} {
+		var mu sync.Mutex
+		var ops []vfs.Kind
+		fsys := vfs.Inject(newMem(t), func(op vfs.Op) error {
+			mu.Lock()
+			defer mu.Unlock()
+			ops = append(ops, op.Kind)
+			return nil
+		})
+		files := NewFileCache(fsys, 8)
+		defer files.Close()
+		l := newLogs(t, fsys, files, 1)[0]
+		mustAppend(t, l, makeBatch(t, 0, 1, 1000, writeOutBytes+2*writeOutTail))
+		if closed {
+			files.CloseIdle()
+			files.CloseIdle()
+		}
+		ops = nil
+		if err := l.WriteOut(); err != nil || fmt.Sprint(ops) != want {
+			t.Errorf("closed %t: %v, error %v; want %s", closed, ops, err, want)
+		}
+	}
+}

@@ -9,10 +9,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// writeOutBytes is the size of one writeback request. It is large enough to keep the disk busy and
-// small enough not to delay other I/O for long.
-const writeOutBytes = 8 << 20
-
 func (f osFile) WriteOut(from, to int64) error {
 	sysmon.Block()
 	defer sysmon.Unblock()
@@ -30,13 +26,10 @@ func (f osFile) WriteOut(from, to int64) error {
 	if call(0, 0, 0) != nil { // a no-op that probes for sync_file_range
 		return nil
 	}
-	for ; from < to; from += writeOutBytes {
-		// The kernel reports a writeback error only once, so a later Sync would miss it.
-		err := call(from, min(to-from, writeOutBytes), unix.SYNC_FILE_RANGE_WRITE_AND_WAIT)
-		if err != nil {
-			f.dropCache()
-			return &fs.PathError{Op: "write out", Path: f.Name(), Err: err}
-		}
+	// The kernel reports a writeback error only once, so a later Sync would miss it.
+	if err := call(from, to-from, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT); err != nil {
+		f.dropCache()
+		return &fs.PathError{Op: "write out", Path: f.Name(), Err: err}
 	}
 	return nil
 }

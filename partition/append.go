@@ -178,6 +178,7 @@ func (p *Partition) afterAppendLocked(at log.Appended, n int, err error) error {
 	p.noSpaceLogged, p.mu.active = false, true
 	p.mu.replayBytes += int64(n)
 	p.env.flusher.add(int64(n))
+	p.behind.addLocked(p, n)
 	return nil
 }
 

@@ -27,6 +27,7 @@ type env struct {
 	createPool       background.Pool // creates the files of new partitions
 	syncPool         background.Pool // runs background syncs
 	writeBehindPool  background.Pool // writes back the logs that reassignments copy
+	writeAllPool     background.Pool // writes back the other logs
 	dirSync          dirSync
 	observeFlush     func(time.Duration)             // may be nil
 	onStorageError   func()                          // may be nil
@@ -37,6 +38,7 @@ type env struct {
 	// skipVerification lets a batch start a transaction without a guard. It is the inverse of
 	// transaction.partition.verification.enable.
 	skipVerification atomic.Bool
+	writeAllBehind   atomic.Bool  // see LogDirs.SetWriteBehind
 	mergeLimit       atomic.Int64 // see LogDir.LimitMerges
 	// See limits.go.
 	maxProducerIDs, maxDecompressedBytes appendLimit

@@ -21,7 +21,6 @@ type Follower struct {
 	end   int64 // the log end offset at the last Position
 	// leaderHW is the high watermark of the last response, or unknownOffset before the first.
 	leaderHW int64
-	behind   writeBehind
 	leads    bool // in a mirrored epoch; see mirror.go
 }
 
@@ -215,7 +214,6 @@ func (f *Follower) Append(r Fetched, now time.Time) (end int64, err error) {
 	p.mu.following.matched = f.epoch + 1
 	if len(run.batches) > 0 {
 		err = f.writeLocked(run, r.Removals.Horizon, p.env.clock.At(now))
-		f.behind.add(p, len(run.batches))
 	}
 	before := f.end
 	f.end = p.log.End()

@@ -318,6 +318,7 @@ func (s *LogDir) stopBackground() {
 	s.env.flusher.close()
 	s.env.createPool.Close()
 	s.env.writeBehindPool.Close()
+	s.env.writeAllPool.Close()
 	s.env.syncPool.Close()
 	if s.collector != nil {
 		s.registerer.Unregister(s.collector)

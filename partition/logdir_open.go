@@ -70,6 +70,7 @@ func newLogDir(o Options, lock *logdir.Lock, now time.Time) *LogDir {
 			createPool:       background.Pool{Limit: runtime.GOMAXPROCS(0)},
 			syncPool:         background.Pool{Limit: maxConcurrentSyncs},
 			writeBehindPool:  background.Pool{Limit: maxWriteBehinds},
+			writeAllPool:     background.Pool{Limit: 1},
 			dirSync:          dirSync{fsys: o.FS, dir: o.Dir},
 			flusher:          newRecoveryPointFlusher(),
 		},

@@ -29,6 +29,7 @@ type Partition struct {
 	cleaning  cleanerState
 	mirror    mirrorState
 	pin       pinState
+	behind    writeBehind
 
 	syncMu sync.Mutex // serializes syncs; acquired before mu
 	mu     struct {

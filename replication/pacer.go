@@ -30,6 +30,8 @@ type Pacer struct {
 	stepped time.Time
 	index   int64 // of the image that copies is from
 	copies  []copyState
+	moves   bool      // that image adds a replica on any node
+	moved   time.Time // the last step with moves
 }
 
 // A copyState is a local replica from or to which a move copies.
@@ -83,8 +85,14 @@ func (p *Pacer) Step(replicas *partition.LogDirs, leaders *Leaders, followers *F
 	if p.stepped = now; p.Enabled() {
 		p.findCopies(p.image())
 	} else {
-		p.copies, p.index = nil, 0
+		p.copies, p.index, p.moves = nil, 0, false
 	}
+	if p.moves {
+		p.moved = now
+	}
+	// At any pace, a move's reads and fsyncs prolong the stalls of a large writeback. Moves come in
+	// series, and the next one may involve this node.
+	replicas.SetWriteBehind(now.Sub(p.moved) < forgetSteps*PaceInterval)
 	for i := range p.copies {
 		c := &p.copies[i]
 		if replica := replicas.GetByID(c.topic, c.index); replica != nil {
@@ -117,12 +125,13 @@ func (p *Pacer) findCopies(im *cluster.Image) {
 	for _, c := range p.copies {
 		ends[c.partitionKey] = c.end + 1
 	}
-	p.copies, p.index = nil, im.Index
+	p.copies, p.index, p.moves = nil, im.Index, false
 	for t := range im.Topics() {
 		for i := range t.Partitions {
 			state, key := &t.Partitions[i], partitionKey{t.ID, int32(i)}
 			c := copyState{key, 0, ends[key] - 1}
 			for _, id := range state.Adding {
+				p.moves = true
 				if !slices.Contains(state.ISR, id) && (id == p.nodeID || state.Leader == p.nodeID) {
 					c.streams++
 				}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -149,6 +150,35 @@ func TestRaisedFactorStopsNoWrites(t *testing.T) {
 		c.client(1).timedProduce(1)
 		c.await("a lone leader", func() bool { return len(c.partition("t", 0).ISR) == 1 })
 		c.client(1).produceAtOnce(-1, kerr.NotEnoughReplicas.Code)
+	})
+}
+
+func TestAllLogsAreWrittenBackAroundPacedMoves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, "balancer.enable=true", "message.max.bytes=8000000")
+		var written atomic.Bool
+		c.nodes[3].inject = func(op vfs.Op) error {
+			written.CompareAndSwap(false, op.Kind == vfs.OpWriteOut)
+			return nil
+		}
+		c.start(1, 2, 3)
+		c.createTopic("t", [][]int32{{1}}, "balancer.exclude=true")
+		c.createTopic("other", [][]int32{{3}}, "balancer.exclude=true")
+		check := func(when string, after time.Duration, want bool) {
+			time.Sleep(after)
+			c.client(3).produce("other", 0, batch(t, 1, 3<<20))
+			if synctest.Wait(); written.Swap(false) != want {
+				t.Errorf("%s: written back: %t", when, !want)
+			}
+		}
+		check("before a move", time.Second, false)
+		c.client(1).produceAtOnce(-1, 0)
+		throttledTopic{testCluster: c, name: "t"}.throttle(0, "*", "leader")
+		wantError(t, "move", c.reassign("t", 2), nil)
+		check("during it", time.Second, true)
+		wantError(t, "cancellation", c.reassign("t"), nil)
+		check("soon after it", 5*time.Second, true)
+		check("later", 30*time.Second, false)
 	})
 }
 

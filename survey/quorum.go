@@ -141,33 +141,38 @@ func (q Quorum) CheckAddVoter(id int32) error {
 // AddVoter makes a controller that observes a dynamic quorum a voter. It retries while that node
 // lags or another change is in progress, until ctx is done.
 func AddVoter(ctx context.Context, c Cluster, id int32) (Quorum, error) {
-	return changeVoters(ctx, c, func(q Quorum) bool { return slices.Contains(q.Voters(), id) },
-		func(q Quorum) error {
-			if err := q.CheckAddVoter(id); err != nil {
-				return err
-			} else if q.Member(id).Directory == [16]byte{} { // it has only just started
-				return fmt.Errorf("node %d has no directory id yet: %w", id, kerr.RequestTimedOut)
-			}
-			return RequestAddVoter(ctx, At(c, AnyNode), *q.Member(id))
-		})
+	return changeVoter(ctx, c, QuorumMember{ID: id, Voter: true}, func(q Quorum) error {
+		if err := q.CheckAddVoter(id); err != nil {
+			return err
+		} else if q.Member(id).Directory == [16]byte{} { // it has only just started
+			return fmt.Errorf("node %d has no directory id yet: %w", id, kerr.RequestTimedOut)
+		}
+		return RequestAddVoter(ctx, At(c, AnyNode), *q.Member(id))
+	})
 }
 
 // RemoveVoter is like [AddVoter], and makes a voter an observer.
 func RemoveVoter(ctx context.Context, c Cluster, id int32) (Quorum, error) {
-	return changeVoters(ctx, c, func(q Quorum) bool { return !slices.Contains(q.Voters(), id) },
+	return changeVoter(ctx, c, QuorumMember{ID: id},
 		func(q Quorum) error { return RequestRemoveVoter(ctx, At(c, AnyNode), *q.Member(id)) })
 }
 
-// changeVoters reads the quorum before each attempt, so a change whose response was lost counts.
-func changeVoters(
-	ctx context.Context, c Cluster, done func(Quorum) bool, attempt func(Quorum) error,
+// changeVoter reads the quorum after each attempt, so a change whose response was lost counts. A
+// refusal is final only if the members are still the same: the voters of a quorum that has just
+// become dynamic get their directory IDs one by one, and a new leader has not heard from any node.
+func changeVoter(
+	ctx context.Context, c Cluster, want QuorumMember, attempt func(Quorum) error,
 ) (Quorum, error) {
 	var refusal error
-	for {
+	var tried Quorum
+	final := false
+	for ; ; pause(ctx, electionBackoff) {
 		q, err := DescribeQuorum(ctx, c)
 		switch {
-		case err == nil && done(q):
+		case err == nil && slices.Contains(q.Voters(), want.ID) == want.Voter:
 			return q, nil
+		case final && (err != nil || slices.EqualFunc(q.Members, tried.Members, sameMember)):
+			return q, refusal
 		case ctx.Err() != nil:
 			return q, cmp.Or(refusal, err, ctx.Err())
 		case err != nil:
@@ -175,18 +180,15 @@ func changeVoters(
 		case !q.Dynamic(): // the upgrade is not applied yet
 			refusal = errors.New("the quorum is still static")
 		default:
-			err := attempt(q)
-			if ctx.Err() != nil {
-				continue
+			if err := attempt(q); ctx.Err() == nil {
+				refusal, tried, final = err, q, err != nil && !kerr.IsRetriable(err)
 			}
-			raced := errors.Is(err, kerr.DuplicateVoter) || errors.Is(err, kerr.VoterNotFound)
-			if err != nil && !kerr.IsRetriable(err) && (!raced || refusal != nil) {
-				return q, err
-			}
-			refusal = err
 		}
-		pause(ctx, electionBackoff)
 	}
+}
+
+func sameMember(a, b QuorumMember) bool {
+	return a.ID == b.ID && a.Voter == b.Voter && a.Directory == b.Directory && a.Silent == b.Silent
 }
 
 // RequestAddVoter sends one AddRaftVoter request with the ID, directory and listeners of m.

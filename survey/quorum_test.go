@@ -3,6 +3,7 @@ package survey
 import (
 	"context"
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -75,6 +76,68 @@ func TestAddVoterRetriesOnlyWhatMayPass(t *testing.T) {
 			defer cancel()
 			q, err := AddVoter(ctx, &c.fake, c.id)
 			if got := fmt.Sprint(q.Voters(), err); !strings.Contains(got, c.want) {
+				t.Errorf("got %s, want %s", got, c.want)
+			}
+		})
+	}
+}
+
+// An upgradedQuorum has the voters 1 to 3. It refuses the first RemoveRaftVoter request with its
+// code, and calls change meanwhile. A later request removes node 3.
+type upgradedQuorum struct {
+	code     *kerr.Error
+	change   func(*upgradedQuorum)
+	ids      [3]byte // of the directories
+	down     error
+	requests int
+}
+
+func (u *upgradedQuorum) Request(
+	_ context.Context, _ int32, req kmsg.Request,
+) (kmsg.Response, error) {
+	if remove, ok := req.(*kmsg.RemoveRaftVoterRequest); ok {
+		if u.requests++; u.requests > 1 && remove.VoterDirectoryID == [16]byte{u.ids[2]} {
+			return &kmsg.RemoveRaftVoterResponse{}, nil
+		}
+		u.change(u)
+		u.requests = 1
+		return &kmsg.RemoveRaftVoterResponse{ErrorCode: u.code.Code}, nil
+	}
+	p := kmsg.DescribeQuorumResponseTopicPartition{LeaderID: 1}
+	for i, id := range u.ids {
+		if i < 2 || u.requests < 2 {
+			p.CurrentVoters = append(p.CurrentVoters,
+				kmsg.DescribeQuorumResponseTopicPartitionReplicaState{
+					ReplicaID: int32(i + 1), ReplicaDirectoryID: [16]byte{id},
+				})
+		}
+	}
+	return &kmsg.DescribeQuorumResponse{Topics: []kmsg.DescribeQuorumResponseTopic{
+		{Partitions: []kmsg.DescribeQuorumResponseTopicPartition{p}},
+	}}, u.down
+}
+
+func TestRemoveVoterRetriesIfTheMembersHaveChanged(t *testing.T) {
+	learn := func(id byte) func(*upgradedQuorum) {
+		return func(u *upgradedQuorum) { u.ids[id-1] = id }
+	}
+	stop := func(u *upgradedQuorum) { u.down = io.EOF }
+	for _, c := range []struct {
+		fake upgradedQuorum
+		want string
+	}{
+		{upgradedQuorum{code: kerr.InvalidRequest, change: learn(3)}, "[1 2] <nil>"},
+		{upgradedQuorum{code: kerr.VoterNotFound, change: learn(3)}, "[1 2] <nil>"},
+		{upgradedQuorum{code: kerr.InvalidRequest, change: learn(2)}, "[1 2] <nil>"},
+		{upgradedQuorum{code: kerr.InvalidRequest, change: learn(1)}, "[1 2 3] INVALID_REQUEST"},
+		{upgradedQuorum{code: kerr.InvalidRequest, change: stop}, "[] INVALID_REQUEST"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			c.fake.ids[0] = 1
+			q, err := RemoveVoter(ctx, &c.fake, 3)
+			if got := fmt.Sprint(q.Voters(), err); !strings.HasPrefix(got, c.want) {
 				t.Errorf("got %s, want %s", got, c.want)
 			}
 		})

@@ -52,11 +52,14 @@ func TestRoutesReachLeadersAndCoordinators(t *testing.T) {
 			t.Errorf("%T: an unknown report: %v", c, err)
 		}
 	}
-	groups, err := survey.ByCoordinator(ctx, nodes, survey.GroupCoordinator,
-		[]string{"a", "b", "c", "a"})
-	if err != nil || len(groups.ByNode) != 3 {
-		t.Errorf("coordinators: %v, %v", groups, err)
-	}
+	surveytest.Until(t, func(ctx context.Context) error { // the groups' topic exists
+		groups, err := survey.ByCoordinator(ctx, nodes, survey.GroupCoordinator,
+			[]string{"a", "b", "c", "a"})
+		if err != nil || len(groups.ByNode) != 3 {
+			return fmt.Errorf("coordinators: %v, %v", groups, err)
+		}
+		return nil
+	})
 }
 
 // awaitLeader repeats its request, because a node may learn of a topic later than its creator.

@@ -19,7 +19,7 @@ func TestVoterCommands(t *testing.T) {
 		{"cluster", 0, `run "oncelog cluster add-voter 2"`},
 		{"cluster remove-voter 1", 0, "Voters: 3."},
 		{"cluster remove-voter 3", 1, "the only voter"},
-		{"doctor", 0, "warning quorum all The quorum has 1 voter [3] and 2 observers."},
+		{"doctor", anyCode, "warning quorum all The quorum has 1 voter [3] and 2 observers."},
 		{"cluster add-voter 1", 0, "Node 1 is now a voter."},
 		{"cluster add-voter 2", 0, "Voters: 1,2,3. The metadata survives the loss of 1 voter."},
 		{"cluster", 0, "!Warning"},

@@ -194,8 +194,11 @@ func runSecured(t *testing.T, lines []string) {
 	_, err = admin.try("user add alice --password-stdin", "secret\n", 0)
 	must(t, err)
 	admin.run("allow alice read,write orders", 0)
-	alice := login("alice", "kafka-3:9092")
-	alice.await("kafka-topics --list", 0, "orders")
+	var alice *operator
+	for _, node := range []string{"1", "2", "3"} { // each learns of her by itself
+		alice = login("alice", "kafka-"+node+":9092")
+		alice.await("kafka-topics --list", 0, "orders")
+	}
 	alice.produce()
 	alice.wantAll()
 	alice.run("doctor", 1, "AUTHORIZATION")

@@ -105,8 +105,8 @@ func TestAlertsAndDashboardUseExportedMetrics(t *testing.T) {
 	must(t, owner.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr())
 	o.run("kafka-consumer-groups --reset-offsets --topic orders --to-earliest --execute "+
 		"--group g", 0)
-	o.try("kafka-console-consumer --topic orders --partition 0 --offset 999999 --timeout-ms 500",
-		"", 0) // for an error
+	o.run("kafka-console-consumer --topic orders --partition 0 --offset 999999 "+
+		"--consumer-property auto.offset.reset=none", 1) // for the metric of errors
 	o.run("kafka-console-consumer --topic orders --from-beginning --max-messages 1", 0)
 	optional := scrapeOptional(t)
 	var metrics string

@@ -12,9 +12,12 @@ import (
 	"oncelog/tests/brokertest"
 )
 
+// steadyLeaders keeps a node that is slow on a busy machine from losing its partitions.
+const steadyLeaders = "broker.suspicion.timeout.ms=0"
+
 func TestRestartOneByOne(t *testing.T) {
 	takeTurn(t)
-	c, o := startCluster(t)
+	c, o := startCluster(t, steadyLeaders)
 	for _, n := range c.Nodes {
 		n.Stop()
 		o.await("cluster", 1, fmt.Sprintf(`(?m)^%d +%s +- +fenced`, n.ID(), n.Addr()),
@@ -81,7 +84,7 @@ func TestReplaceProtectsTheOnlyCopy(t *testing.T) {
 
 func TestLostMajority(t *testing.T) {
 	t.Parallel() // mostly waits for timeouts
-	c, o := startCluster(t)
+	c, o := startCluster(t, steadyLeaders)
 	own := regexp.MustCompile(`Partition: (\d)\tLeader: 1`).
 		FindStringSubmatch(o.run("kafka-topics --describe --topic orders", 0, "Leader: 1"))[1]
 	c.Node(2).Kill()

@@ -35,7 +35,7 @@ race=(env GOFLAGS="$(go env GOFLAGS) -gcflags=all=-dwarf=false" GORACE=atexit_sl
 # tests of server take longest, on one core. They come first, so that such suites do not starve them.
 race_packages() {
   go list -tags interop ./server ./... |
-    grep -Ev "$(size '/tests/(differential|tools|upgrade)$' '^$')"
+    grep -Ev "$(size '/tests/(differential|operations|tools|upgrade)$' '^$')"
 }
 
 step_race_build() { # compiles what step_race links

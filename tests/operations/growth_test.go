@@ -117,7 +117,11 @@ func (o *operator) startLoadAt(
 	defer admin.Close()
 	created, err := admin.CreateTopics(ctx, workload.Partitions, -1, nil, load.Topics()...)
 	must(o.t, errors.Join(err, created.Error()))
-	o.t.Cleanup(load.Close)
+	o.t.Cleanup(func() {
+		if !o.t.Failed() { // Close would wait for writes to nodes that have been stopped
+			load.Close()
+		}
+	})
 	load.Start()
 	return load, func(after string) {
 		o.t.Helper()

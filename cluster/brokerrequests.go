@@ -83,7 +83,7 @@ func (c *Controller) checkRegistration(im *Image, req *kmsg.BrokerRegistrationRe
 	switch {
 	case req.ClusterID != im.ClusterID:
 		return kerr.InconsistentClusterID
-	case i < 0 && (running.IsZero() || removed), i >= 0 && im.retired(nodes[i].Directory()):
+	case i < 0 && (running.IsZero() || removed), i >= 0 && im.retired(nodes[i]):
 		return kerr.BrokerIDNotRegistered
 	case !running.IsZero() && running != req.IncarnationID:
 		return kerr.DuplicateBrokerRegistration

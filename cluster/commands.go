@@ -76,7 +76,7 @@ func (c memberVoter) command(ctx context.Context, cmd *report.Command) (result a
 // member returns the entry of a node in the quorum, unless its disk is retired.
 func (d *decider) member(id int32) (quorum.Node, bool) {
 	for _, n := range d.members() {
-		if n.ID == id && !d.im.retired(n.Directory()) {
+		if n.ID == id && !d.im.retired(n) {
 			return n, true
 		}
 	}
@@ -86,7 +86,7 @@ func (d *decider) member(id int32) (quorum.Node, bool) {
 // nodeIDs returns every node that the quorum, the metadata or a partition names, sorted.
 func (d *decider) nodeIDs() (ids []int32) {
 	for _, n := range d.members() {
-		if !d.im.retired(n.Directory()) {
+		if !d.im.retired(n) {
 			ids = append(ids, n.ID)
 		}
 	}
@@ -114,7 +114,8 @@ func (d *decider) setNodes(op string, ids []int32) ([]record, error) {
 		}
 	}
 	for _, id := range ids {
-		n, was := nodeState{ID: id, State: op}, in.node(id)
+		was := in.node(id)
+		n := nodeState{ID: id, State: op, Since: was.Since}
 		member, _ := d.member(id)
 		switch {
 		case !slices.Contains(known, id):
@@ -162,7 +163,7 @@ func (d *decider) checkLeaving(in intentions, id int32, op string) error {
 		return refuse("no broker would remain.")
 	} else if op == report.NodeRemoving && !slices.ContainsFunc(d.members(),
 		func(n quorum.Node) bool {
-			return n.Address != "" && !leaves(n.ID) && !d.im.retired(n.Directory())
+			return n.Address != "" && !leaves(n.ID) && !d.im.retired(n)
 		}) {
 		return refuse("no controller would remain. Add a node with that role.")
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"oncelog/cluster/quorum"
 	"oncelog/internal/sorting"
 	"oncelog/protocol"
 	"oncelog/protocol/report"
@@ -34,7 +35,7 @@ type nodeState struct {
 	// not managed.
 	Voters int `json:"voters,omitempty"`
 
-	// Of a node that joins.
+	// Of a node that joins. Since is kept if it is removed meanwhile.
 	Address    string    `json:"address,omitempty"`
 	Invitation string    `json:"invitation,omitempty"`
 	Controller bool      `json:"controller,omitempty"`
@@ -44,6 +45,11 @@ type nodeState struct {
 func (n nodeState) leaves() bool {
 	return n.State == report.NodeDraining || n.State == report.NodeRemoving
 }
+
+// unknownDisk is the retired directory of a node that was removed between its admission and its
+// first start. If that node enters the quorum, the controller retires its real directory instead.
+// No node is refused by its id alone: an old image would also refuse a successor with that id.
+var unknownDisk = protocol.UUID{15: 1}
 
 // A retiredDisk is a node that was removed or replaced. A new disk may take its id.
 type retiredDisk struct {
@@ -93,9 +99,43 @@ func (in intentions) retire(id int32, directory protocol.UUID) intentions {
 	return in.with(nodeState{ID: id})
 }
 
-func (im *Image) retired(directory protocol.UUID) bool {
+// retired reports whether a node of the quorum has been removed.
+func (im *Image) retired(n quorum.Node) bool {
+	return im.retiredDirectory(n.Directory()) || im.RemovedBeforeStart(n.ID)
+}
+
+func (im *Image) retiredDirectory(directory protocol.UUID) bool {
 	return !directory.IsZero() && slices.ContainsFunc(im.intentions.Retired,
 		func(r retiredDisk) bool { return r.Directory == directory })
+}
+
+// RemovedBeforeStart reports whether the last node that was admitted with an id was removed before
+// it entered the quorum. The image must be current.
+func (im *Image) RemovedBeforeStart(id int32) bool {
+	// A controller of an earlier build admits a successor without changing the entry.
+	return slices.Contains(im.intentions.Retired, retiredDisk{id, unknownDisk}) &&
+		im.Broker(id) == nil && im.intentions.node(id).State != report.NodeJoining
+}
+
+// identify returns in with the unknownDisk of a node replaced by its directory among the members,
+// or by zero if it is none of them.
+func (in intentions) identify(id int32, members []quorum.Node) intentions {
+	i := slices.Index(in.Retired, retiredDisk{id, unknownDisk})
+	if i < 0 {
+		return in
+	}
+	in.Retired = slices.Clone(in.Retired)
+	in.Retired[i] = retiredDisk{ID: id}
+	if j := slices.IndexFunc(members, func(n quorum.Node) bool { return n.ID == id }); j >= 0 {
+		in.Retired[i].Directory = members[j].Directory()
+	}
+	return in
+}
+
+// pending reports whether a node may need the manager, apart from the balancer.
+func (in intentions) pending() bool {
+	return len(in.Nodes) > 0 || slices.ContainsFunc(in.Retired,
+		func(r retiredDisk) bool { return r.Directory == unknownDisk })
 }
 
 // Drains reports whether the replicas of any node are meant to move away.

@@ -127,7 +127,7 @@ func (d *decider) admit(cmd *report.Command) (id int32, records []record, err er
 	if id < 0 {
 		return 0, nil, reject(kerr.InvalidRequest, "the highest id is taken: set node.id")
 	}
-	first, err := d.intend(in.with(nodeState{
+	first, err := d.intend(in.identify(id, d.members()).with(nodeState{
 		ID: id, State: report.NodeJoining, Address: cmd.Name, Invitation: cmd.Invitation.ID,
 		Controller: cmd.Controller, Since: d.now.UTC().Truncate(time.Second),
 	}))

@@ -88,9 +88,8 @@ func (m *manager) run(ctx context.Context) {
 		changed, im := m.c.Changed(), m.c.Image()
 		var due <-chan time.Time
 		gap := minInterval
-		retired := func(n quorum.Node) bool { return im.retired(n.Directory()) }
-		if cfg := m.config(im); cfg.Bool(balancerEnable) || len(im.intentions.Nodes) > 0 ||
-			slices.ContainsFunc(m.c.member.Nodes(), retired) {
+		if cfg := m.config(im); cfg.Bool(balancerEnable) || im.intentions.pending() ||
+			slices.ContainsFunc(m.c.member.Nodes(), im.retired) {
 			planning := m.round(ctx, im, cfg)
 			gap, due = max(gap, 4*planning), time.After(max(restInterval, 50*planning))
 		} else {
@@ -124,7 +123,7 @@ func (m *manager) round(ctx context.Context, im *Image, cfg *config.Broker) time
 	}
 	took := m.balance(ctx, im, cfg)
 	settled := m.changeVoters(ctx, m.c.Image(), cfg)
-	if len(im.intentions.Nodes) > 0 {
+	if im.intentions.pending() {
 		m.c.member.Unchanged(ctx, func() {
 			_ = m.c.propose(ctx, func(d *decider) []record { return m.finishNodes(d, settled) })
 		})
@@ -139,7 +138,7 @@ func (m *manager) controllers(
 	q, now := m.c.member, time.Now()
 	silent, staying := map[int32]time.Time{}, 0
 	for _, n := range nodes {
-		if n.Address == "" && !n.Voter || im.retired(n.Directory()) {
+		if n.Address == "" && !n.Voter || im.retired(n) {
 			continue
 		}
 		p, b, state := q.Peer(n.ID), im.Broker(n.ID), im.intentions.node(n.ID)
@@ -189,11 +188,11 @@ func (m *manager) changeVoters(ctx context.Context, im *Image, cfg *config.Broke
 	defer func() { m.waits.Store(&waits) }()
 	for _, n := range nodes {
 		switch {
-		case !im.retired(n.Directory()):
+		case !im.retired(n):
 		case n.Voter:
 			_ = q.RemoveVoter(ctx, n.ID, n.DirectoryID)
 			return false
-		default:
+		case im.retiredDirectory(n.Directory()):
 			_, _ = q.Forget(n.ID) // it fails until the node has stopped
 		}
 	}
@@ -253,6 +252,11 @@ func voteWaits(all []balance.Controller) (waits []report.Wait) {
 // finishNodes ends the states of nodes that have joined, and removes those that are empty.
 func (m *manager) finishNodes(d *decider, votersSettled bool) (records []record) {
 	in, log, changed := d.im.intentions, m.c.options.Logger, false
+	for _, n := range d.members() {
+		if d.im.RemovedBeforeStart(n.ID) && !d.im.retiredDirectory(n.Directory()) {
+			in, changed = in.identify(n.ID, d.members()), true
+		}
+	}
 	for _, n := range d.im.intentions.Nodes {
 		member, isMember := d.member(n.ID)
 		switch {
@@ -261,7 +265,11 @@ func (m *manager) finishNodes(d *decider, votersSettled bool) (records []record)
 		case n.State == report.NodeRemoving && !member.Voter && !d.im.HoldsReplicas(n.ID) &&
 			(votersSettled || n.Voters == 0):
 			log.Info("removing a node", slog.Int("node", int(n.ID)))
-			in, changed = in.retire(n.ID, member.Directory()), true
+			disk := member.Directory()
+			if !isMember && !n.Since.IsZero() {
+				disk = unknownDisk
+			}
+			in, changed = in.retire(n.ID, disk), true
 			if b := d.im.Broker(n.ID); b != nil {
 				records = append(records, removeBrokerRecord{b.ID, b.Epoch})
 			}

@@ -74,7 +74,8 @@ func (c *Controller) openMember(context.Context) (_ voting, err error) {
 		Dial: o.Dial, RequestTimeout: timeout("controller.quorum.request.timeout.ms"),
 		Failed: c.fail, Logger: o.Logger, SuspicionTimeout: suspicion, Examine: o.Examine,
 		Dynamic: func() bool { return c.Image().dynamic() }, Prepare: c.prepareChange,
-		Retired:    func(directory protocol.UUID) bool { return c.Image().retired(directory) },
+		Retired:    func(id protocol.UUID) bool { return c.Image().retiredDirectory(id) },
+		Barred:     func(n quorum.Node) bool { return c.Image().retired(n) },
 		Membership: o.Membership,
 	})
 	if err != nil {
@@ -92,7 +93,7 @@ func (c *Controller) fail(err error) {
 
 // CheckRemoved returns quorum.ErrRemoved if the image says so. The node must be a member.
 func (c *Controller) CheckRemoved() error {
-	if c.Image().retired(c.member.Directory()) {
+	if c.Image().retiredDirectory(c.member.Directory()) {
 		return quorum.ErrRemoved
 	}
 	return nil

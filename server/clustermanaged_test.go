@@ -147,3 +147,41 @@ func TestBalancerAcceptsAnOperatorsFactor(t *testing.T) {
 		c.awaitReplicas("t", 2)
 	})
 }
+
+// The cluster does not know the disk of such a node. Another can then be admitted with its id.
+func TestNodeThatIsRemovedBeforeItsFirstStartStaysOut(t *testing.T) {
+	for _, roles := range []string{"broker,controller", "broker", "controller"} {
+		synctest.Test(t, func(t *testing.T) {
+			c := startCluster(t, dynamicQuorum...)
+			send := func(op string) {
+				t.Helper()
+				wantError(t, op, c.command(op, 4), nil)
+				settle()
+			}
+			send(report.OpAdmit)
+			send(report.NodeRemoving)
+			c.add(4, roles, "controller.quorum.auto.join.enable="+fmt.Sprint(roles != "broker"))
+			wantError(t, "the first start", <-c.launch(4), ErrRemoved)
+			settle()
+			wantError(t, "the second", <-c.launch(4), ErrRemoved)
+			if c.image().Broker(4) != nil {
+				t.Error("it has registered")
+			}
+			if log := c.nodes[c.controller()].log.String(); strings.Contains(log, "voter=4") {
+				t.Errorf("it has got a vote:\n%s", log)
+			}
+
+			for _, op := range []string{report.OpAdmit, report.NodeRemoving, report.OpAdmit} {
+				send(op)
+			}
+			c.add(4, roles)
+			c.start(4)
+			settle()
+			select {
+			case err := <-c.nodes[4].Failed():
+				t.Errorf("its successor: %v", err)
+			default:
+			}
+		})
+	}
+}

@@ -24,7 +24,12 @@ func (s *Server) controllerSteps(m *member) []step {
 		{"joining the cluster", m.join, nil},
 		{"catching up", m.link.Barrier, nil},
 		// A broker learns this when it registers.
-		{"membership", func(context.Context) error { return s.controller.CheckRemoved() }, nil},
+		{"membership", func(context.Context) error {
+			if s.controller.Image().RemovedBeforeStart(s.node.NodeID) {
+				return ErrRemoved
+			}
+			return s.controller.CheckRemoved()
+		}, nil},
 		{"users", s.provision, nil},
 		{"dynamic settings", always(func() { following.Go(func() { s.followConfig(ctx) }) }),
 			always(func() {

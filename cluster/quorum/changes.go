@@ -199,7 +199,7 @@ func (m *Member) tryChange(ctx context.Context, plan func(*view) (*change, error
 	if !m.Leads(term) || !slices.Equal(m.config().nodes, v.config.nodes) {
 		return raft.ErrLeadershipLost
 	} else if old, _ := v.config.node(c.node.ID); c.node.Voter && !old.Voter &&
-		m.opts.Retired(c.node.directory) {
+		m.opts.Barred(c.node) {
 		return fmt.Errorf("%w: it has been removed", ErrUnreachable) // and is about to exit
 	}
 	defer m.notify()

@@ -56,6 +56,8 @@ type Options struct {
 	Prepare func(ctx context.Context, dynamic bool) error
 	// Retired, if not nil, reports whether the node with a [Node.Directory] has been removed.
 	Retired func(directory protocol.UUID) bool
+	// Barred reports whether the leader must give a node no vote. The default is Retired.
+	Barred func(Node) bool
 
 	Membership
 }
@@ -139,6 +141,9 @@ func (o *Options) setDefaults() {
 	}
 	if o.Retired == nil {
 		o.Retired = func(protocol.UUID) bool { return false }
+	}
+	if o.Barred == nil {
+		o.Barred = func(n Node) bool { return o.Retired(n.directory) }
 	}
 	if o.Dynamic == nil {
 		o.Dynamic = func() bool { return false }

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math"
@@ -217,7 +218,8 @@ func (m *manager) changeVoters(ctx context.Context, im *Image, cfg *config.Broke
 	}
 	if err == nil {
 		return m.changeVoters(ctx, m.c.Image(), cfg) // two voters must not wait for a round
-	} else if kerr.IsRetriable(m.c.explainRefusal("changing", voterKey{id: next.ID}, err)) {
+	} else if errors.Is(err, quorum.ErrNoVoter) || // it has just got its directory id
+		kerr.IsRetriable(m.c.explainRefusal("changing", voterKey{id: next.ID}, err)) {
 		return false
 	}
 	text := fmt.Sprintf("The vote of node %d cannot change: %v.", next.ID, err)

@@ -249,7 +249,7 @@ var (
 // changeSoon is like change, but first lets the changes that the leader makes by itself pass, and
 // repeats plan for up to an election timeout while a node may be catching up.
 func (m *Member) changeSoon(ctx context.Context, plan func(*view) (*change, error)) error {
-	deadline := time.Now().Add(m.opts.Raft.ElectionTimeout)
+	var deadline time.Time
 	for {
 		again := false
 		err := m.change(ctx, func(v *view) (c *change, err error) {
@@ -263,7 +263,10 @@ func (m *Member) changeSoon(ctx context.Context, plan func(*view) (*change, erro
 			errors.Is(err, ErrNotRemovable)
 		if again && err == nil {
 			continue
-		} else if !passing || time.Now().After(deadline) {
+		} else if deadline.IsZero() { // the wait for other changes does not count
+			deadline = time.Now().Add(m.opts.Raft.ElectionTimeout)
+		}
+		if !passing || time.Now().After(deadline) {
 			return err
 		}
 		select {

@@ -39,7 +39,9 @@ public class FaultsTest {
 
   FaultsTest() throws Exception {
     try (var admin = Admin.create(Map.of("bootstrap.servers", BROKER))) {
-      admin.createTopics(List.of(new NewTopic(name, 1, (short) 1))).all().get();
+      // If another test has moved the broker's clock, the client's timestamps have expired.
+      var settings = Map.of("message.timestamp.type", "LogAppendTime");
+      admin.createTopics(List.of(new NewTopic(name, 1, (short) 1).configs(settings))).all().get();
     }
   }
 

@@ -28,7 +28,9 @@ class Faults(unittest.TestCase):
     def setUp(self):
         self.name = f"test-{uuid.uuid4()}"  # of the topic, the group and the transactional id
         admin = AdminClient(BROKER)
-        admin.create_topics([NewTopic(self.name, 1)])[self.name].result()
+        # If another test has moved the broker's clock, the client's timestamps have expired.
+        topic = NewTopic(self.name, 1, config={"message.timestamp.type": "LogAppendTime"})
+        admin.create_topics([topic])[self.name].result()
 
     def inject(self, **rule):
         path = f"/{faults('POST', **rule)['id']}"
@@ -47,6 +49,7 @@ class Faults(unittest.TestCase):
         values = []
         while not (message := consumer.poll(30)).error():
             values.append(message.value())
+        self.assertEqual(message.error().name(), "_PARTITION_EOF")
         return values
 
     def produce_with_lost_response(self, idempotence):

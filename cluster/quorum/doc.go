@@ -67,6 +67,7 @@
 // identity.go, handshake.go and single.go decide who may talk. founding.go finds or forms the
 // quorum, and configuration.go and changes.go hold and change its members. peers.go chooses whom to
 // watch. watch.go, pulse.go and verdict.go detect failures, and supervise.go starts elections.
-// transport.go, followers.go, streams.go and offers.go carry raft's messages, and stores.go handles
-// failed writes. recover.go makes a stopped node the only voter.
+// transport.go, followers.go, streams.go and offers.go carry raft's messages, snapshot.go adjusts
+// those that overlap a snapshot, and stores.go handles failed writes. recover.go makes a stopped
+// node the only voter.
 package quorum

@@ -1,7 +1,6 @@
 package quorum
 
 import (
-	"bytes"
 	"context"
 	"log/slog"
 	"net"
@@ -34,10 +33,14 @@ func openWith(
 	t.Helper()
 	conf := raft.DefaultConfig()
 	conf.Logger = hclog.NewNullLogger()
+	var snapshots raft.SnapshotStore = raft.NewInmemSnapshotStore()
+	if s, ok := log.(interface{ Snapshots() raft.SnapshotStore }); ok {
+		snapshots = s.Snapshots()
+	}
 	m, err := Open(Options{
 		NodeID: 1, Voters: []config.Voter{{ID: 1}, {ID: 2}, {ID: 3}},
 		ClusterID: func() string { return "" }, Raft: conf, Machine: &raft.MockFSM{},
-		Log: log, Stable: raft.NewInmemStore(), Snapshots: raft.NewInmemSnapshotStore(),
+		Log: log, Stable: raft.NewInmemStore(), Snapshots: snapshots,
 		Dial: dial, RequestTimeout: time.Second, Failed: func(err error) { t.Error(err) },
 		Logger: slog.New(slog.DiscardHandler),
 	})
@@ -126,29 +129,6 @@ func (l *fullLog) StoreLogs(logs []*raft.Log) error {
 		return syscall.ENOSPC
 	}
 	return l.LogStore.StoreLogs(logs)
-}
-
-func TestSnapshotTakesNoAppliedEntryBack(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m := openAlone(t, raft.NewInmemStore())
-		configuration := raft.EncodeConfiguration(m.raft.GetConfiguration().Configuration())
-		for _, step := range []struct{ index, applied uint64 }{{9, 9}, {5, 9}, {12, 12}} {
-			data, answers := bytes.NewReader([]byte{0x90}), make(chan raft.RPCResponse, 1)
-			req := &raft.InstallSnapshotRequest{
-				RPCHeader: m.header(), SnapshotVersion: 1, Term: 2, Size: 1,
-				LastLogIndex: step.index, LastLogTerm: 2, Configuration: configuration,
-			}
-			rpc := raft.RPC{Command: req, Reader: data, RespChan: answers}
-			if !m.transport.skipsSnapshot(rpc, req) {
-				m.transport.deliver(t.Context(), rpc)
-			}
-			answer := <-answers
-			if got := m.raft.AppliedIndex(); got != step.applied || data.Len() > 0 ||
-				!answer.Response.(*raft.InstallSnapshotResponse).Success {
-				t.Errorf("snapshot %d: %d applied, %+v", step.index, got, answer)
-			}
-		}
-	})
 }
 
 func TestFollowerRecoversFromAFullDiskAfterATruncation(t *testing.T) {

@@ -31,17 +31,20 @@ func (p Position) After(other Position) bool {
 	return p.Term > other.Term || p.Term == other.Term && p.Index > other.Index
 }
 
+// positionOf returns one of the positions in raft's statistics.
+func positionOf(stats map[string]string, name string) (p Position) {
+	p.Term, _ = strconv.ParseUint(stats[name+"_term"], 10, 64)
+	p.Index, _ = strconv.ParseUint(stats[name+"_index"], 10, 64)
+	return p
+}
+
 func (m *Member) position() *Position {
 	stats := m.raft.Stats()
-	at := func(prefix string) (p Position) {
-		p.Term, _ = strconv.ParseUint(stats[prefix+"_term"], 10, 64)
-		p.Index, _ = strconv.ParseUint(stats[prefix+"_index"], 10, 64)
-		return p
-	}
-	if snapshot := at("last_snapshot"); snapshot.Index > at("last_log").Index {
+	snapshot, log := positionOf(stats, "last_snapshot"), positionOf(stats, "last_log")
+	if snapshot.Index > log.Index {
 		return &snapshot
 	}
-	return new(at("last_log"))
+	return &log
 }
 
 // Stopped is a member that does not run, as its stores describe it.

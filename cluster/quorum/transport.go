@@ -61,6 +61,10 @@ func (t *transport) pump(ctx context.Context) {
 					continue
 				}
 			case *raft.AppendEntriesRequest:
+				if err := t.matchSnapshot(req); err != nil {
+					rpc.Respond(nil, err)
+					continue
+				}
 				if slices.ContainsFunc(req.Entries, isConfiguration) {
 					rpc = t.notifyAfter(ctx, rpc)
 				}
@@ -75,19 +79,6 @@ func (t *transport) pump(ctx context.Context) {
 			return
 		}
 	}
-}
-
-// skipsSnapshot answers in raft's place if this node has applied all that a snapshot holds. Raft
-// would return to that state, and the node would delete the replicas of every newer topic.
-func (t *transport) skipsSnapshot(rpc raft.RPC, req *raft.InstallSnapshotRequest) bool {
-	if t.awaitMainLoop(); req.LastLogIndex > t.m.raft.AppliedIndex() {
-		return false
-	}
-	t.m.spawn(func() {
-		_, err := io.Copy(io.Discard, rpc.Reader)
-		rpc.Respond(&raft.InstallSnapshotResponse{Term: t.m.raft.CurrentTerm(), Success: true}, err)
-	})
-	return true
 }
 
 func isConfiguration(l *raft.Log) bool { return l.Type == raft.LogConfiguration }

@@ -207,7 +207,11 @@ func (l fallbackLog) DeleteRange(lo, hi uint64) error {
 		return l.Store.DeleteRange(lo, hi) // a truncation
 	}
 	set, err := verifySnapshots(filepath.Dir(l.file.Name()))
-	if hi = min(hi, set.intact(1).index); err != nil || hi < lo {
+	newest, base := set.intact(0), set.intact(1)
+	if e := new(raft.Log); l.GetLog(newest.index, e) == nil && e.Term != newest.term {
+		base = newest // a leader's snapshot has overruled the log, which cannot replace it
+	}
+	if hi = min(hi, base.index); err != nil || hi < lo {
 		return err
 	}
 	// Compaction makes bbolt read pages that may have been on disk for months.

@@ -171,7 +171,7 @@ const sortingImport = "internal/sorting"
 
 // testImports may be imported by any test file.
 const testImports = "protocol config controlmarkers internal/vfs internal/testenv " +
-	"internal/testenv/memraft internal/docstest tests/brokertest"
+	"internal/testenv/memraft cluster/raftstore internal/docstest tests/brokertest"
 
 var layers = func() map[string][]string {
 	parsed := map[string][]string{}

@@ -32,8 +32,6 @@ type followerState struct {
 	source           copySource // see removals.go
 	// matched is the last leader epoch, plus 1, at which the log was a prefix of the leader's.
 	matched int32
-	// openedEmpty is set until the first Position if a crash may have reset the log; see tail.go.
-	openedEmpty bool
 }
 
 // NewFollower returns a Follower for the leader epoch that was passed to Partition.Follow.
@@ -89,9 +87,8 @@ func (f *Follower) Position() (Position, error) {
 		at.Start, at.End = p.log.Start(), p.log.End()
 		at.LastEpoch, f.end = p.epochs.get().at(at.End-1), at.End
 	}
-	openedEmpty := p.mu.following.openedEmpty
 	p.mu.Unlock()
-	if err == nil && openedEmpty {
+	if err == nil && p.openedEmpty.Load() {
 		if err := f.restartIfBare(at); err != nil {
 			return at, err
 		}

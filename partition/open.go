@@ -54,7 +54,7 @@ func (p *Partition) open(
 	p.log = l
 	opened = true
 	p.logOpenReport(report, r, highWatermark)
-	p.mu.following.openedEmpty = l.Start() > 0 && l.Start() == l.End()
+	p.openedEmpty.Store(l.Start() > 0 && l.Start() == l.End())
 	task.opened(report)
 	for _, removed := range report.Removed {
 		p.unlinkLater(removed)

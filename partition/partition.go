@@ -43,6 +43,7 @@ type Partition struct {
 	}
 	repairScheduled atomic.Bool
 	successor       atomic.Bool // see SetSuccessor
+	openedEmpty     atomic.Bool // a crash may have reset the log; see restartIfBare
 }
 
 // newPartition returns a partition without a log.

@@ -105,6 +105,20 @@ func TestFollowerThatWasResetAsksForTheTail(t *testing.T) {
 	}
 }
 
+// Without the tier, only the replica's own log tells where the offsets continue.
+func TestCompleteFollowerKeepsItsEnd(t *testing.T) {
+	cfg := *topicConfig(t)
+	cfg.Tiered = true
+	r := openReplica(t, vfs.NewMem(), &cfg)
+	must(t, follow(t, r.Partition, 1).Restart(4, start))
+	r = r.crash(t, nil)
+	r.env.tier = fixedTier{TierRange: TierRange{End: 4}}
+	r.Tier().MarkComplete()
+	if at, err := follow(t, r.Partition, 2).Position(); err != nil || at.End != 4 {
+		t.Errorf("%+v, %v", at, err)
+	}
+}
+
 func TestEmptyFollowerKeepsItsProducers(t *testing.T) {
 	cfg := *smallSegments(t, "retention.ms", "1000")
 	r := openReplica(t, vfs.NewMem(), &cfg)

@@ -73,7 +73,7 @@ func (f *Follower) recopyFrom(offset int64) int64 {
 
 // restartIfBare gives up the start of a log that has neither records nor producers, if the tier has
 // what precedes it. A crash may have taken the producers of those records, and the tail brings them
-// back. Any other such replica has nothing to lose.
+// back. It runs at the first Position, unless MarkComplete was called.
 func (f *Follower) restartIfBare(at Position) (err error) {
 	p, bare := f.p, false
 	if !f.leads && at.Start == at.End && at.End <= p.tierRange().End {
@@ -87,11 +87,15 @@ func (f *Follower) restartIfBare(at Position) (err error) {
 	if bare {
 		err = f.Restart(0, time.Now())
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.mu.following.openedEmpty = err != nil
+	if err == nil {
+		p.openedEmpty.Store(false)
+	}
 	return err
 }
+
+// MarkComplete records that the replica is in the ISR or the ELR. It has then lost nothing in a
+// crash, and must keep its end: it may be elected after the tier has been deleted.
+func (t Tier) MarkComplete() { t.p.openedEmpty.Store(false) }
 
 // RestartWith is like Restart, with the leader's producer state at offset if there is any.
 func (f *Follower) RestartWith(offset int64, producers protocol.Producers, now time.Time) error {

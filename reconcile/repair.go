@@ -52,7 +52,12 @@ func (r *Reconciler) withdrawn(p *cluster.Partition) bool { return p.Withdrawn(r
 // dispensable reports whether another node leads and has everything that this replica has
 // committed, whichever replica is elected next.
 func (r *Reconciler) dispensable(p *cluster.Partition) bool {
-	return p.Leader >= 0 && !slices.Contains(p.ISR, r.nodeID) && !slices.Contains(p.ELR, r.nodeID)
+	return p.Leader >= 0 && !r.complete(p)
+}
+
+// complete reports whether an election may rely on this node's replica.
+func (r *Reconciler) complete(p *cluster.Partition) bool {
+	return slices.Contains(p.ISR, r.nodeID) || slices.Contains(p.ELR, r.nodeID)
 }
 
 // discarded reports whether step 3 is due.

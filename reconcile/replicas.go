@@ -94,6 +94,9 @@ func (r *Reconciler) applyReplica(im *cluster.Image, w *replicaWork) (*partition
 			return nil, err
 		}
 	}
+	if r.complete(p) {
+		replica.Tier().MarkComplete()
+	}
 	if err := r.applyMirror(im.Mirror(), t, index, replica.Mirror()); err != nil {
 		return replica, err
 	} else if p.Leader != r.nodeID {

@@ -349,11 +349,13 @@ func (f *fabric) duplicateLocked(r route, greeting, request []byte) {
 }
 
 // reset resets the connections of a host.
-func (f *fabric) reset(host int) {
+func (f *fabric) reset(host int) { f.resetIf(host, func(route) bool { return true }) }
+
+func (f *fabric) resetIf(host int, match func(route) bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, c := range f.stacks[host].conns {
-		if !c.closed && !c.route.touches(operatorHost) {
+		if !c.closed && !c.route.touches(operatorHost) && match(c.route) {
 			c.resetLocked(time.Now())
 			c.peer.resetLocked(f.arrivalLocked(c.route))
 		}

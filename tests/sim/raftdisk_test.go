@@ -3,11 +3,13 @@ package sim
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -45,8 +47,9 @@ func (d *raftDisk) open(_ string, logger *slog.Logger) (cluster.Stores, error) {
 	}
 	s.SkipSyncs()
 	d.LogStore, d.StableStore = s.Log(), s
+	snapshots := &countedSnapshots{SnapshotStore: s.Snapshots(), node: d.process.node}
 	return cluster.Stores{
-		Log: d, Stable: d, Snapshots: s.Snapshots(),
+		Log: d, Stable: d, Snapshots: snapshots,
 		Room: d.process.raftRoom, Err: s.Err, Interrupt: s.Interrupt, Close: s.Close,
 	}, nil
 }
@@ -71,7 +74,36 @@ func (d *raftDisk) StoreLogs(logs []*raft.Log) error {
 			d.process.checkEntry(l)
 		}
 	}
+	if last, _ := d.LastIndex(); logs[0].Index > last+1 {
+		defer d.process.loseRaftResponses() // the leader repeats its first append after a snapshot
+	}
 	return d.write(func() error { return d.LogStore.StoreLogs(logs) })
+}
+
+func (p *process) loseRaftResponses() {
+	if s := p.node.sim; s.on["reset"] && !s.on["lasting"] && !p.ended.Load() {
+		s.net.resetIf(p.node.id, func(r route) bool { return r.port == controllerPort })
+	}
+}
+
+// maxSnapshotSends is far more than raft's backoff allows within a second.
+const maxSnapshotSends = 200
+
+// countedSnapshots finds a loop that the next snapshot would end before it floods the network.
+type countedSnapshots struct {
+	raft.SnapshotStore
+	node          *node
+	second, sends atomic.Int64
+}
+
+func (c *countedSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	if now := time.Now().Unix(); c.second.Swap(now) != now {
+		c.sends.Store(0)
+	}
+	if c.sends.Add(1) == maxSnapshotSends {
+		c.node.sim.failf("node %d sends its snapshot in a loop", c.node.id)
+	}
+	return c.SnapshotStore.Open(id)
 }
 
 func (d *raftDisk) DeleteRange(first, last uint64) error {

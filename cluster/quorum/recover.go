@@ -39,9 +39,8 @@ func positionOf(stats map[string]string, name string) (p Position) {
 }
 
 func (m *Member) position() *Position {
-	stats := m.raft.Stats()
-	snapshot, log := positionOf(stats, "last_snapshot"), positionOf(stats, "last_log")
-	if snapshot.Index > log.Index {
+	snapshot, log := m.lastSnapshot(), positionOf(m.raft.Stats(), "last_log")
+	if snapshot.Index >= log.Index || snapshot.After(log) || snapshot.overrules(m.opts.Log) {
 		return &snapshot
 	}
 	return &log
@@ -98,16 +97,20 @@ func (s *Stopped) replay() (c raft.Configuration, err error) {
 			return c, err
 		}
 		c, s.End = meta.Configuration, Position{meta.Term, meta.Index}
+		if s.End.overrules(o.Log) {
+			return c, nil
+		}
 	}
 	last, err := o.Log.LastIndex()
 	for err == nil && s.End.Index < last {
 		var l raft.Log
-		if err = o.Log.GetLog(s.End.Index+1, &l); err == nil {
-			s.End = Position{l.Term, l.Index}
+		if err = o.Log.GetLog(s.End.Index+1, &l); err != nil || l.Term < s.End.Term {
+			break // an earlier term is what remains of an overruled log
 		}
+		s.End = Position{l.Term, l.Index}
 		if l.Type == raft.LogConfiguration {
 			c = raft.DecodeConfiguration(l.Data)
-		} else if err == nil && l.Type == raft.LogCommand {
+		} else if l.Type == raft.LogCommand {
 			o.Machine.Apply(&l)
 		}
 	}
@@ -177,9 +180,10 @@ func (s *Stopped) Recover(lost []int32, state func(index uint64) []byte) error {
 	} else if err := sink.Close(); err != nil {
 		return err
 	}
-	first, err := o.Log.FirstIndex()
-	if err == nil && first > 0 {
-		err = o.Log.DeleteRange(first, s.End.Index)
+	first, err1 := o.Log.FirstIndex()
+	last, err2 := o.Log.LastIndex()
+	if err = errors.Join(err1, err2); err == nil && first > 0 {
+		err = o.Log.DeleteRange(first, last)
 	}
 	return err
 }

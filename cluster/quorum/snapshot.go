@@ -6,6 +6,24 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// lastSnapshot returns the end of the newest applied snapshot. Raft's own record goes back if this
+// node completes a snapshot just after it has received a later one.
+func (m *Member) lastSnapshot() Position {
+	all, _ := m.opts.Snapshots.List()
+	for _, s := range all {
+		if s.Index <= m.raft.AppliedIndex() {
+			return Position{s.Term, s.Index}
+		}
+	}
+	return positionOf(m.raft.Stats(), "last_snapshot")
+}
+
+// overrules reports whether log has another entry at the end of a snapshot.
+func (p Position) overrules(log raft.LogStore) bool {
+	var l raft.Log
+	return log.GetLog(p.Index, &l) == nil && l.Term != p.Term
+}
+
 // skipsSnapshot answers in raft's place if this node has applied all that a snapshot holds. Raft
 // would return to that state, and the node would delete the replicas of every newer topic.
 func (t *transport) skipsSnapshot(rpc raft.RPC, req *raft.InstallSnapshotRequest) bool {
@@ -30,7 +48,7 @@ func (t *transport) matchSnapshot(req *raft.AppendEntriesRequest) error {
 		return nil
 	}
 	// The entries of a snapshot are committed, so the leader has the same ones.
-	snapshot, entries := positionOf(m.raft.Stats(), "last_snapshot"), req.Entries
+	snapshot, entries := m.lastSnapshot(), req.Entries
 	for ; len(entries) > 0 && prev.Index < snapshot.Index; entries = entries[1:] {
 		prev = Position{entries[0].Term, entries[0].Index}
 	}
@@ -38,7 +56,7 @@ func (t *transport) matchSnapshot(req *raft.AppendEntriesRequest) error {
 		return nil
 	}
 	// Raft keeps the entries that a snapshot has overruled, and would send them as a leader.
-	if m.opts.Log.GetLog(snapshot.Index, &stored) == nil && stored.Term != snapshot.Term {
+	if snapshot.overrules(m.opts.Log) {
 		first, err := m.opts.Log.FirstIndex()
 		if err == nil {
 			err = m.opts.Log.DeleteRange(first, snapshot.Index)

@@ -63,6 +63,16 @@ func (l *scriptedLeader) sendEntries(prev Position, last uint64) (accepted bool)
 	return resp.Success
 }
 
+func openStore(t *testing.T) *raftstore.Store {
+	s, err := raftstore.OpenMember(
+		t.TempDir(), slog.New(slog.DiscardHandler), hclog.NewNullLogger())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { s.Close() })
+	return s
+}
+
 func entriesOf(term, first, last uint64) (entries []*raft.Log) {
 	for i := first; i <= last; i++ {
 		entries = append(entries, &raft.Log{Index: i, Term: term})
@@ -86,12 +96,7 @@ func TestSnapshotTakesNoAppliedEntryBack(t *testing.T) {
 func TestEntriesContinueASnapshot(t *testing.T) {
 	for _, end := range []uint64{1, 9, 20} {
 		synctest.Test(t, func(t *testing.T) {
-			log, err := raftstore.OpenMember(
-				t.TempDir(), slog.New(slog.DiscardHandler), hclog.NewNullLogger())
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(func() { log.Close() })
+			log := openStore(t)
 			m := openAlone(t, log.Log())
 			m.appendFrom3(2, entriesOf(2, 2, end)...)
 			leader := newScriptedLeader(t, m)
@@ -122,4 +127,58 @@ func TestEntriesContinueASnapshot(t *testing.T) {
 			}
 		})
 	}
+}
+
+// lateSnapshot holds back the snapshot of entry 5.
+type lateSnapshot struct {
+	raft.LogStore
+	raft.SnapshotStore
+	released chan struct{}
+}
+
+func (s lateSnapshot) Snapshots() raft.SnapshotStore { return s }
+
+func (s lateSnapshot) Create(
+	v raft.SnapshotVersion, index, term uint64, c raft.Configuration, at uint64, t raft.Transport,
+) (raft.SnapshotSink, error) {
+	if index == 5 {
+		<-s.released
+	}
+	return s.SnapshotStore.Create(v, index, term, c, at, t)
+}
+
+func TestOwnSnapshotDoesNotHideALaterOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, released := openStore(t), make(chan struct{})
+		m := openAlone(t, lateSnapshot{s.Log(), s.Snapshots(), released})
+		leader := newScriptedLeader(t, m)
+		leader.sendEntries(Position{1, 1}, 5)
+		synctest.Wait()
+		own := m.raft.Snapshot()
+		synctest.Wait()
+		leader.sendSnapshot(9)
+		close(released)
+		if err := own.Error(); err != nil || !leader.sendEntries(Position{3, 9}, 10) {
+			t.Errorf("the log ends at %v: %v", m.position(), err)
+		}
+	})
+}
+
+func TestRecoveryIgnoresAnOverruledLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, want := openAlone(t, openStore(t).Log()), Position{3, 9}
+		m.appendFrom3(2, entriesOf(2, 2, 20)...)
+		leader := newScriptedLeader(t, m)
+		leader.sendSnapshot(want.Index)
+		for range 2 { // the append removes a part of that log
+			stopped := &Stopped{opts: m.opts}
+			stopped.opts.Machine = &raft.MockFSM{}
+			_, err := stopped.replay()
+			if running := *m.position(); err != nil || stopped.End != want || running != want {
+				t.Errorf("ends at %v while stopped, at %v while running: %v",
+					stopped.End, running, err)
+			}
+			leader.sendEntries(want, want.Index)
+		}
+	})
 }

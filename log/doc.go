@@ -135,6 +135,9 @@
 // Recovery finds a prefix of the old log, the new log, or no segment. In the last case it creates
 // one at the checkpointed log start.
 //
+// A reset to the log's end instead rolls, and removes the old segments from the first on. Recovery
+// after a kill then finds a suffix, and so the same end.
+//
 // # TrimTo and RemoveBefore
 //
 // TrimTo raises the log start in memory. The owner's checkpoint is the commit point. RemoveBefore

@@ -138,8 +138,12 @@ func (s *segment) initTruncated(e extent) error {
 }
 
 // ResetTo durably removes all segments. The log is then empty and starts at offset, which may be
-// above or below its old range.
+// above or below its old range. If offset is the log's end, a kill during the call does not lower
+// that: the replica may be in sync, and be elected.
 func (l *Log) ResetTo(offset int64, now time.Time) ([]Removed, error) {
+	if offset == l.end.Load() {
+		_, _, _ = l.Roll(now) // on a full disk, the removal has to come first
+	}
 	if err := l.dir.writable(); err != nil {
 		return nil, err
 	}
@@ -154,7 +158,9 @@ func (l *Log) ResetTo(offset int64, now time.Time) ([]Removed, error) {
 	}
 	segs := *l.segments.Load()
 	l.start.Store(offset)
-	l.end.Store(offset)
+	if offset == l.end.Swap(offset) && offset == l.active().base {
+		return l.keepOnlyActive(segs)
+	}
 	l.setSyncPoints(offset)
 	s := l.newSegment(offset, now.UnixMilli())
 	l.setSegments([]*segment{s})
@@ -168,6 +174,23 @@ func (l *Log) ResetTo(offset int64, now time.Time) ([]Removed, error) {
 	if err != nil {
 		return removed, l.dir.fail("reset", err)
 	}
+	return removed, nil
+}
+
+// keepOnlyActive durably retires the segments before an empty active one, from the first on.
+func (l *Log) keepOnlyActive(segs []*segment) (removed []Removed, err error) {
+	last := len(segs) - 1
+	l.setSegments(segs[last:])
+	err = l.dir.sync()
+	for i := 0; i < last && err == nil; i++ {
+		var one []Removed
+		one, err = l.dir.retireAll(segs[i:i+1], (*segment).retire)
+		removed = append(removed, one...)
+	}
+	if err != nil {
+		return removed, l.dir.fail("reset", err)
+	}
+	l.setSyncPoints(segs[last].base)
 	return removed, nil
 }
 

@@ -100,6 +100,27 @@ func TestTruncateBelowFirstSegmentResets(t *testing.T) {
 	checkBatches(t, collect(t, l, l.Start()), batches)
 }
 
+func TestKillDuringAResetKeepsTheEnd(t *testing.T) {
+	m, settings := newMem(t), Settings{SegmentBytes: 400}
+	var kills []*vfs.Mem
+	l, _ := mustOpen(t, vfs.Inject(m, func(vfs.Op) error {
+		kills = append(kills, m.Clone())
+		return nil
+	}), settings, Recovery{})
+	fill(t, l, seeded(1), 10, 200)
+	end, before := l.End(), len(kills)
+	for range 2 { // the second time, the log is empty
+		if _, err := l.ResetTo(end, clock); err != nil || l.Start() != end || l.Size() > 0 {
+			t.Fatalf("%d bytes from %d on, %v", l.Size(), l.Start(), err)
+		}
+	}
+	for i, disk := range append(kills[before:], m.Clone()) {
+		if l, _ := mustOpen(t, disk, settings, Recovery{}); l.End() != end {
+			t.Fatalf("after %d operations, the log ends at %d, not %d", i, l.End(), end)
+		}
+	}
+}
+
 func TestTrimAndRemove(t *testing.T) {
 	m := newMem(t)
 	l, _ := mustOpen(t, m, Settings{SegmentBytes: 450}, Recovery{})

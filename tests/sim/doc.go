@@ -34,6 +34,7 @@
 //
 // With "balancer", that cluster is managed (managed_test.go). Nodes join by invitation, and are
 // cordoned, drained and removed by command. One may vanish for good, and removed ones start again.
+// Some are removed between their admission and their first start, and must never serve or vote.
 // With "lost-majority", two of three disks are lost, and the third is recovered (recovery_test.go).
 //
 // With "database", two instances of package twophase and two outbox relays share a model of

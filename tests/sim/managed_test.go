@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
@@ -128,10 +129,7 @@ func (a admin) manage(via int) error {
 	case n.removed.Load():
 		n.returns.Store(!n.forgotten.Load())
 	case len(started) < maxNodes && (len(a.nodes()) < 4 || oneIn(a.rng, 3)):
-		if err = a.join(via, len(started)+1); err == nil {
-			a.trace.notef("node %d has joined", len(started)+1)
-			a.addNode()
-		}
+		return a.admit(via, len(started)+1)
 	case i >= 0 && oneIn(a.rng, 3):
 		return a.command(via, report.NodeRemoving, started[i])
 	case i >= 0 && oneIn(a.rng, 4):
@@ -142,6 +140,41 @@ func (a admin) manage(via int) error {
 			report.NodeRemoving), n)
 	}
 	return err
+}
+
+// admit lets a machine join, and starts it. Some are removed in between.
+func (a admin) admit(via, id int) error {
+	// The request of an earlier attempt could arrive after the removal, and admit the node again.
+	unwanted := a.invited < id && oneIn(a.namedStream(fmt.Sprint("unwanted ", id)), 4)
+	a.invited = id
+	if err := a.join(via, id); err != nil {
+		return err
+	}
+	a.trace.notef("node %d has joined; it is removed before its start: %t", id, unwanted)
+	n := &node{sim: a.sim, id: id, unwanted: unwanted}
+	for ; unwanted && !a.retired(id); via = a.anyBroker(a.rng) {
+		if a.command(via, report.NodeRemoving, n) != nil && a.resting.Load() > 0 {
+			_ = a.withdraw(via) // another order may be in the way
+		}
+		if !sleep(a.ctx, upTo(a.rng, 500*time.Millisecond)) {
+			return nil
+		}
+	}
+	n.removed.Store(unwanted)
+	n.dismissed.Store(unwanted)
+	a.startNode(n)
+	return nil
+}
+
+// retired reports whether the removal of a node is committed. The image does not export that.
+func (s *sim) retired(id int) bool {
+	disks := reflect.ValueOf(s.image()).Elem().FieldByName("intentions").FieldByName("Retired")
+	for _, disk := range disks.Seq2() {
+		if disk.FieldByName("ID").Int() == int64(id) {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *sim) stay(via int, n *node) error {

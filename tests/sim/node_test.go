@@ -43,6 +43,7 @@ type node struct {
 	listed, dismissed atomic.Bool // the controller has listed it, and has been told to remove it
 	returns, refused  atomic.Bool // it starts again after its removal, and has been told
 	recovers          atomic.Bool // its next process first runs a recovery
+	unwanted          bool        // it was removed before its first start
 
 	diesRegistering atomic.Bool // once, before it records the controller's answer
 }
@@ -122,12 +123,12 @@ func (s *sim) next(n *node) *node {
 
 // addNode starts a node with the next id and an empty disk. Only one goroutine at a time may add
 // nodes.
-func (s *sim) addNode() {
+func (s *sim) addNode() { s.startNode(&node{sim: s, id: s.first + len(*s.started.Load()) + 1}) }
+
+func (s *sim) startNode(n *node) {
 	started := *s.started.Load()
-	id := s.first + len(started) + 1
-	n := &node{sim: s, id: id}
 	n.configure()
-	if rng := s.namedStream(fmt.Sprint("clock ", id)); s.on["skew"] {
+	if rng := s.namedStream(fmt.Sprint("clock ", n.id)); s.on["skew"] {
 		n.skew = upTo(rng, pick(rng, time.Second, 10*time.Second, time.Hour))
 	}
 	n.boot(*cmp.Or(s.restored, &remains{disk: vfs.NewMem(), raftDir: s.newRaftDir()}))
@@ -233,6 +234,8 @@ func (p *process) serve(cfg *config.Broker) (how ending, next *config.Broker) {
 	c := p.controller()
 	if s.on["balancer"] && p.node.removed.Load() && p.node.refused.Load() && !p.ended.Load() {
 		s.failf("node %d serves again after its removal", p.node.id)
+	} else if p.node.unwanted && !p.ended.Load() {
+		s.failf("node %d serves, and was removed before its first start", p.node.id)
 	}
 	s.noteImage(c.Image())
 	p.serving.Store(true)

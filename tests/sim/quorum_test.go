@@ -40,6 +40,11 @@ func (p *process) checkEntry(l *raft.Log) {
 			voters = append(voters, int32(id))
 		}
 	}
+	for _, n := range *s.started.Load() {
+		if n.unwanted && slices.Contains(voters, int32(n.id)) {
+			s.failf("node %d votes, and was removed before its first start", n.id)
+		}
+	}
 	const noticed = 2 * time.Second
 	if !slices.Equal(voters, s.raft.voters) && p.paused.remaining() < -int64(noticed) &&
 		!s.majorityRan(voters, l.AppendedAt.Add(-noticed)) { // a full disk stores it much later

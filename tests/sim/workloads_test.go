@@ -41,6 +41,7 @@ type workloads struct {
 	lossyTopics []string     // keyedTopic and trimmedTopic, if an option uses them
 	restoration *restoration // nil unless a point was restored
 	shop        *shop        // nil without the option "database"
+	invited     int          // the last new node that has tried to join
 
 	// Set by settle.
 	ends  map[topicPartition]int64 // the high watermarks

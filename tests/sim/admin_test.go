@@ -39,6 +39,7 @@ func (w *workloads) startAdmins() {
 	every("moves", w.on["moves"], 3*time.Second, admin.move)
 	every("elections", w.on["elections"], 3*time.Second, admin.elect)
 	every("stale reads", w.on["stale-reads"], 150*time.Millisecond, admin.readLatest)
+	every("ends", w.on["drop-tier"], 300*time.Millisecond, admin.readTrimmedEnd)
 	every("inspection", w.on["inspection"], 500*time.Millisecond, admin.inspect)
 	every("recreation", w.on["recreation"], 500*time.Millisecond, w.newRecreator().step)
 	w.startChanges()
@@ -154,8 +155,12 @@ func (a admin) elect(node int) error {
 
 // readLatest acts as a new consumer, which has no leader epoch. No node may tell it that the log
 // ends before an acknowledged record.
-func (a admin) readLatest(node int) error {
-	tp, end := topicPartition{firstTopic, a.rng.Int32N(partitions)}, int64(0)
+func (a admin) readLatest(node int) error { return a.readEnd(node, firstTopic) }
+
+func (a admin) readTrimmedEnd(node int) error { return a.readEnd(node, trimmedTopic) }
+
+func (a admin) readEnd(node int, topic string) error {
+	tp, end := topicPartition{topic, a.rng.Int32N(partitions)}, int64(0)
 	a.history.locked(func() { end = a.history.acknowledged[tp] })
 	// A node that is cut off does not answer, and must not delay the next request.
 	a.spawn(func() {
@@ -165,7 +170,7 @@ func (a admin) readLatest(node int) error {
 		}
 	})
 	a.spawn(func() { // only a leader answers version 10
-		if _, err := a.fetch(node, 10, tp, end); err == kerr.OffsetOutOfRange {
+		if _, err := a.fetch(node, 10, tp, end); err == kerr.OffsetOutOfRange && !tp.trimmed() {
 			a.failf("node %d reports that the committed offset %d of %v is out of range",
 				node, end, tp)
 		}

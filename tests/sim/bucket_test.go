@@ -27,6 +27,7 @@ type simBucket struct {
 	beneath   *vfs.Mem // has the mount point, which must stay empty
 	retention time.Duration
 	late      atomic.Int32 // requests that have yet to arrive
+	dropped   atomic.Bool  // the first tier of trimmedTopic is gone
 
 	mu     sync.Mutex
 	rng    *rand.Rand
@@ -60,13 +61,13 @@ func (s *sim) configureBucket(set func(string, any)) {
 	set("backup.retention.ms", s.bucket.retention.Milliseconds())
 }
 
-// tiered reports whether a topic of the workloads has a tier.
+// tiered reports whether a topic of the workloads is created with a tier.
 func (s *sim) tiered(topic string) bool {
 	switch topic {
 	case firstTopic, "t1", cycledTopic:
 		return s.on["bucket"]
 	case trimmedTopic:
-		return s.on["bucket"] && oneIn(s.namedStream("tiered"), 2)
+		return s.on["bucket"] && oneIn(s.namedStream("tiered"), 2) || s.on["drop-tier"]
 	}
 	return false
 }
@@ -74,6 +75,7 @@ func (s *sim) tiered(topic string) bool {
 func (s *sim) tierConfigs() []string {
 	rng := s.namedStream("tier settings")
 	return []string{
+		fmt.Sprint(deleteOnDisable, "=", s.on["drop-tier"]),
 		"remote.storage.enable=true", fmt.Sprint("segment.ms=", pick(rng, 700, 2000)),
 		pick(rng, "local.retention.ms=1500", "local.retention.bytes=1", "local.retention.bytes=600",
 			"local.retention.ms=-2"),
@@ -177,6 +179,7 @@ func (l bucketLink) Put(ctx context.Context, key string, body *io.SectionReader)
 	}
 	return l.request(ctx, true, func() error {
 		err := objstore.PutBytes(context.Background(), l.store(), key, data)
+		l.process.node.sim.noteCopied(key)
 		cluster, _, _ := strings.Cut(key, "/")
 		if id, ok := bucket.ParsePoint(cluster, key); ok && err == nil {
 			if p, err := id.Read(context.Background(), l.simBucket.store()); err == nil {

@@ -56,6 +56,9 @@
 // must be complete, and one is restored and served (restore_test.go). No point may tear a
 // transaction. In the end the points expire, and the bucket must hold exactly the tiers.
 //
+// With "drop-tier" too, tiering is turned off for one topic, and in some seeds on again
+// (droptier_test.go). That may cost only records that were copied, and no end may go back.
+//
 // # Faults
 //
 //   - Network: partitions in one or both directions, ports that drop traffic, delays, names that

@@ -27,7 +27,7 @@ type history struct {
 	commits []int64        // the offsets of the OffsetCommit requests, as nodes handled them
 
 	acknowledged map[topicPartition]int64 // the end of the acknowledged records
-	deleted      map[topicPartition]int64 // the highest offset that DeleteRecords was sent
+	deleted      map[topicPartition]int64 // the highest offset of DeleteRecords or a dropped tier
 
 	beforeMove map[topicPartition]int64   // acknowledged, as of the start of the latest move
 	targets    map[topicPartition][]int32 // of the last acknowledged reassignment; nil if canceled

@@ -50,6 +50,7 @@ func options() []option {
 		{"balancer", 2, nil},       // "nodes" happens in a managed cluster
 		{"database", 8, nil},       // an outbox and package twophase
 		{"bucket", 6, nil},         // backups and tiered topics
+		{"drop-tier", 3, nil},      // of trimmedTopic, with "bucket"
 		{"lost-majority", 30, nil}, // a recovery takes the place of the run
 		{"mirror", 12, nil},        // so does the move from a second cluster, or its death
 
@@ -110,6 +111,7 @@ func (s *sim) chooseOptions() {
 		s.limitToMirror()
 	}
 	s.on["bucket-fails"] = s.on["bucket-fails"] && s.on["bucket"]
+	s.on["drop-tier"] = s.on["drop-tier"] && s.on["bucket"]
 	s.on["slow-cut"] = s.on["slow-cut"] && s.on["bucket"]
 	s.on["nodes"] = s.on["nodes"] || slices.Contains(named, "balancer")
 	s.on["balancer"] = s.on["balancer"] && s.on["nodes"]

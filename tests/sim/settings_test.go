@@ -154,6 +154,9 @@ func (s *sim) compacted(tp topicPartition) bool {
 // lossy reports whether records may have been removed in any way.
 func (s *sim) lossy(tp topicPartition) bool { return s.compacted(tp) || tp.trimmed() }
 
+// trims reports whether an option keeps removing records from trimmedTopic.
+func (s *sim) trims() bool { return s.on["retention"] || s.on["delete-records"] || s.on["budget"] }
+
 func (tp topicPartition) trimmed() bool {
 	return tp.topic == trimmedTopic || tp.topic == expiredTopic
 }

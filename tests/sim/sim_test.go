@@ -149,7 +149,7 @@ func (s *sim) run() {
 	// TCP never repeats a request. Only a shared epoch needs that.
 	s.net.singleMarkers = s.on["shared-epoch"]
 	// A replica that starts over does not recognize the retry of a deleted batch (durability.md).
-	s.net.promptWrites = s.on["delete-records"]
+	s.net.promptWrites = s.on["delete-records"] || s.on["drop-tier"]
 	w := &workloads{sim: s}
 	if s.on["mirror"] {
 		w.runMirror()

@@ -69,7 +69,7 @@ func (w *workloads) start() bool {
 	if w.on["compaction"] {
 		w.lossyTopics = append(w.lossyTopics, keyedTopic)
 	}
-	if w.on["retention"] || w.on["delete-records"] || w.on["budget"] {
+	if w.trims() || w.on["drop-tier"] {
 		w.lossyTopics = append(w.lossyTopics, trimmedTopic)
 	}
 	w.lossyTopics = slices.Clip(w.lossyTopics)
@@ -106,6 +106,9 @@ func (w *workloads) start() bool {
 	w.startAdmins()
 	if w.on["bucket"] {
 		w.spawn(w.watchBucket)
+	}
+	if w.on["drop-tier"] {
+		w.spawn(admin{w, w.namedStream("admin drop-tier")}.dropTier)
 	}
 	if w.on["groups"] {
 		w.startGroups()

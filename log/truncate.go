@@ -138,8 +138,8 @@ func (s *segment) initTruncated(e extent) error {
 }
 
 // ResetTo durably removes all segments. The log is then empty and starts at offset, which may be
-// above or below its old range. If offset is the log's end, a kill during the call does not lower
-// that: the replica may be in sync, and be elected.
+// above or below its old range. If offset is the log's end and the log can roll, a kill during the
+// call does not lower the end: the replica may be in sync, and be elected.
 func (l *Log) ResetTo(offset int64, now time.Time) ([]Removed, error) {
 	if offset == l.end.Load() {
 		_, _, _ = l.Roll(now) // on a full disk, the removal has to come first
@@ -181,7 +181,9 @@ func (l *Log) ResetTo(offset int64, now time.Time) ([]Removed, error) {
 func (l *Log) keepOnlyActive(segs []*segment) (removed []Removed, err error) {
 	last := len(segs) - 1
 	l.setSegments(segs[last:])
-	err = l.dir.sync()
+	if err = l.syncSidecars(); err == nil { // as in RemoveBefore
+		err = l.dir.sync()
+	}
 	for i := 0; i < last && err == nil; i++ {
 		var one []Removed
 		one, err = l.dir.retireAll(segs[i:i+1], (*segment).retire)

@@ -121,6 +121,25 @@ func TestKillDuringAResetKeepsTheEnd(t *testing.T) {
 	}
 }
 
+// The sidecars of the segments that a crash leaves describe the removed ones.
+func TestResetToTheEndSyncsTheSidecars(t *testing.T) {
+	m := newMem(t)
+	l, _ := mustOpen(t, m, Settings{SegmentBytes: 400}, Recovery{})
+	fill(t, l, seeded(1), 10, 200)
+	base := l.active().base
+	written := l.WriteSidecar(base, ExtSnapshot, func(f vfs.File) error {
+		_, err := f.WriteAt([]byte("x"), 0)
+		return err
+	})
+	_, reset := l.ResetTo(l.End(), clock)
+	for seed := range 20 {
+		data, err := vfs.ReadFile(m.CrashClone(seeded(seed)), l.dir.path(base, ExtSnapshot), 10)
+		if err = errors.Join(written, reset, err); err != nil || string(data) != "x" {
+			t.Fatalf("seed %d: %q, %v", seed, data, err)
+		}
+	}
+}
+
 func TestTrimAndRemove(t *testing.T) {
 	m := newMem(t)
 	l, _ := mustOpen(t, m, Settings{SegmentBytes: 450}, Recovery{})

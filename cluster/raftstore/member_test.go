@@ -40,6 +40,24 @@ func TestMemberKeepsItsTermWithoutEntries(t *testing.T) {
 	}
 }
 
+// A recovery leaves a snapshot and no entries. A start without the cluster's settings is refused,
+// and must not set the term back.
+func TestSingleVoterKeepsTheTermOfASnapshot(t *testing.T) {
+	dir := t.TempDir()
+	s, err := openMember(dir)
+	noError(t, err)
+	noError(t, s.Set([]byte(keyMember), []byte("{}")))
+	noError(t, s.SetUint64([]byte(keyTerm), 5))
+	writeSnapshot50(t, s, raft.Configuration{Servers: []raft.Server{{ID: "1", Address: "1/a"}}})
+	noError(t, s.Close())
+	s, err = Open(dir, discard, hclog.NewNullLogger())
+	noError(t, err)
+	defer s.Close()
+	if term, _ := s.GetUint64([]byte(keyTerm)); term != 5 {
+		t.Errorf("term %d, want 5", term)
+	}
+}
+
 func TestSnapshotFromTheLeaderRestartsTheLog(t *testing.T) {
 	for name, servers := range map[string][]raft.Server{
 		"voters":   {{ID: "1", Address: "1/first"}, {ID: "2", Address: "2/second"}},
@@ -50,6 +68,14 @@ func TestSnapshotFromTheLeaderRestartsTheLog(t *testing.T) {
 	}
 }
 
+func writeSnapshot50(t *testing.T, s *Store, members raft.Configuration) (id string) {
+	_, transport := raft.NewInmemTransport("")
+	sink, err := s.Snapshots().Create(raft.SnapshotVersionMax, 50, 3, members, 1, transport)
+	noError(t, err)
+	noError(t, sink.Close())
+	return sink.ID()
+}
+
 func receiveSnapshot(t *testing.T, members raft.Configuration) {
 	dir := t.TempDir()
 	s, err := openMember(dir)
@@ -57,10 +83,7 @@ func receiveSnapshot(t *testing.T, members raft.Configuration) {
 	noError(t, s.Set([]byte(keyMember), []byte("{}")))
 	noError(t, s.SetUint64([]byte(keyTerm), 5))
 	noError(t, s.StoreLogs(entries(1, 3)))
-	_, transport := raft.NewInmemTransport("")
-	sink, err := s.Snapshots().Create(raft.SnapshotVersionMax, 50, 3, members, 1, transport)
-	noError(t, err)
-	noError(t, sink.Close())
+	id := writeSnapshot50(t, s, members)
 
 	s = reopenMember(t, s, dir) // the log ends before the snapshot
 	noError(t, s.StoreLogs(entries(51, 52)))
@@ -70,7 +93,7 @@ func receiveSnapshot(t *testing.T, members raft.Configuration) {
 	}
 	noError(t, s.Close())
 
-	meta := filepath.Join(dir, snapshotsDir, sink.ID(), snapshotMetaFile)
+	meta := filepath.Join(dir, snapshotsDir, id, snapshotMetaFile)
 	first := members.Servers[0].Address
 	damaged := bytes.Replace(fileContent(t, meta), []byte(first+`"}`), []byte(first+`x"}`), 1)
 	noError(t, os.WriteFile(meta, damaged, 0o644))

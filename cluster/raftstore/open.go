@@ -55,6 +55,10 @@ func open(
 	if err == nil {
 		s.snapshots, err = raft.NewFileSnapshotStoreWithLogger(dir, retainedSnapshots, raftLogger)
 	}
+	var snapshots []*raft.SnapshotMeta
+	if err == nil {
+		snapshots, err = s.snapshots.List()
+	}
 	if err == nil {
 		err = s.StoreLogs(s.opened.unlinked)
 	}
@@ -62,7 +66,7 @@ func open(
 		return nil, errors.Join(err, s.Close())
 	}
 	makePrivate(dir, logger)
-	if s.last == 0 && (singleVoter || indexOf(s.stable[keyTerm]) <= 1) {
+	if s.last == 0 && len(snapshots) == 0 && (singleVoter || indexOf(s.stable[keyTerm]) <= 1) {
 		// Raft would mistake a stored term for a completed bootstrap. No vote is cast in term 1.
 		delete(s.stable, keyTerm)
 	}

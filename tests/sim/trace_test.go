@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -54,6 +55,9 @@ func (t *trace) logger(p *process) *slog.Logger {
 
 type logWriter struct{ p *process }
 
+// reportsPanic does not match a random id that contains the word.
+var reportsPanic = regexp.MustCompile(`\bpanic(ked)?\b`)
+
 func (w logWriter) Write(line []byte) (int, error) {
 	n := w.p.node
 	_, text, _ := bytes.Cut(bytes.TrimSpace(line), []byte(" ")) // without the time
@@ -63,7 +67,7 @@ func (w logWriter) Write(line []byte) (int, error) {
 	} else if bytes.Contains(text, []byte("deleted records before they were copied")) {
 		n.sim.skipped.Store(true)
 	}
-	if bytes.Contains(text, []byte("panic")) {
+	if bytes.Contains(text, []byte("panic")) && reportsPanic.Match(text) {
 		n.sim.failf("node %d: %s", n.id, text)
 	} else if !w.p.ended.Load() {
 		n.sim.trace.notef("node %d: %s", n.id, text)

@@ -1,7 +1,9 @@
 package partition
 
 import (
+	"errors"
 	"fmt"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -35,8 +37,15 @@ func (p *Partition) applyRetention(now time.Time) (err error) {
 			return p.storageErrorLocked(err)
 		}
 	}
-	if n = min(n, p.countRemovable(segments, tier)); err != nil || n == 0 {
+	if err != nil {
 		return err
+	}
+	n = min(n, p.countRemovable(segments, tier))
+	for n > 0 && p.awaitsSnapshotLocked(segments[n-1].Next) {
+		n--
+	}
+	if n == 0 {
+		return nil
 	}
 	base := segments[n-1].Next
 	removed, err := p.removeBeforeLocked(base)
@@ -47,6 +56,20 @@ func (p *Partition) applyRetention(now time.Time) (err error) {
 		p.logger().Info("retention removed segments", "segments", len(removed), "start", base)
 	}
 	return err
+}
+
+// awaitsSnapshotLocked reports whether the segment before base must stay because the disk does not
+// take its producers. Their records remain in the tier, so a forgotten retry would be a
+// duplicate. A later snapshot is not enough: a recovery or a truncation may remove it.
+func (p *Partition) awaitsSnapshotLocked(base int64) bool {
+	if t := p.tierRange(); !p.usesTier(t) || base <= t.Start {
+		return false
+	}
+	err := p.producers.snapshots.rebuild(base)
+	if err != nil && !isNoSpace(err) {
+		p.logger().Warn("cannot write producer snapshot", "offset", base, "err", err)
+	}
+	return errors.As(err, new(syscall.Errno)) // waiting does not help a corrupt segment
 }
 
 // requestMissingSnapshotLocked saves the producers of removed segments, if a full disk has

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"testing"
@@ -71,6 +72,47 @@ type fixedTier struct {
 }
 
 func (t fixedTier) Range(*Partition) TierRange { return t.TierRange }
+
+func TestTieredSegmentsWaitForTheirProducersSnapshot(t *testing.T) {
+	later := start.Add(time.Minute)
+	for name, remove := range map[string]func(*Partition) error{
+		"retention": func(p *Partition) error { return p.applyRetention(later) },
+		"budget": func(p *Partition) (err error) {
+			for _, s := range p.log.Segments() {
+				_, failed := p.Space().Delete(s.Base, s.Next, nil, later)
+				err = errors.Join(err, failed)
+			}
+			return err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			disk, cfg := vfs.NewMem(), smallSegments(t)
+			cfg.Tiered, cfg.LocalRetentionMs = true, 1000
+			var faults faultSwitch
+			p := open(t, vfs.Inject(disk, faults.inject), cfg).lead()
+			p.env.tier = fixedTier{TierRange: TierRange{End: 2}}
+			for seq := range int32(2) { // only the first roll gets its snapshot
+				mustProduce(t, p, spec{pid: 3, seq: seq})
+				must(t, p.Space().Roll(int64(seq), start))
+				faults.set(noSpaceFor(".window"))
+			}
+			mustProduce(t, p, spec{pid: 4})
+			must(t, p.Sync())
+			for _, first := range []int64{1, 2} {
+				if must(t, remove(p)); p.log.First() != first {
+					t.Fatalf("the first segment is at %d, want %d", p.log.First(), first)
+				}
+				for seed := range uint64(20) {
+					p := open(t, disk.CrashClone(rand.New(rand.NewPCG(seed, 0))), cfg).lead()
+					if a := mustProduce(t, p, spec{pid: 3, seq: 1}); a.BaseOffset != 1 {
+						t.Fatalf("seed %d: a retry is at offset %d, want 1", seed, a.BaseOffset)
+					}
+				}
+				faults.set(nil)
+			}
+		})
+	}
+}
 
 // The end of the iteration would mean that the tier's records are deleted.
 func TestFollowerDoesNotSkipTheTier(t *testing.T) {

@@ -266,9 +266,35 @@ func (s *snapshotStore) endTxns(offset int64, producers []int64) error {
 	}
 	table := idempotence.New()
 	table.Restore(entries, windows, s.env.openedAt.UnixMilli())
+	return s.writeAtomic(table, offset)
+}
+
+// rebuild durably writes the snapshot at the base of a segment, if it is missing.
+func (s *snapshotStore) rebuild(base int64) error {
+	if slices.Contains(s.offsets, base) {
+		return nil
+	}
+	// A trial write keeps each attempt on a full disk from replaying a segment.
+	err := errors.Join(s.writeFile(base, logdir.ExtWindow, []byte{0}), s.remove(base))
+	table := idempotence.New()
+	if err == nil {
+		err = s.restore(table, base)
+	}
+	if err == nil {
+		err = s.writeAtomic(table, base)
+	}
+	if err == nil {
+		s.offsets = append(s.offsets, base)
+		slices.Sort(s.offsets)
+	}
+	return err
+}
+
+// writeAtomic writes a snapshot that the recovery point may have passed.
+func (s *snapshotStore) writeAtomic(table *idempotence.Table, offset int64) error {
 	snapshot := table.AppendSnapshot(nil)
 	windowData := table.AppendWindows(nil, snapshot)
-	err = vfs.WriteFileAtomic(s.env.fsys, s.path(offset, logdir.ExtWindow), windowData)
+	err := vfs.WriteFileAtomic(s.env.fsys, s.path(offset, logdir.ExtWindow), windowData)
 	if err != nil {
 		return err
 	}

@@ -132,7 +132,7 @@ func (s Space) Delete(
 			f.Segments[0].Next != next {
 			return err
 		} else if cfg := s.Config(); f.Expired+f.Copied == 0 &&
-			(cfg.Tiered || next > f.LSO || !allow(cfg)) {
+			(cfg.Tiered || next > f.LSO || !allow(cfg)) || s.p.awaitsSnapshotLocked(next) {
 			return nil
 		}
 		removed, err = s.p.removeBeforeLocked(next)

@@ -241,10 +241,16 @@ func (t Tier) Align(tier TierRange, epoch int32, now time.Time) error {
 	return f.Restart(tier.End, now)
 }
 
+// usesTier reports whether the records that leave the local log remain in the tier. Without copies,
+// the local log continues the retention of the tier once that is empty.
+func (p *Partition) usesTier(t TierRange) bool {
+	cfg := p.cfg.Load()
+	return cfg.Tiered && !(cfg.CopyDisabled && t.empty())
+}
+
 // countRemovable returns the number of leading segments that tiering allows to leave the disk.
 func (p *Partition) countRemovable(segments []log.Segment, t TierRange) int {
-	// Without copies, the local log continues the retention of the tier once that is empty.
-	if cfg := p.cfg.Load(); !cfg.Tiered || cfg.CopyDisabled && t.empty() {
+	if !p.usesTier(t) {
 		return len(segments)
 	}
 	return countBefore(segments, max(t.End, p.log.Start()))

@@ -223,3 +223,22 @@ func (l bucketLink) Delete(ctx context.Context, key string) error {
 		return l.store().Delete(context.Background(), key)
 	})
 }
+
+// checkProducersSaved fails if a log line reports that a tiered replica now starts at an offset
+// without a producer snapshot. The comparison of the replicas would notice only after a crash.
+func (p *process) checkProducersSaved(line string) {
+	s, tp := p.node.sim, topicPartition{}
+	var segments, start int64
+	_, err := fmt.Sscanf(line,
+		`level=INFO msg="retention removed segments" topic=%s partition=%d segments=%d start=%d`,
+		&tp.topic, &tp.partition, &segments, &start)
+	if err != nil || tp.topic != firstTopic || !s.tiered(tp.topic) {
+		return
+	}
+	for _, dir := range s.logDirs() {
+		if _, err := p.disk.Stat(fmt.Sprintf("%s/%v/%020d.snapshot", dir, tp, start)); err == nil {
+			return
+		}
+	}
+	s.failf("node %d: %v starts at %d without a producer snapshot", p.node.id, tp, start)
+}

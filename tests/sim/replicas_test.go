@@ -146,8 +146,8 @@ func (s *sim) view(node int, tp topicPartition, start int64) (view, error) {
 			p.ProducerID, p.ProducerEpoch, p.LastSequence, p.CoordinatorEpoch,
 			p.CurrentTxnStartOffset))
 	}
-	// Only a snapshot knows the producers of tiered records, and these faults can destroy it.
-	if s.tiered(tp.topic) && start > 0 && (s.on["derived-files"] || s.on["disk-full"]) {
+	// Only a snapshot knows the producers of tiered records, and this fault destroys it.
+	if s.tiered(tp.topic) && start > 0 && s.on["derived-files"] {
 		v.aborted, v.producers = nil, nil
 	}
 	return v, nil

@@ -86,3 +86,19 @@ func TestRetentionWithAnUnwrittenAbort(t *testing.T) {
 		t.Errorf("offsets %+v, %v", o, p.Err())
 	}
 }
+
+func TestRetentionRemovesClosedSegmentsIfItCannotRoll(t *testing.T) {
+	var faults faultSwitch
+	p := open(t, vfs.Inject(vfs.NewMem(), faults.inject),
+		smallSegments(t, "retention.ms", "1000")).lead()
+	mustProduce(t, p, spec{pid: 3})
+	must(t, p.Space().Roll(0, start))
+	mustProduce(t, p, spec{pid: 3, seq: 1})
+	faults.set(noSpaceFor(""))
+	for _, first := range []int64{1, 2} {
+		if must(t, p.applyRetention(start.Add(time.Minute))); p.log.First() != first {
+			t.Fatalf("the first segment is at %d, want %d", p.log.First(), first)
+		}
+		faults.set(nil)
+	}
+}

@@ -32,13 +32,16 @@ func (p *Partition) applyRetention(now time.Time) (err error) {
 	}
 	segments := p.log.Segments()
 	n, err := countExpired(p.log, segments, p.cfg.Load(), highWatermark, now)
-	if err == nil && n == len(segments) { // in a tiered topic, this lets the segment be copied
-		if err := p.rollLocked(now); err != nil {
-			return p.storageErrorLocked(err)
-		}
-	}
 	if err != nil {
 		return err
+	}
+	if n == len(segments) { // in a tiered topic, this lets the segment be copied
+		if err := p.rollLocked(now); err != nil {
+			if err = p.storageErrorLocked(err); p.Err() != nil {
+				return err
+			}
+			n-- // the disk is full, and the closed segments make room
+		}
 	}
 	n = min(n, p.countRemovable(segments, tier))
 	for n > 0 && p.awaitsSnapshotLocked(segments[n-1].Next) {

@@ -263,6 +263,15 @@ func TestWriteFileAtomic(t *testing.T) {
 				t.Errorf("%q, want %q", got, content)
 			}
 		}
+		full := Inject(fsys, func(op Op) error {
+			if op.Kind == OpWrite {
+				return syscall.ENOSPC
+			}
+			return nil
+		})
+		if err := WriteFileAtomic(full, name, []byte("a")); !errors.Is(err, syscall.ENOSPC) {
+			t.Errorf("on a full disk: %v", err)
+		}
 		if got := names(t, fsys, dir); !slices.Equal(got, []string{"checkpoint"}) {
 			t.Errorf("left %q", got)
 		}

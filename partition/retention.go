@@ -44,8 +44,11 @@ func (p *Partition) applyRetention(now time.Time) (err error) {
 		}
 	}
 	n = min(n, p.countRemovable(segments, tier))
-	for n > 0 && p.awaitsSnapshotLocked(segments[n-1].Next) {
-		n--
+	for i, s := range segments[:n] { // a crash may end the removal after any of them
+		if p.awaitsSnapshotLocked(s.Next) {
+			n = i
+			break
+		}
 	}
 	if n == 0 {
 		return nil

@@ -114,6 +114,53 @@ func TestTieredSegmentsWaitForTheirProducersSnapshot(t *testing.T) {
 	}
 }
 
+func TestCrashWhileSegmentsWithoutSnapshotsAreRemoved(t *testing.T) {
+	disk, cfg := vfs.NewMem(), smallSegments(t)
+	cfg.Tiered, cfg.LocalRetentionMs = true, 1000
+	var faults faultSwitch
+	p := open(t, vfs.Inject(disk, faults.inject), cfg).lead()
+	p.env.tier = fixedTier{TierRange: TierRange{End: 3}}
+	faults.set(noSpaceFor(".window"))
+	for offset := range int64(3) {
+		mustProduce(t, p, spec{pid: 3 + offset})
+		must(t, p.Space().Roll(offset, start))
+	}
+	must(t, p.Sync())
+	crashes := make(chan *vfs.Mem, 100)
+	faults.set(func(op vfs.Op) error {
+		if op.Kind == vfs.OpRename {
+			crashes <- disk.CrashClone(rand.New(rand.NewPCG(1, 0)))
+		}
+		return nil
+	})
+	if must(t, p.applyRetention(start.Add(time.Minute))); p.log.First() != 3 {
+		t.Fatalf("the first segment is at %d, want 3", p.log.First())
+	}
+	faults.set(nil)
+	for i := range len(crashes) {
+		if a := mustProduce(t, open(t, <-crashes, cfg).lead(), spec{pid: 3}); a.BaseOffset != 0 {
+			t.Errorf("crash %d: a retry is at offset %d, want 0", i, a.BaseOffset)
+		}
+	}
+}
+
+// With the time of the broker's start, the producers would expire as soon as they are loaded.
+func TestRewrittenSnapshotDoesNotAgeItsProducers(t *testing.T) {
+	p := open(t, vfs.NewMem(), smallSegments(t)).lead()
+	mustProduce(t, p, spec{pid: 3})
+	must(t, p.Space().Roll(0, start))
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	s, now := &p.producers.snapshots, time.Now()
+	p.env.openedAt = now.Add(-7 * 24 * time.Hour)
+	must(t, s.remove(1))
+	must(t, s.rebuild(1))
+	must(t, s.endTxns(1, nil))
+	if _, w, err := s.read(1); len(w) != 1 || w[0].Appended < now.UnixMilli() {
+		t.Errorf("the windows are %+v, %v; want an append since %d", w, err, now.UnixMilli())
+	}
+}
+
 // The end of the iteration would mean that the tier's records are deleted.
 func TestFollowerDoesNotSkipTheTier(t *testing.T) {
 	cfg := *topicConfig(t)

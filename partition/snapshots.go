@@ -265,7 +265,7 @@ func (s *snapshotStore) endTxns(offset int64, producers []int64) error {
 		}
 	}
 	table := idempotence.New()
-	table.Restore(entries, windows, s.env.openedAt.UnixMilli())
+	table.Restore(entries, windows, s.env.clock.Now().UnixMilli())
 	return s.writeAtomic(table, offset)
 }
 
@@ -278,16 +278,17 @@ func (s *snapshotStore) rebuild(base int64) error {
 	err := errors.Join(s.writeFile(base, logdir.ExtWindow, []byte{0}), s.remove(base))
 	table := idempotence.New()
 	if err == nil {
-		err = s.restore(table, base)
+		err = s.restoreAt(s.env.clock.Now().UnixMilli(), table, base)
 	}
 	if err == nil {
 		err = s.writeAtomic(table, base)
 	}
-	if err == nil {
-		s.offsets = append(s.offsets, base)
-		slices.Sort(s.offsets)
+	if err != nil {
+		return errors.Join(err, s.remove(base))
 	}
-	return err
+	s.offsets = append(s.offsets, base)
+	slices.Sort(s.offsets)
+	return nil
 }
 
 // writeAtomic writes a snapshot that the recovery point may have passed.

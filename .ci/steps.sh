@@ -178,7 +178,10 @@ step_s3() { # only the long form repeats everything on the second server
     --override-channels -c conda-forge rclone seaweedfs >/dev/null || return
   local tests=(limit 30m env PATH="$PATH:$work/s3/bin" ONCELOG_BROKER="$binary")
   build && "${tests[@]}" S3_SERVER=rclone go test -count=1 -timeout 30m ./tests/bucket \
-    -points "$(size 2 100)" -kills "$(size 3 100)" &&
+    -points "$(size 2 100)" -skip '^TestKilled$' &&
+    # Each kill verifies the whole bucket, so the time of one run grows with the square of -kills.
+    "${tests[@]}" S3_SERVER=rclone go test -count="$(size 1 20)" -timeout 30m ./tests/bucket \
+      -run '^TestKilled$' -kills "$(size 3 5)" &&
     "${tests[@]}" S3_SERVER=weed go test -count=1 ./tests/bucket -run "$(size 'Points/1|Answers' .)"
 }
 

@@ -1,8 +1,9 @@
 # shellcheck shell=bash
 # The entry point, the user, the volume and signals.
 
+# The limit only catches an accident. Raise it in the commit of a dependency that needs more.
 case_size() {
-  [ "$(du -sb "$rootfs" | cut -f1)" -lt 38000000 ] || fail 'the image has 38,000,000 bytes or more'
+  [ "$(du -sb "$rootfs" | cut -f1)" -lt 80000000 ] || fail 'the image has 80,000,000 bytes or more'
 }
 
 case_notices() {

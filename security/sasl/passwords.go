@@ -3,7 +3,6 @@ package sasl
 import (
 	"context"
 	"crypto/hmac"
-	"crypto/pbkdf2"
 	"crypto/rand"
 	"strings"
 	"sync"
@@ -100,9 +99,12 @@ func (h *hasher) derive(
 		return Credential{}, err
 	}
 	defer release()
-	salted, err := pbkdf2.Key(hash.new, password, c.Salt, int(c.Iterations), hash.new().Size())
-	c.StoredKey = hash.digest(hash.sign(salted, "Client Key"))
-	c.ServerKey = hash.sign(salted, "Server Key")
+	client, err := hash.new.NewClientUnprepped("", password, "")
+	if err != nil {
+		return Credential{}, err
+	}
+	keys, err := client.GetStoredCredentialsWithError(c.stored().KeyFactors)
+	c.StoredKey, c.ServerKey = keys.StoredKey, keys.ServerKey
 	return c, err
 }
 

@@ -1,20 +1,18 @@
 package sasl
 
 import (
-	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/rand"
-	"crypto/sha256"
-	"crypto/sha512"
 	"crypto/subtle"
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"hash"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/xdg-go/scram"
 )
 
 const (
@@ -25,27 +23,23 @@ const (
 
 type scramHash struct {
 	mechanism int8
-	new       func() hash.Hash
-}
-
-func (h scramHash) sign(key []byte, text string) []byte {
-	mac := hmac.New(h.new, key)
-	mac.Write([]byte(text))
-	return mac.Sum(nil)
-}
-
-func (h scramHash) digest(data []byte) []byte {
-	d := h.new()
-	d.Write(data)
-	return d.Sum(nil)
+	new       scram.HashGeneratorFcn
 }
 
 var scramHashes = map[string]scramHash{
-	ScramSHA256: {1, sha256.New},
-	ScramSHA512: {2, sha512.New},
+	ScramSHA256: {1, scram.SHA256},
+	ScramSHA512: {2, scram.SHA512},
 }
 
 var errMalformedScram = errors.New("malformed SCRAM message")
+
+func (c Credential) stored() scram.StoredCredentials {
+	return scram.StoredCredentials{
+		KeyFactors: scram.KeyFactors{Salt: string(c.Salt), Iters: int(c.Iterations)},
+		StoredKey:  c.StoredKey,
+		ServerKey:  c.ServerKey,
+	}
+}
 
 // scramServer is one SCRAM mechanism of a listener.
 type scramServer struct {
@@ -58,13 +52,13 @@ type scramServer struct {
 // scramLogin is a login between its two steps. As in Kafka, the credential of the first step
 // counts, even if the password changes meanwhile.
 type scramLogin struct {
-	hash               scramHash
-	credential         Credential
-	transcript         string // the first two messages, as the proof covers them
-	binding            string // the first attribute of the final message
-	clientNonce, nonce string // the second begins with the first
-	identity           Identity
-	denied             error // if set, the peer got a decoy, and fails with this error at the proof
+	conversation *scram.ServerConversation
+	hash         scramHash
+	credential   Credential
+	transcript   string // the first two messages, as the proof covers them
+	doubled      string // the final message up to the proof, with the client's nonce twice
+	identity     Identity
+	denied       error // if set, the peer got a decoy, and fails with this error at the proof
 }
 
 // login answers the client-first message of RFC 5802.
@@ -73,43 +67,41 @@ func (s *scramServer) login(ctx context.Context, message string) (outcome, error
 		return outcome{}, errMalformedScram
 	}
 	fields := strings.Split(message, ",")
-	if len(fields) < 4 || fields[0] != "n" {
+	if len(fields) < 4 || fields[0] != "n" || len(fields[3]) <= len("r=") {
 		return outcome{}, errMalformedScram
-	}
-	name, named := scramName(fields[2], "n=")
-	id, identified := scramName(cmp.Or(fields[1], "a="), "a=")
-	nonce, ok := strings.CutPrefix(fields[3], "r=")
-	if !named || !identified || !ok || nonce == "" {
-		return outcome{}, errMalformedScram
-	} else if id != "" && id != name {
-		return outcome{}, errAuthorizationID
 	}
 	byToken := slices.ContainsFunc(fields[4:], func(extension string) bool {
 		return strings.EqualFold(extension, "tokenauth=true")
 	})
-	l := &scramLogin{hash: s.hash, clientNonce: nonce, nonce: nonce + rand.Text()}
-	l.credential = decoy(s.credentials, s.hash, name) // for known users too, to take the same time
-	if byToken {
-		l.credential, l.identity, l.denied = s.token(ctx, name, l.credential)
-	} else if actual, ok := s.credentials.Scram(name, s.hash.mechanism); ok {
-		l.credential, l.identity = actual, Identity{User: name}
-	} else {
-		l.denied = wrongPassword(name, false)
+	l := &scramLogin{hash: s.hash}
+	server, err := s.hash.new.NewServer(func(name string) (scram.StoredCredentials, error) {
+		c := decoy(s.credentials, s.hash, name) // for known users too, to take the same time
+		if byToken {
+			c, l.identity, l.denied = s.token(ctx, name, c)
+		} else if actual, ok := s.credentials.Scram(name, s.hash.mechanism); ok {
+			c, l.identity = actual, Identity{User: name}
+		} else {
+			l.denied = wrongPassword(name, false)
+		}
+		l.credential = c
+		return c.stored(), nil
+	})
+	if err != nil {
+		return outcome{}, err
 	}
-	reply := fmt.Sprintf("r=%s,s=%s,i=%d", l.nonce,
-		base64.StdEncoding.EncodeToString(l.credential.Salt), l.credential.Iterations)
-	l.binding = "c=" + base64.StdEncoding.EncodeToString([]byte("n,"+fields[1]+","))
+	l.conversation = server.WithNonceGenerator(rand.Text).NewConversation()
+	reply, err := l.conversation.Step(message)
+	if err != nil {
+		return outcome{}, errMalformedScram
+	}
+	if id := l.conversation.AuthzID(); id != "" && id != l.conversation.Username() {
+		return outcome{}, errAuthorizationID
+	}
+	nonces, _, _ := strings.Cut(strings.TrimPrefix(reply, "r="), ",")
+	binding := base64.StdEncoding.EncodeToString([]byte("n," + fields[1] + ","))
 	l.transcript = strings.Join(fields[2:], ",") + "," + reply
+	l.doubled = "c=" + binding + "," + fields[3] + nonces
 	return outcome{reply: reply, next: l.finish}, nil
-}
-
-var scramEscapes = strings.NewReplacer("=2C", ",", "=3D", "=")
-
-// scramName decodes an attribute that holds a name. Like Kafka, it does not apply SASLprep.
-func scramName(attribute, prefix string) (string, bool) {
-	name, ok := strings.CutPrefix(attribute, prefix)
-	escapes := strings.Count(name, "=2C") + strings.Count(name, "=3D")
-	return scramEscapes.Replace(name), ok && strings.Count(name, "=") == escapes
 }
 
 // token returns the credential of a delegation token, or a decoy and an error.
@@ -140,37 +132,43 @@ func (l *scramLogin) finish(_ context.Context, message string) (outcome, error) 
 	if len(message) > maxScramMessage {
 		return outcome{}, errMalformedScram
 	}
-	reply, wellFormed := l.verify(message)
+	reply, valid := l.verify(message)
 	switch {
 	case l.denied != nil:
 		return outcome{}, l.denied
-	case reply != "":
+	case valid:
 		return outcome{reply: reply, identity: l.identity}, nil
-	case wellFormed && l.identity.Token:
+	case reply == scram.ErrInvalidProof && l.identity.Token:
 		return outcome{}, fmt.Errorf("wrong HMAC for a delegation token of %.64q", l.identity.User)
-	case wellFormed:
+	case reply == scram.ErrInvalidProof:
 		return outcome{}, wrongPassword(l.identity.User, true)
 	}
 	return outcome{}, errMalformedScram
 }
 
-// verify returns the server-final message if the proof is right. librdkafka before 2.6.1 repeats
-// its nonce. Its proof still covers the server's nonce, so it cannot be reused.
-func (l *scramLogin) verify(message string) (reply string, wellFormed bool) {
-	fields, c := strings.Split(message, ","), l.credential
-	last := len(fields) - 1
-	encoded, ok := strings.CutPrefix(fields[last], "p=")
+// verify checks the proof. librdkafka before 2.6.1 repeats its nonce, which the library refuses.
+// That one form is checked here. Its proof still covers the server's nonce, so it cannot be reused.
+func (l *scramLogin) verify(message string) (reply string, valid bool) {
+	encoded, doubled := strings.CutPrefix(message, l.doubled+",p=")
+	if !doubled {
+		reply, err := l.conversation.Step(message)
+		return reply, err == nil && l.conversation.Valid()
+	}
+	sign := func(key []byte) []byte {
+		mac := hmac.New(l.hash.new, key)
+		mac.Write([]byte(l.transcript + "," + l.doubled))
+		return mac.Sum(nil)
+	}
+	digest := l.hash.new()
 	proof, err := base64.StdEncoding.DecodeString(encoded)
-	if last < 2 || !ok || err != nil || len(proof) != l.hash.new().Size() ||
-		fields[0] != l.binding ||
-		fields[1] != "r="+l.nonce && fields[1] != "r="+l.clientNonce+l.nonce {
+	if err != nil || len(proof) != digest.Size() {
 		return "", false
 	}
-	signed := l.transcript + "," + strings.Join(fields[:last], ",")
-	clientKey := l.hash.sign(c.StoredKey, signed)
+	clientKey := sign(l.credential.StoredKey)
 	subtle.XORBytes(clientKey, clientKey, proof)
-	if !hmac.Equal(l.hash.digest(clientKey), c.StoredKey) {
-		return "", true
+	digest.Write(clientKey)
+	if !hmac.Equal(digest.Sum(nil), l.credential.StoredKey) {
+		return scram.ErrInvalidProof, false
 	}
-	return "v=" + base64.StdEncoding.EncodeToString(l.hash.sign(c.ServerKey, signed)), true
+	return "v=" + base64.StdEncoding.EncodeToString(sign(l.credential.ServerKey)), true
 }

@@ -128,38 +128,19 @@ type Silence struct {
 func Each[W, T any](
 	ctx context.Context, work map[int32]W, ask func(context.Context, int32, W) (T, error),
 ) (answers map[int32]T, silent []Silence) {
-	nodes := make([]int32, 0, len(work))
-	for node := range work {
-		nodes = append(nodes, node)
-	}
-	results := make([]T, len(nodes))
-	answered, silent := askAll(ctx, nodes, func(ctx context.Context, i int) (err error) {
-		results[i], err = ask(ctx, nodes[i], work[nodes[i]])
-		return err
-	})
-	answers = make(map[int32]T, len(answered))
-	for _, i := range answered {
-		answers[nodes[i]] = results[i]
-	}
-	return answers, silent
-}
-
-// askAll is the part of Each that is compiled only once. It knows the nodes by their index.
-func askAll(
-	ctx context.Context, nodes []int32, ask func(context.Context, int) error,
-) (answered []int, silent []Silence) {
 	ctx, cancel := context.WithTimeout(ctx, NodeTimeout)
 	defer cancel()
+	answers = make(map[int32]T, len(work))
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for i, node := range nodes {
+	for node, share := range work {
 		wg.Go(func() {
-			err := ask(ctx, i)
+			answer, err := ask(ctx, node, share)
 			mu.Lock()
 			defer mu.Unlock()
 			switch {
 			case err == nil:
-				answered = append(answered, i)
+				answers[node] = answer
 			case errors.Is(err, context.DeadlineExceeded):
 				silent = append(silent, Silence{node, "it did not answer in time", err})
 			default:
@@ -169,7 +150,7 @@ func askAll(
 	}
 	wg.Wait()
 	sorting.SortFunc(silent, func(a, b Silence) int { return cmp.Compare(a.Node, b.Node) })
-	return answered, silent
+	return answers, silent
 }
 
 var errFenced = errors.New("it is fenced: stopped, starting or cut off from the controller")

@@ -36,35 +36,15 @@ type List[T any] struct {
 // Paginate returns the part of all that the parameters q, sort and page select. Entries that a sort
 // finds equal keep their order. It does not modify all.
 func Paginate[T any](r *Request, all []T, l Listing[T]) List[T] {
-	byIndex := Listing[int]{nil, map[string]func(a, b int) int{}, l.Default, l.Prefix}
-	if text := l.Text; text != nil {
-		byIndex.Text = func(i int) string { return text(all[i]) }
-	}
-	for key, compare := range l.Sorts {
-		if compare != nil {
-			byIndex.Sorts[key] = func(a, b int) int { return compare(all[a], all[b]) }
-		}
-	}
-	p := paginate(r, len(all), byIndex)
-	items := make([]T, len(p.Items))
-	for row, i := range p.Items {
-		items[row] = all[i]
-	}
-	return List[T]{
-		items, p.Total, p.Matches, p.Page, p.Pages, p.search, p.sort, p.prefix, p.searchable,
-	}
-}
-
-// paginate is Paginate for the indexes below total, which are cheaper to sort than entries.
-func paginate(r *Request, total int, l Listing[int]) paging {
-	list := paging{
-		Total: total, prefix: l.Prefix, searchable: l.Text != nil,
+	list := List[T]{
+		Total: len(all), prefix: l.Prefix, searchable: l.Text != nil,
 		search: strings.TrimSpace(r.Param(l.Prefix + "q")), sort: r.Param(l.Prefix + "sort"),
 	}
 	wanted := strings.ToLower(list.search)
-	var found []int
-	for i := range total {
-		if wanted == "" || l.Text == nil || strings.Contains(strings.ToLower(l.Text(i)), wanted) {
+	var found []int // indexes, which are cheaper to sort than entries
+	for i, item := range all {
+		if wanted == "" || l.Text == nil ||
+			strings.Contains(strings.ToLower(l.Text(item)), wanted) {
 			found = append(found, i)
 		}
 	}
@@ -75,15 +55,18 @@ func paginate(r *Request, total int, l Listing[int]) paging {
 		compare := l.Sorts[key]
 		slices.SortFunc(found, func(a, b int) int {
 			if reversed {
-				return cmp.Or(compare(b, a), a-b)
+				return cmp.Or(compare(all[b], all[a]), a-b)
 			}
-			return cmp.Or(compare(a, b), a-b)
+			return cmp.Or(compare(all[a], all[b]), a-b)
 		})
 	}
 	list.Matches, list.Pages = len(found), max((len(found)+PageSize-1)/PageSize, 1)
 	page, _ := strconv.Atoi(r.Param(l.Prefix + "page"))
 	list.Page = min(max(page, 1), list.Pages)
-	list.Items = found[(list.Page-1)*PageSize : min(list.Page*PageSize, len(found))]
+	list.Items = []T{}
+	for _, i := range found[(list.Page-1)*PageSize : min(list.Page*PageSize, len(found))] {
+		list.Items = append(list.Items, all[i])
+	}
 	return list
 }
 
@@ -104,63 +87,37 @@ type Column[T any] struct {
 
 // Of shows all rows.
 func (t Table[T]) Of(rows []T) g.Node {
-	return t.fill(rows).render(func(c Column[int]) g.Node { return g.Text(c.Title) })
+	return t.render(rows, func(c Column[T]) g.Node { return g.Text(c.Title) })
 }
 
-// Paged shows one page of a list, with its search, its sorting and links to the other pages.
-func (t Table[T]) Paged(r *Request, l List[T]) g.Node {
-	return t.fill(l.Items).paged(r,
-		paging{nil, l.Total, l.Matches, l.Page, l.Pages, l.search, l.sort, l.prefix, l.searchable})
-}
-
-// A grid is a Table whose rows are known by their index, and paging is such a List.
-// As generic code, their methods would add a megabyte to the binary.
-type (
-	grid struct {
-		Table[int]
-		rows int
-	}
-	paging List[int]
-)
-
-func (t Table[T]) fill(rows []T) grid {
-	columns := make([]Column[int], len(t.Columns))
-	for i := range columns {
-		c := &t.Columns[i]
-		cell := func(row int) g.Node { return c.Cell(rows[row]) }
-		columns[i] = Column[int]{c.Title, cell, c.Numeric, c.Sort}
-	}
-	return grid{Table[int]{t.Label, columns, t.Empty}, len(rows)}
-}
-
-func (t grid) render(title func(Column[int]) g.Node) g.Node {
-	if t.rows == 0 {
+func (t Table[T]) render(rows []T, title func(Column[T]) g.Node) g.Node {
+	if len(rows) == 0 {
 		if t.Empty == nil {
 			return Empty("None")
 		}
 		return t.Empty
 	}
 	numeric := h.Class("number")
-	head := g.Map(t.Columns, func(c Column[int]) g.Node {
+	head := g.Map(t.Columns, func(c Column[T]) g.Node {
 		if c.Title == "" {
 			return h.Th(h.Span(h.Class("unseen"), g.Text("Actions")))
 		}
 		return h.Th(g.If(c.Numeric, numeric), title(c))
 	})
-	body := make(g.Group, t.rows)
-	for row := range body {
-		body[row] = h.Tr(g.Map(t.Columns, func(c Column[int]) g.Node {
+	body := g.Map(rows, func(row T) g.Node {
+		return h.Tr(g.Map(t.Columns, func(c Column[T]) g.Node {
 			return h.Td(g.If(c.Numeric || c.Title == "", numeric), c.Cell(row))
 		}))
-	}
+	})
 	// The region takes the focus, so that a keyboard can scroll a wide table.
 	return h.Div(h.Class("table"), h.Role("region"), h.Aria("label", t.Label), h.TabIndex("0"),
 		h.Table(h.THead(h.Tr(head)), h.TBody(body)))
 }
 
-func (t grid) paged(r *Request, l paging) g.Node {
+// Paged shows one page of a list, with its search, its sorting and links to the other pages.
+func (t Table[T]) Paged(r *Request, l List[T]) g.Node {
 	if l.Total == 0 {
-		return grid{Table: t.Table}.render(nil)
+		return t.Of(nil)
 	}
 	q, page := l.prefix+"q", l.prefix+"page"
 	t.Empty = Empty("Nothing matches this search",
@@ -174,18 +131,17 @@ func (t grid) paged(r *Request, l paging) g.Node {
 		})
 	}
 	return g.Group{
-		g.If(l.searchable || l.Pages > 1,
-			h.Div(h.Class("toolbar"), search, Muted(l.extent(t.rows)))),
-		t.render(func(c Column[int]) g.Node { return l.sortLink(r, c) }),
+		g.If(l.searchable || l.Pages > 1, h.Div(h.Class("toolbar"), search, Muted(l.extent()))),
+		t.render(l.Items, func(c Column[T]) g.Node { return l.sortLink(r, c) }),
 		g.If(l.Pages > 1, l.pager(r, t.Label)),
 	}
 }
 
-func (l paging) extent(rows int) string {
+func (l List[T]) extent() string {
 	matches := grouped(int64(l.Matches))
 	if l.Pages > 1 {
 		first := int64(l.Page-1) * PageSize
-		matches = grouped(first+1) + "–" + grouped(first+int64(rows)) + " of " + matches
+		matches = grouped(first+1) + "–" + grouped(first+int64(len(l.Items))) + " of " + matches
 	}
 	if l.Matches < l.Total {
 		return matches + " found among " + grouped(int64(l.Total))
@@ -195,7 +151,7 @@ func (l paging) extent(rows int) string {
 	return matches
 }
 
-func (l paging) sortLink(r *Request, c Column[int]) g.Node {
+func (l List[T]) sortLink(r *Request, c Column[T]) g.Node {
 	if c.Sort == "" {
 		return g.Text(c.Title)
 	}
@@ -214,7 +170,7 @@ func (l paging) sortLink(r *Request, c Column[int]) g.Node {
 	}
 }
 
-func (l paging) pager(r *Request, label string) g.Node {
+func (l List[T]) pager(r *Request, label string) g.Node {
 	step := func(text string, page int) g.Node {
 		if page == l.Page || page < 1 || page > l.Pages {
 			return h.A(h.Class("button"), h.Role("link"), h.Aria("disabled", "true"), g.Text(text))

@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"oncelog/internal/sorting"
 	"oncelog/protocol/report"
 )
 
@@ -49,7 +48,7 @@ func (t *Tracker) Report(filter string, visible Visible) (report.Clients, error)
 			clients = append(clients, c)
 		}
 	}
-	sorting.SortFunc(clients, func(a, b report.Client) int {
+	slices.SortFunc(clients, func(a, b report.Client) int {
 		return cmp.Or(b.LastSeen.Compare(a.LastSeen), cmp.Compare(a.Key, b.Key))
 	})
 	n, bytes := 0, 0

@@ -11,7 +11,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"oncelog/internal/sorting"
 	"oncelog/network"
 	"oncelog/protocol/report"
 )
@@ -73,7 +72,7 @@ func keepLatest[T any](c *report.Client, list *[]T, n int, last func(T) time.Tim
 	for i := range order {
 		order[i] = i
 	}
-	sorting.SortStableFunc(order, func(i, j int) int { return last(all[j]).Compare(last(all[i])) })
+	slices.SortStableFunc(order, func(i, j int) int { return last(all[j]).Compare(last(all[i])) })
 	slices.Sort(order[:n])
 	*list, c.Incomplete = make([]T, n), true
 	for at, i := range order[:n] {

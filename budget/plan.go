@@ -7,7 +7,6 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/config"
-	"oncelog/internal/sorting"
 	"oncelog/partition"
 	"oncelog/protocol/report"
 )
@@ -163,7 +162,7 @@ func (d *Disk) victims() []*Victim {
 			v.level += d.Used
 		}
 	}
-	sorting.SortStableFunc(all, func(a, b *Victim) int {
+	slices.SortStableFunc(all, func(a, b *Victim) int {
 		return cmp.Or(cmp.Compare(b.level, a.level), cmp.Compare(a.Log.Topic, b.Log.Topic))
 	})
 	return all

@@ -3,13 +3,13 @@ package budget
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"oncelog/cluster"
 	"oncelog/config"
 	"oncelog/internal/prose"
-	"oncelog/internal/sorting"
 	"oncelog/protocol/report"
 )
 
@@ -106,7 +106,7 @@ func list(d *report.Disk, logs []*Log, next []Victim) {
 			})
 		}
 	}
-	sorting.SortFunc(d.Topics, func(a, b report.DiskTopic) int {
+	slices.SortFunc(d.Topics, func(a, b report.DiskTopic) int {
 		return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Name, b.Name))
 	})
 	d.MoreTopics, d.MoreNext = max(0, len(d.Topics)-maxListed), len(next)-len(d.Next)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"oncelog/cluster/quorum"
-	"oncelog/internal/sorting"
 	"oncelog/protocol"
 	"oncelog/protocol/report"
 )
@@ -88,7 +87,7 @@ func (in intentions) with(n nodeState) intentions {
 	if n.State != "" {
 		in.Nodes = append(in.Nodes, n)
 	}
-	sorting.SortFunc(in.Nodes, func(a, b nodeState) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(in.Nodes, func(a, b nodeState) int { return cmp.Compare(a.ID, b.ID) })
 	return in
 }
 

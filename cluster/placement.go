@@ -6,8 +6,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"oncelog/internal/sorting"
 )
 
 // place returns the partitions of a new topic. It uses the manual assignment if there is one.
@@ -160,7 +158,7 @@ func (d *decider) placeRoundRobin(id [16]byte, first, n, factor int) ([]Partitio
 	managed := d.managed()
 	if managed { // the emptiest brokers come first
 		counts := d.countReplicas()
-		sorting.SortStableFunc(alive, func(a, b *Broker) int { return counts[a.ID] - counts[b.ID] })
+		slices.SortStableFunc(alive, func(a, b *Broker) int { return counts[a.ID] - counts[b.ID] })
 		start = -first
 	}
 	partitions := make([]Partition, n)

@@ -17,7 +17,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/flex"
-	"oncelog/internal/sorting"
 )
 
 // Quota entity types.
@@ -239,7 +238,7 @@ func quotaEntity(parts []kmsg.AlterClientQuotasRequestEntryEntity) []QuotaPart {
 		entity = append(entity, QuotaPart{p.Type, p.Name})
 	}
 	rank := func(p QuotaPart) uint { return uint(slices.Index(quotaOrder, p.Type)) }
-	sorting.SortStableFunc(entity,
+	slices.SortStableFunc(entity,
 		func(a, b QuotaPart) int { return cmp.Compare(rank(a), rank(b)) })
 	return entity
 }

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"oncelog/internal/flex"
-	"oncelog/internal/sorting"
 )
 
 type (
@@ -178,7 +177,7 @@ func withBroker(brokers []*Broker, id int32, b *Broker) []*Broker {
 	brokers = slices.DeleteFunc(slices.Clone(brokers), func(b *Broker) bool { return b.ID == id })
 	if b != nil {
 		brokers = append(brokers, b)
-		sorting.SortFunc(brokers, func(a, b *Broker) int { return cmp.Compare(a.ID, b.ID) })
+		slices.SortFunc(brokers, func(a, b *Broker) int { return cmp.Compare(a.ID, b.ID) })
 	}
 	return brokers
 }

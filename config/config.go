@@ -4,8 +4,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-
-	"oncelog/internal/sorting"
 )
 
 // Type is the type of a key's value, numbered as in DescribeConfigs.
@@ -116,7 +114,7 @@ func (t *table) public() []Def {
 			defs = append(defs, d)
 		}
 	}
-	sorting.SortFunc(defs, func(a, b Def) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(defs, func(a, b Def) int { return strings.Compare(a.Name, b.Name) })
 	return defs
 }
 

@@ -6,8 +6,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-
-	"oncelog/internal/sorting"
 )
 
 const (
@@ -90,7 +88,7 @@ var (
 func (l *loader) readEnv() error {
 	l.readJVMOptions()
 	names := slices.Sorted(maps.Keys(l.env))
-	sorting.SortStableFunc(names, func(a, b string) int {
+	slices.SortStableFunc(names, func(a, b string) int {
 		return envPrecedence(a) - envPrecedence(b)
 	})
 	for _, name := range names {

@@ -6,8 +6,6 @@ import (
 	"net"
 	"slices"
 	"strings"
-
-	"oncelog/internal/sorting"
 )
 
 // A Voter is an entry of controller.quorum.voters.
@@ -36,7 +34,7 @@ func (b *Broker) Voters() []Voter {
 		l.Host, l.Port, _ = splitEndpoint(endpoint)
 		voters = append(voters, Voter{id, l})
 	}
-	sorting.SortStableFunc(voters, func(a, b Voter) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortStableFunc(voters, func(a, b Voter) int { return cmp.Compare(a.ID, b.ID) })
 	return voters
 }
 

@@ -15,7 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"oncelog/internal/clock"
-	"oncelog/internal/sorting"
 	"oncelog/protocol"
 )
 
@@ -299,7 +298,7 @@ func (h *Host[M]) Shards() (shards []*Shard[M], more bool) {
 		}
 		more = more || errors.Is(err, kerr.CoordinatorLoadInProgress)
 	}
-	sorting.SortFunc(shards, func(a, b *Shard[M]) int { return int(a.Partition - b.Partition) })
+	slices.SortFunc(shards, func(a, b *Shard[M]) int { return int(a.Partition - b.Partition) })
 	return shards, more
 }
 

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"oncelog/internal/prose"
-	"oncelog/internal/sorting"
 	"oncelog/survey/health"
 )
 
@@ -110,7 +109,7 @@ func Judge(f Facts) Result {
 
 func (r *Result) summarize(facts Facts) {
 	order := []Status{Failure, Warning, OK}
-	sorting.SortStableFunc(r.Findings, func(a, b Finding) int {
+	slices.SortStableFunc(r.Findings, func(a, b Finding) int {
 		return cmp.Or(slices.Index(order, a.Status)-slices.Index(order, b.Status),
 			slices.Index(checks, a.Check)-slices.Index(checks, b.Check),
 			cmp.Compare(a.Node, b.Node))

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"oncelog/internal/prose"
-	"oncelog/internal/sorting"
 	"oncelog/survey"
 )
 
@@ -83,7 +82,7 @@ func (f *facts) judge() Explanation {
 			}
 		}
 	}
-	sorting.SortStableFunc(e.Findings, func(a, b Finding) int {
+	slices.SortStableFunc(e.Findings, func(a, b Finding) int {
 		return cmp.Compare(a.Severity.rank(), b.Severity.rank())
 	})
 	for i := range e.Findings {

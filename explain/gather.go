@@ -15,7 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"oncelog/internal/sorting"
 	"oncelog/protocol/report"
 	"oncelog/survey"
 )
@@ -247,8 +246,8 @@ func (g gatherer) findTopics(
 			})
 		}
 	}
-	sorting.SortFunc(g.topics, func(a, b topicFacts) int { return strings.Compare(a.name, b.name) })
-	sorting.SortFunc(g.partitions,
+	slices.SortFunc(g.topics, func(a, b topicFacts) int { return strings.Compare(a.name, b.name) })
+	slices.SortFunc(g.partitions,
 		func(a, b partitionFacts) int { return a.Compare(b.TopicPartition) })
 	if slices.ContainsFunc(g.topics, func(t topicFacts) bool { return t.missing }) {
 		g.findTopicNames()

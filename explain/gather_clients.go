@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"oncelog/internal/sorting"
 	"oncelog/protocol/report"
 	"oncelog/survey"
 )
@@ -27,7 +26,7 @@ type clientAt struct {
 func (g gatherer) findClients() {
 	filters := []string{"", string(g.subject) + ":" + g.name}
 	byLag := slices.Clone(g.partitions)
-	sorting.SortStableFunc(byLag, func(a, b partitionFacts) int {
+	slices.SortStableFunc(byLag, func(a, b partitionFacts) int {
 		return cmp.Compare(b.End-b.Offset, a.End-a.Offset)
 	})
 	for _, p := range byLag {
@@ -60,7 +59,7 @@ func (g gatherer) findClients() {
 			g.clients = append(g.clients, &c)
 		}
 	}
-	sorting.SortStableFunc(g.clients, func(a, b *report.Client) int {
+	slices.SortStableFunc(g.clients, func(a, b *report.Client) int {
 		return b.LastSeen.Compare(a.LastSeen)
 	})
 	members := map[[2]string]bool{}

@@ -2,12 +2,12 @@ package groupcoordinator
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/coordinator"
 	"oncelog/groupcoordinator/assignor"
-	"oncelog/internal/sorting"
 )
 
 // ConsumerGroupDescribe replies with the *kmsg.ConsumerGroupDescribeResponseGroup of a group.
@@ -52,7 +52,7 @@ func namedTopics(v View, a assignor.Assignment) (topics []kmsg.AssignmentTopicPa
 				kmsg.AssignmentTopicPartition{TopicID: id, Topic: t.Name, Partitions: partitions})
 		}
 	}
-	sorting.SortFunc(topics, func(a, b kmsg.AssignmentTopicPartition) int {
+	slices.SortFunc(topics, func(a, b kmsg.AssignmentTopicPartition) int {
 		return cmp.Compare(a.Topic, b.Topic)
 	})
 	return topics

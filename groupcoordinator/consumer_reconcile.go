@@ -7,7 +7,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/groupcoordinator/assignor"
-	"oncelog/internal/sorting"
 )
 
 // holdings lists partitions by topic id, in ascending order. It has no empty lists.
@@ -169,7 +168,7 @@ func (g *consumerGroup) dropUnsubscribed(
 			continue
 		}
 		all := slices.Concat(revoking[id], partitions)
-		sorting.SortFunc(all, compareHoldings)
+		slices.SortFunc(all, compareHoldings)
 		revoking.put(id, all)
 	}
 	switch {

@@ -7,7 +7,6 @@ import (
 	"oncelog/coordinator"
 	"oncelog/groupcoordinator/assignor"
 	"oncelog/internal/flex"
-	"oncelog/internal/sorting"
 )
 
 const (
@@ -157,7 +156,7 @@ func readHoldings(r *flex.Reader) (h holdings) {
 				held[i].epoch = epochs[i]
 			}
 		}
-		sorting.SortStableFunc(held, compareHoldings)
+		slices.SortStableFunc(held, compareHoldings)
 		h.put(id, slices.CompactFunc(held, func(a, b holding) bool {
 			return a.partition == b.partition
 		}))

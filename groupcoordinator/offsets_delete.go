@@ -3,13 +3,13 @@ package groupcoordinator
 import (
 	"cmp"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/coordinator"
-	"oncelog/internal/sorting"
 )
 
 // OffsetDelete deletes offsets of topics that the group is not subscribed to. It replies with a
@@ -92,7 +92,7 @@ func (g *group) offsetTombstones(
 		}
 	}
 	maps.DeleteFunc(found, func(_ topicPartition, spared bool) bool { return spared })
-	tps := sorting.SortedFunc(maps.Keys(found), compareTopicPartitions)
+	tps := slices.SortedFunc(maps.Keys(found), compareTopicPartitions)
 	records := make([]coordinator.KeyValue, len(tps))
 	for i, tp := range tps {
 		records[i] = offsetTombstone(g.id, tp.topic, tp.partition)

@@ -7,12 +7,11 @@ import (
 
 	"oncelog/groupcoordinator/assignor"
 	"oncelog/internal/flex"
-	"oncelog/internal/sorting"
 )
 
 // sortedTopicIDs returns the keys of m in a fixed order.
 func sortedTopicIDs[V any](m map[[16]byte]V) [][16]byte {
-	return sorting.SortedFunc(maps.Keys(m), func(a, b [16]byte) int {
+	return slices.SortedFunc(maps.Keys(m), func(a, b [16]byte) int {
 		return bytes.Compare(a[:], b[:])
 	})
 }

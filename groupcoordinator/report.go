@@ -9,7 +9,6 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"oncelog/coordinator"
-	"oncelog/internal/sorting"
 	"oncelog/protocol/report"
 )
 
@@ -108,7 +107,7 @@ func (m *Machine) reportGroup(now time.Time, id string) *report.Group {
 			})
 		}
 	}
-	sorting.SortFunc(r.Pending, func(a, b report.PendingOffset) int {
+	slices.SortFunc(r.Pending, func(a, b report.PendingOffset) int {
 		return cmp.Or(cmp.Compare(a.ProducerID, b.ProducerID), cmp.Compare(a.Topic, b.Topic),
 			cmp.Compare(a.Partition, b.Partition))
 	})

@@ -2,6 +2,7 @@ package groupcoordinator
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -10,7 +11,6 @@ import (
 	"oncelog/coordinator"
 	"oncelog/groupcoordinator/assignor"
 	"oncelog/groupcoordinator/streamstopology"
-	"oncelog/internal/sorting"
 )
 
 // SubmitStreamsGroupDescribe queues the description of a streams group on s.
@@ -81,7 +81,7 @@ func describeTaskOffsets(offsets map[assignor.Task]int64) (list []kmsg.TaskOffse
 			SubtopologyID: task.Subtopology, Partition: task.Partition, Offset: offset,
 		})
 	}
-	sorting.SortFunc(list, func(a, b kmsg.TaskOffset) int {
+	slices.SortFunc(list, func(a, b kmsg.TaskOffset) int {
 		return cmp.Or(strings.Compare(a.SubtopologyID, b.SubtopologyID),
 			cmp.Compare(a.Partition, b.Partition))
 	})

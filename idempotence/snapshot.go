@@ -8,8 +8,6 @@ import (
 	"hash/crc32"
 	"maps"
 	"slices"
-
-	"oncelog/internal/sorting"
 )
 
 // ErrSnapshot indicates a malformed snapshot or window file.
@@ -210,7 +208,7 @@ func (t *Table) Restore(entries []Entry, windows []Window, nowMillis int64) {
 			t.ongoing = append(t.ongoing, openTxn{p.txnFirst, id, p.appended})
 		}
 	}
-	sorting.SortFunc(t.ongoing, func(a, b openTxn) int { return cmp.Compare(a.first, b.first) })
+	slices.SortFunc(t.ongoing, func(a, b openTxn) int { return cmp.Compare(a.first, b.first) })
 }
 
 // putChecksum fills in the CRC field of a snapshot or window file.

@@ -8,12 +8,12 @@ import (
 	"io/fs"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 
 	"oncelog/cluster"
-	"oncelog/internal/sorting"
 	"oncelog/internal/vfs"
 	"oncelog/log"
 	"oncelog/logdir"
@@ -196,7 +196,7 @@ func (c *checker) listPartitions(entries []fs.DirEntry) (partitions []partitionD
 			partitions = append(partitions, partitionDir{name, topic, index})
 		}
 	}
-	sorting.SortFunc(partitions, func(a, b partitionDir) int {
+	slices.SortFunc(partitions, func(a, b partitionDir) int {
 		return cmp.Or(strings.Compare(a.topic, b.topic), int(a.index)-int(b.index))
 	})
 	return partitions

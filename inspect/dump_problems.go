@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-
-	"oncelog/internal/sorting"
 )
 
 // inconsistencies collects the problems that Dump prints after the last file.
@@ -53,7 +51,7 @@ func unique(pairs [][2]int64) [][2]int64 {
 	for a, b := range byFirst {
 		kept = append(kept, [2]int64{a, b})
 	}
-	sorting.SortFunc(kept, func(a, b [2]int64) int { return cmp.Compare(a[0], b[0]) })
+	slices.SortFunc(kept, func(a, b [2]int64) int { return cmp.Compare(a[0], b[0]) })
 	return kept
 }
 

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"oncelog/cluster"
-	"oncelog/internal/sorting"
 	"oncelog/log"
 	"oncelog/logdir"
 	"oncelog/protocol"
@@ -162,7 +161,7 @@ func (m *importer) sources() ([]*source, error) {
 		}
 		byDir[dir].whole = true
 	}
-	return sorting.SortedFunc(maps.Values(byDir), func(a, b *source) int {
+	return slices.SortedFunc(maps.Values(byDir), func(a, b *source) int {
 		return strings.Compare(a.dir, b.dir)
 	}), nil
 }

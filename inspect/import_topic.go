@@ -9,14 +9,13 @@ import (
 
 	"oncelog/cluster"
 	"oncelog/config"
-	"oncelog/internal/sorting"
 	"oncelog/logdir"
 	"oncelog/partition"
 )
 
 // planTopic validates the partitions of a topic and adds it to the journal.
 func (m *importer) planTopic(image *cluster.Image, name string, candidates []candidate) error {
-	sorting.SortFunc(candidates, func(a, b candidate) int {
+	slices.SortFunc(candidates, func(a, b candidate) int {
 		return int(a.part.index) - int(b.part.index)
 	})
 	first := candidates[0]

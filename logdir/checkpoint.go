@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
-	"oncelog/internal/sorting"
 	"oncelog/internal/vfs"
 )
 
@@ -76,7 +76,7 @@ func FormatOffsets(offsets map[Key]int64) []byte {
 	for k := range offsets {
 		keys = append(keys, k)
 	}
-	sorting.SortFunc(keys, func(a, b Key) int {
+	slices.SortFunc(keys, func(a, b Key) int {
 		if c := strings.Compare(a.Topic, b.Topic); c != 0 {
 			return c
 		}

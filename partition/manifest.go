@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"strings"
 
-	"oncelog/internal/sorting"
 	"oncelog/internal/vfs"
 	"oncelog/log"
 	"oncelog/logdir"
@@ -126,7 +125,7 @@ func (s *LogDir) readManifests() map[logdir.Key]*shutdownManifest {
 		}
 	}
 	for _, m := range manifests {
-		sorting.SortFunc(m.segments, func(a, b log.Segment) int {
+		slices.SortFunc(m.segments, func(a, b log.Segment) int {
 			return cmp.Compare(a.Base, b.Base)
 		})
 	}

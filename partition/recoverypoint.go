@@ -7,7 +7,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"oncelog/internal/sorting"
 	"oncelog/partition/internal/background"
 )
 
@@ -111,7 +110,7 @@ func (s *LogDir) advanceRecoveryPoints() {
 			remaining += behind
 		}
 	}
-	sorting.SortFunc(lags, func(a, b lag) int { return cmp.Compare(b.behind, a.behind) })
+	slices.SortFunc(lags, func(a, b lag) int { return cmp.Compare(b.behind, a.behind) })
 	n := 0
 	for ; n < len(lags) && remaining > s.env.flusher.quarter(); n++ {
 		remaining -= lags[n].behind

@@ -5,8 +5,6 @@ import (
 	"math"
 	"slices"
 	"time"
-
-	"oncelog/internal/sorting"
 )
 
 // JoinTime is how long the high watermark may wait for a follower that is about to join the ISR.
@@ -151,7 +149,7 @@ func (s *replicaSet) propose(leaderEpoch int32, keep func(*remoteReplica) bool) 
 			f.proposed = !f.inISR
 		}
 	}
-	sorting.SortFunc(s.proposal.ISR, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(s.proposal.ISR, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
 	return s.proposal
 }
 

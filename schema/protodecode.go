@@ -10,8 +10,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"oncelog/internal/sorting"
-
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
@@ -71,7 +69,7 @@ func (d *protoDecoder) split(
 		}
 		return f.Index()
 	}
-	sorting.SortStableFunc(found, func(a, b occurrence) int {
+	slices.SortStableFunc(found, func(a, b occurrence) int {
 		return cmp.Compare(position(a.field), position(b.field))
 	})
 	return found, unknown, nil

@@ -9,8 +9,6 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/dynamicpb"
-
-	"oncelog/internal/sorting"
 )
 
 // protoFile is a Protobuf file with its imports. It finds the type of a message.
@@ -61,7 +59,7 @@ func (f *protoFile) byShortName(name string) (found []protoreflect.MessageDescri
 			found = append(found, m)
 		}
 	}
-	sorting.SortStableFunc(found, func(a, b protoreflect.MessageDescriptor) int {
+	slices.SortStableFunc(found, func(a, b protoreflect.MessageDescriptor) int {
 		return strings.Count(string(a.FullName()), ".") - strings.Count(string(b.FullName()), ".")
 	})
 	return found

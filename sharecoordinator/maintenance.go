@@ -1,10 +1,10 @@
 package sharecoordinator
 
 import (
+	"slices"
 	"time"
 
 	"oncelog/coordinator"
-	"oncelog/internal/sorting"
 )
 
 // Prune is the effect that deletes the records below an offset from the machine's partition.
@@ -96,6 +96,6 @@ func (m *Machine) keys(match func(Key, *entry) bool) (keys []Key) {
 			keys = append(keys, k)
 		}
 	}
-	sorting.SortFunc(keys, Key.compare)
+	slices.SortFunc(keys, Key.compare)
 	return keys
 }

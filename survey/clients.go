@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 
-	"oncelog/internal/sorting"
 	"oncelog/protocol/report"
 )
 
@@ -38,7 +37,7 @@ func ListClients(ctx context.Context, c Cluster, filter string) (Clients, error)
 	for key, p := range parts {
 		list.Clients = append(list.Clients, Client{report.Merge(p...), nodes[key]})
 	}
-	sorting.SortFunc(list.Clients, func(a, b Client) int {
+	slices.SortFunc(list.Clients, func(a, b Client) int {
 		return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Host, b.Host),
 			cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.Key, b.Key))
 	})

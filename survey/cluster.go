@@ -5,13 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"oncelog/internal/sorting"
 	"oncelog/protocol/report"
 )
 
@@ -112,7 +112,7 @@ func Nodes(ctx context.Context, c Cluster) ([]Node, error) {
 		}
 		nodes = append(nodes, n)
 	}
-	sorting.SortFunc(nodes, func(a, b Node) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(nodes, func(a, b Node) int { return cmp.Compare(a.ID, b.ID) })
 	return nodes, CodeError(resp.ErrorCode, resp.ErrorMessage)
 }
 
@@ -149,7 +149,7 @@ func Each[W, T any](
 		})
 	}
 	wg.Wait()
-	sorting.SortFunc(silent, func(a, b Silence) int { return cmp.Compare(a.Node, b.Node) })
+	slices.SortFunc(silent, func(a, b Silence) int { return cmp.Compare(a.Node, b.Node) })
 	return answers, silent
 }
 

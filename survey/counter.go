@@ -10,8 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"oncelog/internal/sorting"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -250,7 +248,7 @@ func planReads(queue []*partitionCount, stable bool) (left []*partitionCount, re
 			left, reads = append(left, l), append(reads, countRead{l, from, to})
 		}
 	}
-	sorting.SortFunc(reads, func(a, b countRead) int {
+	slices.SortFunc(reads, func(a, b countRead) int {
 		return cmp.Compare(a.to-a.from, b.to-b.from)
 	})
 	return left, reads[:min(len(reads), countFetchPartitions)]

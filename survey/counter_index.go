@@ -8,7 +8,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"oncelog/internal/sorting"
 	"oncelog/protocol"
 )
 
@@ -207,7 +206,7 @@ type abortFilter struct {
 }
 
 func newAbortFilter(list []kmsg.FetchResponseTopicPartitionAbortedTransaction) abortFilter {
-	sorting.SortFunc(list, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
+	slices.SortFunc(list, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
 		return cmp.Compare(a.FirstOffset, b.FirstOffset)
 	})
 	return abortFilter{list, map[int64]bool{}}

@@ -10,8 +10,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"oncelog/internal/sorting"
 )
 
 // A GroupType is the protocol between a group's members and its coordinator.
@@ -117,7 +115,7 @@ func ListGroups(ctx context.Context, c Cluster) ([]Group, []Silence, error) {
 		return GroupsAt(ctx, c, node)
 	})
 	groups := slices.Concat(slices.Collect(maps.Values(lists))...)
-	sorting.SortFunc(groups, func(a, b Group) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(groups, func(a, b Group) int { return cmp.Compare(a.ID, b.ID) })
 	return slices.CompactFunc(groups, func(a, b Group) bool { return a.ID == b.ID }), silent, err
 }
 

@@ -8,7 +8,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"oncelog/internal/sorting"
 	"oncelog/protocol"
 )
 
@@ -42,14 +41,14 @@ func addAges(ctx context.Context, c Cluster, groups []Group, counter *Counter) {
 				p.AgeMillis = new(int64)
 			}
 		}
-		sorting.SortFunc(probes[first:], func(a, b *ageProbe) int {
+		slices.SortFunc(probes[first:], func(a, b *ageProbe) int {
 			return cmp.Compare(b.Lag.Records, a.Lag.Records)
 		})
 		for rank, probe := range probes[first:] {
 			probe.rank = rank
 		}
 	}
-	sorting.SortStableFunc(probes, func(a, b *ageProbe) int { return a.rank - b.rank })
+	slices.SortStableFunc(probes, func(a, b *ageProbe) int { return a.rank - b.rank })
 	routes, _ := ByLeader(ctx, c, partitions) // without it, the ages stay unknown
 	work := routes.ByNode
 	Each(ctx, work, func(ctx context.Context, node int32, led []TopicPartition) (any, error) {

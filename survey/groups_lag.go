@@ -8,8 +8,6 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"oncelog/internal/sorting"
 )
 
 // fetchOffsets is the groupStep that sets the partitions with an offset.
@@ -115,7 +113,7 @@ func addRanges(
 				}
 			}
 		}
-		sorting.SortFunc(g.Partitions, func(a, b GroupPartition) int {
+		slices.SortFunc(g.Partitions, func(a, b GroupPartition) int {
 			return a.Compare(b.TopicPartition)
 		})
 		for j := range g.Partitions {

@@ -10,8 +10,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"oncelog/internal/sorting"
 )
 
 // describeMembers is the groupStep that sets state and members.
@@ -77,7 +75,7 @@ func sortMembers(members []Member) []Member {
 		m.Topics = slices.Compact(slices.Sorted(slices.Values(m.Topics)))
 		m.Assigned, m.Target = sortedSet(m.Assigned), sortedSet(m.Target)
 	}
-	sorting.SortFunc(members, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(members, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
 	return append([]Member{}, members...)
 }
 

@@ -9,7 +9,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"oncelog/internal/sorting"
 	"oncelog/protocol/report"
 )
 
@@ -105,7 +104,7 @@ func (h *History) isQuiet(ctx context.Context, c Cluster) bool {
 func (h *History) sampleLag(ctx context.Context, c Cluster) {
 	groups, err := GroupsAt(ctx, c, AnyNode)
 	rank := map[string]int{"Empty": 1, "Dead": 2}
-	sorting.SortFunc(groups, func(a, b Group) int {
+	slices.SortFunc(groups, func(a, b Group) int {
 		return cmp.Or(rank[a.State]-rank[b.State], cmp.Compare(a.ID, b.ID))
 	})
 	measured, failed, room := map[seriesKey][]GroupPartition{}, map[string]bool{}, maxPartitions

@@ -8,8 +8,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"oncelog/internal/sorting"
 )
 
 const (
@@ -46,7 +44,7 @@ func without(ids, others []int32) []int32 {
 }
 
 func sortedPartitions[V any](m map[TopicPartition]V) []TopicPartition {
-	return sorting.SortedFunc(maps.Keys(m), TopicPartition.Compare)
+	return slices.SortedFunc(maps.Keys(m), TopicPartition.Compare)
 }
 
 // ListMoves returns the moves in progress. It needs a controller, and DESCRIBE on the cluster.

@@ -3,8 +3,6 @@ package survey
 import (
 	"cmp"
 	"slices"
-
-	"oncelog/internal/sorting"
 )
 
 // replicaBytes is added to the size of each replica, so that empty ones are levelled by number.
@@ -68,7 +66,7 @@ func (l *layout) place(all []placement) [][]int32 {
 			}
 		}
 		// Large partitions go first, so that the small ones even out the result.
-		sorting.SortStableFunc(changing,
+		slices.SortStableFunc(changing,
 			func(a, b int) int { return cmp.Compare(all[b].bytes, all[a].bytes) })
 		for _, i := range changing {
 			l.countInTopic(all[i], lists[i], -1)

@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/prose"
-	"oncelog/internal/sorting"
 	"oncelog/protocol/report"
 )
 
@@ -106,7 +105,7 @@ func (o PlanOptions) placements(
 			all = append(all, p)
 		}
 	}
-	sorting.SortFunc(all, func(a, b placement) int { return a.Compare(b.TopicPartition) })
+	slices.SortFunc(all, func(a, b placement) int { return a.Compare(b.TopicPartition) })
 	return all
 }
 

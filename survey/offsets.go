@@ -9,8 +9,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"oncelog/internal/sorting"
 )
 
 // An offsetRange is the range of offsets that consumers can read in a partition.
@@ -202,6 +200,6 @@ func appendPartitions(list []TopicPartition, topic string, indexes []int32) []To
 
 // sortedSet sorts partitions in place and removes duplicates.
 func sortedSet(partitions []TopicPartition) []TopicPartition {
-	sorting.SortFunc(partitions, TopicPartition.Compare)
+	slices.SortFunc(partitions, TopicPartition.Compare)
 	return slices.Compact(partitions)
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/prose"
-	"oncelog/internal/sorting"
 )
 
 const (
@@ -97,7 +96,7 @@ func quorumOf(resp *kmsg.DescribeQuorumResponse) (q Quorum, _ error) {
 	}
 	leader := p.CurrentVoters[i]
 	// After a disk was replaced, an ID appears twice. The voter counts, or else the latest.
-	sorting.SortFunc(p.Observers,
+	slices.SortFunc(p.Observers,
 		func(a, b replica) int { return cmp.Compare(b.LastFetchTimestamp, a.LastFetchTimestamp) })
 	for i, r := range slices.Concat(p.CurrentVoters, p.Observers) {
 		m := QuorumMember{ID: r.ReplicaID, Directory: r.ReplicaDirectoryID, Lag: -1}
@@ -119,7 +118,7 @@ func quorumOf(resp *kmsg.DescribeQuorumResponse) (q Quorum, _ error) {
 		}
 		q.Member(n.NodeID).Listeners = n.Listeners
 	}
-	sorting.SortFunc(q.Members, func(a, b QuorumMember) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(q.Members, func(a, b QuorumMember) int { return cmp.Compare(a.ID, b.ID) })
 	q.Leader = p.LeaderID
 	return q, nil
 }

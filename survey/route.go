@@ -8,8 +8,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"oncelog/internal/sorting"
 )
 
 // A TopicPartition identifies a partition.
@@ -62,7 +60,7 @@ func ByLeader(
 	if len(partitions) == 0 {
 		return routes, nil
 	}
-	partitions = sorting.SortedFunc(slices.Values(partitions), TopicPartition.Compare)
+	partitions = slices.SortedFunc(slices.Values(partitions), TopicPartition.Compare)
 	partitions = slices.Compact(partitions)
 	var names []string
 	for _, p := range partitions {

@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"oncelog/internal/sorting"
 	"oncelog/internal/spelling"
 	"oncelog/protocol"
 )
@@ -84,7 +83,7 @@ func ListTopics(ctx context.Context, c Cluster) ([]Topic, error) {
 	for i, t := range meta.Topics {
 		topics[i] = topicOf(t)
 	}
-	sorting.SortFunc(topics, func(a, b Topic) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(topics, func(a, b Topic) int { return cmp.Compare(a.Name, b.Name) })
 	return topics, nil
 }
 
@@ -166,7 +165,7 @@ func measureTopics(
 			t.Records = addKnown(t.Records, s.End-max(s.Start, 0))
 			t.Bytes = addKnown(t.Bytes, s.Bytes)
 		}
-		sorting.SortFunc(states[i], func(a, b PartitionState) int {
+		slices.SortFunc(states[i], func(a, b PartitionState) int {
 			return cmp.Compare(a.Partition, b.Partition)
 		})
 	}
@@ -279,8 +278,8 @@ func TopicSettings(ctx context.Context, c Cluster, topic string) ([]Setting, err
 		others = append(others, s)
 	}
 	byName := func(a, b Setting) int { return cmp.Compare(a.Name, b.Name) }
-	sorting.SortFunc(own, byName)
-	sorting.SortFunc(others, byName)
+	slices.SortFunc(own, byName)
+	slices.SortFunc(others, byName)
 	return append(own, others...), CodeError(row.ErrorCode, row.ErrorMessage)
 }
 

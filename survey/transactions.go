@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"oncelog/internal/sorting"
 	"oncelog/protocol"
 	"oncelog/protocol/report"
 )
@@ -133,7 +132,7 @@ func ListTransactions(
 		return all, err
 	}
 	all.Silent = slices.Concat(silent, unlisted)
-	sorting.SortStableFunc(all.Silent, func(a, b Silence) int {
+	slices.SortStableFunc(all.Silent, func(a, b Silence) int {
 		return cmp.Compare(a.Node, b.Node)
 	})
 	all.Silent = slices.CompactFunc(all.Silent, func(a, b Silence) bool { return a.Node == b.Node })
@@ -145,10 +144,10 @@ func ListTransactions(
 	}
 	all.countWaiting(ctx, c, x, counter)
 	addOwners(ctx, c, all.Open)
-	sorting.SortFunc(all.Open, func(a, b Transaction) int {
+	slices.SortFunc(all.Open, func(a, b Transaction) int {
 		return cmp.Or(a.Started.Compare(b.Started), cmp.Compare(a.ID, b.ID))
 	})
-	sorting.SortFunc(all.Blocked, func(a, b BlockedPartition) int {
+	slices.SortFunc(all.Blocked, func(a, b BlockedPartition) int {
 		return cmp.Or(b.hanging()-a.hanging(), cmp.Compare(b.Waiting.Records, a.Waiting.Records),
 			a.Compare(b.TopicPartition))
 	})

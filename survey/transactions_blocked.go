@@ -11,7 +11,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"oncelog/internal/sorting"
 	"oncelog/protocol/report"
 )
 
@@ -129,7 +128,7 @@ func (b *BlockedPartition) setHolders(row kmsg.DescribeProducersResponseTopicPar
 		}
 		b.Holders = append(b.Holders, h)
 	}
-	sorting.SortFunc(b.Holders, func(a, b Holder) int {
+	slices.SortFunc(b.Holders, func(a, b Holder) int {
 		return cmp.Compare(a.FirstOffset, b.FirstOffset)
 	})
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"oncelog/internal/sorting"
 	"oncelog/protocol/report"
 )
 
@@ -103,7 +102,7 @@ func Verify(ctx context.Context, c Cluster, o VerifyOptions) (*Verification, err
 			progress(0)
 		}
 	}
-	sorting.SortFunc(v.Faults, func(a, b PartitionFault) int { return a.Compare(b.TopicPartition) })
+	slices.SortFunc(v.Faults, func(a, b PartitionFault) int { return a.Compare(b.TopicPartition) })
 	v.Bytes = r.bytes
 	return v, nil
 }

@@ -9,8 +9,6 @@ import (
 	"maps"
 	"slices"
 	"time"
-
-	"oncelog/internal/sorting"
 )
 
 const (
@@ -227,7 +225,7 @@ func (c *comparison) mismatches(
 			found[id] = d
 		}
 	}
-	return sorting.SortedFunc(maps.Values(found), func(a, b mismatch) int {
+	return slices.SortedFunc(maps.Values(found), func(a, b mismatch) int {
 		return cmp.Or(cmp.Compare(a.offset, b.offset),
 			cmp.Compare(a.served[0].state, b.served[0].state))
 	}), nil

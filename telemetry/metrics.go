@@ -9,7 +9,6 @@ import (
 
 	"oncelog/config"
 	"oncelog/internal/prose"
-	"oncelog/internal/sorting"
 )
 
 // Limits on exported client metrics.
@@ -188,7 +187,7 @@ func seriesLabels(c *client, attributes []otlpAttribute) (names, values []string
 		}
 		all = append(all, otlpAttribute{name, a.value})
 	}
-	sorting.SortFunc(all, func(a, b otlpAttribute) int { return cmp.Compare(a.key, b.key) })
+	slices.SortFunc(all, func(a, b otlpAttribute) int { return cmp.Compare(a.key, b.key) })
 	for _, a := range all {
 		if len(a.key) > maxTextLen || len(a.value) > maxTextLen {
 			return nil, nil, false

@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"oncelog/internal/sorting"
 	"oncelog/security"
 )
 
@@ -96,7 +95,7 @@ func (a Admin) describe(ctx context.Context, f security.Filter) (acls []security
 }
 
 func sortedACLs(acls []security.ACL) []security.ACL {
-	sorting.SortFunc(acls, func(a, b security.ACL) int {
+	slices.SortFunc(acls, func(a, b security.ACL) int {
 		return cmp.Or(cmp.Compare(a.Resource.Type, b.Resource.Type),
 			cmp.Compare(a.Resource.Name, b.Resource.Name), cmp.Compare(a.Pattern, b.Pattern),
 			cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.Host, b.Host),

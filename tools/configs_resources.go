@@ -9,8 +9,6 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"oncelog/internal/sorting"
 )
 
 type configEntry = kmsg.DescribeConfigsResponseResourceConfig
@@ -119,7 +117,7 @@ func describeResource(ctx context.Context, c *command, e entity) error {
 		return err
 	}
 	configs, err := describeConfigs(ctx, to, e.resource, e.name)
-	sorting.SortFunc(configs, func(a, b configEntry) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(configs, func(a, b configEntry) int { return cmp.Compare(a.Name, b.Name) })
 	for _, entry := range configs {
 		if entry.Source == e.source || c.has("all") {
 			c.printf("  %s=%s sensitive=%t synonyms={%s}\n",

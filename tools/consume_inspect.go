@@ -11,7 +11,6 @@ import (
 
 	"oncelog/internal/prose"
 	"oncelog/internal/recordline"
-	"oncelog/internal/sorting"
 	"oncelog/survey"
 )
 
@@ -164,7 +163,7 @@ func (r *topicReader) noteHeldBack(ctx context.Context, blocked func(*cursor) (a
 		}
 	}
 	places := map[string][]string{} // by the description of the transaction
-	sorting.SortFunc(held, partition.Compare)
+	slices.SortFunc(held, partition.Compare)
 	for _, p := range held {
 		who := describeHolder(holders[p], list.Open)
 		places[who] = append(places[who], fmt.Sprintf("%s from offset %d", p, r.cursors[p].heldAt))

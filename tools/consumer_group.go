@@ -3,13 +3,13 @@ package tools
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"oncelog/internal/sorting"
 	"oncelog/survey"
 )
 
@@ -111,7 +111,7 @@ func (r *consumer) resetOffsets(
 }
 
 func errNoOffset(partitions ...partition) error {
-	sorting.SortFunc(partitions, partition.Compare)
+	slices.SortFunc(partitions, partition.Compare)
 	return failf("Undefined offset with no reset policy for partitions: %v", partitions)
 }
 

@@ -4,12 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"oncelog/internal/sorting"
 )
 
 const featuresHelp = `Usage: kafka-features --bootstrap-server HOST:PORT COMMAND
@@ -59,7 +58,7 @@ func describeFeatures(ctx context.Context, c *command) error {
 	for _, f := range resp.FinalizedFeatures {
 		levels[f.Name] = f.MaxVersionLevel
 	}
-	sorting.SortFunc(resp.SupportedFeatures,
+	slices.SortFunc(resp.SupportedFeatures,
 		func(a, b kmsg.ApiVersionsResponseSupportedFeature) int {
 			return cmp.Compare(a.Name, b.Name)
 		})

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"oncelog/internal/sorting"
 )
 
 func joinIDs(ids []int32) string {
@@ -34,7 +32,7 @@ func joinAsHashMap(pairs []string, size int, separator string) string {
 		}
 		return int(h^h>>16) & (buckets - 1)
 	}
-	sorting.SortStableFunc(pairs, func(a, b string) int { return bucket(a) - bucket(b) })
+	slices.SortStableFunc(pairs, func(a, b string) int { return bucket(a) - bucket(b) })
 	return strings.Join(pairs, separator)
 }
 

@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/config"
-	"oncelog/internal/sorting"
 )
 
 const getOffsetsHelp = `Usage: kafka-get-offsets --bootstrap-server HOST:PORT [OPTION]...
@@ -111,7 +110,7 @@ func runGetOffsets(ctx context.Context, c *command) error {
 		return err
 	}
 	// Kafka sorts by the text, so partition 10 comes before partition 2.
-	sorting.SortFunc(partitions, func(a, b partition) int {
+	slices.SortFunc(partitions, func(a, b partition) int {
 		return cmp.Compare(a.String(), b.String())
 	})
 	for _, p := range partitions {

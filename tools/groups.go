@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"oncelog/internal/sorting"
 	"oncelog/survey"
 )
 
@@ -78,7 +77,7 @@ func (c *client) groups(
 		return len(types) > 0 && !containsFold(types, string(g.Type)) ||
 			len(states) > 0 && !containsFold(states, g.State)
 	})
-	sorting.SortFunc(groups, func(a, b survey.Group) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(groups, func(a, b survey.Group) int { return cmp.Compare(a.ID, b.ID) })
 	// While a group moves, both its old and its new coordinator may list it.
 	return slices.CompactFunc(groups, func(a, b survey.Group) bool { return a.ID == b.ID }), err
 }

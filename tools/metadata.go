@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/config"
-	"oncelog/internal/sorting"
 	"oncelog/survey"
 )
 
@@ -48,7 +47,7 @@ func (c *client) metadata(
 	if len(resp.Topics) < len(req.Topics) {
 		return nil, errIncomplete
 	}
-	sorting.SortFunc(resp.Topics, func(a, b kmsg.MetadataResponseTopic) int {
+	slices.SortFunc(resp.Topics, func(a, b kmsg.MetadataResponseTopic) int {
 		return strings.Compare(*a.Topic, *b.Topic)
 	})
 	for _, t := range resp.Topics {
@@ -80,7 +79,7 @@ func partitionOf(topic string, index int32) partition {
 }
 
 func sortedPartitions[V any](m map[partition]V) []partition {
-	return sorting.SortedFunc(maps.Keys(m), partition.Compare)
+	return slices.SortedFunc(maps.Keys(m), partition.Compare)
 }
 
 // byTopic returns the indexes of the partitions of each topic.
@@ -103,7 +102,7 @@ func partitionsOf(topics ...kmsg.MetadataResponseTopic) (partitions []partition)
 			partitions = append(partitions, partitionOf(*t.Topic, p.Partition))
 		}
 	}
-	sorting.SortFunc(partitions, partition.Compare)
+	slices.SortFunc(partitions, partition.Compare)
 	return partitions
 }
 

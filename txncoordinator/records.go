@@ -7,8 +7,6 @@ import (
 	"math"
 	"slices"
 
-	"oncelog/internal/sorting"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -130,7 +128,7 @@ func decodePartitions(topics []kmsg.TxnMetadataValueTopic) Partitions {
 		}
 	}
 	if len(p) > 1 {
-		sorting.SortFunc(p, func(a, b Topic) int { return byName(a, b.Name) })
+		slices.SortFunc(p, func(a, b Topic) int { return byName(a, b.Name) })
 	}
 	merged := p[:0]
 	for _, t := range p {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"oncelog/internal/sorting"
 	"oncelog/protocol"
 )
 
@@ -101,7 +100,7 @@ func parseConfiguration(servers []raft.Server, origin protocol.UUID) *configurat
 		}
 		c.nodes = append(c.nodes, n)
 	}
-	sorting.SortFunc(c.nodes, func(a, b Node) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(c.nodes, func(a, b Node) int { return cmp.Compare(a.ID, b.ID) })
 	for _, n := range c.nodes {
 		if n.Voter {
 			c.voters, c.dynamic = append(c.voters, n.ID), c.dynamic || n.described
@@ -167,7 +166,7 @@ func (m *Member) Nodes() []Node {
 			nodes = append(nodes, Node{ID: id, Voter: true})
 		}
 	}
-	sorting.SortFunc(nodes, func(a, b Node) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(nodes, func(a, b Node) int { return cmp.Compare(a.ID, b.ID) })
 	for i := range nodes {
 		nodes[i].Address = m.Address(nodes[i].ID)
 	}

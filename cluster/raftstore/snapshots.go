@@ -16,8 +16,6 @@ import (
 	"strings"
 
 	"github.com/hashicorp/raft"
-
-	"oncelog/internal/sorting"
 )
 
 // The layout of raft's snapshot store.
@@ -70,7 +68,7 @@ func verifySnapshots(dir string) (snapshotSet, error) {
 		}
 		set = append(set, s)
 	}
-	sorting.SortFunc(set, func(a, b storedSnapshot) int { return cmp.Compare(b.index, a.index) })
+	slices.SortFunc(set, func(a, b storedSnapshot) int { return cmp.Compare(b.index, a.index) })
 	return set, nil
 }
 

@@ -14,7 +14,6 @@ import (
 
 	"oncelog/internal/prose"
 	"oncelog/internal/recordline"
-	"oncelog/internal/sorting"
 )
 
 // maxTableBytes bounds the memory for the latest values.
@@ -195,7 +194,7 @@ func tableBytes(r recordline.Record) int {
 func (w *recordPrinter) printTable(ctx context.Context) error {
 	latest := w.latest
 	w.table, w.latest = false, nil
-	keys := sorting.SortedFunc(maps.Keys(latest), func(a, b tableKey) int {
+	keys := slices.SortedFunc(maps.Keys(latest), func(a, b tableKey) int {
 		return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.key, b.key),
 			cmp.Compare(a.partition, b.partition))
 	})

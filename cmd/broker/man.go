@@ -7,8 +7,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"oncelog/internal/sorting"
 )
 
 // sharedFlagUses is the number of commands from which a reference describes a flag only once.
@@ -25,7 +23,7 @@ func (p *process) sharedFlags(all []command) (shared []flagHelp) {
 			}
 		}
 	}
-	sorting.SortFunc(shared, func(a, b flagHelp) int { return strings.Compare(a.name, b.name) })
+	slices.SortFunc(shared, func(a, b flagHelp) int { return strings.Compare(a.name, b.name) })
 	return shared
 }
 

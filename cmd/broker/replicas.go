@@ -13,7 +13,6 @@ import (
 	"strings"
 
 	"oncelog/internal/prose"
-	"oncelog/internal/sorting"
 	"oncelog/survey"
 	"oncelog/tools"
 )
@@ -256,7 +255,7 @@ func (r *replicasRun) change(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, p := range sorting.SortedFunc(maps.Keys(targets), survey.TopicPartition.Compare) {
+	for _, p := range slices.SortedFunc(maps.Keys(targets), survey.TopicPartition.Compare) {
 		if refused[p] != nil {
 			r.result.Failed = append(r.result.Failed, moveFailure{p, refused[p].Error()})
 			delete(moves, p)

@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"oncelog/internal/prose"
-	"oncelog/internal/sorting"
 	"oncelog/survey"
 )
 
@@ -96,7 +95,7 @@ func (r *replicasRun) await(ctx context.Context) error {
 func (r *replicasRun) missed(
 	ctx context.Context, want reassignments,
 ) (missed []moveFailure, err error) {
-	partitions := sorting.SortedFunc(maps.Keys(want), survey.TopicPartition.Compare)
+	partitions := slices.SortedFunc(maps.Keys(want), survey.TopicPartition.Compare)
 	var topics []string
 	for _, p := range partitions {
 		topics = append(topics, p.Topic)

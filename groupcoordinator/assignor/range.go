@@ -1,6 +1,6 @@
 package assignor
 
-import "oncelog/internal/sorting"
+import "slices"
 
 // Range gives each subscriber of a topic a run of consecutive partitions; the first subscribers get
 // one more where the division leaves a remainder. Static members come first, by instance ID, then
@@ -8,7 +8,7 @@ import "oncelog/internal/sorting"
 // equal size. The current assignment is ignored.
 func Range(g Group) []Target {
 	order := count(len(g.Members))
-	sorting.SortStableFunc(order, func(i, j int32) int {
+	slices.SortStableFunc(order, func(i, j int32) int {
 		a, b := &g.Members[i], &g.Members[j]
 		switch {
 		case a.InstanceID != nil && b.InstanceID != nil:

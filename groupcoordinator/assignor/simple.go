@@ -3,8 +3,6 @@ package assignor
 import (
 	"cmp"
 	"slices"
-
-	"oncelog/internal/sorting"
 )
 
 // Simple assigns the assignable partitions of a share group so that every partition has a member
@@ -13,7 +11,7 @@ import (
 func Simple(g Group) []Assignment {
 	order := g.hashOrder()
 	plans := g.plans(order)
-	sorting.SortFunc(plans, func(a, b plan) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(plans, func(a, b plan) int { return cmp.Compare(a.Name, b.Name) })
 	result := make([]Assignment, len(order))
 	if !g.Homogeneous {
 		for i := range plans {

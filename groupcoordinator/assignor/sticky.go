@@ -3,8 +3,6 @@ package assignor
 import (
 	"cmp"
 	"slices"
-
-	"oncelog/internal/sorting"
 )
 
 // Tasks lists partitions by subtopology ID, in ascending order. It is immutable. Sticky's result
@@ -91,7 +89,7 @@ type claim struct {
 func newJobs(workers []*worker, topology []Subtopology) []*job {
 	var jobs []*job
 	index := make(map[string][]job, len(topology))
-	for _, s := range sorting.SortedFunc(slices.Values(topology),
+	for _, s := range slices.SortedFunc(slices.Values(topology),
 		func(a, b Subtopology) int { return compareStrings(a.ID, b.ID) }) {
 		tasks := make([]job, max(s.Tasks, 0))
 		for i := range tasks {
@@ -125,7 +123,7 @@ func newJobs(workers []*worker, topology []Subtopology) []*job {
 		}
 	}
 	for _, j := range jobs {
-		sorting.SortStableFunc(j.claims, func(a, b claim) int {
+		slices.SortStableFunc(j.claims, func(a, b claim) int {
 			if a.standby == b.standby {
 				return cmp.Compare(b.offset, a.offset)
 			} else if a.standby {

@@ -3,8 +3,7 @@ package assignor
 import (
 	"cmp"
 	"container/heap"
-
-	"oncelog/internal/sorting"
+	"slices"
 )
 
 // taskLoads counts the tasks assigned so far to each member and process of a streams group.
@@ -31,7 +30,7 @@ func newTaskLoads(members []TaskMember) *taskLoads {
 	for i := range members {
 		l.workers = append(l.workers, &worker{TaskMember: &members[i], index: i})
 	}
-	sorting.SortStableFunc(l.workers, func(a, b *worker) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortStableFunc(l.workers, func(a, b *worker) int { return cmp.Compare(a.ID, b.ID) })
 	index := map[string]*process{}
 	for _, w := range l.workers {
 		if w.process = index[w.ProcessID]; w.process == nil {

@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"maps"
 	"slices"
-
-	"oncelog/internal/sorting"
 )
 
 // A Target is the assignment of a consumer, with the order in which its record lists it. Uniform
@@ -50,7 +48,7 @@ func (t Target) List() []TopicPartitions {
 	for id, partitions := range t.Assignment {
 		listed = append(listed, TopicPartitions{id, partitions})
 	}
-	sorting.SortFunc(listed,
+	slices.SortFunc(listed,
 		func(a, b TopicPartitions) int { return bytes.Compare(a.ID[:], b.ID[:]) })
 	return listed
 }

@@ -2,8 +2,6 @@ package assignor
 
 import (
 	"slices"
-
-	"oncelog/internal/sorting"
 )
 
 // Uniform spreads the partitions of all topics evenly over the members, and moves few of them.
@@ -85,6 +83,6 @@ func (g Group) sortAsSubscribed(plans []plan, first string) {
 	for i, name := range slices.Backward(names) {
 		place[name] = i
 	}
-	sorting.SortFunc(plans, func(a, b plan) int { return place[a.Name] - place[b.Name] })
+	slices.SortFunc(plans, func(a, b plan) int { return place[a.Name] - place[b.Name] })
 	sortByBucket(plans, copiedTable(len(g.Names)), func(p plan) uint32 { return hashID(p.ID) })
 }

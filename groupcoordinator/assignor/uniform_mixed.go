@@ -3,8 +3,6 @@ package assignor
 import (
 	"cmp"
 	"slices"
-
-	"oncelog/internal/sorting"
 )
 
 // maxRounds limits the passes of balanceMixed over the topics.
@@ -15,7 +13,7 @@ const maxRounds = 16
 // its subscribers until nothing moves.
 func balanceMixed(g Group, order []int32, plans []plan) []Target {
 	// Topics with many partitions for each subscriber leave the least choice, so they go first.
-	sorting.SortFunc(plans, func(a, b plan) int {
+	slices.SortFunc(plans, func(a, b plan) int {
 		return cmp.Or(
 			cmp.Compare(len(b.owners)*len(a.subscribers), len(a.owners)*len(b.subscribers)),
 			cmp.Compare(len(a.subscribers), len(b.subscribers)), compareIDs(a.ID, b.ID))

@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/flex"
-	"oncelog/internal/sorting"
 )
 
 // A Topology is a stored definition with its indexes.
@@ -62,7 +61,7 @@ func (t *Topology) Equal(d *Definition) bool {
 }
 
 func sorted(d *Definition) *Definition {
-	list := sorting.SortedFunc(slices.Values(d.Subtopologies), func(a, b Subtopology) int {
+	list := slices.SortedFunc(slices.Values(d.Subtopologies), func(a, b Subtopology) int {
 		return strings.Compare(a.SubtopologyID, b.SubtopologyID)
 	})
 	return &Definition{Epoch: d.Epoch, Subtopologies: list}
@@ -71,7 +70,7 @@ func sorted(d *Definition) *Definition {
 // Describe returns t with sorted lists, and with the partition counts of p if p is ready.
 func (t *Topology) Describe(p *Plan) *kmsg.StreamsGroupDescribeResponseGroupTopology {
 	topics := func(list []kmsg.TopicInfo) []kmsg.TopicInfo {
-		list = sorting.SortedFunc(slices.Values(list), func(a, b kmsg.TopicInfo) int {
+		list = slices.SortedFunc(slices.Values(list), func(a, b kmsg.TopicInfo) int {
 			return strings.Compare(a.Topic, b.Topic)
 		})
 		for i := range list {

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"oncelog/internal/objstore"
-	"oncelog/internal/sorting"
 )
 
 const keyTime = "20060102T150405.000Z"
@@ -101,7 +100,7 @@ func ListPoints(ctx context.Context, s objstore.Store, cluster string) (all []Po
 			}
 		}
 	}
-	sorting.SortFunc(all, func(a, b PointID) int {
+	slices.SortFunc(all, func(a, b PointID) int {
 		return cmp.Or(cmp.Compare(a.Cluster, b.Cluster), cmp.Compare(a.Number, b.Number))
 	})
 	return all, nil

@@ -3,11 +3,10 @@ package java
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf16"
-
-	"oncelog/internal/sorting"
 )
 
 // FormatFloat formats f as Double.toString (64 bits) or Float.toString (32 bits) does.
@@ -44,5 +43,5 @@ func SortByBucket(keys []string, size int) {
 		}
 		return int(h^h>>16) & (buckets - 1)
 	}
-	sorting.SortStableFunc(keys, func(a, b string) int { return bucket(a) - bucket(b) })
+	slices.SortStableFunc(keys, func(a, b string) int { return bucket(a) - bucket(b) })
 }

@@ -4,15 +4,13 @@ import (
 	"cmp"
 	"slices"
 	"time"
-
-	"oncelog/internal/sorting"
 )
 
 // Merge combines partial records of one client, such as one per connection or per node. All lists
 // of the result are sorted. The parts are not modified.
 func Merge(parts ...Client) Client {
 	parts = slices.Clone(parts)
-	sorting.SortStableFunc(parts, func(a, b Client) int { return b.LastSeen.Compare(a.LastSeen) })
+	slices.SortStableFunc(parts, func(a, b Client) int { return b.LastSeen.Compare(a.LastSeen) })
 	first := parts[0]
 	c := Client{
 		Key: first.Key, Principal: first.Principal, Host: first.Host, Listener: first.Listener,
@@ -30,7 +28,7 @@ func Merge(parts ...Client) Client {
 	}, sumPartition)
 	c.Groups, c.Transactions = foldNames(c.Groups), foldNames(c.Transactions)
 	c.Problems = fold(c.Problems, compareCauses, sumProblem)
-	sorting.SortStableFunc(c.Problems, func(a, b Problem) int { return b.Last.Compare(a.Last) })
+	slices.SortStableFunc(c.Problems, func(a, b Problem) int { return b.Last.Compare(a.Last) })
 	return c
 }
 
@@ -58,7 +56,7 @@ func (c *Client) add(p *Client) {
 
 // fold sorts list in place, and replaces equal elements with their sum.
 func fold[T any](list []T, compare func(a, b T) int, sum func(a, b T) T) []T {
-	sorting.SortFunc(list, compare)
+	slices.SortFunc(list, compare)
 	kept := list[:0]
 	for _, e := range list {
 		if last := len(kept) - 1; last >= 0 && compare(kept[last], e) == 0 {

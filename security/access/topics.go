@@ -7,7 +7,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"oncelog/internal/sorting"
 	"oncelog/network"
 )
 
@@ -66,7 +65,7 @@ func denyMetadata(c check, req *kmsg.MetadataRequest, resp *kmsg.MetadataRespons
 		return out
 	})
 	// The handler's order would reveal which topics exist.
-	sorting.SortFunc(denied, func(a, b result) int {
+	slices.SortFunc(denied, func(a, b result) int {
 		return strings.Compare(orEmpty(a.Topic), orEmpty(b.Topic))
 	})
 	resp.Topics = append(resp.Topics, denied...)

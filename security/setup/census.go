@@ -9,11 +9,11 @@ import (
 	"maps"
 	"net/netip"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"oncelog/internal/sorting"
 	"oncelog/network"
 	"oncelog/security"
 )
@@ -116,7 +116,7 @@ func (c *Census) take() (visits []visit) {
 	}
 	c.timer.Stop()
 	c.timer = nil
-	for _, v := range sorting.SortedFunc(maps.Keys(c.seen), func(a, b clientKey) int {
+	for _, v := range slices.SortedFunc(maps.Keys(c.seen), func(a, b clientKey) int {
 		return cmp.Or(c.seen[b].Compare(c.seen[a]), cmp.Compare(a.ClientID, b.ClientID))
 	}) {
 		if len(visits) < maxVisitors {

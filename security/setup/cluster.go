@@ -16,7 +16,6 @@ import (
 
 	"oncelog/config"
 	"oncelog/internal/enroll"
-	"oncelog/internal/sorting"
 	"oncelog/protocol/report"
 )
 
@@ -330,7 +329,7 @@ func (n *Node) survey() (visits []visit, open []int32, err error) {
 			open = append(open, m.ID)
 		}
 	}
-	sorting.SortStableFunc(visits, func(a, b visit) int { return b.Last.Compare(a.Last) })
+	slices.SortStableFunc(visits, func(a, b visit) int { return b.Last.Compare(a.Last) })
 	return visits, open, err
 }
 

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"oncelog/internal/sorting"
 	"oncelog/protocol/report"
 	"oncelog/survey"
 )
@@ -122,7 +121,7 @@ func (s *responses) diagnose() *Status {
 			"there is no controller, which takes a majority of the voters; this view may be old")
 	}
 	nodes := s.nodes()
-	for _, p := range sorting.SortedFunc(maps.Keys(s.partitions), survey.TopicPartition.Compare) {
+	for _, p := range slices.SortedFunc(maps.Keys(s.partitions), survey.TopicPartition.Compare) {
 		state := s.partitions[p]
 		for i, id := range state.Replicas {
 			n := nodes.get(id)
@@ -146,7 +145,7 @@ func (s *responses) diagnose() *Status {
 	for _, n := range nodes {
 		status.Nodes = append(status.Nodes, *n)
 	}
-	sorting.SortFunc(status.Nodes, func(a, b NodeStatus) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(status.Nodes, func(a, b NodeStatus) int { return cmp.Compare(a.ID, b.ID) })
 	for _, n := range status.Nodes {
 		status.Problems = append(status.Problems, s.problemsOf(n)...)
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"oncelog/internal/sorting"
 	"oncelog/protocol/report"
 	"oncelog/survey"
 )
@@ -244,7 +243,7 @@ func (p *probe) ask(
 		return nil
 	}
 	ends := kmsg.ListOffsetsRequest{Version: 6, ReplicaID: debuggingReplica}
-	sorting.SortFunc(degraded, survey.TopicPartition.Compare)
+	slices.SortFunc(degraded, survey.TopicPartition.Compare)
 	for i, at := range degraded {
 		if i == 0 || at.Topic != degraded[i-1].Topic {
 			ends.Topics = append(ends.Topics, kmsg.ListOffsetsRequestTopic{Topic: at.Topic})

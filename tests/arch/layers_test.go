@@ -135,7 +135,6 @@ internal/objstore/s3 -> internal/objstore
 internal/outbox    ->
 internal/prose     ->
 internal/recordline -> protocol internal/spelling
-internal/sorting   ->
 internal/spelling  ->
 internal/sysmon    ->
 internal/testenv   ->
@@ -165,9 +164,6 @@ var outside = map[string]string{
 		"cluster/quorum survey protocol/report logdir internal/enroll " +
 		"internal/outbox tools twophase internal/bucket internal/objstore",
 }
-
-// sortingImport stands in for the standard library, so any package may import it.
-const sortingImport = "internal/sorting"
 
 // testImports may be imported by any test file.
 const testImports = "protocol config controlmarkers internal/vfs internal/testenv " +
@@ -204,7 +200,6 @@ func TestImportsFollowTheLayers(t *testing.T) {
 				return name == entry ||
 					strings.HasSuffix(entry, "/") && strings.HasPrefix(name, entry)
 			}
-			ours = ours && name != sortingImport
 			if ours && !slices.ContainsFunc(allowed, matches) && !(f.test && isTestSupport(name)) {
 				t.Errorf("%s: %s may import only %v", fset.Position(spec.Pos()), f.dir(), allowed)
 			}

@@ -11,7 +11,6 @@ import (
 	h "maragu.dev/gomponents/html"
 
 	"oncelog/console/ui"
-	"oncelog/internal/sorting"
 	"oncelog/survey"
 )
 
@@ -31,7 +30,7 @@ var (
 
 func loadQuotas(r *ui.Request) (ui.List[survey.Quota], error) {
 	all, err := survey.ListQuotas(r.Context(), r.Cluster)
-	sorting.SortFunc(all, func(a, b survey.Quota) int {
+	slices.SortFunc(all, func(a, b survey.Quota) int {
 		return cmp.Compare(a.String(), b.String())
 	})
 	return ui.Paginate(r, all, ui.Listing[survey.Quota]{Text: survey.Quota.String}), err

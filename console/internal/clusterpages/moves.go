@@ -9,7 +9,6 @@ import (
 	h "maragu.dev/gomponents/html"
 
 	"oncelog/console/ui"
-	"oncelog/internal/sorting"
 	"oncelog/protocol/report"
 	"oncelog/survey"
 )
@@ -30,7 +29,7 @@ func firstMoves(all *survey.Moves) *moves {
 	}
 	order := map[bool]int{true: 0, false: 1}
 	first := slices.Clone(all.Partitions)
-	sorting.SortStableFunc(first, func(a, b survey.MoveProgress) int {
+	slices.SortStableFunc(first, func(a, b survey.MoveProgress) int {
 		return cmp.Or(order[a.Stalled()]-order[b.Stalled()],
 			cmp.Compare(b.Bytes-b.Copied, a.Bytes-a.Copied))
 	})

@@ -10,7 +10,6 @@ import (
 	h "maragu.dev/gomponents/html"
 
 	"oncelog/console/ui"
-	"oncelog/internal/sorting"
 	"oncelog/survey"
 	"oncelog/tools"
 )
@@ -46,7 +45,7 @@ func (p pages) loadGroups(r *ui.Request) (groupList, error) {
 		survey.AssessGroups(r.Context(), r.Cluster, list.Items, p.counter)
 	}
 	if key == "lag" {
-		sorting.SortStableFunc(list.Items, func(a, b survey.Group) int {
+		slices.SortStableFunc(list.Items, func(a, b survey.Group) int {
 			if reversed {
 				return byLag(b, a)
 			}

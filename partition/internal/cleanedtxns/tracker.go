@@ -2,9 +2,9 @@ package cleanedtxns
 
 import (
 	"cmp"
+	"slices"
 
 	"oncelog/controlmarkers"
-	"oncelog/internal/sorting"
 	"oncelog/protocol"
 )
 
@@ -31,7 +31,7 @@ func New() *Tracker {
 // Expect registers upcoming aborted transactions. Duplicates are allowed.
 func (c *Tracker) Expect(list []controlmarkers.Aborted) {
 	c.upcoming = append(c.upcoming, list...)
-	sorting.SortStableFunc(c.upcoming, func(a, b controlmarkers.Aborted) int {
+	slices.SortStableFunc(c.upcoming, func(a, b controlmarkers.Aborted) int {
 		return cmp.Compare(a.First, b.First)
 	})
 }

@@ -7,7 +7,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"oncelog/internal/sorting"
 	"oncelog/network"
 	"oncelog/partition"
 )
@@ -68,7 +67,7 @@ func (h *LogDirs) selectReplicas(topics []kmsg.DescribeLogDirsRequestTopic) []*p
 			}
 		}
 	}
-	sorting.SortFunc(found, func(a, b *partition.Partition) int {
+	slices.SortFunc(found, func(a, b *partition.Partition) int {
 		return cmp.Or(cmp.Compare(a.Topic(), b.Topic()), cmp.Compare(a.Index(), b.Index()))
 	})
 	return slices.Compact(found)

@@ -6,8 +6,6 @@ import (
 	"maps"
 	"slices"
 	"time"
-
-	"oncelog/internal/sorting"
 )
 
 // maxCutAge is how long a cut is kept while later samples yield none. It holds back retention and
@@ -189,7 +187,7 @@ type epoch struct {
 }
 
 func (w *window) keys() []key {
-	return sorting.SortedFunc(maps.Keys(w.runs), func(a, b key) int {
+	return slices.SortedFunc(maps.Keys(w.runs), func(a, b key) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
 	})
 }

@@ -18,7 +18,6 @@ import (
 	"oncelog/cluster"
 	"oncelog/config"
 	"oncelog/internal/prose"
-	"oncelog/internal/sorting"
 	"oncelog/security"
 )
 
@@ -422,7 +421,7 @@ func (c *settingsCopy) readQuotas(a *cluster.Access) error {
 	byText := map[string]*cluster.ClientQuota{}
 	for _, e := range resp.Entries {
 		q, text := &cluster.ClientQuota{Limits: map[string]float64{}}, ""
-		sorting.SortFunc(e.Entity, func(a, b kmsg.DescribeClientQuotasResponseEntryEntity) int {
+		slices.SortFunc(e.Entity, func(a, b kmsg.DescribeClientQuotasResponseEntryEntity) int {
 			return cmp.Compare(a.Type, b.Type)
 		})
 		for _, part := range e.Entity {

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"oncelog/internal/flex"
-	"oncelog/internal/sorting"
 	"oncelog/network"
 )
 
@@ -50,7 +50,7 @@ func (r *response) Result(i int) (topic [16]byte, bytes int, fetchCode, ackCode 
 
 // encode builds the head, and returns the size of the body.
 func (r *response) encode() int {
-	sorting.SortStableFunc(r.parts,
+	slices.SortStableFunc(r.parts,
 		func(a, b part) int { return bytes.Compare(a.TopicID[:], b.TopicID[:]) })
 	w := flex.Writer{Buf: make([]byte, 0, 64+96*len(r.parts))}
 	w.Int16(r.ErrorCode)
